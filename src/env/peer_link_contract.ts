@@ -87,7 +87,7 @@ class Process {
 }
 
 export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnderTest>): void {
-  describe(`${name} keeps the contract of a peer link`, () => {
+  describe(`${name} meets the PeerLink contract`, () => {
     let under: PeerLinkUnderTest;
     let processes: Process[];
     let a: Process;
@@ -117,7 +117,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       for (const process of processes) await process.close();
     });
 
-    test("frames come whole and in order, both ways over one connection", async () => {
+    test("frames arrive intact and in order, in both directions over one connection", async () => {
       await connect();
       for (let number = 0; number < 1000; number++) {
         expect(a.network.send(b.key, numbered(number, 8 + (number % 3000)))).toBe(true);
@@ -133,7 +133,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect([a.network.queuedBytes(b.key), b.network.queuedBytes(a.key)]).toEqual([0, 0]);
     });
 
-    test("the empty frame and the longest one pass, a longer one is the sender's mistake", async () => {
+    test("empty and maximum-size frames are delivered, and a larger frame throws", async () => {
       await connect();
       a.network.send(b.key, new Uint8Array(0));
       a.network.send(b.key, new Uint8Array(maxFrameBytes).fill(7));
@@ -143,7 +143,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect(() => a.network.send(b.key, new Uint8Array(maxFrameBytes + 1))).toThrow(RangeError);
     });
 
-    test("a frame is the sender's again as soon as it was taken", async () => {
+    test("the sender may reuse its buffer as soon as send returns", async () => {
       await connect();
       const frame = numbered(1);
       a.network.send(b.key, frame);
@@ -152,7 +152,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect(numberOf(b.frames[0])).toBe(1);
     });
 
-    test("what would wait beyond the bound is refused, and what was taken arrives", async () => {
+    test("frames beyond the queue limit are rejected, and accepted frames arrive", async () => {
       await connect();
       const frame = new Uint8Array(1 << 20);
       let taken = 0;
@@ -167,7 +167,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect(a.network.send(b.key, frame)).toBe(true);
     });
 
-    test("nothing is sent to whom there is no connection", async () => {
+    test("nothing is sent to a peer that is not connected", async () => {
       await a.admit(b).open();
       expect(a.network.send(b.key, numbered(1))).toBe(false);
       a.seek(b, "127.0.0.1:1");
@@ -176,7 +176,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect(a.network.status()).toMatchObject([{ publicKey: b.key, connected: false, address: undefined }]);
     });
 
-    test("one that only dials is reached over the connection that it made", async () => {
+    test("a member that only dials receives frames over its outgoing connection", async () => {
       await a.admit(b).open(false);
       await b.admit(a).open();
       expect(a.network.port).toBe(0);
@@ -188,7 +188,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect(numberOf(a.frames[0])).toBe(5);
     });
 
-    test("two that dial each other at once have one connection, and nothing is lost or doubled", async () => {
+    test("simultaneous dials result in one connection, and no frame is lost or duplicated", async () => {
       await a.admit(b).open();
       await b.admit(a).open();
       a.seek(b, b.address);
@@ -205,7 +205,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect([a.events, b.events]).toEqual([["connected"], ["connected"]]);
     });
 
-    test("who is not admitted is refused, and finds in as soon as it is", async () => {
+    test("a peer is rejected until it is admitted, and then connects", async () => {
       const c = await newProcess("c");
       await a.admit(b, c).open();
       await b.open();
@@ -226,7 +226,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect(refusing()).toEqual([]);
     });
 
-    test("a connection whose key is no longer admitted is cut, and nothing comes over it any more", async () => {
+    test("a connection whose key is no longer admitted is closed and delivers no more frames", async () => {
       await connect();
       a.admitted.delete(b.key);
       b.network.send(a.key, numbered(1));
@@ -241,7 +241,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect(a.frames).toEqual([]);
     });
 
-    test("new addresses and other peers leave a connection alone", async () => {
+    test("changing the peer list does not affect an open connection", async () => {
       const c = await newProcess("c");
       await connect();
       await c.admit(a).open();
@@ -257,7 +257,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect(known).toEqual([b.key, c.key].sort().map((key) => [key, true]));
     });
 
-    test("another cluster's member is refused, one that knows no cluster yet is not", async () => {
+    test("a member of another cluster is rejected, and one without a cluster ID is accepted", async () => {
       const c = await newProcess("c");
       await a.admit(b, c).open();
       b.clusterId = 8n;
@@ -290,7 +290,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect(a.events).toEqual(["connected"]);
     });
 
-    test("the next address is tried when one does not answer", async () => {
+    test("the next address is tried if one is unreachable", async () => {
       await a.admit(b).open();
       await b.admit(a).open();
       a.seek(b, "127.0.0.1:1", "127.0.0.1:2", b.address);
@@ -298,7 +298,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect(a.network.status()).toMatchObject([{ connected: true, address: b.address, build: "0.0.7" }]);
     });
 
-    test("one that ends is missed, and one that comes back elsewhere is found because it calls", async () => {
+    test("a peer that closes is reported as disconnected, and reconnects from a new address", async () => {
       await connect();
       b.network.send(a.key, numbered(1));
       await b.close();
@@ -312,7 +312,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       expect(a.events).toEqual(["connected", "disconnected", "connected"]);
     });
 
-    test("one that comes back at the same place is found again by those who seek it", async () => {
+    test("a peer that restarts at the same address is redialled", async () => {
       await connect();
       const { port } = b.network;
       await b.close();
@@ -323,7 +323,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       await under.until(() => b.frames.length === 1, "the frame");
     });
 
-    test("after its end it reports nothing and sends nothing, and its port is free", async () => {
+    test("a closed link reports no events, sends nothing and releases its port", async () => {
       await connect();
       const old = a.network;
       await a.close();

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realDiffTool } from "./diff_tool.ts";
 
-test("the program sees both directories, its code is told, and no copy of what may be a Secret is left", async () => {
+test("the diff tool sees both directories, its exit code is returned, and the temporary files are removed", async () => {
   const before = process.env.TMPDIR;
   const directory = mkdtempSync(join(tmpdir(), "wherry-comparer-"));
   process.env.TMPDIR = directory;

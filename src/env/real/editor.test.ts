@@ -16,14 +16,14 @@ afterEach(() => {
   rmSync(directory, { recursive: true });
 });
 
-test("the text comes back as the editor leaves it, in a file for its owner alone", async () => {
+test("the edited text is returned, and only the owner can read the file", async () => {
   const { text, path, remove } = await realEditor.edit("sed -i s/blue/green/", "colour: blue\n");
   expect([text, statSync(path).mode & 0o077, path.startsWith(directory)]).toEqual(["colour: green\n", 0, true]);
   await remove();
   expect(readdirSync(directory)).toEqual([]);
 });
 
-test("an editor that fails, or takes the file away, leaves no copy of what may be a Secret", async () => {
+test("no temporary file is left if the editor fails or deletes the file", async () => {
   await expect(realEditor.edit("false", "a")).rejects.toThrow('there was a problem with the editor "false"');
   await expect(realEditor.edit("rm", "a")).rejects.toThrow("no such file");
   expect(readdirSync(directory)).toEqual([]);

@@ -33,7 +33,7 @@ for (const [scheme, startsEncrypted] of [
   ["smtp", false],
   ["smtps", true],
 ] as const)
-  test(`mail reaches a server by ${scheme}, encrypted and signed in, and no stranger`, async () => {
+  test(`mail is sent over ${scheme} with TLS and authentication, but not to an untrusted server`, async () => {
     const { caPem, ...own } = await identity();
     const server = await startMailServer(own, startsEncrypted);
     try {

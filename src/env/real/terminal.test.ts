@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 
-test("a terminal that does not know its size, as a serial line, has none", () => {
+test("the size is undefined if the terminal reports 0 by 0, as a serial line does", () => {
   const sizeAt = (columns: number, rows: number) => {
     const TELL = `import { realTerminal } from ${JSON.stringify(join(import.meta.dirname, "terminal.ts"))};
       console.log(JSON.stringify(realTerminal().size() ?? null));`;

@@ -13,7 +13,7 @@ afterEach(() => rm(directory, { recursive: true, force: true }));
 const file = (path: string, text: string, mode = 0o644) => ({ path, content: new TextEncoder().encode(text), mode });
 const read = (path: string) => readFile(join(directory, path), "utf8");
 
-test("files come, change and go together, by their modes, and the link says so once", async () => {
+test("files are added, changed and removed atomically, and ..data changes only if they differ", async () => {
   await writeDirectory(directory, [file("a", "1"), file("deep/er/b", "2", 0o400)]);
   expect([await read("a"), await read("deep/er/b")]).toEqual(["1", "2"]);
   expect((await stat(join(directory, "deep/er/b"))).mode & 0o777).toBe(0o400);
@@ -32,7 +32,7 @@ test("files come, change and go together, by their modes, and the link says so o
   expect(await readdir(directory)).toHaveLength(2);
 });
 
-test("what lay there before it was kept in this way gives place", async () => {
+test("plain files that were in the directory before are replaced", async () => {
   await mkdir(join(directory, "deep"));
   await writeFile(join(directory, "deep/old"), "old");
   await writeFile(join(directory, "a"), "old");
@@ -44,14 +44,14 @@ test("what lay there before it was kept in this way gives place", async () => {
   ]);
 });
 
-test("names that a crash has left out are there after the next time", async () => {
+test("the next write restores a link that is missing after a crash", async () => {
   await writeDirectory(directory, [file("a", "1")]);
   await rm(join(directory, "a"));
   await writeDirectory(directory, [file("a", "1")]);
   expect(await read("a")).toBe("1");
 });
 
-test("what could not be written leaves nothing behind", async () => {
+test("a failed write leaves nothing behind", async () => {
   await writeDirectory(directory, [file("a", "1")]);
   const before = await readdir(directory);
   await expect(writeDirectory(directory, [file("a", "2"), file("a/b", "2")])).rejects.toThrow();

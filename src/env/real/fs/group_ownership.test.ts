@@ -9,7 +9,7 @@ const of = (path: string) => {
   return `${gid} ${(mode & 0o7777).toString(8)}`;
 };
 
-test("a volume's files belong to the group, links lead nowhere, and what is right is not looked through lazily", async () => {
+test("fsGroup is applied without following links, and lazy mode skips a volume whose root already matches", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-group-"));
   const [volume, outside] = [join(top, "volume"), join(top, "outside")];
   const [inner, file, program] = ["inner", "inner/file", "program"].map((name) => join(volume, name));

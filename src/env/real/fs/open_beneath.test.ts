@@ -27,7 +27,7 @@ async function found(path: string): Promise<string> {
   }
 }
 
-test("a path below the volume is found, also through links that stay there", async () => {
+test("a path inside the volume is opened, including through links that stay inside", async () => {
   await symlink("data", join(volume, "link"));
   await symlink("../data/file", join(volume, "data", "round"));
   expect(await found("data/file")).toBe("/data/file");
@@ -36,7 +36,7 @@ test("a path below the volume is found, also through links that stay there", asy
   expect(await found("./data/../data/")).toBe("/data");
 });
 
-test("links that lead out are refused, wherever they stand", async () => {
+test("a link that leaves the volume is rejected at any position in the path", async () => {
   await symlink("/etc", join(volume, "etc"));
   await symlink("../host", join(volume, "up"));
   await symlink("loop", join(volume, "loop"));
@@ -47,12 +47,12 @@ test("links that lead out are refused, wherever they stand", async () => {
   expect(stat(join(root, "host", "new"))).rejects.toThrow();
 });
 
-test("missing directories are made, open to whom the volume is open to", async () => {
+test("missing directories are created with the given mode", async () => {
   expect(await found("new/below")).toBe("/new/below");
   for (const path of ["new", "new/below"]) expect((await stat(join(volume, path))).mode & 0o777).toBe(0o777);
 });
 
-test("what was opened stays what it was when a link takes its place", async () => {
+test("an open handle is not redirected when a link replaces its directory", async () => {
   await mkdir(join(volume, "swapped"));
   await writeFile(join(volume, "swapped", "secret"), "inside");
   const handle = await openBeneath(volume, "swapped", directories);

@@ -23,7 +23,7 @@ const mountsAt = (path: string) =>
     .split("\n")
     .filter((line) => line.split(" ")[4] === path);
 
-test("mounts in a shared directory are handed on, once it was asked for and not twice (needs root)", async () => {
+test("shareMounts makes a directory a shared mount, and is idempotent (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const directory = join(top, "kubelet");
   mkdirSync(join(directory, "pods"), { recursive: true });
@@ -45,7 +45,7 @@ test("mounts in a shared directory are handed on, once it was asked for and not 
   }
 });
 
-test("a directory that would hide what is mounted in it is not shared (needs root)", async () => {
+test("a directory is not shared if that would hide mounts below it (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const inner = join(top, "kubelet", "volume");
   mkdirSync(inner, { recursive: true });
@@ -62,7 +62,7 @@ test("a directory that would hide what is mounted in it is not shared (needs roo
   }
 });
 
-test("a directory moves with what is mounted in it (needs root)", async () => {
+test("a directory is moved together with the mounts below it (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const [from, to] = [join(top, "pods"), join(top, "kubelet")];
   mkdirSync(join(from, "memory"), { recursive: true });
@@ -78,7 +78,7 @@ test("a directory moves with what is mounted in it (needs root)", async () => {
   }
 });
 
-test("what was mounted is unmounted and its empty place removed, but nothing that holds something (needs root)", async () => {
+test("unmount removes an empty mount point, but never a directory with data (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const [storage, directory, device, full] = ["storage", "directory", "device", "full"].map((name) => join(top, name));
   try {

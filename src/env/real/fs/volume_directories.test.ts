@@ -12,7 +12,7 @@ afterEach(() => rm(root, { recursive: true, force: true }));
 
 const modeOf = async (path: string) => (await stat(join(root, path))).mode & 0o7777;
 
-test("a volume's directory is open to all, those above it to nobody else, and what is there stays as it is", async () => {
+test("a volume directory is world-writable, its parents are private, and existing data is kept", async () => {
   const path = join(root, "srv", "volumes", "pvc-1");
   await directories.make(path);
   expect([await modeOf("srv"), await modeOf("srv/volumes"), await modeOf("srv/volumes/pvc-1")]).toEqual([
@@ -24,7 +24,7 @@ test("a volume's directory is open to all, those above it to nobody else, and wh
   expect(await directories.freeBytes(join(path, "not", "there"))).toBeGreaterThan(0);
 });
 
-test("a directory goes with all that is in it, but not with what links in it lead to; an empty one only when it is", async () => {
+test("remove deletes a tree without following links, and removeEmpty deletes only an empty directory", async () => {
   const path = join(root, "volumes", "pvc-1");
   await directories.make(path);
   await mkdir(join(root, "dear"));
@@ -41,7 +41,7 @@ test("a directory goes with all that is in it, but not with what links in it lea
   );
 });
 
-test("without project quotas nothing is bounded, and that is said", async () => {
+test("limit returns false on a file system without project quotas", async () => {
   await directories.make(join(root, "pvc-1"));
   expect(await directories.limit(join(root, "pvc-1"), 2 ** 30)).toBe(false);
 });

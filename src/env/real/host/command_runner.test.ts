@@ -10,7 +10,7 @@ async function* oars() {
   yield new TextEncoder().encode("oars");
 }
 
-test("a program gets its input, and gives its output, its errors and its code", async () => {
+test("a command reads its input and returns its output, standard error and exit code", async () => {
   const running = realCommandRunner.start("sh", ["-c", "cat; echo lost >&2; exit 3"], oars());
   expect(await outputOf(running)).toBe("oars");
   expect(await running.ended).toEqual({ code: 3, errors: "lost" });
@@ -19,7 +19,7 @@ test("a program gets its input, and gives its output, its errors and its code", 
 test.each([
   ["with", oars],
   ["without", () => undefined],
-])("one that is not installed is named to who reads its output and who waits for it, %s input", async (_, input) => {
+])("both the output and the exit promise name a command that is not installed, %s input", async (_, input) => {
   const running = realCommandRunner.start("no-such-oarlock", [], input());
   const words = "Cannot run no-such-oarlock: is it installed here?";
   await expect(outputOf(running)).rejects.toThrow(words);

@@ -28,7 +28,7 @@ function startProcess() {
   return { state, run };
 }
 
-test("What a start has left is given back once, when the process has come to rest", async () => {
+test("memory from startup is released once, when the process becomes idle", async () => {
   const { state, run } = startProcess();
   await run(0.1, 20);
   expect(state.shrunk).toBe(0);
@@ -38,7 +38,7 @@ test("What a start has left is given back once, when the process has come to res
   expect(state.shrunk).toBe(1);
 });
 
-test("A process that has worked gives back again after a longer rest, not between two loads, and not for a little work", async () => {
+test("memory is released again after a long idle period, but not between bursts or after light work", async () => {
   const { state, run } = startProcess();
   await run(0, 10);
   expect(state.shrunk).toBe(1);
@@ -54,7 +54,7 @@ test("A process that has worked gives back again after a longer rest, not betwee
   expect(state.shrunk).toBe(2);
 });
 
-test("A large heap is left alone, for the pause would be felt", async () => {
+test("a large heap is not shrunk, because the pause would be too long", async () => {
   const { state, run } = startProcess();
   state.heapBytes = 500 * megabyte;
   await run(0, 60);

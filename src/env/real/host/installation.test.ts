@@ -50,7 +50,7 @@ function install(args: readonly string[], environment: Readonly<Record<string, s
   return { status, out: stdout, err: stderr };
 }
 
-test("install.sh says what it will change, asks, and puts all of an archive in its place; what it made is taken away again", async () => {
+test("install.sh lists its changes, requires confirmation and installs the archive, and removal undoes it", async () => {
   const archive = join(directory, "wherry.tar.xz");
   const dry = install(["--dry-run", "--root", root, archive]);
   expect(dry.status).toBe(0);
@@ -76,7 +76,7 @@ test("install.sh says what it will change, asks, and puts all of an archive in i
   expect(readdirSync(join(root, "usr/local/bin"))).toEqual([]);
 });
 
-test("install.sh stops at what would keep Wherry from running, and at words that it does not know", () => {
+test("install.sh stops if the host check fails, and on unknown flags", () => {
   const archive = join(directory, "wherry.tar.xz");
   const other = join(directory, "other");
   const refused = install(["--yes", "--root", other, archive], { FOUND: "1" });

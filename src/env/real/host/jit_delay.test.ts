@@ -2,7 +2,7 @@ import { expect, spyOn, test } from "bun:test";
 import { VirtualClock } from "../../../sim/clock.ts";
 import { delayJitDuringStartup } from "./jit_delay.ts";
 
-test("The compiler waits while a process starts, and works as usual soon after", async () => {
+test("JIT compilation is delayed during startup and restored afterwards", async () => {
   using policy = spyOn(Bun.unsafe, "setJITPolicy");
   const clock = new VirtualClock();
   delayJitDuringStartup(clock);

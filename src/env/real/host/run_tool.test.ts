@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { run, runOrThrow } from "./run_tool.ts";
 
-test("a tool that hangs is ended, and that is said", async () => {
+test("a tool that hangs is killed, and the result reports the timeout", async () => {
   expect(await run("sleep", ["3600"], "", 50)).toMatchObject({
     code: -1,
     stderr: "killed by SIGKILL (the timeout is 0.05 s)",
@@ -27,7 +27,7 @@ test.skipIf(!existsSync("/sbin/ldconfig"))(
   },
 );
 
-test("a failure tells a short input, and leaves out a long one", async () => {
+test("an error includes a short input and omits a long one", async () => {
   await expect(runOrThrow("false", [], "add rule")).rejects.toThrow("with input:\nadd rule\n failed with exit code 1");
   await expect(runOrThrow("false", [], "add rule\n".repeat(1000))).rejects.toThrow(
     'Command "false" failed with exit code 1',

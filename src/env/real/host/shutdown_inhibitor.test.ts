@@ -14,7 +14,7 @@ function tool(name: string, script: string): void {
   chmodSync(join(directory, name), 0o755);
 }
 
-test("the machine's end is heard of, and waits until it is let go", async () => {
+test("a host shutdown is detected, and delayed until the lock is released", async () => {
   tool(
     "busctl",
     `case $1 in

@@ -19,14 +19,14 @@ async function closedPort(): Promise<number> {
   return address.port;
 }
 
-test("a server that is not there is told by its address and what happened, with the code", async () => {
+test("a connection failure reports the address, the cause and the error code", async () => {
   const port = await closedPort();
   const error = await realHttpClient.fetch(`https://127.0.0.1:${port}/readyz`).catch((cause: unknown) => cause);
   expect(describeError(error)).toBe(`dial tcp 127.0.0.1:${port}: connect: connection refused`);
   expect(error).toMatchObject({ code: "ECONNREFUSED" });
 });
 
-test("commands use the proxy of the environment by Go's rules, servers only for what is outside of the cluster", async () => {
+test("commands use the environment's proxy by Go's rules, and servers use it only outside the cluster", async () => {
   const answering = async (text: string) => {
     const server = createHttpServer((_, response) => void response.end(text));
     await new Promise<void>((resolve) => server.listen(0, "0.0.0.0", resolve));
@@ -52,7 +52,7 @@ test("commands use the proxy of the environment by Go's rules, servers only for 
   }
 });
 
-test("a server is trusted by its authority or by its own certificate, and by no other of that authority", async () => {
+test("a server is trusted through its CA or its own certificate, but not through a sibling certificate", async () => {
   const pki = realPki(realClock, realRandom);
   const authority = await pki.createCa("hooks-ca", 1);
   const issue = (dnsNames: readonly string[]) =>

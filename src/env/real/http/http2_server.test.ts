@@ -62,7 +62,7 @@ function answerOf(stream: ClientHttp2Stream): Promise<string> {
 
 const echo: HttpHandler["fetch"] = async (request) => new Response(await request.text());
 
-test("a small body, a large one and none come as they were sent", async () => {
+test("empty, small and large request bodies arrive complete", async () => {
   const client = await start(async (request) => new Response(`${request.method} ${(await request.bytes()).length}`));
   const sent = [0, 7, 3_000_000].map((size) => {
     const stream = client.request({ ":path": "/", ":method": "POST" });
@@ -80,7 +80,7 @@ test("a request that ends with its headers has an empty body, whatever its metho
   expect(await Promise.all(sent)).toEqual(["200 DELETE 0", "200 POST 0", "200 GET 0"]);
 });
 
-test("who sends more than is read has to wait, and the others on the connection do not", async () => {
+test("an unread request body blocks its sender, but not other streams on the connection", async () => {
   const read = Promise.withResolvers<void>();
   const client = await start(async (request) => {
     if (request.method === "GET") return new Response("meanwhile");
@@ -100,7 +100,7 @@ test("who sends more than is read has to wait, and the others on the connection 
   expect(await answer).toBe("200 2000000");
 });
 
-test("an answer that comes before the request was read is whole, and the connection goes on", async () => {
+test("a response sent before the request body is read is complete, and the connection stays usable", async () => {
   const client = await start(async (request) =>
     request.method === "GET" ? new Response("still here") : new Response("no", { status: 403 }),
   );
@@ -110,7 +110,7 @@ test("an answer that comes before the request was read is whole, and the connect
   expect(await answerOf(client.request({ ":path": "/" }))).toBe("200 still here");
 });
 
-test("long answers are whole for clients that read slowly, though their buffers are used again", async () => {
+test("slow clients receive long responses intact, although buffers are reused", async () => {
   const words = 750_000;
   const content = (seed: number) => {
     const numbers = new Uint32Array(words);
@@ -154,7 +154,7 @@ test("long answers are whole for clients that read slowly, though their buffers 
   expect(seen.flat()).toEqual(Array.from({ length: 15 }, () => true));
 });
 
-test("a body that breaks off is cut off for its client too, and nobody else", async () => {
+test("a response body that fails resets only its own stream", async () => {
   const broken = () =>
     new ReadableStream({
       start: (controller) => controller.enqueue(new Uint8Array([65])),

@@ -3,7 +3,7 @@ import { proxyFor } from "./proxy_from_env.ts";
 
 const both = { HTTP_PROXY: "http://plain:3128", HTTPS_PROXY: "secure:3128" };
 
-test("each scheme has its variable, in capitals first, and a proxy without a scheme is an HTTP one", () => {
+test("each scheme has its own variable, upper case wins, and a proxy without a scheme uses HTTP", () => {
   expect(proxyFor("http://example.com/", both)).toBe("http://plain:3128");
   expect(proxyFor("https://example.com/", both)).toBe("http://secure:3128");
   expect(proxyFor("https://example.com/", { HTTP_PROXY: "http://plain:3128" })).toBeUndefined();
@@ -12,7 +12,7 @@ test("each scheme has its variable, in capitals first, and a proxy without a sch
 });
 
 test.each(["http://localhost:8080/", "https://127.0.0.1:6443/", "https://127.3.2.1/", "https://[::1]:6443/"])(
-  "%s is this machine, and asked for directly",
+  "%s is local and bypasses the proxy",
   (url) => expect(proxyFor(url, both)).toBeUndefined(),
 );
 
@@ -33,6 +33,6 @@ test.each([
   ["2001:db8::/32", "https://[2001:db8::7]:6443/", true],
   ["2001:db8::7", "https://[2001:db8::7]:6443/", true],
   ["192.0.2.0/99,,nonsense/", "https://192.0.2.7/", false],
-])("NO_PROXY=%s and %s: directly is %p", (NO_PROXY, url, isDirect) => {
+])("with NO_PROXY=%s, %s bypasses the proxy: %p", (NO_PROXY, url, isDirect) => {
   expect(proxyFor(url, { ...both, NO_PROXY }) === undefined).toBe(isDirect);
 });

@@ -28,7 +28,7 @@ const asked = (url: string, more: Partial<RelayedRequest> = {}): RelayedRequest 
 });
 const textOf = (body: ReadableStream<Uint8Array> | null) => new Response(body).text();
 
-test("a request and its answer pass as they are: redirects, repeated headers, compressed bytes, a body as it comes", async () => {
+test("redirects, repeated headers, compressed bytes and streamed bodies are forwarded unchanged", async () => {
   const url = await serve(
     createServer((request, response) => {
       if (request.url === "/zipped") {
@@ -53,7 +53,7 @@ test("a request and its answer pass as they are: redirects, repeated headers, co
   expect(new Uint8Array(await new Response(zipped.body).arrayBuffer())).toEqual(new Uint8Array(gzipSync("small")));
 });
 
-test("a switch of protocols gives the connection, with what came right behind the answer", async () => {
+test("an upgrade returns the connection, including the bytes that followed the response", async () => {
   const made = createServer();
   made.on("upgrade", (_request, socket) => {
     socket.write("HTTP/1.1 101 Switching Protocols\r\nUpgrade: echo\r\nConnection: Upgrade\r\n\r\nhi ");
@@ -68,7 +68,7 @@ test("a switch of protocols gives the connection, with what came right behind th
   expect(text).toBe("hi there");
 });
 
-test("a server that is not there is told in Go's words", async () => {
+test("a connection failure has Go's error message", async () => {
   const url = await serve(createServer());
   await new Promise((resolve) => server?.close(resolve));
   expect(realHttpRelay.send(asked(url))).rejects.toThrow(/^dial tcp 127.0.0.1:\d+: connect: connection refused$/);

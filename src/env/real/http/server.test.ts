@@ -69,7 +69,7 @@ test("a dual-stack listener serves IPv6 and IPv4, and reports IPv4 peers as IPv4
   await expect(second).rejects.toThrow(`Cannot listen on 0.0.0.0:${listening.port}`);
 });
 
-test("a certificate of our authority is an identity, one of another authority or none is not", async () => {
+test("only a client certificate signed by the client CA identifies the peer", async () => {
   const url = await start(peerEcho());
   const caPem = authority.certificatePem;
   const ask = async (tls: object) => (await realHttpClient.fetch(url, { tls: { caPem, ...tls } })).json();
@@ -79,7 +79,7 @@ test("a certificate of our authority is an identity, one of another authority or
   expect((await ask(forged)).certificate).toBeUndefined();
 });
 
-test("a body goes in and a stream comes out as it is made, over HTTP/1.1 and HTTP/2", async () => {
+test("a request body is received and the response is streamed, over HTTP/1.1 and HTTP/2", async () => {
   let release = () => {};
   const url = await start({
     async fetch(request) {
@@ -119,7 +119,7 @@ test("a body goes in and a stream comes out as it is made, over HTTP/1.1 and HTT
   expect(text).toBe("two and done");
 });
 
-test("several groups to speak for stay several, and one with a comma stays one, whatever way they come", async () => {
+test("repeated Impersonate-Group headers stay separate, and a comma does not split one, with every client", async () => {
   const groups = ["clerks", "cn=night, o=shop"];
   const heard: (readonly string[])[] = [];
   const hear = async (request: Request) => {
@@ -146,7 +146,7 @@ test("several groups to speak for stay several, and one with a comma stays one, 
   expect(heard).toEqual([groups, groups.slice(1), groups.slice(1), groups, groups]);
 });
 
-test("a client that goes away aborts the request and cancels the response's body", async () => {
+test("a client disconnect aborts the request and cancels the response body", async () => {
   const aborted = Promise.withResolvers<void>();
   const cancelled = Promise.withResolvers<void>();
   const url = await start({
@@ -171,7 +171,7 @@ test("a client that goes away aborts the request and cancels the response's body
   await cancelled.promise;
 });
 
-test("a client that takes nothing can be cut off; over HTTP/2 its other requests go on", async () => {
+test("a stalled response can be aborted, and other HTTP/2 streams are not affected", async () => {
   const endless: { readonly response: Response; readonly cancelled: Promise<void> }[] = [];
   const url = await start({
     async fetch(request) {
@@ -215,7 +215,7 @@ test("a client that takes nothing can be cut off; over HTTP/2 its other requests
   session.destroy();
 });
 
-test("answers of known length follow each other on one kept connection", async () => {
+test("responses with a Content-Length reuse a keep-alive connection", async () => {
   const url = await start({ fetch: async () => new Response("all of it", { headers: { "content-length": "9" } }) });
   const port = Number(new URL(url).port);
   const socket = connectTls({ host: "127.0.0.1", port, ca: authority.certificatePem, ALPNProtocols: ["http/1.1"] });
@@ -264,7 +264,7 @@ function flood() {
   return { made, handler, stalled };
 }
 
-test("a slow reader holds the writer back, over HTTP/1.1", async () => {
+test("a slow reader applies backpressure over HTTP/1.1", async () => {
   const { made, handler, stalled } = flood();
   const url = await start(handler);
   const socket = connectTls({
@@ -281,7 +281,7 @@ test("a slow reader holds the writer back, over HTTP/1.1", async () => {
   socket.destroy();
 });
 
-test("a slow reader holds the writer back, over HTTP/2", async () => {
+test("a slow reader applies backpressure over HTTP/2", async () => {
   const { made, handler, stalled } = flood();
   const session = connectHttp2(await start(handler), { ca: authority.certificatePem });
   // The stream is never read, so its flow-control window stays full.
@@ -293,7 +293,7 @@ test("a slow reader holds the writer back, over HTTP/2", async () => {
   session.destroy();
 });
 
-test("a renewed certificate is shown to new connections while an old one goes on", async () => {
+test("new connections get a renewed certificate, and existing connections stay open", async () => {
   const url = await start({});
   const port = Number(new URL(url).port);
   const connection = () =>
@@ -314,7 +314,7 @@ test("a renewed certificate is shown to new connections while an old one goes on
   fresh.destroy();
 });
 
-test("a WebSocket agrees on a protocol with a slash and carries frames both ways until it is closed", async () => {
+test("a WebSocket negotiates a subprotocol with a slash and sends frames both ways until it is closed", async () => {
   const protocol = "SPDY/3.1+portforward.k8s.io";
   let served = false;
   const url = await start({
@@ -355,7 +355,7 @@ test("a WebSocket agrees on a protocol with a slash and carries frames both ways
   expect(served).toBe(true);
 });
 
-test("a WebSocket of text sends text", async () => {
+test("a WebSocket with sendsText sends text frames", async () => {
   const upgrade = async (): Promise<WebSocketAccept> => ({
     protocol: "",
     sendsText: true,
@@ -372,7 +372,7 @@ test("a WebSocket of text sends text", async () => {
   expect(await frame).toEqual([false, "ÄÖ"]);
 });
 
-test("a refused upgrade is an ordinary response", async () => {
+test("a rejected upgrade gets an ordinary response", async () => {
   const url = await start({});
   const webSocket = new WebSocket(`wss://127.0.0.1:${new URL(url).port}/`, { ca: authority.certificatePem });
   const status = await new Promise((resolve) => {
@@ -381,7 +381,7 @@ test("a refused upgrade is an ordinary response", async () => {
   expect(String(status)).toContain("403");
 });
 
-test("closing cuts what has not ended within the grace", async () => {
+test("close aborts responses that outlast the grace period", async () => {
   const url = await start({
     fetch: async () =>
       new Response(new ReadableStream({ start: (controller) => controller.enqueue(new Uint8Array(1)) })),
@@ -398,7 +398,7 @@ test("closing cuts what has not ended within the grace", async () => {
   expect(ended).toBe(true);
 });
 
-test("closing lets a running request end within the grace", async () => {
+test("close lets a request in flight complete within the grace period", async () => {
   const entered = Promise.withResolvers<void>();
   const url = await start({
     fetch: () => {
@@ -415,7 +415,7 @@ test("closing lets a running request end within the grace", async () => {
   await expect(realHttpClient.fetch(url, { tls })).rejects.toThrow();
 });
 
-test("who connects and says nothing, or half of a request, is let go; who waits for an answer is not", async () => {
+test("idle connections and incomplete requests time out, but a request that awaits its response does not", async () => {
   const timeouts = { firstRequestMs: 40, idleMs: 40, sweepMs: 10 };
   let release = () => {};
   const handler: HttpHandler = {
@@ -466,14 +466,14 @@ test("who connects and says nothing, or half of a request, is let go; who waits 
   expect([errors, toldToGo]).toEqual([[], true]);
 });
 
-test("a long command line fits into a URL, and what is longer is refused", async () => {
+test("a URL may hold a long command line, and a longer one gets 431", async () => {
   const url = await start({ fetch: async (request) => new Response(String(request.url.length > 200_000)) });
   const tls = { caPem: authority.certificatePem };
   expect(await (await realHttpClient.fetch(`${url}/?command=${"x".repeat(200_000)}`, { tls })).text()).toBe("true");
   expect((await realHttpClient.fetch(`${url}/?command=${"x".repeat(1_200_000)}`, { tls })).status).toBe(431);
 });
 
-test("who reads a body that does not end is let go once the request was answered, also when its client is gone", async () => {
+test("reading an incomplete request body fails once the response is sent, even if the client has disconnected", async () => {
   const ended: string[] = [];
   const url = await start({
     async fetch(request) {
@@ -493,7 +493,7 @@ test("who reads a body that does not end is let go once the request was answered
   expect(ended).toEqual(["the response was sent before the request body had arrived"]);
 });
 
-test("who sends more than is read has to wait, over HTTP/1.1 too, and the connection goes on, read or not", async () => {
+test("an unread HTTP/1.1 request body applies backpressure, and the connection stays usable either way", async () => {
   const read = Promise.withResolvers<void>();
   const url = await start({
     async fetch(request) {
@@ -535,7 +535,7 @@ test("who sends more than is read has to wait, over HTTP/1.1 too, and the connec
   socket.destroy();
 });
 
-test("a Host that makes no URL is a bad request", async () => {
+test("an invalid Host header gets 400", async () => {
   const url = await start({});
   const socket = connectTls({ host: "127.0.0.1", port: Number(new URL(url).port), ca: authority.certificatePem });
   socket.once("secureConnect", () => socket.write("GET / HTTP/1.1\r\nhost: a:99999\r\n\r\n"));
@@ -569,7 +569,7 @@ async function answered(url: string, protocol: (typeof protocols)[number]): Prom
 }
 
 test.each(protocols)(
-  "others are served between the pieces of a long answer, however fast its client takes them, over %s",
+  "a long response to a fast client yields to other requests between chunks, over %s",
   async (protocol) => {
     let pieces = 0;
     const long = () =>
@@ -584,7 +584,7 @@ test.each(protocols)(
   },
 );
 
-test.each(protocols)("what many readers do not take is not kept for each of them, over %s", async (protocol) => {
+test.each(protocols)("unread response data is not copied for each stalled client, over %s", async (protocol) => {
   const chunk = new Uint8Array(16 << 20);
   const body = () => new ReadableStream({ pull: (controller) => controller.enqueue(chunk) }, { highWaterMark: 0 });
   const url = await start({ fetch: async () => new Response(body()) });
@@ -595,7 +595,7 @@ test.each(protocols)("what many readers do not take is not kept for each of them
   for (const reader of readers) reader.destroy();
 });
 
-test("a query does not come into the log, for it may hold a command with its passwords", async () => {
+test("the query is not logged, because it may contain a command with passwords", async () => {
   const lines: string[] = [];
   const log: Log = { ...silent, warn: (text, fields) => lines.push(`${text} ${JSON.stringify(fields)}`) };
   const tls = { ...server, clientCaPem: authority.certificatePem };

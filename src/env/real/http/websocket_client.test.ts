@@ -10,7 +10,7 @@ import { realWebSocketClient } from "./websocket_client.ts";
 const ways = [{}, { "impersonate-group": joinHeaderValues(["crew", "cooks"]) }];
 
 test.each(ways)(
-  "what is sent comes back, long or short, and the server's farewell is told (headers %j)",
+  "messages of every length are echoed, and the server's close code is reported (headers %j)",
   async (headers) => {
     const http = createServer();
     new WebSocketServer({ server: http }).on("connection", (socket) => {
@@ -35,7 +35,7 @@ test.each(ways)(
   },
 );
 
-test.each(ways)("a connection that nobody reads can be closed (headers %j)", async (headers) => {
+test.each(ways)("a connection with unread messages can be closed (headers %j)", async (headers) => {
   const http = createServer();
   const over = new Promise<void>((resolve) => {
     new WebSocketServer({ server: http }).on("connection", (socket) => {
@@ -54,7 +54,7 @@ test.each(ways)("a connection that nobody reads can be closed (headers %j)", asy
 });
 
 test.each(ways)(
-  "a slow reader holds the server back instead of keeping all of it (headers %j)",
+  "a slow reader applies backpressure to the server (headers %j)",
   async (headers) => {
     const frame = new Uint8Array(1 << 16);
     const frames = 1000;

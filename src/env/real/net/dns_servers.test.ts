@@ -11,7 +11,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
-test("the machine's servers are those of its file as it is now, and those behind systemd-resolved's stub", async () => {
+test("DNS servers follow changes to resolv.conf, and systemd-resolved's stub is replaced by its upstreams", async () => {
   const [own, behind] = [join(directory, "own"), join(directory, "behind")];
   const clock = new VirtualClock();
   const servers = hostDnsServers(clock, [own, behind]);

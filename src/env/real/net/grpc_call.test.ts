@@ -40,18 +40,18 @@ afterAll(() => void server.close());
 const call = (method: string, signal = new AbortController().signal, at = port) =>
   callGrpc("127.0.0.1", at, method, new Uint8Array([8, 1]), signal);
 
-test("a call's message goes there and back, and what a server says of a failure is told", async () => {
+test("a call returns the response message, or the server's error status", async () => {
   expect(await call("/echo")).toEqual({ code: 0, message: "", body: new Uint8Array([8, 1]) });
   expect(await call("/fails")).toMatchObject({ code: 12, message: "no such" });
   expect(await call("/half")).toMatchObject({ code: 13, message: "50% of it" });
   expect(await call("/page")).toMatchObject({ code: 2, message: "unexpected HTTP status 404" });
 });
 
-test("an answer that does not end is cut off", async () => {
+test("an endless response is aborted", async () => {
   expect(await call("/endless")).toMatchObject({ code: 8, message: "the response is longer than 65536 bytes" });
 });
 
-test("a call ends with its signal, and at once where nobody listens", async () => {
+test("a call fails when its signal is aborted, and at once if the port is closed", async () => {
   const late = new AbortController();
   const hanging = call("/hangs", late.signal);
   late.abort();

@@ -6,7 +6,7 @@ const saved = (policy: string, ...rules: string[]) =>
     "\n",
   );
 
-test("an accept goes where it is asked before what may close the hook forward", () => {
+test("accept rules go in the chain that is evaluated before any rule that may block forwarding", () => {
   expect(blockingForwardChain("")).toBeUndefined();
   expect(blockingForwardChain(saved("ACCEPT"))).toBeUndefined();
   expect(blockingForwardChain(saved("DROP"))).toBe("FORWARD");

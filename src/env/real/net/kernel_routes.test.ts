@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { kernelRoutes } from "./kernel_routes.ts";
 
-test("the kernel's table is read as ip route shows it", () => {
+test("/proc/net/route is parsed into the format of ip route", () => {
   const table = [
     "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT",
     "up0\t00000000\t010200C0\t0003\t0\t0\t0\t00000000\t0\t0\t0",

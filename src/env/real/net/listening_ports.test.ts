@@ -14,7 +14,7 @@ const udp6 = `  sl  local_address                         remote_address        
  1047: 00000000000000000000000000000000:C001 00000000000000000000000000000000:0000 07 00000000:00000000 00:00000000 00000000     0        0 16554 2 0000000000000000 0
 `;
 
-test("what listens is read from the kernel's tables, not connections, nor clients that wait for an answer", () => {
+test("listening sockets are parsed, and established connections and UDP clients are skipped", () => {
   expect(parseSockets(tcp, "TCP")).toEqual([
     { protocol: "TCP", address: "0.0.0.0", port: 22 },
     { protocol: "TCP", address: "127.0.0.1", port: 631 },
@@ -25,7 +25,7 @@ test("what listens is read from the kernel's tables, not connections, nor client
   ]);
 });
 
-test("a server of this machine is found by its port", async () => {
+test("a local server's port is listed", async () => {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const address = server.address();

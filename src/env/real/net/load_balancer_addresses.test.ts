@@ -10,7 +10,7 @@ setDefaultTimeout(60_000);
 const works = spawnSync("unshare", ["-n", "true"]).status === 0;
 
 test.skipIf(!works)(
-  "an address is answered for, handed over and given up, and neighbours follow at once (needs root)",
+  "an address is claimed, moved and released, and neighbours' ARP caches follow at once (needs root)",
   () => {
     const walk = join(import.meta.dirname, "testdata", "addresses_scenario.ts");
     const ran = spawnSync("unshare", ["-n", process.execPath, walk], { encoding: "utf8" });
@@ -19,7 +19,7 @@ test.skipIf(!works)(
   },
 );
 
-test("an address belongs to the interface on whose network it is", () => {
+test("an address belongs to the interface whose subnet contains it", () => {
   const entry = (address: string, netmask: string, mac: string) =>
     ({ address, netmask, mac, family: "IPv4", internal: false, cidr: null }) as const;
   const interfaces = {
@@ -32,7 +32,7 @@ test("an address belongs to the interface on whose network it is", () => {
   expect([at("192.0.2.100"), at("10.0.0.2"), at("10.0.0.4")]).toEqual(["eth0", "eth1", undefined]);
 });
 
-test("what is no ARP of Ethernet and IPv4 is passed over", () => {
+test("packets that are not ARP for Ethernet and IPv4 are ignored", () => {
   const said = encodeArp(1, "02:00:00:00:00:0a", "192.0.2.100", "192.0.2.100");
   expect(decodeArp(said)).toEqual({ mac: "02:00:00:00:00:0a", address: "192.0.2.100" });
   expect(decodeArp(said.subarray(0, 27))).toBeUndefined();

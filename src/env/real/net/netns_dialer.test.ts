@@ -6,7 +6,7 @@ import { NetnsDialer } from "./netns_dialer.ts";
 const main = join(import.meta.dir, "../../../main.ts");
 const never = new AbortController().signal;
 
-test("what listens on a loopback address is reached through a door, by several at once, and its end of input too", async () => {
+test("the helper forwards concurrent connections and half-closes to a loopback listener", async () => {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     let said = "";
     socket.on("data", (bytes) => {

@@ -9,7 +9,7 @@ import { realClock } from "../clock.ts";
 import { until } from "../real.test_support.ts";
 import { createPluginSockets } from "./plugin_sockets.ts";
 
-test("sockets are found, heard of when they come and go, and told apart when they are made anew", async () => {
+test("sockets are listed and watched, and a re-created socket gets a new ID", async () => {
   const directory = mkdtempSync(join(tmpdir(), "wherry-plugins-"));
   const common = { clock: realClock, log: silentLog };
   const plugins = createPluginSockets(common);

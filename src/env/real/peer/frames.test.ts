@@ -26,7 +26,7 @@ function readAll(chunks: readonly Uint8Array[]): { type: number; payload: Uint8A
   return all;
 }
 
-test("messages come out as they went in, wherever the stream is cut", () => {
+test("messages are decoded unchanged, however the stream is split into chunks", () => {
   fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 12 }),
@@ -50,7 +50,7 @@ test("messages come out as they went in, wherever the stream is cut", () => {
   );
 });
 
-test("a payload that is kept holds no more than twice its size, and copies when sliced", () => {
+test("a payload retains at most twice its size, and slicing it copies", () => {
   const chunk = new Uint8Array(
     Buffer.concat([helloMessage, encodeMessage(message.data, new Uint8Array(10)), new Uint8Array(5000)]),
   );
@@ -63,14 +63,14 @@ test("a payload that is kept holds no more than twice its size, and copies when 
   expect(payloads[1]).toEqual(new Uint8Array(10));
 });
 
-test("nothing is read after the taker has had enough", () => {
+test("reading stops when the callback returns false", () => {
   const chunk = Buffer.concat([helloMessage, helloMessage, helloMessage]);
   let taken = 0;
   new MessageReader().read(chunk, () => ++taken < 2);
   expect(taken).toBe(2);
 });
 
-test("a stream that does not begin with a hello, or claims an impossible length, is refused before anything is stored", () => {
+test("a stream that does not begin with a hello, or has an invalid length, is rejected before buffering", () => {
   const header = (length: number, type: number) => {
     const bytes = Buffer.alloc(5);
     bytes.writeUInt32BE(length, 0);
@@ -84,7 +84,7 @@ test("a stream that does not begin with a hello, or claims an impossible length,
     expect(() => readAll([helloMessage, header(length, message.data)])).toThrow(ProtocolError);
 });
 
-test("a hello is read back; of another version only the version, and garbage is none", () => {
+test("a hello round-trips, another version yields only its version, and garbage is rejected", () => {
   expect(decodeHello(encodeHello(hello))).toEqual(hello);
   expect(decodeHello(encodeHello({ ...hello, clusterId: undefined }))).toEqual({ ...hello, clusterId: undefined });
   expect(decodeHello(encodeHello({ ...hello, version: 9 }).subarray(0, 6))?.version).toBe(9);

@@ -79,7 +79,7 @@ describe("the real link", () => {
     return raw;
   };
 
-  test("the log calls a peer by its name, and one that has none by its key", async () => {
+  test("the log identifies a peer by its name, or by its key if it has none", async () => {
     const [a, b] = [await open(low, [high.publicKeySha256]), await open(high, [low.publicKeySha256])];
     a.network.setPeers([{ publicKey: b.key, addresses: [addressOf(b)], name: "boat" }]);
     await connected(a, b);
@@ -87,7 +87,7 @@ describe("the real link", () => {
     expect(b.log.filter((line) => line.includes("peer connected"))).toEqual([expect.stringContaining(a.key)]);
   });
 
-  test("no clock locks a member out: certificates that are over or have not begun count as any", async () => {
+  test("expired and not yet valid certificates are accepted", async () => {
     const issued = async (year: number) => {
       const there = realPki({ ...realClock, now: () => Date.UTC(year, 5) }, realRandom);
       const request = { commonName: "n", usages: ["server", "client"] as const, validDays: 1 };
@@ -107,7 +107,7 @@ describe("the real link", () => {
   });
 
   test.skipIf(!canForge)(
-    "who shows another's certificate without its key is refused, as a client and as a server (needs node)",
+    "a certificate without its private key is rejected, from a client and from a server (needs node)",
     async () => {
       const a = await open(low, [high.publicKeySha256]);
       const forger = await startForger(high, a.network.port);
@@ -122,7 +122,7 @@ describe("the real link", () => {
     },
   );
 
-  test("strangers hear that they are not admitted, and nothing else", async () => {
+  test('unknown peers receive only "not admitted"', async () => {
     const a = await open(low, []);
     for (const identity of [undefined, high]) {
       const stranger = await rawPeer(a.network.port, identity);
@@ -135,7 +135,7 @@ describe("the real link", () => {
     expect(a.events).toEqual([]);
   });
 
-  test("an address that leads back to oneself is not a peer", async () => {
+  test("a member does not connect to itself", async () => {
     const a = await open(low, [low.publicKeySha256, high.publicKeySha256]);
     a.network.setPeers([
       { publicKey: low.publicKeySha256, addresses: [addressOf(a)] },
@@ -149,7 +149,7 @@ describe("the real link", () => {
     expect(a.events).toEqual([]);
   });
 
-  test("garbage ends the connection that it came over, and harms nothing else", async () => {
+  test("invalid data closes only the connection that sent it", async () => {
     const a = await open(low, [high.publicKeySha256]);
     const raw = (bytes: Uint8Array) =>
       new Promise<void>((resolve) => {
@@ -186,7 +186,7 @@ describe("the real link", () => {
     await connected(a, b);
   });
 
-  test("strangers that hold connections open without a word do not keep a member out", async () => {
+  test("idle unauthenticated connections do not lock a member out", async () => {
     const a = await open(low, [high.publicKeySha256]);
     let ended = 0;
     let begun = 0;
@@ -203,7 +203,7 @@ describe("the real link", () => {
     await connected(a, b);
   });
 
-  test("a peer that speaks another version is refused with a line that says so", async () => {
+  test("a peer with another protocol version is rejected and logged", async () => {
     const a = await open(low, [high.publicKeySha256]);
     const newer = await rawPeer(a.network.port, high);
     const hello = { version: 2, clusterId: 7n, instance: "", build: "" };
@@ -214,7 +214,7 @@ describe("the real link", () => {
     expect(a.log.some((line) => line.includes("rejected a peer") && line.includes("version 2"))).toBe(true);
   });
 
-  test("a peer that reads nothing costs others nothing, and us no more than its queue", async () => {
+  test("a peer that reads nothing delays no other peer, and its queue stays bounded", async () => {
     const other = await pki.createPeerIdentity("other");
     const a = await open(low, [high.publicKeySha256, other.publicKeySha256]);
     const b = await open(other, [low.publicKeySha256]);
@@ -241,7 +241,7 @@ describe("the real link", () => {
     expect(a.network.queuedBytes(high.publicKeySha256)).toBeLessThanOrEqual(maxQueuedBytes);
   });
 
-  test("silence is noticed and the peer found again; idleness is no silence, nor is a stall of one's own", async () => {
+  test("a silent peer is dropped and redialled, but idleness or a local stall does not drop it", async () => {
     const clock = fastClock(10);
     const a = await open(low, [high.publicKeySha256], clock);
     const b = await open(high, [low.publicKeySha256], clock);
@@ -265,7 +265,7 @@ describe("the real link", () => {
     expect(a.events).toEqual(["connected", "disconnected", "connected"]);
   });
 
-  test("a peer that falls silent while another connection of its waits is missed within three seconds all the same", async () => {
+  test("a silent peer is dropped after three seconds, even if a second connection is waiting", async () => {
     const { clock, tick } = tickedClock();
     const a = await open(low, [high.publicKeySha256], clock);
     // Neither connection responds to pings.
@@ -282,7 +282,7 @@ describe("the real link", () => {
     expect(silentMs).toBe(3000);
   });
 
-  test("silence is noticed also by one that writes just before it looks", async () => {
+  test("silence is detected even if a frame is sent before every tick", async () => {
     const fast = fastClock(10);
     // Send a frame before each timer fires, so that a write is always in flight.
     const clock: Clock = {
@@ -302,7 +302,7 @@ describe("the real link", () => {
     await until(() => a.events.length > 1, "the silence");
   });
 
-  test("a peer that is slow to take in what it is sent, and says nothing meanwhile, is not silent", async () => {
+  test("a peer that reads slowly and sends nothing is not dropped", async () => {
     const clock = fastClock(10);
     const a = await open(low, [high.publicKeySha256], clock);
     const slow = await greeted(a, high);
@@ -326,7 +326,7 @@ describe("the real link", () => {
     ["the side that decides", false],
     ["the side that follows", true],
   ] as const) {
-    test(`a process that starts anew behind a dead connection is taken at once, by ${role}`, async () => {
+    test(`a restarted peer replaces its dead connection at once, on ${role}`, async () => {
       const [mine, theirs] = reversed ? [high, low] : [low, high];
       // Without ticks the old connection never times out, so only the new instance ID can replace it.
       const a = await open(mine, [theirs.publicKeySha256], tickedClock().clock);
@@ -344,7 +344,7 @@ describe("the real link", () => {
       await until(() => again.frames.length === 1, "the frame");
     });
 
-    test(`one whose end of the connection is gone gets another one, though ${role} has not noticed`, async () => {
+    test(`a half-open connection is replaced although ${role} has not noticed the failure`, async () => {
       const [mine, theirs] = reversed ? [high, low] : [low, high];
       const a = await open(mine, [theirs.publicKeySha256]);
       const b = await open(theirs, [mine.publicKeySha256]);
@@ -363,7 +363,7 @@ describe("the real link", () => {
     });
   }
 
-  test("an identity that is none is an error, and no key is ever in the log", async () => {
+  test("an invalid identity is an error, and private keys are never logged", async () => {
     await expect(openNode({ ...low, privateKeyPem: high.privateKeyPem }, [])).rejects.toThrow(
       "Cannot use this server's peer certificate: the private key does not match the certificate",
     );

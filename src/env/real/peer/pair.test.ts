@@ -18,7 +18,7 @@ function pair(decides: boolean) {
   return { said, make, pair: made };
 }
 
-test("the side that decides uses the first connection, and drops a second one when the first lives", () => {
+test("the deciding side uses the first connection, and drops a second if the first responds", () => {
   const { said, make, pair: ours } = pair(true);
   const [one, two] = [make("c1"), make("c2")];
   ours.greeted(one);
@@ -30,7 +30,7 @@ test("the side that decides uses the first connection, and drops a second one wh
   expect(ours.inUse).toBe(one);
 });
 
-test("a connection that stops responding is replaced by the one that waits, after three ticks", () => {
+test("an unresponsive connection is replaced by the waiting one after three ticks", () => {
   const { said, make, pair: ours } = pair(true);
   ours.greeted(make("c1"));
   ours.greeted(make("c2"));
@@ -41,7 +41,7 @@ test("a connection that stops responding is replaced by the one that waits, afte
   expect(said.slice(2)).toEqual(["drop c1: the peer reconnected", "use c2"]);
 });
 
-test("the one that waits takes over at once when the one in use ends", () => {
+test("a waiting connection takes over at once when the one in use closes", () => {
   const { said, make, pair: ours } = pair(true);
   const one = make("c1");
   ours.greeted(one);
@@ -50,7 +50,7 @@ test("the one that waits takes over at once when the one in use ends", () => {
   expect(said).toEqual(["use c1", "probe c1", "use c2"]);
 });
 
-test("of two that wait the newer one stays", () => {
+test("only the newer of two waiting connections is kept", () => {
   const { said, make, pair: ours } = pair(true);
   ours.greeted(make("c1"));
   ours.greeted(make("c2"));
@@ -58,7 +58,7 @@ test("of two that wait the newer one stays", () => {
   expect(said).toEqual(["use c1", "probe c1", "drop c2: replaced by a newer connection", "probe c1"]);
 });
 
-test("a process that has started anew needs no proof that its old connection is dead", () => {
+test("a restarted peer replaces its old connection without a probe", () => {
   const { said, make, pair: ours } = pair(true);
   ours.greeted(make("c1"));
   ours.greeted(make("c2", "i2"));
@@ -93,7 +93,7 @@ test.each([true, false])(
   },
 );
 
-test("the other side uses what was chosen, and nothing before", () => {
+test("the other side uses a connection only after it is chosen", () => {
   const { said, make, pair: theirs } = pair(false);
   const [one, two] = [make("c1"), make("c2")];
   expect(theirs.isAlone).toBe(true);

@@ -17,7 +17,7 @@ const canCut = spawnSync("unshare", ["-n", "nft", "list", "tables"]).status === 
 const cut = z.object({ cut: z.string() });
 
 test.skipIf(!canCut)(
-  "a network that is cut, also one way, is noticed by both ends, who find each other again when it is whole (needs root and nft)",
+  "both peers detect a partition, even a one-way one, and reconnect when it heals (needs root and nft)",
   () => {
     const ran = spawnSync("unshare", ["-n", process.execPath, join(testdata, "partition_scenario.ts")], {
       encoding: "utf8",
@@ -76,7 +76,7 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
     });
   }
 
-  test.skipIf(!canForge)("who shows another's certificate without its key is refused (needs node)", async () => {
+  test.skipIf(!canForge)("a certificate without its private key is rejected (needs node)", async () => {
     const client = await startForger(mine, (await start([])).port);
     closers.push(() => client.stop());
     await until(() => refused("client", client), "the refusal of a client");

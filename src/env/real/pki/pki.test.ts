@@ -6,7 +6,7 @@ import { realPki } from "./pki.ts";
 
 const pki = realPki(realClock, realRandom);
 
-test("what is asked of a certificate is read back from it, and its authority has signed it", async () => {
+test("an issued certificate has the requested fields and is signed by its CA", async () => {
   const authority = await pki.createCa("wherry-ca", 10);
   const before = realClock.now();
   const issued = await pki.issue(authority, {
@@ -34,7 +34,7 @@ test("what is asked of a certificate is read back from it, and its authority has
   expect(certificate.ca).toBe(false);
 });
 
-test("a peer's identity signs itself, whatever the clock says, and names its key", async () => {
+test("a peer identity is self-signed, never expires, and has its key's hash", async () => {
   const identity = await pki.createPeerIdentity("n1");
   const facts = await pki.inspect(identity.certificatePem);
   expect(facts).toMatchObject({ commonName: "n1", notBefore: 0, publicKeySha256: identity.publicKeySha256 });
@@ -45,14 +45,14 @@ test("a peer's identity signs itself, whatever the clock says, and names its key
   expect(await pki.matches(identity)).toBe(true);
 });
 
-test("keys are told apart by their hash", async () => {
+test("different keys have different hashes", async () => {
   const [one, two] = [await pki.createCa("a", 1), await pki.createCa("a", 1)];
   const hash = async (pem: string) => (await pki.inspect(pem)).publicKeySha256;
   expect(await hash(one.certificatePem)).toBe(await hash(one.certificatePem));
   expect(await hash(one.certificatePem)).not.toBe(await hash(two.certificatePem));
 });
 
-test("a key matches its own certificate, no other, and nothing that cannot be read", async () => {
+test("a key matches only its own certificate, and invalid PEM matches nothing", async () => {
   const [one, two] = [await pki.createCa("a", 1), await pki.createCa("a", 1)];
   expect(await pki.matches(one)).toBe(true);
   expect(await pki.matches({ ...one, privateKeyPem: two.privateKeyPem })).toBe(false);
@@ -60,7 +60,7 @@ test("a key matches its own certificate, no other, and nothing that cannot be re
   expect(await pki.matches({ ...one, certificatePem: "torn" })).toBe(false);
 });
 
-test("a signing request gets a certificate for its own key, subject and names, and one that was changed is refused", async () => {
+test("a CSR gets a certificate with its key, subject and names, and a modified CSR is rejected", async () => {
   await import("reflect-metadata");
   const x509 = await import("@peculiar/x509");
   const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
@@ -109,7 +109,7 @@ test.each([
   ["1a0e", "system:masters"],
   // A UTF8String whose text is the hex DER of another string.
   ["0c21", "#0c0e73797374656d3a6d617374657273"],
-])("a request whose organisation would be another one in the certificate is refused (%s)", async (header, text) => {
+])("a CSR whose organisation would change in the certificate is rejected (%s)", async (header, text) => {
   await import("reflect-metadata");
   const x509 = await import("@peculiar/x509");
   const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
