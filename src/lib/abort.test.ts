@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { getEventListeners } from "node:events";
 import { abortedWith } from "./abort.ts";
 
-test("it is aborted with the other, for its reason, also when that was before", () => {
+test("the controller is aborted with the parent's reason, even if the parent was already aborted", () => {
   const outer = new AbortController();
   const early = abortedWith(outer.signal);
   expect(early.signal.aborted).toBe(false);
@@ -10,7 +10,7 @@ test("it is aborted with the other, for its reason, also when that was before", 
   expect([early.signal.reason, abortedWith(outer.signal).signal.reason]).toEqual(["the end", "the end"]);
 });
 
-test("aborted by itself, it leaves the other as it was", () => {
+test("aborting the controller removes its listener and does not abort the parent", () => {
   const { signal } = new AbortController();
   const own = abortedWith(signal);
   expect(getEventListeners(signal, "abort")).toHaveLength(1);

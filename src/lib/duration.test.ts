@@ -25,9 +25,9 @@ const cases: [number, string][] = [
   [2 * 365 * day + 35 * day, "2y35d"],
   [8 * 365 * day + 35 * day, "8y"],
 ];
-for (const [ms, text] of cases) test(`${ms} ms are told as ${text}`, () => expect(humanDuration(ms)).toBe(text));
+for (const [ms, text] of cases) test(`${ms} ms is formatted as ${text}`, () => expect(humanDuration(ms)).toBe(text));
 
-test("an age is unknown without a time", () => {
+test("the age is unknown without a valid timestamp", () => {
   expect(ageOf(undefined, 0)).toBe("<unknown>");
   expect(ageOf("never", 0)).toBe("<unknown>");
   expect(ageOf("2026-11-23T21:44:00Z", Date.parse("2026-11-23T21:44:05Z"))).toBe("5s");

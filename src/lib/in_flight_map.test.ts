@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { InFlightMap } from "./in_flight_map.ts";
 
-test("it holds what a Map would, in the order of the numbers", () => {
+test("InFlightMap behaves like a Map sorted by key", () => {
   const numbers = fc.uniqueArray(fc.nat(100));
   fc.assert(
     fc.property(numbers, fc.array(fc.nat(100)), (numbers, gone) => {

@@ -17,7 +17,7 @@ const canonical = (text: string) => {
 };
 
 describe("addresses", () => {
-  test("are printed as RFC 5952 wants it", () => {
+  test("are formatted as RFC 5952 requires", () => {
     const cases: [string, string][] = [
       ["10.0.0.1", "10.0.0.1"],
       ["2001:DB8:0:0:0:0:0:1", "2001:db8::1"],
@@ -32,7 +32,7 @@ describe("addresses", () => {
     for (const [text, expected] of cases) expect(canonical(text)).toBe(expected);
   });
 
-  test("are the same for us and for the platform", () => {
+  test("are formatted as the runtime's URL parser formats them", () => {
     const group = fc.constantFrom("0", "0", "0", "1", "ab", "0db8", "FFFF");
     fc.assert(
       fc.property(fc.array(group, { minLength: 8, maxLength: 8 }), (groups) => {
@@ -43,7 +43,7 @@ describe("addresses", () => {
     );
   });
 
-  test("of young kinds must be written in the one right way", () => {
+  test("must be canonical under strict validation", () => {
     expect(strictIpProblems("10.0.0.1")).toEqual([]);
     expect(strictIpProblems("2001:DB8::1")).toEqual(['must be in canonical form ("2001:db8::1")']);
     expect(strictIpProblems("::ffff:10.0.0.1")).toEqual(["must not be an IPv4-mapped IPv6 address"]);
@@ -55,7 +55,7 @@ describe("addresses", () => {
 });
 
 describe("networks", () => {
-  test("know what lies strictly inside of them", () => {
+  test("can be tested for being a strict subnet", () => {
     const inside = (inner: string, outer: string) => {
       const [a, b] = [parseCidr(inner), parseCidr(outer)];
       return a !== undefined && b !== undefined && isStrictSubnet(a, b);
@@ -67,7 +67,7 @@ describe("networks", () => {
     expect(inside("10.0.0.0/24", "::/0")).toBe(false);
   });
 
-  test("that are taken and yet odd are warned of", () => {
+  test("get a warning if they are valid but not canonical", () => {
     expect(cidrWarnings("10.0.0.0/24", "x")).toEqual([]);
     expect(cidrWarnings("10.0.0.1/24", "x")).toEqual([
       'x: CIDR value "10.0.0.1/24" is ambiguous in this context (should be "10.0.0.0/24" or "10.0.0.1/32"?)',

@@ -61,7 +61,7 @@ describe("kubectl's JSONPath", () => {
     expect(render("<{.a}>", { a: null })).toBe("<>");
   });
 
-  test("an index beyond the end is an error that says both", () => {
+  test("an index out of bounds reports the index and the length", () => {
     expect(() => render("{.items[7]}")).toThrow("array index out of bounds: index 7, length 2");
   });
 
@@ -73,20 +73,20 @@ describe("kubectl's JSONPath", () => {
     "{.items[?(@.a=b)]}",
     "{.items[x]}",
   ])
-    test(`${template} is refused with its place`, () => {
+    test(`${template} is rejected with the error's position`, () => {
       expect(() => render(template)).toThrow(JsonPathError);
       expect(() => render(template)).toThrow(/at character \d+/);
     });
 });
 
 test.each(["{.a)}", "{.a ]}", "{.a=}", "{range .a}{.b!}{end}"])(
-  "%s is refused: its path ends where nothing can follow",
+  "%s is rejected because of the character after its path",
   (template) => {
     expect(() => jsonPath(template)).toThrow("needs a path");
   },
 );
 
-test("a path that finds everything again and again is given up", () => {
+test("a path that matches too many values is aborted", () => {
   let value: unknown = {};
   for (let depth = 0; depth < 300; depth++) value = { a: value };
   expect(() => jsonPath("{..*..*..*..*}")(value)).toThrow("more than 1000000 values");

@@ -26,7 +26,7 @@ const entries = [
   [{ path: "ship/link", type: "symlink", mode: 0o777, size: 0, target: `../${long}` }, ""] as const,
 ];
 
-test.each([1, 700, 1 << 20])("what was written is read, in pieces of %d bytes", async (size) => {
+test.each([1, 700, 1 << 20])("an archive round-trips when read in chunks of %d bytes", async (size) => {
   const read: unknown[] = [];
   for await (const { content, ...header } of readTar(inPieces(archiveOf(entries), size))) {
     const pieces: Uint8Array[] = [];
@@ -42,7 +42,7 @@ test.each([1, 700, 1 << 20])("what was written is read, in pieces of %d bytes", 
   expect(read).toEqual(entries.map(([h, text]) => [h.path, h.type, h.mode, h.target ?? "", text]));
 });
 
-test("content that nobody reads to its end is passed over", async () => {
+test("unread content is skipped", async () => {
   const paths: string[] = [];
   for await (const { path, content } of readTar(
     inPieces(archiveOf([file("a", "x".repeat(2000)), file("b", "y")]), 300),
@@ -53,7 +53,7 @@ test("content that nobody reads to its end is passed over", async () => {
   expect(paths).toEqual(["a", "b"]);
 });
 
-test("an archive that is cut off, or none, is an error", async () => {
+test("a truncated or invalid archive is an error", async () => {
   const read = async (archive: Uint8Array) => {
     for await (const _ of readTar(inPieces(archive, 100)));
   };

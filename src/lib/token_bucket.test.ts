@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { TokenBucket } from "./token_bucket.ts";
 
-test("so many at once, so many a second, and never more than the burst", () => {
+test("the bucket allows a burst, refills at its rate, and never exceeds the burst", () => {
   let now = 0;
   const bucket = new TokenBucket(10, 2, () => now);
   const takeAll = () => {

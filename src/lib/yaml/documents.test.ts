@@ -16,11 +16,11 @@ const causes: readonly [string, string, string][] = [
   ],
   ["one after the first key", "kind:\u00a0ConfigMap\ndata: {}\n", 'line 1: "kind:" is followed by a no-break space'],
 ];
-test.each(causes)("%s is named as the cause", async (_, text, cause) => {
+test.each(causes)("%s is reported as the cause", async (_, text, cause) => {
   expect(await yamlDocuments(text)).toEqual([{ problem: expect.stringContaining(cause) }]);
 });
 
-test("a text that holds such marks itself is read", async () => {
+test("fences and no-break spaces inside a string are accepted", async () => {
   const [document] = await yamlDocuments("a: |\n  ```\n  price:\u00a05\nb: 'price:\u00a05'\n");
   expect(document).toEqual({ value: { a: "```\nprice:\u00a05\n", b: "price:\u00a05" } });
 });

@@ -4,7 +4,7 @@ import { kubernetesTags } from "./numbers.ts";
 
 const read = (word: string): unknown => parse(`a: ${word}`, { version: "1.1", customTags: kubernetesTags }).a;
 
-test("numbers are what kubectl takes for some", () => {
+test("numbers are parsed as kubectl parses them", () => {
   const numbers = {
     "0755": 493,
     "0o17": 15,
@@ -21,7 +21,7 @@ test("numbers are what kubectl takes for some", () => {
   expect(read(".inf")).toBe(Number.POSITIVE_INFINITY);
 });
 
-test("words that only begin like numbers are texts, as dates and times are", () => {
+test("dates, times and other scalars that only begin like numbers are strings", () => {
   for (const word of [
     ".",
     "..",
