@@ -77,7 +77,7 @@ const job = (type: string, minutesAgo: number) => ({
 
 /** A healthy Deployment with one pod and a Service, except for what is given. */
 function cluster(given: object) {
-  // Sound: no other fields are read.
+  // The cast is safe, because no other fields are read.
   const objects = {
     ...{ statefulSets: [], daemonSets: [], jobs: [], cronJobs: [], ingresses: [] },
     deployments: deployment(1),

@@ -41,11 +41,11 @@ export interface Health {
   readonly wanted: number;
   /** Why the app is degraded, down or failed. It never quotes logs, probes or settings, which may hold secrets. */
   readonly reason: string | undefined;
-  /** The app's pods, without failed ones that a later pod or Job has made up for. */
+  /** The app's pods, except for failed ones that a later pod or Job has superseded. */
   readonly pods: readonly Observed<Pod>[];
   /** Those of `pods` that are failing, and not just starting. */
   readonly failingPods: readonly Observed<Pod>[];
-  /** What keeps clients from reaching the pods. */
+  /** The problems that prevent clients from reaching the pods. */
   readonly unreachable: readonly Cause[];
   /** Undefined if all pods have the current template. */
   readonly rollout?: RolloutStatus | undefined;
@@ -163,7 +163,7 @@ function hasNoPodYet({ spec, status }: Observed<Job>): boolean {
   return !isHeld && !hasEnded && !status.active && !status.succeeded && !status.failed;
 }
 
-/** The newest Job that has ended, because a successful run makes up for earlier failures. */
+/** The newest finished Job, because a successful run supersedes earlier failures. */
 function lastEndedJob(jobs: readonly Observed<Job>[]) {
   for (const job of jobs.toSorted((a, b) => createdMs(b) - createdMs(a))) {
     const end = job.status.conditions?.find(

@@ -28,7 +28,7 @@ const waiting = {
 
 function found(given: object) {
   const none = { deployments: [], statefulSets: [], daemonSets: [], jobs: [], pods: [] };
-  // Sound: no other fields are read.
+  // The cast is safe, because no other fields are read.
   return applicationFindings({ ...none, ...given } as unknown as Applications);
 }
 

@@ -106,7 +106,7 @@ function unmanagedPodFindings(pod: Observed<Pod>): Finding[] {
   ];
 }
 
-/** Of a CronJob's the newest counts: the one that went well after another one has made up for it. */
+/** Only a CronJob's newest finished Job counts, because a successful run supersedes earlier failures. */
 function jobFindings(jobs: readonly Observed<Job>[]): Finding[] {
   const byMaker = Map.groupBy(jobs, ({ metadata: { namespace, name, ownerReferences = [] } }) => {
     const maker = ownerReferences.find(({ controller }) => controller === true)?.name;

@@ -33,7 +33,7 @@ export interface ClusterObjects {
 type Metadata = DeepReadonly<ObjectMeta>;
 
 export interface ClusterApp {
-  /** "deployment", as in commands. */
+  /** The resource name in commands, such as "deployment". */
   readonly word: string;
   readonly kind: string;
   readonly namespace: string;
@@ -41,10 +41,10 @@ export interface ClusterApp {
   readonly uid: string;
   readonly metadata: Metadata;
   readonly createdAt: string;
-  /** Of the pod template. */
+  /** The pod template's labels. */
   readonly labels: Readonly<Record<string, string>>;
   readonly template: DeepReadonly<PodSpec>;
-  /** Undefined: one for each node, or as many as a Job needs. */
+  /** Undefined for kinds without a replica count, such as DaemonSets and Jobs. */
   readonly replicas: number | undefined;
   readonly pods: readonly Observed<Pod>[];
   /** The names of its ReplicaSets and Jobs. */
@@ -166,7 +166,7 @@ function workloadsOf(objects: ClusterObjects): Workload[] {
       replicas: 0,
     })),
     ...objects.jobs.map(({ metadata, spec }) => ({ kind: "Job", metadata, template: spec.template })),
-    // A deploy reports the failure of a pod that pulls its images.
+    // Image-pull pods are skipped, because the deploy that created them reports their failures.
     ...objects.pods
       .filter(({ metadata }) => metadata.labels?.[imagePullLabel] === undefined)
       .map(({ metadata, spec }) => ({ kind: "Pod", metadata, template: { metadata, spec } })),

@@ -36,10 +36,10 @@ export interface ClusterSnapshot {
       }
     | undefined;
   readonly nodes: readonly Observed<Node>[];
-  /** Of the nodes; each says by its node's clock when it was renewed. */
+  /** The nodes' Leases. Each renewal time comes from its node's clock. */
   readonly leases: readonly Observed<Lease>[];
   readonly pods: readonly Observed<Pod>[];
-  /** The pods that count against their app's health. Default: every pod that is not well. */
+  /** The pods that count against their app's health. Defaults to all failing pods. */
   readonly failingPods?: readonly Observed<Pod>[] | undefined;
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
@@ -77,7 +77,7 @@ export function clusterFindings(snapshot: ClusterSnapshot): Finding[] {
   ];
 }
 
-/** Ports of the machines that pods and Services ask for. */
+/** The host ports that pods and Services request. */
 export function sharedPorts({ pods, services }: ClusterSnapshot): number[] {
   const ofPods = pods
     .filter(({ spec }) => spec.hostNetwork !== true)
@@ -252,7 +252,7 @@ function backupFindings({ backups, servers }: ClusterSnapshot): Finding[] {
   ];
 }
 
-/** So many are named one by one. */
+/** The number of failing pods that get their own finding. */
 const most = 5;
 
 function podFindings({ pods, failingPods = pods, nowMs }: ClusterSnapshot): Finding[] {
@@ -285,7 +285,7 @@ function podFindings({ pods, failingPods = pods, nowMs }: ClusterSnapshot): Find
   return findings;
 }
 
-/** What has been there for less than two minutes may just be starting. */
+/** An object younger than two minutes may just be starting. */
 const isYoung = ({ creationTimestamp }: { readonly creationTimestamp: string }, nowMs: number) =>
   nowMs - (timeMs(creationTimestamp) ?? 0) < 120_000;
 
@@ -298,7 +298,7 @@ function claimFindings({ claims, pods, nowMs }: ClusterSnapshot): Finding[] {
           metadata.namespace === namespace &&
           spec.volumes?.some((volume) => volume.persistentVolumeClaim?.claimName === name),
       );
-      // One that nobody uses may wait for its first pod.
+      // An unused claim may be waiting for its first consumer.
       if (users.length === 0 && status.phase !== "Lost") return [];
       return [
         {

@@ -6,7 +6,7 @@ export function command(words: readonly string[], namespace?: string | undefined
   return ["wherry", ...all].map(quoted).join(" ");
 }
 
-/** One word for a shell. */
+/** Quotes one shell argument if necessary. */
 export function quoted(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }

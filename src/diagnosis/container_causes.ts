@@ -90,7 +90,7 @@ function evicted({ status, spec }: Observed<Pod>): Cause {
   };
 }
 
-/** Back to what was there before, where that was another one. */
+/** Suggests a rollback if the previous revision had a different image. */
 function goBack({ workload }: Observation, differs: (image: string | undefined) => boolean, name: string) {
   const before = workload?.revisions.at(-2)?.template.containers.find((one) => one.name === name)?.image;
   if (workload === undefined || before === undefined || !differs(before)) return undefined;
@@ -175,7 +175,7 @@ function pullProblem(pod: Observed<Pod>, image: string, evidence: string): Cause
   return undefined;
 }
 
-/** The node cannot provide something that the pod asks for, such as its runtime. */
+/** The node cannot provide something that the pod requires, such as its runtime. */
 function cannotStart(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   const { waiting } = status.state ?? {};
   const hasSandbox = pod.status.conditions?.some(
@@ -243,7 +243,7 @@ function fullDisk(observation: Observation, pod: Observed<Pod>, status: Status):
 
 type Volume = NonNullable<Observed<Pod>["spec"]["volumes"]>[number];
 
-/** The one of which a line names a path, the deepest first. */
+/** The volume that contains a path mentioned in the log line. The deepest mount wins. */
 function volumeIn(line: string, { spec }: Observed<Pod>, container: string): Volume | undefined {
   const { volumeMounts = [] } =
     [...(spec.initContainers ?? []), ...spec.containers].find(({ name }) => name === container) ?? {};

@@ -17,7 +17,7 @@ interface Given {
   readonly observation?: object;
 }
 
-/** An application "shop" of one pod on the node "n1", with what is given in place of what is well. */
+/** An app "shop" with one pod on the node "n1". It is healthy, except for the given overrides. */
 function shop({ container, spec, status, containerStatus, events = [], observation }: Given): Observation {
   const app = { name: "app", image: "shop:1", ...container };
   const ready = containerStatus === undefined && status === undefined;
@@ -54,7 +54,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
     nowMs,
     subject: { kind: "Deployment", word: "deployment", name: "shop", namespace: "default" },
     workload,
-    // Sound: the diagnosis reads no other fields.
+    // The casts are safe, because the diagnosis reads no other fields.
     pods: [pod as unknown as Observed<Pod>],
     events: told as unknown as readonly Observed<Event>[],
     nodes: [node],
@@ -81,7 +81,7 @@ const service = (selector: object, port: object) => ({
 });
 const unplaced = { spec: { nodeName: undefined } };
 
-/** Ten applications that do not work; each with its cause, and the command that mends it. */
+/** Broken applications, each with its expected cause and the suggested command. */
 const broken: readonly (readonly [name: string, given: Given, id: string, command: string])[] = [
   [
     "an image that does not exist",
@@ -295,7 +295,7 @@ test("an application that runs again tells what happened days ago, and what it w
   expect(found.lastLogLines).toEqual([
     { pod: "shop-7d8c7dc949-lcp6p", container: "app", lines: ["no database"], endedMs: nowMs - 3000 * 60_000 },
   ]);
-  // What failed then says nothing of the cause of today.
+  // A past failure is not reported as a current cause.
   const refused = { ...crash("shop-7", "FailedCreate"), involvedObject: { kind: "ReplicaSet", name: "shop-7" } };
   expect(diagnose(shop({ observation: { past: [refused] } })).causes).toEqual([]);
 });

@@ -41,7 +41,7 @@ export function diagnose(given: Observation): Diagnosis {
   const creation = creationCauses(observation);
   const found =
     subject.kind === "Node"
-      ? // What is on a node that is lost fails because of it.
+      ? // If the node has a problem, its pods' failures are only consequences.
         firstOf([...nodeCauses(observation), ...volumes, ...stuck], failingPods(observation))
       : [
           ...volumes,
@@ -89,7 +89,7 @@ function appState({ state, ready, wanted }: Health, kind: string): string {
   return hasNoPods ? state : `${ready} of ${wanted} pods ready`;
 }
 
-/** What its status says is what was so when its node was last heard of. */
+/** Whether the pod's node is unreachable, in which case the pod's status is stale. */
 function isUnheard({ nodes }: Observation, { spec }: Observed<Pod>): boolean {
   const node = nodes.find(({ metadata }) => metadata.name === spec.nodeName);
   return node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "Unknown") === true;
@@ -104,7 +104,7 @@ function nodeState({ nodes, subject }: Observation, ready: number, pods: readonl
 const firstOf = (...lists: readonly (readonly Cause[])[]) => lists.find((list) => list.length > 0) ?? [];
 const podCount = (count: number) => `${count} pod${count === 1 ? "" : "s"}`;
 
-/** Each has its own cause: who asks about the node is told where to go on. */
+/** Each pod has its own cause, so a node's diagnosis only lists them and suggests the next command. */
 function failingPods({ pods, nowMs }: Observation): Cause[] {
   const failing = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
   const [first] = failing;
@@ -123,7 +123,7 @@ function failingPods({ pods, nowMs }: Observation): Cause[] {
   ];
 }
 
-/** Pods that have only just been made, most often. */
+/** The fallback if no cause was found. Most often the pods have only just been created. */
 function unknown({ subject, workload }: Observation, worst: Observed<Pod> | undefined, health?: Health): Cause {
   if (health?.state === "failed" && subject.kind !== "Pod")
     return {

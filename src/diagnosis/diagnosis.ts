@@ -13,7 +13,7 @@ export interface Diagnosis {
   readonly causes: readonly Cause[];
   /** What happened, the oldest first. */
   readonly timeline: readonly Step[];
-  /** Containers of the pods that are worst off, with their limits and what they use. */
+  /** The containers of the pod in the worst state, with their limits and usage. */
   readonly containers: readonly string[];
   readonly lastLogLines: readonly LastLogLines[];
 }
@@ -63,9 +63,9 @@ export type CauseId =
 
 export interface Cause {
   readonly id: CauseId;
-  /** One sentence, without a stop. */
+  /** One sentence, without a final period. */
   readonly summary: string;
-  /** What shows it, in the words of who said it. */
+  /** Supporting detail, usually quoted from an event, a status or a log. */
   readonly evidence?: string | undefined;
   readonly remedy: Remedy;
 }
@@ -78,7 +78,7 @@ export interface Remedy {
 export interface Step {
   readonly atMs: number;
   readonly text: string;
-  /** How often it happened until then. */
+  /** How often the step occurred. `atMs` is the last occurrence. */
   readonly count: number;
 }
 

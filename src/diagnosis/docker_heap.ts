@@ -4,7 +4,7 @@ import type { Finding } from "./finding.ts";
 /** By default, Go lets a heap grow by 100 % between collections. A memory limit would not suit every number of pods. */
 export const dockerGogc = 25;
 
-/** An offer before the installation, when restarting Docker costs least. */
+/** Suggested before installation, when restarting Docker is least disruptive. */
 export function dockerHeapFindings({ docker, dockerSetsGogc, units }: HostDiagnostics): Finding[] {
   if ("problem" in docker || dockerSetsGogc !== false || units === undefined || units.docker === "absent") return [];
   const write = `mkdir -p $d && printf '[Service]\\nEnvironment=GOGC=${dockerGogc}\\n' > $d/wherry-memory.conf`;

@@ -8,11 +8,14 @@ import { lastSeenMs } from "./pod_view.ts";
 
 type Concerned = Pick<Observation, "subject" | "workload" | "pods" | "claims">;
 
-/** What ReplicaSets and pods have behind the name of what made them; those of a StatefulSet and a CronJob have numbers. */
+/**
+ * Matches the suffixes that controllers append to their own name: random characters for ReplicaSets and pods, and
+ * numbers for a StatefulSet's pods and a CronJob's Jobs.
+ */
 const drawn = "[bcdf-hj-np-tv-xz24-9]";
 const behindName = new RegExp(`^(-${drawn}{5,10})?-${drawn}{5}$|^-${drawn}{8,10}$|^-\\d+(-${drawn}{5})?$`);
 
-/** Whether events about a name tell of the subject: of itself, of what it consists of, or of what did before. */
+/** Returns a test for whether a name belongs to the subject, or to one of its current or former dependents. */
 export function concerns({ subject, workload, pods, claims }: Concerned): (name: string) => boolean {
   const names = new Set([
     subject.name,
@@ -29,7 +32,7 @@ export const isCrash = ({ reason }: Observed<Event>) => reason === crashReason;
 
 const mostWords = 2;
 
-/** Last lines of containers that ended long ago, the latest first. */
+/** The last log lines of past crashes, newest first, except for containers that are already reported. */
 export function pastLogLines(observation: Observation, told: readonly LastLogLines[]): LastLogLines[] {
   const isOwn = concerns(observation);
   return observation.past

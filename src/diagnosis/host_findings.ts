@@ -20,13 +20,13 @@ export function hostFindings(hostInfo: HostDiagnostics, sharedPorts: readonly nu
   ];
 }
 
-/** What `wherry up` takes unless it is told otherwise. */
+/** The default address ranges of `wherry up`, each with its flag and an alternative. */
 const ranges = [
   ["10.42.0.0/16", "--cluster-cidr", "10.52.0.0/16", "pods"],
   ["10.43.0.0/16", "--service-cidr", "10.53.0.0/16", "Services"],
 ] as const;
 
-/** What else matters before there is a node on the machine. */
+/** Additional checks for a host on which Wherry is not installed yet. */
 export function beforeInstallFindings(hostInfo: HostDiagnostics): Finding[] {
   const taken = ranges.flatMap(([range, flag, other, what]): Finding[] => {
     const route = hostInfo.routes.find((one) => overlap(one, range));
@@ -70,9 +70,9 @@ function severityOf(free: number, high: number, medium: number): Severity | unde
   return free < high ? "high" : free < medium ? "medium" : undefined;
 }
 
-/** Below the first share of free room the kubelet has begun to end pods, or soon will. */
+/** At the thresholds for high severity, the kubelet is evicting pods or soon will. */
 export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInodes }: DiskDiagnostics): Finding[] {
-  // What people built and brought here themselves `docker image prune` would take too.
+  // `docker image prune` is not suggested, because it would also delete images that users built or pushed here.
   const clear = (counting: string) => ({
     command: `wherry images prune   # then check: du ${counting} --max-depth=2 ${path} | sort -h | tail`,
     autoFixable: false,
@@ -187,7 +187,7 @@ function dockerFindings({ docker, dockerSettings, units }: HostDiagnostics): Fin
         settings === undefined
           ? `\${EDITOR:-vi} /etc/docker/daemon.json && ${reload}   # "live-restore": true`
           : `mkdir -p /etc/docker && printf '%s\\n' '${settings}' > /etc/docker/daemon.json && ${reload}`,
-      // Without systemd nobody knows whether that file is the one that this Docker reads.
+      // Without systemd, it is unknown whether this Docker reads that file.
       autoFixable: settings !== undefined && units !== undefined,
     },
   ];
@@ -236,7 +236,7 @@ function shimFindings({ docker }: HostDiagnostics): Finding[] {
   ];
 }
 
-/** What is there already stays. undefined: it cannot be read, or cannot stand in a command. */
+/** Adds live-restore to the existing settings. Undefined if they are invalid or cannot be single-quoted. */
 function withLiveRestore(settings: string): string | undefined {
   if (settings.includes("'")) return undefined;
   try {
@@ -279,13 +279,13 @@ function inotifyFindings({ inotify }: HostDiagnostics): Finding[] {
   ];
 }
 
-/** Those that `wherry up` opens, and for what. */
+/** The ports that `wherry up` listens on, and their purposes. */
 const ownPorts: readonly (readonly [port: number, what: string])[] = [
   [6443, "the API"],
   [2380, "traffic between servers"],
   [10250, "metrics and logs"],
 ];
-/** As the kernel names Wherry's processes, and the program by which the sources are run. */
+/** The process names of Wherry, and of Bun when Wherry runs from source. */
 const ownPrograms = /wherry|^bun/;
 
 function portFindings({ listening }: HostDiagnostics, sharedPorts: readonly number[]): Finding[] {

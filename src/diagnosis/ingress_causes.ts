@@ -1,4 +1,4 @@
-/** Problems of the Ingresses in front of an app: a refused host, a backend port that does not exist, or no certificate. */
+/** Problems of an app's Ingresses: a rejected host, a backend port that does not exist, or no certificate. */
 
 import type { Observed } from "../kinds/kind.ts";
 import { refusalEndedReason, refusalReasons, refusalRepeatMs } from "../kinds/networking/host_record.ts";
@@ -27,7 +27,9 @@ export function ingressProblems(input: Reachability): Problem[] {
   ]);
 }
 
-/** Reads the leader's verdict from events, because a namespace's users cannot see who else names the host. */
+/**
+ * Reads the leader's decision from events, because a namespace's users cannot see which other Ingress uses the host.
+ */
 function refusal({ events = [], nowMs }: Reachability, { metadata, status }: Observed<Ingress>): Problem[] {
   const { name, namespace, uid } = metadata;
   const [last] = events

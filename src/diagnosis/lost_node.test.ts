@@ -45,7 +45,7 @@ function examine(given: object) {
     ...{ usage: [], leases: [], certificates: [], pods: [] },
     ...given,
   };
-  // Sound: no other fields are read.
+  // The casts are safe, because no other fields are read.
   const { causes } = diagnose(state as unknown as Observation);
   const findings = clusterFindings(state as unknown as ClusterSnapshot).filter(({ id }) => /Stuck|Volume/.test(id));
   return { cause: causes[0], ids: causes.map(({ id }) => id), findings };

@@ -17,17 +17,17 @@ import type { SourceView } from "./source_view.ts";
 export interface Observation {
   readonly nowMs: number;
   readonly subject: Subject;
-  /** The subject itself where it makes pods, else what made the pod that it is. */
+  /** The subject if it is a workload, or the workload that owns it if it is a pod. */
   readonly workload: WorkloadView | undefined;
   readonly pods: readonly Observed<Pod>[];
-  /** Of the namespace, and for a node those about it. */
+  /** The namespace's events. For a node, the events about that node. */
   readonly events: readonly Observed<Event>[];
-  /** The same of the last days, and of what is gone; empty where nobody keeps that. */
+  /** The same events from the history of recent days, including deleted objects. Empty if there is no history. */
   readonly past: readonly Observed<Event>[];
   readonly nodes: readonly Observed<Node>[];
-  /** Those that lead to the pods, and those that are named as the subject is. */
+  /** The Services that select the pods or have the subject's name. */
   readonly services: readonly Observed<Service>[];
-  /** In front of those Services. */
+  /** The Ingresses that route to those Services. */
   readonly ingresses?: readonly Observed<Ingress>[];
   readonly closedRoutes?: readonly ClosedRoute[];
   /** The Secrets of the type kubernetes.io/tls. Undefined if they were not read. */
@@ -37,13 +37,13 @@ export interface Observation {
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
   readonly storageClasses: readonly Observed<StorageClass>[];
-  /** ConfigMaps and Secrets that the pods name and that are there. */
+  /** The ConfigMaps and Secrets that the pods reference and that exist. */
   readonly settings: readonly Setting[];
-  /** What the containers wrote last before they ended. */
+  /** The last log lines of terminated containers. */
   readonly lastLogLines: readonly LastLogLines[];
-  /** Ports of pods at which nobody listens, though a Service leads there. */
+  /** Pod ports that a Service targets, but on which nothing listens. */
   readonly closedPorts: readonly PodPort[];
-  /** What containers use at this moment. */
+  /** The containers' current resource usage. */
   readonly usage: readonly ContainerUsage[];
   /** All Git sources. Those of other apps are ignored. */
   readonly sources?: readonly SourceView[] | undefined;
@@ -51,24 +51,24 @@ export interface Observation {
 
 export interface Subject {
   readonly kind: string;
-  /** As commands call it: "deployment", "pod". */
+  /** The resource name in commands, such as "deployment" or "pod". */
   readonly word: string;
   readonly name: string;
-  /** Undefined: a node. */
+  /** Undefined for a node. */
   readonly namespace: string | undefined;
 }
 
-/** What makes pods, whatever its kind. */
+/** A workload of any kind. */
 export interface WorkloadView extends Subject {
   readonly uid: string;
   readonly createdAt?: string | undefined;
-  /** undefined: as many as there are nodes, or as a Job has to do. */
+  /** Undefined for kinds without a replica count, such as DaemonSets and Jobs. */
   readonly replicas: number | undefined;
   readonly template: DeepReadonly<PodSpec>;
   readonly labels: Readonly<Record<string, string>>;
-  /** Its ReplicaSets, Jobs and the like, whose events are its own. */
+  /** The names of its ReplicaSets, Jobs and similar dependents, whose events count as the workload's. */
   readonly parts: readonly string[];
-  /** How its pods were described before, oldest first, the present one last; empty where nobody keeps that. */
+  /** Its pod templates, from the oldest to the current one. Empty if the kind has no revision history. */
   readonly revisions: readonly Revision[];
   readonly rollout?: RolloutStatus | undefined;
 }
@@ -94,7 +94,7 @@ export interface Setting {
   readonly kind: "ConfigMap" | "Secret";
   readonly name: string;
   readonly createdMs: number;
-  /** When somebody wrote it last; undefined: nobody knows. */
+  /** The time of the last write, if it is known. */
   readonly changedMs: number | undefined;
 }
 
@@ -112,7 +112,7 @@ export interface LastLogLines {
   readonly pod: string;
   readonly container: string;
   readonly lines: readonly string[];
-  /** Of one that ended long ago. */
+  /** When the container terminated. Set only for lines from the event history. */
   readonly endedMs?: number;
 }
 

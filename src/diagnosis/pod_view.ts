@@ -43,18 +43,18 @@ export function statusesOf({ status }: Observed<Pod>): readonly Status[] {
   return [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
 }
 
-/** How a container ended last; undefined: it never did. */
+/** The container's last termination, if any. */
 export function lastTermination({ state, lastState }: Status): Termination | undefined {
   return state?.terminated ?? lastState?.terminated;
 }
 
-/** It ended and should not have, or it ends again and again. */
+/** True if the container exited with an error or is in a crash loop. */
 export function crashed(status: Status): boolean {
   const ending = lastTermination(status);
   return ending !== undefined && (ending.exitCode !== 0 || status.state?.waiting?.reason === "CrashLoopBackOff");
 }
 
-/** So long after a restart a container that is ready may well end again. */
+/** For this long after a restart, a container counts as failing even if it is ready. */
 export const watchfulMs = 10 * 60_000;
 
 export function isContainerFailing(status: Status, nowMs: number): boolean {

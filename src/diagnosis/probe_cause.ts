@@ -23,7 +23,7 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
     unhealthy?.message ?? "",
   ) ?? [undefined, undefined];
   if (which !== "Liveness" && which !== "Readiness" && which !== "Startup") return undefined;
-  // A container that has ended by itself answers no probe either.
+  // Probes also fail if the container exited by itself, but they are not the cause then.
   const ended = status.state?.terminated ?? status.lastState?.terminated;
   const killed = eventsOf(observation, "Pod", pod.metadata.name, "Killing").some(({ message = "" }) =>
     message.includes("probe"),
@@ -47,7 +47,9 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
   };
 }
 
-/** What the probe asks for; and its port, where the container says that it listens at others. */
+/**
+ * Describes the probe. `wrongPort` is set if the connection was refused and the container declares only other ports.
+ */
 function portOf(
   { ports = [] }: DeepReadonly<Container>,
   probe: NonNullable<DeepReadonly<Container>["livenessProbe"]>,

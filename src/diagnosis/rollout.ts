@@ -22,7 +22,7 @@ export function rolloutOf(
   nowMs: number,
 ): RolloutStatus | undefined {
   if (kind !== "Deployment" && kind !== "StatefulSet" && kind !== "DaemonSet") return undefined;
-  // Sound: the server has checked the object against the schema of its kind.
+  // The cast is safe, because the server has validated the object against its kind's schema.
   const workload = object as Observed<Deployment> | Observed<StatefulSet> | Observed<DaemonSet>;
   const { metadata, status } = workload;
   if (metadata.generation === undefined || metadata.deletionTimestamp !== undefined) return undefined;

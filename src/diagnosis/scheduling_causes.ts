@@ -117,7 +117,7 @@ function claimCauses(observation: Observation): Cause[] {
     const wanted = claim.spec.storageClassName;
     const unknown = wanted !== undefined && wanted !== "" && !classes.includes(wanted);
     const waits = storageClasses.find(({ metadata }) => metadata.name === wanted)?.volumeBindingMode;
-    // Such a claim is bound once its pod has a node: something else keeps the pod.
+    // Such a claim is bound only after its pod is scheduled, so something else is blocking the pod.
     if (problem === undefined && !unknown && waits === "WaitForFirstConsumer") return [];
     return [
       {

@@ -67,7 +67,7 @@ function pendingPort({ nowMs, pods, services, ingresses = [] }: Reachability, se
   ];
 }
 
-/** A node port, a port of an external IP or a load balancer's added port that has another holder. */
+/** A node port, an external IP's port or a port added to a load balancer that is already in use. */
 function takenPort(service: Observed<Service>): Problem[] {
   const { name, namespace } = service.metadata;
   const conflict = service.status?.conditions?.find(

@@ -27,7 +27,7 @@ const quiet = new Set([
   "Provisioning",
 ]);
 
-/** What happened to the subject and to what it needs, the oldest first; what came again stands where it came last. */
+/** What happened to the subject and its dependencies, oldest first. A repeated step appears once, at its last time. */
 export function timelineOf(observation: Observation): Step[] {
   const steps = [
     ...changes(observation),
@@ -45,12 +45,12 @@ export function timelineOf(observation: Observation): Step[] {
   return [...merged.values()].sort((a, b) => a.atMs - b.atMs);
 }
 
-/** Pods and ReplicaSets that follow each other differ by what was drawn for their names. */
+/** Masks generated name suffixes, durations and long numbers, so that steps of successive pods are merged. */
 function withoutSuffixes(text: string): string {
   return text.replace(/-[bcdf-hj-np-tv-xz24-9]{5}\b/g, "-*").replace(/\d+m?s\b|\b\d{4,}\b/g, "*");
 }
 
-/** Image, environment, ConfigMaps, Secrets: what people changed. */
+/** Changes by users: new revisions, ConfigMaps and Secrets. */
 function changes({ workload, settings }: Observation): Step[] {
   const steps: Step[] = [];
   for (const [at, revision] of (workload?.revisions ?? []).entries()) {
@@ -63,7 +63,7 @@ function changes({ workload, settings }: Observation): Step[] {
     const note = revision.isTimeUnknown === true ? " (a rollback, at this time or later)" : "";
     steps.push({ atMs: revision.atMs, text: text + note, count: 1 });
   }
-  // A second apart: what makes an object may write it twice.
+  // Ignore a write within the first second, because a tool may write an object twice while creating it.
   for (const { kind, name, createdMs, changedMs } of settings)
     if (changedMs !== undefined && changedMs > createdMs + 1000)
       steps.push({ atMs: changedMs, text: `the ${kind} ${name} was changed`, count: 1 });
@@ -90,7 +90,7 @@ function endings(pod: Observation["pods"][number]): Step[] {
     const ending = now ?? lastState?.terminated;
     const atMs = timeMs(ending?.finishedAt);
     if (ending === undefined || atMs === undefined) return [];
-    // An init container ends, and all is well.
+    // A successful exit without restarts is normal, as for an init container.
     if (ending.exitCode === 0 && restartCount === 0) return [];
     const count = Math.max(1, restartCount + (now !== undefined && lastState?.terminated !== undefined ? 1 : 0));
     return [{ atMs, text: `the container ${name} exited: ${terminationText(ending)}`, count }];
@@ -111,11 +111,11 @@ function nodeSteps({ nodes, pods, subject }: Observation): Step[] {
   );
 }
 
-/** Events about the subject, what it consists of, and its claims, of days where they are remembered. */
+/** Steps from events about the subject, its dependents and its claims. Uses the event history if there is one. */
 function told(observation: Observation): Step[] {
   const { events, past, pods } = observation;
   const isOwn = concerns(observation);
-  // Pods that are there tell themselves how their containers ended last.
+  // Existing pods report their last terminations in their status, so skip the duplicate events.
   const ended = new Set(pods.flatMap((pod) => endings(pod).map(({ text }) => `${pod.metadata.name} ${text}`)));
   return (past.length === 0 ? events : past)
     .filter(({ involvedObject, reason }) => isOwn(involvedObject.name ?? "") && !quiet.has(reason ?? ""))
@@ -128,7 +128,7 @@ function told(observation: Observation): Step[] {
     }));
 }
 
-/** The history may hold crashes that an earlier release recorded with "ended", and other words for exit code 143. */
+/** The history may hold crashes that an earlier release recorded with "ended", and other wording for exit code 143. */
 const inCurrentWording = (message: string) =>
   message.replace(" ended: ", " exited: ").replace(/(?<=exit code 143), .*/, ", it received SIGTERM");
 
@@ -139,7 +139,7 @@ function shortened(message: string): string {
     .trim()
     .replace("(combined from similar events): ", "")
     .replaceAll(/\s+/g, " ")
-    // Ids of containers: nobody reads them, and else each time would be another thing that happened.
+    // Mask container IDs, which are noise and would prevent repeated steps from being merged.
     .replaceAll(/\b[0-9a-f]{32,}\b/g, "...");
   return text.length > longest ? `${text.slice(0, longest - 3)}...` : text;
 }

@@ -1,4 +1,4 @@
-/** Names the data that the trash keeps indefinitely, once its space matters. */
+/** Reports data that the trash keeps indefinitely, if it is large or the disk is low on space. */
 import { formatBytes } from "../../lib/byte_size.ts";
 import type { Finding } from "../finding.ts";
 

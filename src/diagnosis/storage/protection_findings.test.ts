@@ -60,7 +60,7 @@ const optedOut = (namespace: string, uid: string) => ({
   metadata: { namespace, name: "data", uid, annotations: { "wherry.io/backup": "false" } },
   spec: { volumeName: "pv1" },
 });
-// Sound: no other fields are read.
+// The cast is safe, because no other fields are read.
 const input = (given: object) =>
   ({ nowMs, nodes: [node("n1"), node("n2")], backups: "none", ...given }) as unknown as Input;
 const find = (given: object) => protectionFindings(input(given));

@@ -144,7 +144,9 @@ function resultOf(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undef
   return attempt?.result === "good" ? "good" : "none";
 }
 
-/** When the item was last attempted or created, because it cannot be late for an earlier backup. Undefined if unknown. */
+/**
+ * When the item was last attempted or created, because it cannot be late for an earlier backup. Undefined if unknown.
+ */
 function lastSeenMs(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undefined, backups: Backups) {
   const attemptMs = timeMs(attempt?.time);
   if (item.volume !== undefined) return Math.max(attemptMs ?? 0, timeMs(item.volume.metadata.creationTimestamp) ?? 0);
