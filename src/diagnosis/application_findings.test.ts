@@ -32,7 +32,7 @@ function found(given: object) {
   return applicationFindings({ ...none, ...given } as unknown as Applications);
 }
 
-test("an application is one finding, however many of its pods fail", () => {
+test("an application gets one finding, however many of its pods fail", () => {
   const deployments = [deployment("web", 2), deployment("db", 3, 2), deployment("well", 1, 1), deployment("off", 0)];
   const findings = found({ deployments, pods: [waiting, waiting] });
   expect(findings.map(({ id, about, severity }) => [id, about, severity])).toEqual([
@@ -43,14 +43,14 @@ test("an application is one finding, however many of its pods fail", () => {
   expect(findings[0]?.command).toBe("wherry why deployment/web -n shop");
 });
 
-test("a pod that nobody would make anew is one by itself", () => {
+test("a pod without a controller gets its own finding", () => {
   const alone = metadata("web-1");
   const done = { ...waiting, metadata: alone, status: { phase: "Succeeded" } };
   const findings = found({ pods: [{ ...waiting, metadata: alone }, done] });
   expect(findings.map(({ id, about }) => [id, about])).toEqual([["PodDown", "shop/web-1"]]);
 });
 
-test("of a CronJob's jobs the newest that ended counts", () => {
+test("only a CronJob's newest finished Job counts", () => {
   const failed = job("night-1", 1, "Failed", "night");
   expect(found({ jobs: [failed] }).map(({ about, command }) => [about, command])).toEqual([
     ["shop/night", "wherry why job/night-1 -n shop"],

@@ -21,7 +21,7 @@ test("a certificate that a person renews is reported between 7 and 21 days befor
   expect([ids(365, 20, false), ids(6, 6, false)]).toEqual([["CertificateEnds"], ["CertificateEnds"]]);
 });
 
-test("the cluster's CA keeps the name that its alert key is made of", () => {
+test("the cluster CA keeps its name, which is part of its alert key", () => {
   const certificate = { name: clusterCaName, notBeforeMs: 0, notAfterMs: dayMs, command: "" };
   expect(certificateFindings(certificate, 2 * dayMs)).toMatchObject([
     { about: "the authority of the cluster", finding: "the cluster's CA certificate expired on 1970-01-02" },

@@ -232,11 +232,11 @@ describe("a diagnosis names the cause of", () => {
     });
 });
 
-test("what works has no cause", () => {
+test("a healthy app has no causes", () => {
   expect(diagnose(shop({}))).toMatchObject({ healthy: true, causes: [], state: "1 of 1 pods ready" });
 });
 
-test("a container that was restarted a short while ago is not well, though it is ready at this moment", () => {
+test("a recently restarted container is reported, although it is ready now", () => {
   const lastState = { terminated: { exitCode: 137, reason: "OOMKilled", finishedAt: at(1) } };
   const given = shop({
     container: { resources: { limits: { memory: "64Mi" } } },
@@ -246,7 +246,7 @@ test("a container that was restarted a short while ago is not well, though it is
   expect(diagnose(given).causes[0]?.id).toBe("OutOfMemory");
 });
 
-test("the timeline has what was changed, in order, and says once what happened often", () => {
+test("the timeline lists changes in order and merges repeated steps", () => {
   const template = (image: string) => ({ containers: [{ name: "app", image }] });
   const base = shop({ containerStatus: crashing({}) });
   const revisions = [
@@ -267,7 +267,7 @@ test("the timeline has what was changed, in order, and says once what happened o
   expect(found.causes[0]?.remedy.command).toBe("wherry rollout undo deployment/shop -n default");
 });
 
-test("a crash that an earlier release recorded in other words appears once in the timeline", () => {
+test("a crash that an earlier release recorded with different wording appears once in the timeline", () => {
   const recorded = {
     metadata: { name: "shop-1", creationTimestamp: at(1) },
     involvedObject: { kind: "Pod", name: "shop-1" },
@@ -280,7 +280,7 @@ test("a crash that an earlier release recorded in other words appears once in th
   ]);
 });
 
-test("an application that runs again tells what happened days ago, and what it wrote then", () => {
+test("a recovered app still shows a crash from days ago and its last log lines", () => {
   const crash = (name: string, reason = "ContainerCrashed") => ({
     metadata: { name, uid: name, creationTimestamp: at(3000), annotations: { "wherry.io/last-lines": "no database" } },
     involvedObject: { kind: "Pod", name, fieldPath: "spec.containers{app}" },
