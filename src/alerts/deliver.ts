@@ -39,7 +39,7 @@ export class DeliveryRejected extends Error {
   }
 }
 
-/** For a whole delivery, including retries. */
+/** The timeout of a whole delivery, including retries. */
 const limitMs = 20_000;
 const [ntfyMost, discordMost, teamsMost] = [3500, 1900, 10_000];
 

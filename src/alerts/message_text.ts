@@ -41,7 +41,7 @@ function titleOf(wrong: readonly Alert[], over: readonly Alert[]): string {
   return over.length === 1 && ended ? `resolved: ${shortened(ended.finding)}` : `${over.length} problems resolved`;
 }
 
-/** Of a title: what stands before the details. */
+/** Shortens a finding for the title, by dropping the details after the first colon. */
 function shortened(text: string): string {
   const [head = ""] = text.split(": ");
   return head.length > 100 ? `${head.slice(0, 97)}...` : head;

@@ -3,19 +3,19 @@ import { type Finding, type Severity, severities } from "../diagnosis/finding.ts
 import type { AlertSettings } from "./settings.ts";
 import type { Alert, AlertState } from "./state.ts";
 
-/** One message says all that there is to say. */
+/** Everything that is due for one target: new alerts, reminders of ongoing ones, and resolutions. */
 export interface Message {
   readonly begun: readonly Alert[];
   readonly lasting: readonly Alert[];
   readonly over: readonly Alert[];
 }
 
-/** What is younger may pass, and is not said even beside what is. */
+/** A younger alert may be transient, so it is not added even to a message that is being sent anyway. */
 const youngMs = 30_000;
 
 const isMoreSevere = (one: Severity, other: Severity) => severities.indexOf(one) < severities.indexOf(other);
 
-/** What was in the future was written by a clock that has been set since: it is long ago. */
+/** A time in the future was recorded before the clock was set back, and is treated as long ago. */
 const passedMs = (fromMs: number, nowMs: number) => (fromMs > nowMs ? Number.POSITIVE_INFINITY : nowMs - fromMs);
 
 export const keyOf = ({ id, about }: Finding) => (about === undefined ? id : `${id} ${about}`);
@@ -28,7 +28,7 @@ function isWanted(finding: Finding, { minSeverity, ignore }: AlertSettings): boo
   );
 }
 
-/** What is wrong now joins what was. */
+/** Merges the current findings into the alert state. */
 export function observed(
   state: AlertState,
   findings: readonly Finding[],
@@ -44,7 +44,7 @@ export function observed(
       const { severity, finding: text, risk, command } = finding;
       return [{ ...rest, gravity: severity, finding: text, risk, command }];
     }
-    // Nobody was told: it came and went.
+    // The problem cleared before any target was notified, so drop the alert.
     if (Object.keys(alert.told).length === 0) return [];
     return [{ ...alert, goneMs: alert.goneMs ?? nowMs }];
   });
@@ -54,7 +54,7 @@ export function observed(
   return { ...state, alerts: [...present, ...fresh] };
 }
 
-/** Undefined: nothing is to be said to it now. */
+/** The message that is due for the target now, or undefined. */
 export function messageFor(
   target: string,
   { alerts, lastMs }: AlertState,
@@ -76,7 +76,7 @@ export function messageFor(
     return before && goneMs === undefined && gravity === "high" && passedMs(before.atMs, now.ms) >= settings.repeat;
   });
   if (begun.length + over.length + lasting.length === 0) return undefined;
-  // What one fault causes comes within a minute or two: said together, it is one message.
+  // Include pending alerts early, because one fault often causes several alerts within a minute or two.
   const along = heard.filter(
     (alert) => isNew(alert) && !begun.includes(alert) && passedMs(alert.sinceMs, now.ms) >= youngMs,
   );
@@ -90,7 +90,7 @@ const bySeverity = (alerts: readonly Alert[]) =>
 export function delivered(state: AlertState, target: string, message: Message, nowMs: number): AlertState {
   const said = new Set([...message.begun, ...message.lasting].map(({ key }) => key));
   const ended = new Set(message.over.map(({ key }) => key));
-  // An alert that cleared while the message was in flight is restored, so that the target learns of its end.
+  // An alert that cleared while the message was in flight is restored, so that the target gets its resolution.
   const cleared: Alert[] = message.begun
     .filter(({ key }) => !state.alerts.some((alert) => alert.key === key))
     .map((alert) => ({ ...alert, told: {}, goneMs: nowMs }));
@@ -104,7 +104,7 @@ export function delivered(state: AlertState, target: string, message: Message, n
   return { ...state, alerts, lastMs: { ...state.lastMs, [target]: nowMs } };
 }
 
-/** Nobody waits any more for those that are no targets now. */
+/** Drops the state of targets that are no longer configured. */
 export function withTargets(state: AlertState, targets: readonly string[]): AlertState {
   const only = <T>(of: Readonly<Record<string, T>>) =>
     Object.fromEntries(Object.entries(of).filter(([target]) => targets.includes(target)));
@@ -115,7 +115,7 @@ export function withTargets(state: AlertState, targets: readonly string[]): Aler
   };
 }
 
-/** `quiet`: "22:00-07:00"; `time`: "23:15". */
+/** Whether `time`, such as "23:15", is within the quiet hours, such as "22:00-07:00". */
 export function isWithin(quiet: string | undefined, time: string): boolean {
   const [from = "", to = ""] = quiet?.split("-") ?? [];
   if (quiet === undefined) return false;

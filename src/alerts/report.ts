@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { AlertState } from "./state.ts";
 
-/** On the Secret: asks for a trial message. What is in it comes back in the report. */
+/** Set on the Secret to request a test message. Its value is echoed in the report. */
 export const testAlertAnnotation = "wherry.io/alerts-trial";
 
 export const TestAlert = z.object({
@@ -13,7 +13,7 @@ export type TestAlert = z.infer<typeof TestAlert>;
 
 export interface AlertReport {
   readonly state: AlertState | undefined;
-  /** What keeps messages from being sent. */
+  /** Why messages cannot be sent. */
   readonly problem: string | undefined;
   readonly trial: TestAlert | undefined;
 }

@@ -3,7 +3,7 @@ import { parse } from "yaml";
 import { z } from "zod";
 
 export const alertsObject = { namespace: "kube-system", name: "wherry-alerts" };
-/** Of the Secret's data. */
+/** The key in the Secret's data. */
 export const settingsKey = "alerts.yaml";
 
 const unitsMs: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -16,7 +16,7 @@ const address = z.email({ error: "must be an email address such as ops@example.c
 const signIn = { user: z.string().optional(), password: z.string().optional() };
 
 const Ntfy = z.strictObject({
-  /** With the topic: "https://ntfy.sh/harbour-7f3a". */
+  /** The URL, including the topic: "https://ntfy.sh/harbour-7f3a". */
   ntfy: url.refine(
     (text) => /^\/[\w-]+$/.test(new URL(text).pathname),
     "must end with the topic, as in https://ntfy.sh/TOPIC",
@@ -59,9 +59,9 @@ const Mail = z.strictObject({
     error: "must be smtp://HOST:587 (STARTTLS) or smtps://HOST:465 (implicit TLS)",
   }),
   ...signIn,
-  /** The authority of the server's certificate, PEM; absent: the system's. */
+  /** The CA certificate (PEM) for verifying the server. If absent, the system's trust store is used. */
   ca: z.string().optional(),
-  /** Only for a server on this very network that knows no TLS. */
+  /** Allows sending without TLS. Use it only for a mail server on the local network that does not support TLS. */
   plain: z.boolean().default(false),
 });
 export type NtfyTarget = z.infer<typeof Ntfy>;
@@ -69,14 +69,14 @@ export type WebhookTarget = z.infer<typeof Webhook>;
 export type MailTarget = z.infer<typeof Mail>;
 export type Target = NtfyTarget | WebhookTarget | MailTarget;
 
-/** Quotes nothing but names of keys. */
+/** Describes a validation issue. It may quote key names, but never values. */
 const faultOf = (issue: z.core.$ZodIssue) =>
   issue.code === "unrecognized_keys"
     ? `unknown key${issue.keys.length === 1 ? "" : "s"} ${issue.keys.join(", ")}`
     : issue.message;
 
 const shapes = { ntfy: Ntfy, webhook: Webhook, mail: Mail };
-/** Its first word says what it is, so that a mistake is told of that one. */
+/** Selects the schema by the key ntfy, webhook or mail, so that errors refer only to that type of target. */
 const TargetOf = z.record(z.string(), z.unknown()).transform((value, context): Target => {
   const kind = (["ntfy", "webhook", "mail"] as const).find((name) => name in value);
   if (kind === undefined) {
@@ -113,7 +113,7 @@ const AlertsFile = z.strictObject({
     .string()
     .regex(new RegExp(`^${time}-${time}$`), "must be a time range such as 22:00-07:00")
     .optional(),
-  /** "NoBackup", "AppDown test/*". */
+  /** Findings that raise no alert, such as "NoBackup" or "AppDown test/*". */
   ignore: z.array(z.string()).default([]),
   // The earlier names of heartbeat, minSeverity, for and minInterval.
   alive: Heartbeat.optional(),
@@ -136,11 +136,11 @@ export class InvalidSettingsError extends Error {
   override readonly name = "InvalidSettingsError";
 }
 
-/** Of the Secret's data, in base64. Throws InvalidSettingsError. */
+/** Parses the settings from the Secret's base64 data. Throws InvalidSettingsError. */
 export function readSettings(data: Readonly<Record<string, string>> | undefined): AlertSettings {
   const encoded = data?.[settingsKey];
   if (encoded === undefined) throw new InvalidSettingsError(`the Secret has no key ${settingsKey}`);
-  // Lines that end in a carriage return alone would all be part of the first comment.
+  // Normalize line endings. With bare carriage returns, the whole file would be parsed as part of its first comment.
   const text = Buffer.from(encoded, "base64").toString().replaceAll(/\r\n?/g, "\n");
   let value: unknown;
   try {
@@ -159,14 +159,16 @@ export function readSettings(data: Readonly<Record<string, string>> | undefined)
   throw new InvalidSettingsError(texts.join("; "));
 }
 
-/** For people, without what is secret in it: a topic and a webhook's path let anyone write there. */
+/**
+ * A target's display name. It omits the ntfy topic and the webhook path, because anyone who knows them can post there.
+ */
 export function nameOf(target: Target): string {
   if ("ntfy" in target) return `ntfy at ${new URL(target.ntfy).host}`;
   if ("webhook" in target) return `webhook at ${new URL(target.webhook).host}`;
   return `mail to ${target.mail.join(", ")}`;
 }
 
-/** What tells it from others, though they may be at one host. */
+/** The target's full address, which distinguishes targets on the same host. */
 export function addressOf(target: Target): string {
   if ("ntfy" in target) return target.ntfy;
   return "webhook" in target ? target.webhook : target.mail.join();

@@ -2,7 +2,7 @@ import { z } from "zod";
 
 /** A problem, tracked from its detection until every target that was notified of it has been sent its resolution. */
 export const Alert = z.object({
-  /** "NodeNotReady n2" */
+  /** The finding's ID and subject, such as "NodeNotReady n2". */
   key: z.string(),
   /** The severity. The stored key keeps this name so that a leader on an earlier release can read the state. */
   gravity: z.enum(["high", "medium", "low"]),
@@ -10,18 +10,18 @@ export const Alert = z.object({
   risk: z.string(),
   command: z.string(),
   sinceMs: z.number(),
-  /** Since when it is not seen any more. */
+  /** When the problem was first observed to be gone. */
   goneMs: z.number().optional(),
-  /** By target: when it was said last, and how grave it was then. */
+  /** By target: when the alert was last sent, and its severity at that time. */
   told: z.record(z.string(), z.object({ atMs: z.number(), gravity: z.enum(["high", "medium", "low"]) })),
 });
 export type Alert = z.infer<typeof Alert>;
 
-/** What the next leader must know: it lies in the ConfigMap wherry-alerts. */
+/** The state that the next leader needs. It is stored in the ConfigMap wherry-alerts. */
 export const AlertState = z.object({
   version: z.literal(1),
   alerts: z.array(Alert),
-  /** By target: when it was written to last. */
+  /** By target: when the last message was sent. */
   lastMs: z.record(z.string(), z.number()),
 });
 export type AlertState = z.infer<typeof AlertState>;

@@ -4,7 +4,7 @@ import { toJson } from "./json.ts";
 import { dyn, type Type } from "./types.ts";
 import { CelError, type Value } from "./values.ts";
 
-/** Compiles with the variables that are given, all of type dyn unless `types` says more. */
+/** Compiles and runs an expression. Variables have type dyn unless `types` declares them. */
 export function evaluate(
   source: string,
   variables: Variables = {},
@@ -17,7 +17,7 @@ export function evaluate(
   return compiled.program.run(variables);
 }
 
-/** The value as JSON; "!TEXT" for an error, whether it is found at compile time or at run time. */
+/** The result as JSON, or "!TEXT" for a compile-time or run-time error. */
 export function shown(source: string, variables: Readonly<Record<string, Value>> = {}): unknown {
   try {
     const outcome = evaluate(source, variables);

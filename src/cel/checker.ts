@@ -25,18 +25,18 @@ import { Uint, type Value } from "./values.ts";
 /** A message type that `Name{field: value}` constructs. */
 export interface StructType {
   readonly type: Type;
-  /** undefined where there is no such field. */
+  /** Undefined if there is no such field. */
   field(name: string): Type | undefined;
-  /** Fields that were not written are absent. Returns a CelError for what cannot be. */
+  /** `fields` has only the fields that the expression sets. Returns a CelError if they are invalid. */
   build(fields: ReadonlyMap<string, Value>): Value;
 }
 
 export interface Declarations {
   readonly functions: Functions;
-  /** Names may have points: "authorizer.requestResource". */
+  /** Names may contain dots: "authorizer.requestResource". */
   readonly variables: ReadonlyMap<string, Type>;
   struct?(name: string): StructType | undefined;
-  /** Whether cel.bind is there: Kubernetes has it in selectors of devices only. */
+  /** Whether cel.bind is available. Kubernetes allows it only in device selectors. */
   readonly bindings?: boolean;
 }
 
@@ -46,14 +46,16 @@ export interface Problem {
   readonly at: number;
 }
 
-/** What the evaluator and the cost estimate need to know of an expression. */
+/** A type-checked expression, with the information that the evaluator and the cost estimator need. */
 export interface Checked {
   readonly expr: Expr;
   readonly type: Type;
   typeOf(expr: Expr): Type;
-  /** The variable or the type that a name, or a.b.c, stands for. Names of folds and lets are not here. */
+  /**
+   * The variable or type that each name, or qualified name such as a.b.c, refers to. Excludes fold and let variables.
+   */
   readonly references: ReadonlyMap<Expr, { readonly variable: string } | { readonly typeName: string }>;
-  /** What a call may mean; more than one where types are only known at run time. */
+  /** The matching overloads of each call. There are several if the argument types are known only at run time. */
   readonly overloads: ReadonlyMap<Expr, readonly Overload[]>;
   readonly structs: ReadonlyMap<Expr, StructType>;
 }
@@ -76,7 +78,7 @@ const typeNames: ReadonlyMap<string, Type> = new Map<string, Type>([
   ["net.CIDR", { kind: "opaque", name: "net.CIDR", params: [] }],
 ]);
 
-/** Finds every mistake, not only the first. */
+/** Type-checks an expression. Reports all errors, not only the first. */
 export function check(expr: Expr, declarations: Declarations): Checked | readonly Problem[] {
   const checker = new Checker(declarations);
   const type = checker.check(expr);
@@ -93,7 +95,7 @@ class Checker {
   readonly #structs = new Map<Expr, StructType>();
   /** Innermost last. */
   readonly #scopes: ReadonlyMap<string, Type>[] = [];
-  /** Lists for `format` may mix types. */
+  /** True inside the arguments of `format`, where list literals may mix types. */
   #mixed = false;
 
   constructor(declarations: Declarations) {
@@ -122,7 +124,7 @@ class Checker {
     return type;
   }
 
-  /** The type of `expr`, as much of it as is known. */
+  /** The type of `expr`, with the type parameters resolved as far as possible. */
   #known(expr: Expr): Type {
     return this.#unification.resolved(this.check(expr));
   }
@@ -261,7 +263,7 @@ class Checker {
     return result;
   }
 
-  /** Constants that can only fail at run time are refused here. */
+  /** Rejects invalid duration, timestamp and regex literals, which would always fail at run time. */
   #literalArguments({ name, args, at }: Call, member: boolean): void {
     const literal = args[name === "matches" && !member ? 1 : 0];
     if (literal?.op !== "literal" || typeof literal.value !== "string") return;
@@ -277,7 +279,7 @@ class Checker {
     return listOf(this.#joined(items));
   }
 
-  /** The T of `?item`, which is an optional of T. */
+  /** The type of a list or map element. For `?item`, this unwraps optional_type(T) to T. */
   #item(item: Expr, optional: boolean): Type {
     const type = this.#known(item);
     if (!optional || type.kind === "dyn") return type;
@@ -287,7 +289,7 @@ class Checker {
     );
   }
 
-  /** Items of a literal have one type, unless one of them is only known at run time. */
+  /** The common type of a literal's elements. They must all have the same type, unless one is dyn. */
   #joined(items: readonly (readonly [Expr, Type])[]): Type {
     let joined: Type | undefined;
     for (const [expr, type] of items) {

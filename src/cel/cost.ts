@@ -8,29 +8,32 @@ export interface Range {
   readonly min: number;
   readonly max: number;
 }
-/** Characters, bytes, items or entries. */
+/** The size of a value, in characters, bytes, items or entries. */
 export interface SizeEstimate extends Range {
-  /** Of what a list holds, where that is text or bytes. */
+  /** The size of each item, for a list of strings or bytes. */
   readonly items?: Range;
-  /** The value itself, where an integer is written out. */
+  /** The value, if the argument is an integer literal. */
   readonly literal?: number;
-  /** "net.IP": a type of Kubernetes' libraries, whose values have no size of their own. */
+  /** The name of a Kubernetes library type, such as "net.IP". Values of these types have no size. */
   readonly typeName?: string;
 }
 export interface CallEstimate {
   readonly cost: Range;
-  /** Of the result, where it is a string, bytes, list or map. */
+  /** The size of the result, if it is a string, bytes, list or map. */
   readonly size?: SizeEstimate;
 }
 
-/** Kubernetes' units. Both must go together: an estimate that is lower than what is charged lets a rule in that cannot run. */
+/**
+ * A function's estimated and actual cost, in Kubernetes' units. The two must be consistent: if the estimate is too low,
+ * a rule is accepted that then exceeds its limit at run time.
+ */
 export interface CostRule {
   /** `sizes` in the order of `params`. */
   estimate(sizes: readonly SizeEstimate[]): CallEstimate;
   actual(args: readonly Value[], result: Value): number;
 }
 
-/** 64 bits: where sums and products stop. */
+/** Sums and products saturate at 64 bits. */
 const ceiling = 2 ** 64;
 const capped = (value: number) => Math.min(value, ceiling);
 
@@ -40,9 +43,9 @@ export const costs = {
   list: 10,
   map: 30,
   struct: 40,
-  /** For each character. */
+  /** Per character of a string. */
   text: 0.1,
-  /** For each character of a pattern. */
+  /** Per character of a regex pattern. */
   pattern: 0.25,
 } as const;
 
@@ -62,7 +65,7 @@ export const scaled = (range: Range, factor: number): Range => ({
 const sizeAt = (sizes: readonly SizeEstimate[], index: number) => sizes[index] ?? unknownSize;
 const actualAt = (args: readonly Value[], index: number) => costSize(args[index] ?? null);
 
-/** A walk over the argument at `index`. `size`: how long the result may be, if it is text or a list. */
+/** The cost of traversing the argument at `index`. `size` estimates the size of a string or list result. */
 export function walk(
   index = 0,
   factor: number = costs.text,
@@ -77,7 +80,7 @@ export function walk(
   };
 }
 
-/** The shorter of two: what a comparison walks. */
+/** The cost of a comparison, which traverses the shorter operand. */
 export const comparison: CostRule = {
   estimate: (sizes) => {
     const max = Math.min(sizeAt(sizes, 0).max, sizeAt(sizes, 1).max);
@@ -86,7 +89,7 @@ export const comparison: CostRule = {
   actual: (args) => Math.ceil(Math.min(actualAt(args, 0), actualAt(args, 1)) * costs.text),
 };
 
-/** Addresses, quantities and versions are compared at once, formats and URLs by their text. */
+/** Comparing addresses, quantities or versions has a constant cost. Formats and URLs are compared as strings. */
 export const equality: CostRule = {
   estimate: (sizes) => {
     const [{ typeName } = unknownSize, { typeName: other, ...right } = unknownSize] = sizes;
@@ -99,7 +102,9 @@ export const equality: CostRule = {
 };
 const longestFormat = 64;
 
-/** The text at 0 against the pattern at 1. `size` as for walk. */
+/**
+ * The cost of matching the string in argument 0 against the pattern in argument 1. `size` estimates the result's size.
+ */
 export function patternMatch(size?: (sizes: readonly SizeEstimate[]) => SizeEstimate): CostRule {
   return {
     estimate: (sizes) => {
@@ -111,7 +116,7 @@ export function patternMatch(size?: (sizes: readonly SizeEstimate[]) => SizeEsti
   };
 }
 
-/** Each item of one list against each of the other. */
+/** The cost of comparing each item of one list with each item of the other. */
 export function pairs(factor: number): CostRule {
   return {
     estimate: (sizes) => ({ cost: plus(scaled(times(sizeAt(sizes, 0), sizeAt(sizes, 1)), factor), exactly(1)) }),
@@ -123,7 +128,7 @@ export function fixed(cost: number): CostRule {
   return { estimate: () => ({ cost: exactly(cost) }), actual: () => cost };
 }
 
-/** Each item of the list at 0, and each character of it: comparing, adding. Text has no items, but characters. */
+/** The cost of traversing every item of the list in argument 0, including the characters of string items. */
 export const everyItem: CostRule = {
   estimate: ([list = unknownSize]) => ({
     cost: list.items === undefined ? list : times(list, plus(exactly(1), scaled(list.items, costs.text))),
@@ -132,8 +137,8 @@ export const everyItem: CostRule = {
 };
 
 /**
- * The whole of a value, maps and lists in it too. It ends where no evaluation could pay any more: a list that holds itself twice over, forty
- * times, is small, and its tree has a billion leaves.
+ * The cost of traversing a value recursively. It stops once the cost exceeds every limit, because nested lists that
+ * share their items can be small in memory but have billions of leaves.
  */
 function treeCost(root: Value): number {
   let cost = 0;

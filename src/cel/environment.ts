@@ -22,10 +22,10 @@ import { noSuchOverload, type Value } from "./values.ts";
 
 /** The cost limit of one expression; about a tenth of a second. */
 export const maxCallCost = 1_000_000;
-/** What all rules together may cost for one object, or all validations of a policy for one request; about a second. */
+/** The total cost limit of all rules for one object, or all validations of a policy for one request; about a second. */
 export const maxRequestCost = 10_000_000;
 
-/** Declared by macros only: the evaluator does them. */
+/** Functions that only macros generate. They are declared here for type checking, and implemented in planner.ts. */
 const foldLibrary = new Library()
   .add("global cel.@mapInsert(map(A, B), A, B) -> map(A, B)", () => noSuchOverload)
   .add("global cel.@mapInsert(map(A, B), map(A, B)) -> map(A, B)", () => noSuchOverload);
@@ -49,7 +49,7 @@ export const kubernetesFunctions: Functions = functionsOf([
 
 export type Outcome =
   | { readonly value: Value; readonly cost: number }
-  /** `exceeded`: it was stopped, and nothing that follows should run. */
+  /** `exceeded` means that the cost limit was reached, and no further expression should be evaluated. */
   | { readonly error: string; readonly cost: number; readonly exceeded: boolean };
 
 export interface RunOptions {
@@ -59,29 +59,32 @@ export interface RunOptions {
   readonly answers?: AccessDecisionCache;
 }
 
-/** A compiled expression. It keeps no state: any number of runs may use it. */
+/** A compiled expression. It is stateless, so it can be run any number of times. */
 export interface Program {
   readonly source: string;
   readonly type: Type;
   /** Whether the expression reads the variable. */
   reads(variable: string): boolean;
-  /** In Kubernetes' units, for the largest input that `sizes` allows. */
+  /** The estimated cost in Kubernetes' units, for inputs within `sizes`. */
   estimate(sizes: Sizes): Range;
-  /** Never throws for what the expression does, and takes a bounded time. Throws Suspended where an authorizer answers later. */
+  /**
+   * Evaluates in bounded time, and returns evaluation errors instead of throwing them. Throws Suspended if an
+   * authorizer's decision is not available yet.
+   */
   run(variables: Variables, options?: RunOptions): Outcome;
-  /** As `run`, and waits for authorizers. */
+  /** Like `run`, but waits for asynchronous authorizers. */
   settle(variables: Variables, options?: RunOptions): Promise<Outcome>;
 }
 
-/** `problems` is cel-go's text: position, message, the line with a mark. */
+/** `problems` is in cel-go's format: the position, the message, and the source line with a caret. */
 export type Compiled = { readonly program: Program } | { readonly problems: string };
 
 export interface EnvironmentOptions extends Pick<Declarations, "variables" | "struct" | "bindings"> {
-  /** Beyond Kubernetes' own. */
+  /** Libraries in addition to Kubernetes' own. */
   readonly libraries?: readonly Library[];
 }
 
-/** Variables and functions that expressions may use. Make it once, compile with it often. */
+/** The variables and functions that expressions may use. Create it once and reuse it for many expressions. */
 export class Environment {
   readonly #declarations: Declarations;
 

@@ -10,25 +10,25 @@ import { Uint } from "./values.ts";
  */
 export type Sizes = (path: readonly string[]) => SizeEstimate | undefined;
 
-/** Keys (or indices) and values of what a list or map holds. */
+/** The size ranges of a list's or map's keys (or indices) and values. */
 interface Entries {
   readonly kind: "list" | "map";
   readonly key: Range;
   readonly value: Range;
 }
 
-/** What is known of an expression's value without running it. */
+/** What is statically known about an expression. */
 interface Known {
   readonly cost: Range;
   readonly size?: Range | undefined;
-  /** Where in the input the value stands. */
+  /** The value's path in the input. */
   readonly path?: readonly string[] | undefined;
   readonly entries?: Entries | undefined;
 }
 
 const nothing = exactly(0);
 
-/** The least and the most that the expression costs for any input of these sizes, by cel-go's rules. */
+/** The minimum and maximum cost of the expression for any input within these sizes, by cel-go's rules. */
 export function estimateCost(checked: Checked, sizes: Sizes): Range {
   return new Estimator(checked, sizes).visit(checked.expr).cost;
 }
@@ -138,7 +138,7 @@ class Estimator {
     return { cost, size: size ?? this.#sizeOf(expr, undefined), entries };
   }
 
-  /** What a value holds: by what it is made of, or by the schema where it stands. */
+  /** The sizes of a list's or map's entries: from its literal elements, or else from the schema at its path. */
   #entriesOf({ entries, path }: Known, expr: Expr | undefined): Entries | undefined {
     const kind = expr && this.#checked.typeOf(expr).kind;
     if (entries !== undefined || path === undefined || (kind !== "list" && kind !== "map")) return entries;
@@ -192,7 +192,9 @@ class Estimator {
   }
 }
 
-/** What is made by a call stands nowhere in the input; what it holds then counts as large as the input itself, as in cel-go. */
+/**
+ * Extends a value's path. A call's result has no path, so its contents get the size of the input's root, as in cel-go.
+ */
 const within = ({ path = [] }: Known, step: string): readonly string[] => [...path, step];
 
 const total = (parts: readonly Known[]) => parts.reduce((sum, { cost }) => plus(sum, cost), nothing);

@@ -9,7 +9,9 @@ export class CostExceeded extends Error {
   }
 }
 
-/** Thrown through an evaluation that needs an answer which comes later. It is run again when the answer is there. */
+/**
+ * Thrown to abort an evaluation that needs an asynchronous result. The evaluation is repeated when `until` resolves.
+ */
 export class Suspended extends Error {
   override readonly name = "Suspended";
   readonly until: Promise<unknown>;
@@ -19,7 +21,7 @@ export class Suspended extends Error {
   }
 }
 
-/** What authorizers said, for as long as one request lasts: a question is asked once, whichever expressions ask it. */
+/** Caches authorization decisions for one request, so that each check is made only once across all expressions. */
 export class AccessDecisionCache implements AccessChecker {
   readonly #answers = new Map<string, AccessDecision>();
 
@@ -34,15 +36,15 @@ export class AccessDecisionCache implements AccessChecker {
 }
 
 /**
- * Steps of our own measure: an item compared, a character written or 16 characters walked is about one. Kubernetes' cost takes some of that
- * for free; this keeps it from taking seconds, or all memory.
+ * Wherry's own limit on work. One step is about one item compared, one character written, or 16 characters scanned.
+ * Kubernetes' cost model treats some of these as free, so without this limit they could take seconds or exhaust memory.
  */
 const maxWork = 10_000_000;
 
-/** One run of a program: its variables, its costs. */
+/** The state of one run of a program: its variables and its accumulated cost. */
 export class Evaluation implements Run {
   cost = 0;
-  /** Of folds and lets, by the place that the plan gave them. */
+  /** The values of fold and let variables, indexed by the slots that the planner assigned. */
   readonly locals: (Value | undefined)[] = [];
   readonly variables: Variables;
   readonly checks: AccessChecker;
@@ -66,5 +68,5 @@ export class Evaluation implements Run {
   }
 }
 
-/** By name. A name that is declared may be absent here: reading it is an error of the evaluation. */
+/** Values by variable name. A declared variable may be absent, in which case reading it is an evaluation error. */
 export type Variables = Readonly<Record<string, Value | undefined>>;

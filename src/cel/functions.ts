@@ -23,36 +23,36 @@ export interface Overload {
   readonly params: readonly Type[];
   readonly result: Type;
   call(args: readonly Value[], run: Run): Value;
-  /** Absent: 1. */
+  /** If absent, the cost is 1. */
   readonly cost?: CostRule;
 }
 
-/** What a function may use of the evaluation that it is part of. */
+/** The part of the running evaluation that a function may use. */
 export interface Run extends Meter {
-  /** Decisions of authorizers, asked for while the expression runs (authorizer.ts). */
+  /** Authorization decisions that the expression requests (libraries/authorizer.ts). */
   readonly checks: AccessChecker;
 }
 
 export interface AccessChecker {
-  /** Throws what suspends the evaluation where the answer is not there yet. One question is asked once. */
+  /** Returns the decision for `key`, computing it at most once. Throws Suspended if it is not available yet. */
   answer(key: string, ask: () => AccessDecision | Promise<AccessDecision>): AccessDecision;
 }
 
 export interface AccessDecision {
   readonly allowed: boolean;
   readonly reason?: string;
-  /** Why there was no decision. */
+  /** Set if the authorizer failed to decide. */
   readonly error?: string;
 }
 
 export type Functions = ReadonlyMap<string, readonly Overload[]>;
-/** Each implementation names the types that its signature promises. */
+/** Each implementation declares the parameter types that its signature guarantees. */
 type Implementation = (...args: never[]) => Value;
 
 /**
- * Declares functions by signature: `"string.startsWith(string) -> bool"` is a member, `"size(list(A)) -> int"` a function,
- * `"sets.contains(...)"` after `"global "` a function whose name has a point.
- * The implementation gets the arguments, then the Run; arguments have the types of the signature, and are never errors.
+ * Declares functions by signature. `"string.startsWith(string) -> bool"` is a member function, `"size(list(A)) -> int"`
+ * is a global function, and `"global sets.contains(...)"` is a global function with a dot in its name. The
+ * implementation receives the arguments and then the Run. The arguments match the signature and are never errors.
  */
 export class Library {
   readonly overloads: Overload[] = [];
@@ -73,9 +73,9 @@ export class Library {
   }
 }
 
-/** Written out for the few arguments that functions have: every operator of every expression passes here. */
+/** Specialized for one and two arguments to avoid spreading, because every operator call goes through here. */
 function caller(count: number, implementation: Implementation): Overload["call"] {
-  // Sound: the evaluator calls an overload only with what `accepts` its parameters.
+  // Sound: the evaluator calls an overload only with values that `accepts` has matched to its parameters.
   const call = implementation as (...args: unknown[]) => Value;
   if (count === 1) return ([a], run) => call(a, run);
   if (count === 2) return ([a, b], run) => call(a, b, run);
@@ -93,7 +93,10 @@ function parseSignature(signature: string): Pick<Overload, "name" | "member" | "
   return { name: path.slice(point + 1), member: point >= 0, params: [...target, ...params], result: parseType(result) };
 }
 
-/** The last parenthesis at depth 0: "list(A).indexOf(A)" has one before it. */
+/**
+ * Finds the parenthesis that opens the argument list. It searches backwards, because of signatures like
+ * "list(A).indexOf(A)".
+ */
 function openingOfArguments(head: string): number {
   let depth = 0;
   for (let at = head.length - 1; at >= 0; at--) {
@@ -114,7 +117,7 @@ export function functionsOf(libraries: readonly Library[]): Functions {
   return functions;
 }
 
-/** Whether a value is what a signature asks for; types inside of lists and maps were the checker's business. */
+/** Whether a value has a parameter's type. Element types are not checked, because the type checker has done that. */
 export function accepts(type: Type, value: Value): boolean {
   switch (type.kind) {
     case "dyn":

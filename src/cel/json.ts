@@ -81,7 +81,7 @@ class JsonList extends ListValue {
   }
 }
 
-/** An object with fields, a map, or an object that nobody described. */
+/** A view of a JSON object as a CEL object with declared fields, as a map, or as an untyped value. */
 class JsonMap extends MapValue {
   override readonly typeName: string;
   readonly #data: Readonly<Record<string, unknown>>;
@@ -122,12 +122,12 @@ class JsonMap extends MapValue {
   }
 }
 
-/** Values in what `toJson` makes: small lists that hold each other can stand for a tree without end. */
+/** Limits the output of `toJson`, because small nested lists that share their items can expand to a huge tree. */
 const mostValues = 1_000_000;
 
 /**
- * A copy as JSON. Returns a CelError for what JSON cannot say: a uint beyond int64, a map with other keys than strings, more than a million
- * values. A value of a library's own type is its text.
+ * Converts a value to JSON. Returns a CelError for a uint beyond int64, a map with non-string keys, or more than a
+ * million values. Values of library types become strings.
  */
 export function toJson(value: Value): unknown {
   let values = 0;

@@ -12,7 +12,7 @@ const name = /[A-Za-z_][A-Za-z0-9_]*/y;
 const number = /0x[0-9a-fA-F]+[uU]?|(?:\d+\.\d+(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+|\.\d+(?:[eE][+-]?\d+)?)|\d+[uU]?/y;
 const stringStart = /(?:[rR]?[bB]|[bB]?[rR])?("""|'''|"|')/y;
 
-/** The text's tokens, "end" last. Throws SyntaxProblem. */
+/** Splits the source into tokens. The last token has the type "end". Throws SyntaxProblem. */
 export function tokens(source: string): Token[] {
   const found: Token[] = [];
   let at = skip(source, 0);
@@ -52,7 +52,7 @@ function next(source: string, at: number): Token {
   return { type: "symbol", text: symbol, at };
 }
 
-/** -9223372036854775808 is one more than fits: the parser makes it of "-" and this. */
+/** The magnitude of the smallest int. It does not fit in an int, so the parser accepts it only after "-". */
 export const beyondInt = maxInt + 1n;
 
 function numberOf(text: string, at: number): Literal {

@@ -46,7 +46,7 @@ function variable(expr: Expr): string {
   throw new SyntaxProblem("argument must be a simple name", expr.at);
 }
 
-/** undefined where `macro` with this many variables is none. */
+/** Expands a comprehension macro. Returns undefined if no macro has this name and number of variables. */
 function fold(
   macro: string,
   range: Expr,
@@ -102,7 +102,7 @@ function fold(
   }
 }
 
-/** The target is bound to a name: written out twice, a chain of these would double with every link. */
+/** Binds the target to a name, because duplicating it would make a chain of these macros grow exponentially. */
 function optionalMap(target: Expr, variableName: string, body: Expr, flat: boolean, at: number): Expr {
   const member = (text: string): Expr => ({ op: "call", at, name: text, target: name("@optional", at), args: [] });
   const inner: Expr = { op: "let", at, name: variableName, value: member("value"), body };
@@ -111,7 +111,7 @@ function optionalMap(target: Expr, variableName: string, body: Expr, flat: boole
   return { op: "let", at, name: "@optional", value: target, body: choice };
 }
 
-/** Each item's key is worked out once. */
+/** Each item's key is computed once. */
 function sortBy(target: Expr, item: Expr, key: Expr, at: number): Expr {
   const input = name("@input", at);
   const keys = fold("map", input, [item], undefined, key, at) ?? input;

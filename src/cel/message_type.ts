@@ -41,7 +41,7 @@ function typeOf(type: FieldType): Type {
     case "list":
       return listOf(typeOf(type.item));
     case "map":
-      // Of a map of itself nothing is known.
+      // A recursive map type has dyn values.
       return mapOf(string, type.value === type ? dyn : typeOf(type.value));
     case "string":
       return string;
@@ -60,7 +60,7 @@ function typeOf(type: FieldType): Type {
     case "duration":
       return duration;
     default:
-      // Quantities may be numbers, and of other JSON nothing is known.
+      // Quantities may be strings or numbers, and free-form JSON has no static type.
       return dyn;
   }
 }

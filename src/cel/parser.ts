@@ -6,7 +6,7 @@ import { children, type Expr, type MapEntry, type Struct, SyntaxProblem } from "
 const maxLength = 100_000;
 const maxDepth = 250;
 
-/** Reserved for later use; they are no names of variables, but may be fields. */
+/** Reserved words. They cannot be variable names, but may be field names. */
 const reserved: ReadonlySet<string> = new Set(
   "as break const continue else for function if import let loop package namespace return var void while".split(" "),
 );
@@ -25,7 +25,7 @@ export function parse(source: string): Expr {
   return expr;
 }
 
-/** Checker and evaluator recurse: what nests deeper than this never reaches them. */
+/** Limits the depth of the tree, because the checker and the evaluator are recursive. */
 const maxTreeDepth = 1_000;
 
 function checkDepth(root: Expr): void {
@@ -38,7 +38,7 @@ function checkDepth(root: Expr): void {
 }
 
 const relations: ReadonlySet<string> = new Set(["==", "!=", "<", "<=", ">", ">=", "in"]);
-/** Loosest first. */
+/** Lowest precedence first. */
 const binary: readonly ReadonlySet<string>[] = [relations, new Set(["+", "-"]), new Set(["*", "/", "%"])];
 
 class Parser {
@@ -94,7 +94,7 @@ class Parser {
     return result;
   }
 
-  /** Long chains become balanced trees: neither checker nor evaluator runs out of stack. */
+  /** Builds a balanced tree, so that a long chain does not overflow the stack in the checker or the evaluator. */
   #logical(operator: "&&" | "||", operand: () => Expr): Expr {
     const terms = [operand()];
     const places: number[] = [];
@@ -138,7 +138,7 @@ class Parser {
       token.type === "literal" &&
       (typeof token.value === "bigint" || typeof token.value === "number")
     ) {
-      // The sign belongs to the number, so that the least int can be written.
+      // The sign is part of the literal, so that the smallest int can be written.
       const { value } = token;
       this.#next++;
       const operand = this.#suffixes({ op: "literal", at, value: -value });
@@ -201,7 +201,7 @@ class Parser {
     }
     if (this.#take("[")) return { op: "list", at, ...this.#items("]") };
     if (this.#take("{")) return { op: "map", at, entries: this.#entries() };
-    // A leading point says that the name is absolute; there is no other container here.
+    // A leading dot marks an absolute name. It is ignored, because only the root container exists.
     if (token.text === "." && token.type === "symbol") this.#next++;
     if (this.#token.type !== "name" || this.#token.text === "in")
       this.#fail(
@@ -214,7 +214,7 @@ class Parser {
     return { op: "name", at, name };
   }
 
-  /** Up to `close`; a comma may stand before it in a list. */
+  /** Parses expressions up to `close`. A trailing comma is allowed in a list, but not in a call. */
   #items(close: ")" | "]"): { items: Expr[]; optional: Set<number> } {
     const items: Expr[] = [];
     const optional = new Set<number>();
@@ -253,7 +253,7 @@ class Parser {
   }
 }
 
-/** "a.b.c" of the expression a.b.c; undefined for what is more than names. */
+/** Returns "a.b.c" for the expression a.b.c, or undefined if the expression is not a plain qualified name. */
 export function qualifiedName(expr: Expr): string | undefined {
   const parts: string[] = [];
   let rest = expr;

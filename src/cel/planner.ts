@@ -27,7 +27,7 @@ export function plan(checked: Checked): Step {
   return new Planner(checked).step(checked.expr);
 }
 
-/** The list that a fold builds: nobody else sees it until it is done, so that it may grow in place. */
+/** The list that a fold builds. It can grow in place, because it is not visible until the fold has finished. */
 class GrowingList extends PlainList {
   declare readonly items: Value[];
 }
@@ -42,7 +42,7 @@ class GrowingMap extends PlainMap {
 
 interface Local {
   readonly place: number;
-  /** Of a let: worked out when it is first read. */
+  /** The initializer of a let variable, evaluated on the first read. */
   readonly lazy?: Step;
 }
 
@@ -163,7 +163,7 @@ class Planner {
     };
   }
 
-  /** Calls that do not need all of their operands, or that may change what a fold builds. */
+  /** Calls that short-circuit, or that modify a fold's accumulator in place. Returns undefined for ordinary calls. */
   #special(name: string, args: readonly Expr[]): Step | undefined {
     const [first, second, third] = args;
     if (first === undefined) return undefined;
@@ -192,7 +192,7 @@ class Planner {
 
   #list({ items, optional }: List): Step {
     if (items.every((item) => item.op === "literal")) {
-      // What is constant was worked out before: cel-go charges nothing for it either.
+      // A constant list is built once at compile time and costs nothing, as in cel-go.
       const constant = new PlainList(items.map((item) => (item.op === "literal" ? item.value : null)));
       if (items.length > 0 && optional.size === 0) return () => constant;
     }
@@ -273,7 +273,7 @@ class Planner {
       const { locals } = run;
       const started = init(run);
       locals[places.accumulator] = growsList ? new GrowingList([]) : growsMap ? new GrowingMap() : started;
-      /** False when the rest is not needed. */
+      /** Runs one iteration. Returns false to stop the loop. */
       const turn = (first: Value, second: Value): boolean => {
         run.work(1);
         locals[places.first] = first;
@@ -281,7 +281,7 @@ class Planner {
         if (!endless && condition(run) === false) return false;
         const value = step(run);
         locals[places.accumulator] = value;
-        // Nothing mends what failed where every item counts.
+        // In a fold that does not short-circuit, an error is final.
         return !(endless && isError(value));
       };
       if (items instanceof ListValue) {
@@ -313,7 +313,7 @@ const choice =
     return holds === true ? yes(run) : holds === false ? no(run) : isError(holds) ? holds : noSuchOverload;
   };
 
-/** `optional.or(other)` and `optional.orValue(other)`: the other is worked out where it is needed. */
+/** `optional.or(other)` and `optional.orValue(other)`. `other` is evaluated only if the optional is empty. */
 const alternative =
   (optional: Step, other: Step, keepsOptional: boolean): Step =>
   (run) => {
@@ -325,7 +325,7 @@ const alternative =
     return keepsOptional ? first : first.value;
   };
 
-/** An error on one side does not matter where the other side decides. */
+/** `&&` and `||`. An error in one operand is ignored if the other operand decides the result. */
 function either(left: Step, right: Step, decisive: boolean): Step {
   return (run) => {
     const first = left(run);
@@ -337,7 +337,7 @@ function either(left: Step, right: Step, decisive: boolean): Step {
   };
 }
 
-/** What has no items has no such key either: so do fields behave. */
+/** Indexing a value that is not a container gives "no such key", as field selection does. */
 const indexing =
   (container: Step, index: Step): Step =>
   (run) => {
@@ -351,7 +351,7 @@ const indexing =
     return (whole instanceof MapValue ? whole.get(key) : undefined) ?? noSuchKey(key);
   };
 
-/** `accumulator + [item]`, which only macros write. */
+/** `accumulator + [item]`, which only macros generate. */
 function appending(list: Step, item: Step): Step {
   return (run) => {
     const growing = list(run);

@@ -9,10 +9,10 @@ import { CelError, type Meter, PlainList } from "./values.ts";
  */
 const compiled = new Map<string, RE2JS>();
 const kept = 200;
-/** Instructions. [a-z]{1000} has 2,000; what is larger is refused. */
+/** The maximum size of a compiled pattern, in instructions. For comparison, [a-z]{1000} has 2,000. */
 const maxProgram = 20_000;
 
-/** A pattern that RE2 does not know, or that is too large. */
+/** The pattern is not valid RE2, or is too large. */
 export class PatternProblem extends Error {
   override readonly name = "PatternProblem";
 }

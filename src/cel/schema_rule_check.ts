@@ -23,7 +23,10 @@ const maxRuleCost = 10_000_000;
 const maxSchemaCost = 100_000_000;
 const reasons = ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"];
 
-/** Everything that is wrong with the rules of a version's schema. `path` is the schema's: "spec.versions[0].schema.openAPIV3Schema". */
+/**
+ * Validates the rules in a CRD version's schema. `path` is the schema's field path, such as
+ * "spec.versions[0].schema.openAPIV3Schema".
+ */
 export function ruleProblems(schema: RuleSchema, path: string): FieldError[] {
   const check = new RuleCheck();
   check.node(schema, { path, root: true, count: 1, uncomparable: undefined });
@@ -32,11 +35,13 @@ export function ruleProblems(schema: RuleSchema, path: string): FieldError[] {
 
 interface SchemaContext {
   readonly path: string;
-  /** Of a resource: it has a kind and a name. */
+  /** Whether this is the root of a resource, which has a kind and a name. */
   readonly root: boolean;
-  /** How often the value may occur in an object; undefined where no schema around it bounds that. */
+  /** How many times the value can occur in an object. Undefined if an enclosing list or map has no size limit. */
   readonly count: number | undefined;
-  /** Within this, nobody can tell which old value belongs to a new one. */
+  /**
+   * The path of the enclosing list, if its old and new items cannot be correlated. Rules below it cannot use oldSelf.
+   */
   readonly uncomparable: string | undefined;
 }
 
@@ -134,7 +139,7 @@ function childCount(schema: RuleSchema, count: number): number | undefined {
   return most === undefined ? undefined : count * Math.max(0, most);
 }
 
-/** As many as fit into a request, each with a comma. */
+/** How many minimal values, each with a comma, fit in a request of the maximum size. */
 function unboundedCount(type: SchemaType): number {
   return Math.floor((3 * 1024 * 1024) / (type.shortest + 1));
 }
@@ -169,7 +174,7 @@ function formProblems(rule: SchemaRule, path: string, type: SchemaType | undefin
   return errors;
 }
 
-/** ".spec.replicas", ".labels['a/b']": through fields and maps, not through lists. */
+/** A fieldPath such as ".spec.replicas" or ".labels['a/b']" may go through fields and maps, but not through lists. */
 function isValidFieldPath(fieldPath: string, type: SchemaType | undefined): boolean {
   const steps = [...fieldPath.matchAll(/\.([^.[\]']+)|\['((?:[^'\\]|\\.)*)'\]/gy)];
   if (steps.reduce((length, [step]) => length + step.length, 0) !== fieldPath.length) return false;
@@ -183,7 +188,7 @@ function isValidFieldPath(fieldPath: string, type: SchemaType | undefined): bool
   return node !== undefined;
 }
 
-/** Kubernetes shows the rule as Go prints it. */
+/** Formats the rule as Go prints it, to match Kubernetes' message. */
 function invalidRule(path: string, rule: SchemaRule, detail: string): FieldError {
   const quoted = (text: string | undefined) => JSON.stringify(text ?? "");
   const pointer = (type: string, value: unknown) => `(*${type})(${value === undefined ? "nil" : "0xc000000000"})`;

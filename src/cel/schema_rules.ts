@@ -22,13 +22,13 @@ import { Optional, type Value } from "./values.ts";
  */
 export interface SchemaRules {
   /**
-   * `old` is absent on create. Errors of parts that an update left as they were are warnings, as with all of a schema's
-   * validation (ratcheting); rules that read oldSelf are not spared.
+   * `old` is absent on create. On update, a failure in an unchanged value is only a warning (validation ratcheting),
+   * unless the rule reads oldSelf.
    */
   validate(object: unknown, old?: unknown): { readonly errors: FieldError[]; readonly warnings: string[] };
 }
 
-/** undefined where the schema has no rules, so that most definitions cost nothing. */
+/** Returns undefined if the schema has no rules, so that most CRDs have no overhead. */
 export function compileRules(schema: RuleSchema): SchemaRules | undefined {
   const root = compileNode(schema, schema, true, "self");
   if (root === undefined) return undefined;
@@ -48,7 +48,7 @@ export function compileRules(schema: RuleSchema): SchemaRules | undefined {
 
 export interface CompiledRule {
   readonly rule: SchemaRule;
-  /** A text: the rule cannot be compiled, and why. */
+  /** A string is the compile error. */
   readonly program: Program | string;
   readonly message: Program | string | undefined;
   readonly readsOldSelf: boolean;
@@ -64,7 +64,7 @@ interface RuleNode {
   readonly allOf: readonly RuleNode[];
 }
 
-/** `rules` has the rules, `schema` the types: they are two where the rules stand in an allOf. */
+/** `rules` provides the rules and `schema` the types. They are different schemas only for the branches of an allOf. */
 function compileNode(rules: RuleSchema, schema: RuleSchema, root: boolean, name: string): RuleNode | undefined {
   if (!hasRules(rules)) return undefined;
   const type = schemaType(schema, root, name);
@@ -131,11 +131,13 @@ function messageProgram(environment: Environment, source: string): Program | str
   return compiled.program.type.kind === "string" ? compiled.program : "messageExpression must evaluate to a string";
 }
 
-/** The value that an update found in this place, if it can be told which that was. */
+/** The old value at the same path in an update, if it can be correlated. */
 interface Before {
   readonly value: unknown;
   readonly known: boolean;
-  /** Whether this value, or the nearest around it that can be compared, is as it was. */
+  /**
+   * Whether the value is unchanged. If it cannot be correlated, the nearest enclosing value that can be is compared.
+   */
   same(): boolean;
 }
 
@@ -190,7 +192,7 @@ class RuleRun {
         continue;
       }
       const optional = rule.optionalOldSelf === true;
-      // A rule about a change needs something that changed.
+      // A transition rule applies only if there is an old value.
       if (readsOldSelf && !had && !optional) continue;
       const variables = { self, oldSelf: optional ? new Optional(had ? oldSelf : undefined) : oldSelf };
       const outcome = program.run(variables);
@@ -221,7 +223,9 @@ class RuleRun {
     return !this.#over;
   }
 
-  /** undefined where the expression fails, or makes nothing that can be shown. */
+  /**
+   * Evaluates a messageExpression. Returns undefined if it fails, or if the result is empty, multi-line or too long.
+   */
   #message(program: Program | string | undefined, variables: Readonly<Record<string, Value>>): string | undefined {
     if (program === undefined || typeof program === "string") return undefined;
     const outcome = program.run(variables);

@@ -33,15 +33,15 @@ export interface SchemaRule {
   readonly optionalOldSelf?: boolean | undefined;
 }
 
-/** Bytes: the largest request. What a schema does not bound is bounded by it. */
+/** The maximum request size in bytes, which bounds every value that the schema does not limit. */
 const maxRequest = 3 * 1024 * 1024;
 
-/** A structural schema as a type with sizes. Only what somebody asks for is worked out, once. */
+/** A structural schema as a CEL type, with size bounds. */
 export interface SchemaType {
   readonly type: Type;
-  /** Characters, items or entries; 0 for what has no size. */
+  /** The maximum number of characters, items or entries; 0 for types without a size. */
   readonly max: number;
-  /** Bytes of the shortest JSON. */
+  /** The length in bytes of the shortest JSON encoding. */
   readonly shortest: number;
   readonly item?: SchemaType;
   readonly fields?: ReadonlyMap<string, SchemaType>;
@@ -51,8 +51,8 @@ const scalar = (type: Type, shortest: number, max = 0): SchemaType => ({ type, s
 const plainText = scalar(string, 2, 0);
 
 /**
- * undefined for what expressions cannot see: schemas without a type, lists and maps of such. `root`: the schema of a resource,
- * which has a kind and a name whether it says so or not. `name` tells objects apart.
+ * Returns undefined for schemas that are not visible to expressions: those without a type, and lists and maps of them.
+ * `root` marks a resource's schema, which implicitly has a kind and a name. `name` distinguishes object types.
  */
 export function schemaType(written: RuleSchema, root: boolean, name = "self"): SchemaType | undefined {
   if (written["x-kubernetes-int-or-string"] === true) return scalar(dyn, 1, textLimit(written));
@@ -76,7 +76,7 @@ export function schemaType(written: RuleSchema, root: boolean, name = "self"): S
 }
 
 export function itemsOf({ items }: RuleSchema): RuleSchema | undefined {
-  // Sound: a readonly array is an array, which Array.isArray does not tell the compiler.
+  // Sound: Array.isArray does not narrow readonly arrays for the compiler.
   return Array.isArray(items) ? undefined : (items as RuleSchema | undefined);
 }
 
@@ -132,7 +132,7 @@ function objectType(schema: RuleSchema, name: string): SchemaType {
   return { type: { kind: "object", name, fields: typed }, fields, max: 0, shortest };
 }
 
-/** Bytes: a character takes up to four. */
+/** The maximum length in bytes, at up to four bytes per character. */
 function textLimit({ maxLength }: RuleSchema): number {
   return maxLength === undefined ? maxRequest - 2 : Math.max(0, maxLength) * 4;
 }
@@ -177,7 +177,9 @@ const escapes: Readonly<Record<string, string>> = {
   "/": "__slash__",
 };
 
-/** How an expression names a property: "x-y" is `x__dash__y`. undefined for what it cannot name. */
+/**
+ * Escapes a property name for use in expressions: "x-y" becomes `x__dash__y`. Undefined if the name cannot be escaped.
+ */
 export function escapeName(name: string): string | undefined {
   if (!/^[A-Za-z_./-][\w./-]*$/.test(name)) return undefined;
   return keywords.has(name) ? `__${name}__` : name.replace(/__|[./-]/g, (found) => escapes[found] ?? found);

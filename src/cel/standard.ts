@@ -37,7 +37,7 @@ const divisionByZero = new CelError("division by zero");
 const modulusByZero = new CelError("modulus by zero");
 const conversion = (from: string, to: string) => new CelError(`type conversion error from '${from}' to '${to}'`);
 
-/** `&&`, `||`, `?:`, `@not_strictly_false` and indexing are declared here and done by the evaluator. */
+/** `&&`, `||`, `?:`, `@not_strictly_false` and indexing are declared here, and implemented in planner.ts. */
 const special = () => noSuchOverload;
 const logic = new Library()
   .add("_?_:_(bool, A, A) -> A", special)
@@ -57,7 +57,7 @@ const joined: CostRule = {
   actual: () => 1,
 };
 
-/** Deeper chains are copied into one list, which the meter knows of. */
+/** Deeper chains of concatenations are copied into one flat list, and the copy is metered. */
 const maxJoins = 32;
 
 function join(a: ListValue, b: ListValue, run: Meter): ListValue {
@@ -68,7 +68,9 @@ function join(a: ListValue, b: ListValue, run: Meter): ListValue {
   return new PlainList(Array.from({ length: list.size }, (_, index) => list.at(index)));
 }
 
-/** Sets and lists with keys: what is new comes last, what has the same key takes the old one's place. */
+/**
+ * Concatenates lists of type set or map. New items are appended, and an item with an existing key replaces the old one.
+ */
 function merged(a: ListValue, b: ListValue, merge: NonNullable<ListValue["merge"]>, run: Meter): ListValue {
   const items = Array.from({ length: a.size }, (_, index) => a.at(index));
   const identity = (item: Value) =>
@@ -142,7 +144,7 @@ for (const [operator, holds] of orders) {
   ordering.add([`${operator}(string, string) -> bool`, `${operator}(bytes, bytes) -> bool`], test, comparison);
 }
 
-/** An index is an int; where types are only known at run time, any whole number will do. */
+/** An index must be an int. With dyn operands, any number with an integer value is accepted. */
 export function itemAt(list: ListValue, index: Value): Value {
   const place = index instanceof Uint ? Number(index.value) : Number(index);
   if (!Number.isInteger(place)) return new CelError(`unsupported index type '${typeName(index)}' in list`);
@@ -193,7 +195,7 @@ const conversions = new Library()
   .add("int(uint) -> int", ({ value }: Uint) => intOf(value))
   .add("int(double) -> int", (value: number) => {
     const integer = whole(value);
-    // The limits themselves are not exact as doubles: cel-go refuses them.
+    // cel-go rejects the int64 limits themselves, because doubles of that size are imprecise.
     return integer === undefined || !fitsInt(integer) || Math.abs(value) >= 2 ** 63 ? intOverflow : integer;
   })
   .add("int(string) -> int", (text: string) => {
@@ -263,7 +265,7 @@ const text = new Library()
   .add("string.startsWith(string) -> bool", (whole: string, part: string) => whole.startsWith(part), affix())
   .add("string.endsWith(string) -> bool", (whole: string, part: string) => whole.endsWith(part), affix());
 
-/** Estimated by the affix, charged by the text: so does cel-go. */
+/** As in cel-go, the estimate depends on the prefix or suffix, but the actual cost depends on the whole string. */
 function affix(): CostRule {
   return { estimate: walk(1).estimate, actual: walk(0).actual };
 }
@@ -301,7 +303,7 @@ for (const [name, unit] of [
 ] as const)
   clock.add(`duration.${name}() -> int`, ({ nanos }: Duration) => nanos / unit);
 
-/** What every CEL has: operators, conversions, text and time. */
+/** CEL's standard library: operators, conversions, and string and time functions. */
 export const standardLibraries: readonly Library[] = [
   logic,
   arithmetic,

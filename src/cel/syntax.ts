@@ -15,14 +15,14 @@ export type Expr =
   | Fold
   | Let;
 
-/** `value` under a name in `body`, worked out once, when it is first asked for. */
+/** Binds `value` to a name within `body`. The value is evaluated lazily, at most once. */
 export interface Let {
   readonly op: "let";
   readonly at: number;
   readonly name: string;
   readonly value: Expr;
   readonly body: Expr;
-  /** By whoever wrote the expression: cel.bind(name, value, body). Other macros make some too. */
+  /** Set if the user wrote cel.bind(name, value, body). Other macros also generate Let nodes. */
   readonly written?: true;
 }
 
@@ -38,7 +38,7 @@ export interface Select {
 export interface Call {
   readonly op: "call";
   readonly at: number;
-  /** Operators have names that nobody can write: "_+_". */
+  /** Operators have names that are not valid identifiers, such as "_+_". */
   readonly name: string;
   readonly target: Expr | undefined;
   readonly args: readonly Expr[];
@@ -48,7 +48,7 @@ export interface List {
   readonly op: "list";
   readonly at: number;
   readonly items: readonly Expr[];
-  /** Positions of `?item`: an optional that is left out when it is empty. */
+  /** The indexes of `?item` elements, which are optionals that are omitted when empty. */
   readonly optional: ReadonlySet<number>;
 }
 
@@ -66,14 +66,14 @@ export interface Struct {
 }
 
 /**
- * What macros over lists and maps become: `accumulator` starts as `init`; for each item, while `condition` holds, it becomes
- * `step`; `result` is the value of the whole.
+ * A comprehension, which list and map macros expand to. `accumulator` starts as `init`, and is set to `step` for each
+ * item while `condition` holds. `result` is the final value.
  */
 export interface Fold {
   readonly op: "fold";
   readonly at: number;
   readonly range: Expr;
-  /** One: items of a list or keys of a map. Two: index and item, or key and value. */
+  /** One variable is a list's item or a map's key. Two variables are the index and item, or the key and value. */
   readonly variables: readonly string[];
   readonly init: Expr;
   readonly condition: Expr;
@@ -81,7 +81,7 @@ export interface Fold {
   readonly result: Expr;
 }
 
-/** The expressions right under this one. */
+/** The direct subexpressions. */
 export function children(expr: Expr): readonly Expr[] {
   switch (expr.op) {
     case "literal":

@@ -16,7 +16,7 @@ export function durationOf(nanos: bigint): Duration | CelError {
 
 const rfc3339 = /^(\d{4})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d):(\d\d)(?:[.,](\d{1,9})\d*)?(?:[Zz]|([+-])(\d\d):(\d\d))$/;
 
-/** RFC 3339; undefined for what is none. */
+/** Parses RFC 3339. Returns undefined if the text is invalid. */
 export function parseTimestamp(text: string): Timestamp | undefined {
   const match = rfc3339.exec(text);
   if (match === null) return undefined;
@@ -24,7 +24,7 @@ export function parseTimestamp(text: string): Timestamp | undefined {
   const date = new Date(0);
   date.setUTCFullYear(part(1), part(2) - 1, part(3));
   date.setUTCHours(part(4), part(5), part(6));
-  // A day or an hour that does not exist has become another one.
+  // Date normalizes an impossible day or hour, so a round trip detects it.
   if (date.toISOString().slice(-24, -5) !== text.slice(0, 19).toUpperCase()) return undefined;
   const offset = BigInt((part(9) * 60 + part(10)) * 60 * (match[8] === "-" ? -1 : 1));
   const nanos = BigInt((match[7] ?? "").padEnd(9, "0"));
@@ -43,7 +43,10 @@ const units: Readonly<Record<string, bigint>> = {
   h: 3_600n * second,
 };
 
-/** Go's notation: "1h30m", "-1.5s"; undefined for what is none, or does not fit into 64 bits of nanoseconds. */
+/**
+ * Parses Go's notation, such as "1h30m" or "-1.5s". Returns undefined if it is invalid or exceeds 64 bits of
+ * nanoseconds.
+ */
 export function parseDuration(text: string): Duration | undefined {
   if (/^[+-]?0$/.test(text)) return new Duration(0n);
   if (text.length > 200) return undefined;
@@ -63,10 +66,10 @@ function fractionText(nanos: bigint): string {
   return nanos === 0n ? "" : `.${String(nanos).padStart(9, "0").replace(/0+$/, "")}`;
 }
 
-/** Towards the past. */
+/** Converts nanoseconds to seconds, rounding towards negative infinity. */
 export const floorSeconds = (nanos: bigint) => (nanos - (((nanos % second) + second) % second)) / second;
 
-/** RFC 3339 with as many digits as it takes. */
+/** RFC 3339, without trailing zeros in the fraction. */
 export function timestampText({ nanos }: Timestamp): string {
   const seconds = floorSeconds(nanos);
   const date = new Date(Number(seconds) * 1000).toISOString().slice(0, 19);
@@ -79,7 +82,9 @@ export function durationText({ nanos }: Duration): string {
   return `${nanos < 0n ? "-" : ""}${magnitude / second}${fractionText(magnitude % second)}s`;
 }
 
-/** What the timestamp's clock shows in `zone` ("America/New_York", "+05:30", "" is UTC), as a Date whose UTC fields say it. */
+/**
+ * The local time in `zone` ("America/New_York", "+05:30", or "" for UTC), as a Date whose UTC fields hold that time.
+ */
 export function wallClock({ nanos }: Timestamp, zone: string): Date | CelError {
   const milliseconds = Number(floorSeconds(nanos)) * 1000 + Number((((nanos % second) + second) % second) / 1_000_000n);
   if (zone === "" || zone === "UTC") return new Date(milliseconds);

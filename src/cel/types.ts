@@ -4,7 +4,7 @@ export type Type =
   | ListType
   | { readonly kind: "map"; readonly key: Type; readonly value: Type }
   | { readonly kind: "type"; readonly of: Type }
-  /** Stands for any type in a signature: A in list(A). */
+  /** A type parameter in a signature, such as A in list(A). */
   | { readonly kind: "param"; readonly name: string }
   | ObjectType
   /** A type with parameters and no fields: optional_type(T). */
@@ -26,8 +26,8 @@ export interface ListType {
   readonly kind: "list";
   readonly item: Type;
   /**
-   * x-kubernetes-list-type: equality and `+` of sets and of lists with keys do not heed the order. Keys are the fields that
-   * tell items apart.
+   * From x-kubernetes-list-type. For sets and map lists, equality ignores the order and `+` merges items. `keys` are
+   * the fields that identify an item.
    */
   readonly merge?: "set" | { readonly keys: readonly string[] };
 }
@@ -35,12 +35,12 @@ export interface ListType {
 export interface ObjectType {
   readonly kind: "object";
   readonly name: string;
-  /** By the name that an expression uses. A field that is not here is an error at compile time. */
+  /** By the name used in expressions. Selecting any other field is a compile error. */
   readonly fields: ReadonlyMap<string, ObjectField>;
 }
 
 export interface ObjectField {
-  /** In JSON, where it is not what the expression says: "x-y" is `x__dash__y`. */
+  /** The name in JSON, which may differ from the escaped name: "x-y" is `x__dash__y` in expressions. */
   readonly jsonName: string;
   readonly type: Type;
 }
@@ -100,8 +100,8 @@ export function sameType(a: Type, b: Type): boolean {
 }
 
 /**
- * "list(A)", "map(string, int)", "optional_type(T)", "net.IP": the notation of the signatures in the libraries. A single
- * capital letter is a parameter; a name with a point, or any other, is an opaque type.
+ * Parses the type notation of library signatures: "list(A)", "map(string, int)", "optional_type(T)", "net.IP". A single
+ * capital letter is a type parameter, and an unknown name is an opaque type.
  */
 export function parseType(text: string): Type {
   const open = text.indexOf("(");
@@ -132,7 +132,7 @@ const simpleKinds: readonly SimpleKind[] = [
   "dyn",
 ];
 
-/** Splits at the commas that stand in no parentheses. */
+/** Splits at the commas that are outside parentheses. */
 export function splitTypes(text: string): string[] {
   const parts: string[] = [];
   let depth = 0;

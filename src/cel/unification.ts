@@ -6,16 +6,16 @@ import { dyn, type Type, typeText } from "./types.ts";
  */
 export class Unification {
   readonly #bound = new Map<string, Type>();
-  /** What to put back when an overload turns out not to fit. */
+  /** The previous bindings, to restore if an overload does not match. */
   #trail: [string, Type | undefined][] = [];
   #fresh = 0;
 
-  /** A parameter that nothing else uses. */
+  /** Creates a fresh type parameter. */
   parameter(): Type {
     return { kind: "param", name: `_var${this.#fresh++}` };
   }
 
-  /** The signature's types with parameters of their own. */
+  /** Instantiates a signature's types with fresh parameters. */
   instance(types: readonly Type[]): Type[] {
     const own = new Map<string, Type>();
     const rename = (name: string) => {
@@ -26,7 +26,7 @@ export class Unification {
     return types.map((type) => mapParams(type, rename));
   }
 
-  /** `attempt` leaves no trace where it returns false. */
+  /** Runs `attempt`, and undoes its bindings if it returns false. */
   try(attempt: () => boolean): boolean {
     const outer = this.#trail;
     this.#trail = [];
@@ -40,7 +40,7 @@ export class Unification {
     return fits;
   }
 
-  /** Every parameter replaced by what it stands for; `free`: what stands for those that are still open. */
+  /** Substitutes the bound parameters. If `free` is given, it replaces the unbound ones. */
   resolved(type: Type, free?: Type): Type {
     return mapParams(type, (name) => {
       const bound = this.#bound.get(name);
@@ -48,7 +48,7 @@ export class Unification {
     });
   }
 
-  /** Whether a value of type `from` may stand where `to` is wanted. Binds parameters on the way. */
+  /** Whether type `from` is assignable to `to`. Binds type parameters as a side effect. */
   assignable(from: Type, to: Type): boolean {
     if (to.kind === "param") return this.#bind(to.name, from);
     if (from.kind === "param") return this.#bind(from.name, to);
@@ -81,7 +81,7 @@ export class Unification {
       return true;
     }
     if (!this.assignable(type, bound)) return false;
-    // int and dyn are dyn together.
+    // Widen the binding: for example, int and dyn unify to dyn.
     const both = general(bound, type);
     if (both !== bound && !this.#mentions(both, name)) this.#set(name, both);
     return true;
@@ -121,7 +121,7 @@ function mapParams(type: Type, replace: (name: string) => Type): Type {
   }
 }
 
-/** Of two types that fit each other, one that both are: dyn wherever one of them is. Returns `a` itself where it is that. */
+/** The more general of two compatible types, which is dyn wherever either is. Returns `a` itself if nothing changes. */
 export function general(a: Type, b: Type): Type {
   if (a.kind === "dyn" || b.kind === "param") return a;
   if (b.kind === "dyn" || a.kind === "null") return b;
@@ -140,7 +140,7 @@ export function general(a: Type, b: Type): Type {
   return a;
 }
 
-/** "(int, string)", and "string.(int)" for a member: as cel-go's messages show arguments. */
+/** Formats argument types as in cel-go's messages: "(int, string)", or "string.(int)" for a member call. */
 export function argumentsText(types: readonly Type[], member: boolean): string {
   const [target, ...rest] = types;
   if (!member || target === undefined) return `(${types.map(typeText).join(", ")})`;

@@ -24,7 +24,7 @@ export const minInt = -(2n ** 63n);
 export const maxUint = 2n ** 64n - 1n;
 export const fitsInt = (value: bigint) => value >= minInt && value <= maxInt;
 
-/** uint. */
+/** A 64-bit unsigned integer. */
 export class Uint {
   readonly value: bigint;
   constructor(value: bigint) {
@@ -52,17 +52,17 @@ export abstract class ListValue {
   abstract readonly size: number;
   /** `index` is in range. */
   abstract at(index: number): Value;
-  /** x-kubernetes-list-type: the order does not matter to equality and `+`. */
+  /** From x-kubernetes-list-type. If set, equality ignores the order and `+` merges items. */
   get merge(): "set" | { readonly keys: readonly string[] } | undefined {
     return undefined;
   }
 }
 
-/** A map, or an object with fields (`typeName` is not "map" then). */
+/** A map, or an object with fields. An object's `typeName` is not "map". */
 export abstract class MapValue {
   abstract readonly size: number;
   readonly typeName: string = "map";
-  /** undefined where there is no such key. */
+  /** Undefined if there is no such key. */
   abstract get(key: Value): Value | undefined;
   abstract keys(): Iterable<Value>;
 }
@@ -74,7 +74,7 @@ export class Optional {
   }
 }
 
-/** What type(x) returns, and what the name `int` stands for. */
+/** A type as a value: the result of type(x), or a type name such as `int`. */
 export class TypeValue {
   readonly name: string;
   constructor(name: string) {
@@ -82,13 +82,13 @@ export class TypeValue {
   }
 }
 
-/** A value of a library's own type: a quantity, an address. */
+/** A value of a type that a library defines, such as a quantity or an IP address. */
 export abstract class ObjectValue {
   abstract readonly typeName: string;
   abstract equals(other: ObjectValue): boolean;
 }
 
-/** An evaluation that failed. It travels as a value: && and || may not need it. */
+/** An evaluation error. It is a value rather than an exception, because && and || may ignore it. */
 export class CelError {
   readonly message: string;
   constructor(message: string) {
@@ -104,7 +104,7 @@ function keyName(key: Value): string {
   return typeof key === "object" ? typeName(key) : String(key);
 }
 
-/** A list of values that are there already. */
+/** A list backed by an array. */
 export class PlainList extends ListValue {
   readonly items: readonly Value[];
   constructor(items: readonly Value[]) {
@@ -119,7 +119,7 @@ export class PlainList extends ListValue {
   }
 }
 
-/** Two lists, one after the other, without a copy. Deep chains are made flat, so that access stays quick. */
+/** The concatenation of two lists, without copying. standard.ts flattens deep chains to keep access fast. */
 export class JoinedList extends ListValue {
   readonly size: number;
   readonly depth: number;
@@ -139,7 +139,9 @@ export class JoinedList extends ListValue {
 
 const depthOf = (list: ListValue) => (list instanceof JoinedList ? list.depth : 0);
 
-/** Text under which equal keys meet: 1, 1u and 1.0 are one key. undefined for what can be no key. */
+/**
+ * The canonical string for a map key, so that 1, 1u and 1.0 are the same key. Undefined if the value cannot be a key.
+ */
 export function keyText(key: Value): string | undefined {
   switch (typeof key) {
     case "string":
@@ -157,7 +159,7 @@ export function keyText(key: Value): string | undefined {
 
 export class PlainMap extends MapValue {
   readonly #entries: ReadonlyMap<string, readonly [Value, Value]>;
-  /** By keyText. */
+  /** The entries are keyed by `keyText`. */
   constructor(entries: ReadonlyMap<string, readonly [Value, Value]>) {
     super();
     this.#entries = entries;
@@ -197,7 +199,9 @@ export function typeName(value: Value): string {
   return value instanceof TypeValue ? "type" : "error";
 }
 
-/** Counts what Kubernetes' cost does not: items and characters touched. Throws when an evaluation has had its share. */
+/**
+ * Counts the items and characters touched, which Kubernetes' cost model does not. Throws when the limit is exceeded.
+ */
 export interface Meter {
   work(steps: number): void;
 }
@@ -205,7 +209,7 @@ export interface Meter {
 const numeric = (value: Value): bigint | number | undefined =>
   typeof value === "bigint" || typeof value === "number" ? value : value instanceof Uint ? value.value : undefined;
 
-/** CEL's ==: numbers by their value across types, lists and maps by their items; values of different types differ. */
+/** CEL's ==. Numbers are compared by value across types, and lists and maps by their items. Other types must match. */
 export function equal(a: Value, b: Value, meter: Meter): boolean {
   meter.work(1);
   const left = numeric(a);
@@ -266,7 +270,7 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
-/** By code points: UTF-16 sorts "\u{1F600}" before "\uFFFD", UTF-8 after it. */
+/** Compares by code points. JavaScript's UTF-16 order would sort "\u{1F600}" before "\uFFFD". */
 function compareText(a: string, b: string): number {
   if (a === b) return 0;
   const length = Math.min(a.length, b.length);
@@ -279,7 +283,10 @@ function compareText(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** Negative, 0 or positive; NaN where one of them is; undefined where the two have no order. */
+/**
+ * Returns a negative number, 0 or a positive number; NaN if an operand is NaN; undefined if the types are not
+ * comparable.
+ */
 export function compare(a: Value, b: Value, meter: Meter): number | undefined {
   const left = numeric(a);
   const right = numeric(b);
@@ -300,7 +307,7 @@ export function compare(a: Value, b: Value, meter: Meter): number | undefined {
   return undefined;
 }
 
-/** Characters, bytes, items or entries; 1 for what has no size. UTF-16 units stand for characters: it is for costs. */
+/** The size for cost accounting: UTF-16 units, bytes, items or entries, and 1 for other values. */
 export function costSize(value: Value): number {
   if (typeof value === "string" || value instanceof Uint8Array) return value.length;
   if (value instanceof ListValue || value instanceof MapValue) return value.size;

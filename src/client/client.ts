@@ -15,7 +15,7 @@ export interface ObjectName {
 }
 
 export interface SelectOptions {
-  /** Absent: every namespace. */
+  /** If absent, all namespaces. */
   readonly namespace?: string | undefined;
   readonly labelSelector?: string | undefined;
   readonly fieldSelector?: string | undefined;
@@ -38,7 +38,7 @@ export interface WatchOptions extends SelectOptions {
 export interface ListResult<T extends KubeObject> {
   readonly items: readonly Observed<T>[];
   readonly resourceVersion: string;
-  /** Hand it back to read on; absent at the end. */
+  /** The token for the next page. Absent on the last page. */
   readonly continue?: string;
 }
 
@@ -49,14 +49,14 @@ export type WatchEvent<T extends KubeObject> =
 const initialEventsEnd = "k8s.io/initial-events-end";
 
 /**
- * The API in types. What a consumer may assume:
- * - Every method rejects with StatusError (or an error of the connection), never with anything half done.
- * - What is returned may be shared with others: read it, and use `editable()` for a copy to change.
- * - What is handed in as an object or patch belongs to the client from then on.
- * - Writes carry the resourceVersion that is in the object: a stale one is refused with 409 Conflict.
+ * The typed API client.
+ * - Every method rejects with a StatusError or a connection error.
+ * - Returned objects may be shared, so do not modify them. Use `editable()` to get a copy.
+ * - The client takes ownership of the objects and patches that are passed to it.
+ * - Writes send the object's resourceVersion, and fail with 409 Conflict if it is stale.
  *
- * Identity, and for parts that run only on the leader the term that each write is compared with, belong to the transport: wrap
- * it, and every write of every part that was given this client is covered.
+ * The transport supplies the identity and, for components that run only on the leader, the term that each write is
+ * checked against. Wrapping the transport therefore covers every write of every component that uses this client.
  */
 export class Client {
   readonly #transport: Transport;
@@ -77,7 +77,7 @@ export class Client {
       namespace,
       query: query({ ...parameters }),
     });
-    // Sound: the server answers a list with the kind's list type, checked against its schema.
+    // Sound: the server responds with the kind's list type, validated against its schema.
     const list = result as {
       readonly items?: readonly Observed<T>[] | null;
       readonly metadata?: { readonly resourceVersion?: string; readonly continue?: string };
@@ -90,7 +90,7 @@ export class Client {
     };
   }
 
-  /** All pages of a list, `pageSize` objects at a time. A continue token that expired fails with 410. */
+  /** Fetches all pages of a list, `pageSize` objects at a time. Fails with 410 if the continue token expires. */
   async listAll<T extends KubeObject>(
     kind: Kind<T>,
     options: SelectOptions = {},
@@ -106,7 +106,7 @@ export class Client {
     return { items, resourceVersion: page.resourceVersion };
   }
 
-  /** The namespace is the object's. */
+  /** Creates the object in the namespace given in its metadata. */
   async create<T extends KubeObject>(
     kind: Kind<T>,
     object: NoInfer<T>,
@@ -129,7 +129,7 @@ export class Client {
     return this.#put(kind, object, undefined);
   }
 
-  /** Changes nothing but status. */
+  /** Updates only the status. */
   updateStatus<T extends KubeObject>(kind: Kind<T>, object: NoInfer<T>): Promise<Observed<T>> {
     return this.#put(kind, object, "status");
   }
@@ -170,7 +170,9 @@ export class Client {
     );
   }
 
-  /** Resolves when the server has accepted; an object with finalizers or grace is still there then. */
+  /**
+   * Resolves when the server has accepted the request. An object with finalizers or a grace period still exists then.
+   */
   async delete<T extends KubeObject>(
     kind: Kind<T>,
     name: ObjectName,
@@ -196,7 +198,10 @@ export class Client {
     });
   }
 
-  /** Ends when the server or `signal` ends it. Throws StatusError 410 when the version is too old: list again. */
+  /**
+   * Ends when the server closes the watch or `signal` is aborted. Throws StatusError 410 if the resourceVersion is too
+   * old, in which case the caller must list again.
+   */
   async *watch<T extends KubeObject>(
     kind: Kind<T>,
     options: WatchOptions,
@@ -205,7 +210,7 @@ export class Client {
     const { namespace, ...parameters } = options;
     const call = { resource: kind, namespace, query: query({ ...parameters }) };
     for await (const event of this.#transport.watch(call, signal)) {
-      // Sound: events of a watch carry objects of its kind; a BOOKMARK only their metadata.
+      // Sound: watch events contain objects of the watched kind. A BOOKMARK contains only metadata.
       const object = event.object as Observed<T>;
       if (event.type === "BOOKMARK") {
         yield {
@@ -217,7 +222,7 @@ export class Client {
     }
   }
 
-  /** Assigns a pod to a node. 409 when it has one already. */
+  /** Binds a pod to a node. Fails with 409 if the pod is already bound. */
   async bind(
     pod: { readonly namespace: string; readonly name: string; readonly uid: string },
     nodeName: string,
@@ -237,7 +242,7 @@ export class Client {
     });
   }
 
-  /** A token of a ServiceAccount, bound to what `spec` says. Ends at `expirationTimestamp`. */
+  /** Requests a ServiceAccount token, bound as `spec` specifies. It expires at `expirationTimestamp`. */
   async requestToken(account: ObjectName, spec: TokenRequest["spec"]): Promise<TokenRequestStatus> {
     const answer = await this.#transport.send({
       verb: "create",
@@ -252,7 +257,7 @@ export class Client {
   }
 
   async getScale<T extends KubeObject>(kind: Kind<T>, name: ObjectName): Promise<DeepReadonly<Scale>> {
-    // Sound: the scale subresource answers with a Scale.
+    // Sound: the scale subresource returns a Scale.
     return (await this.#transport.send({
       verb: "get",
       resource: kind,
@@ -261,7 +266,7 @@ export class Client {
     })) as DeepReadonly<Scale>;
   }
 
-  /** Sets the wanted number of replicas, whatever else was changed meanwhile. */
+  /** Sets the desired replica count unconditionally, without a resourceVersion check. */
   async scale<T extends KubeObject>(kind: Kind<T>, name: ObjectName, replicas: number): Promise<void> {
     await this.#transport.send({
       verb: "patch",
@@ -278,12 +283,12 @@ function scope(kind: { readonly namespaced: boolean }, { namespace, name }: Obje
   return kind.namespaced ? { namespace, name } : { name };
 }
 
-/** Sound: a server answers with an object of the kind that was asked for, checked against its schema. */
+/** Sound: the server returns an object of the requested kind, validated against its schema. */
 function observed<T extends KubeObject>(object: unknown): Observed<T> {
   return object as Observed<T>;
 }
 
-/** Items of a list need not repeat what they are. */
+/** Adds apiVersion and kind, which list items may omit. */
 function named<T extends KubeObject>(kind: Kind<T>, item: Observed<T>): Observed<T> {
   const { apiVersion, kind: kindName } = anyObserved<T>(item);
   if (apiVersion && kindName) return item;

@@ -13,24 +13,24 @@ export interface ControllerOptions {
   readonly name: string;
   readonly clock: Clock;
   readonly log: Log;
-  /** Event handlers put keys in here. */
+  /** Event handlers add keys to this queue. */
   readonly queue: WorkQueue;
-  /** Absent: nobody counts. */
+  /** If absent, no metrics are recorded. */
   readonly meters?: ControllerMetrics | undefined;
-  /** Resolve when the caches that `reconcile` reads hold a whole list; no key is worked on before. */
+  /** These resolve when the caches that `reconcile` reads have synced. No key is processed before then. */
   readonly synced: readonly Promise<unknown>[];
-  /** Keys that are worked on at the same time. */
+  /** The number of keys to process concurrently. Default: 1. */
   readonly workers?: number;
   /**
-   * Brings the world a step nearer to what the key's object wants. Level-based: it is told which object, never what happened,
-   * looks at everything itself, and may be called at any time and any number of times. NotFound is done: the event
-   * of what vanished calls again if there is something left to do. Throw to be called again after a growing pause.
+   * Moves the key's object towards its desired state. It is level-triggered: it receives only the key, reads the
+   * current state itself, and may be called at any time. A NotFound error counts as success, because the deletion's
+   * watch event triggers another reconcile if one is needed. Other errors are retried with exponential back-off.
    */
   // biome-ignore lint/suspicious/noConfusingVoidType: most controllers return nothing
   reconcile(key: string): Promise<ReconcileResult | void>;
 }
 
-/** Works on keys until `signal` is aborted; resolves when the last worker has finished what it was doing. */
+/** Processes keys until `signal` is aborted. Resolves when all workers have finished their current key. */
 export async function runController(options: ControllerOptions, signal: AbortSignal): Promise<void> {
   const { queue, name } = options;
   const log = options.log.with({ area: name });
@@ -63,7 +63,7 @@ export async function runController(options: ControllerOptions, signal: AbortSig
   signal.removeEventListener("abort", stop);
 }
 
-/** Resolves when all caches hold their first list, or when it no longer matters. */
+/** Resolves when all caches have synced, or when `signal` is aborted. */
 export async function syncedOrAborted(synced: readonly Promise<unknown>[], signal: AbortSignal): Promise<void> {
   if (signal.aborted) return;
   await new Promise<void>((resolve) => {

@@ -25,7 +25,7 @@ export class ControllerMetrics {
     this.#clock = clock;
   }
 
-  /** Counts what goes through the queue from now on; a queue that has the name already has ended. */
+  /** Starts recording metrics for the queue. It replaces any earlier queue of that name, which has been shut down. */
   follow(name: string, queue: WorkQueue): void {
     this.#queues.set(name, queue);
     const since = new Map<string, number>();

@@ -16,7 +16,7 @@ export interface EventOptions {
   readonly host?: string;
 }
 
-/** What an event is about. */
+/** The object that an event is about. */
 export interface EventSubject {
   readonly apiVersion: string;
   readonly kind: string;
@@ -37,17 +37,20 @@ interface Known {
 const burst = 25;
 const refillMs = 300_000;
 const knownLimit = 4096;
-/** From the tenth message on for one reason, with pauses of ten minutes at most, messages share an event, as client-go has it. */
+/**
+ * As in client-go, events are aggregated from the tenth distinct message for one reason, if at most ten minutes apart.
+ */
 const similarLimit = 10;
 const similarMs = 600_000;
 
 /**
- * Tells people what happened to an object. What a consumer may assume:
- * - `report` never fails and never waits; what cannot be written is logged and lost.
- * - The same happening again (object, type, reason, message) raises `count` and `lastTimestamp` of the one event.
- * - What happens again in ever other words, as a ReplicaSet's refused pods with their names, becomes one event with the last words.
- * - One object gets at most 25 events in a burst, then one in five minutes.
- * - Events are written one after the other, in the order of `report`.
+ * Records Kubernetes Events.
+ * - `report` never throws and never blocks. An event that cannot be written is logged and dropped.
+ * - A repeat (same object, type, reason and message) updates the existing event's `count` and `lastTimestamp`.
+ * - Many events that differ only in their message, such as a ReplicaSet's errors that name each pod, are combined into
+ * one event with the latest message.
+ * - Each object is rate-limited to a burst of 25 events, and then one every five minutes.
+ * - Events are written sequentially, in the order of the `report` calls.
  */
 export class EventRecorder {
   readonly #options: EventOptions;
@@ -66,7 +69,7 @@ export class EventRecorder {
     type: "Normal" | "Warning",
     reason: string,
     message: string,
-    /** Part of the object: "spec.containers{nginx}". */
+    /** The part of the object that the event is about: "spec.containers{nginx}". */
     fieldPath?: string,
   ): void {
     const { metadata } = subject;
@@ -88,7 +91,7 @@ export class EventRecorder {
     );
   }
 
-  /** Resolves when everything that was reported so far is written or lost. */
+  /** Resolves when all events reported so far have been written or dropped. */
   flushed(): Promise<void> {
     return this.#last;
   }
@@ -104,7 +107,7 @@ export class EventRecorder {
     return true;
   }
 
-  /** Whether the object has heard this reason in too many words of late. */
+  /** Whether the object has recently had so many distinct messages for this reason that they should be combined. */
   #isOneOfMany(uid: string | undefined, type: string, reason: string, message: string, atMs: number): boolean {
     const key = JSON.stringify([uid, type, reason]);
     const before = this.#similar.get(key);
@@ -138,7 +141,7 @@ export class EventRecorder {
         remember(this.#known, key, known);
         return;
       } catch (error) {
-        // It has expired: tell it anew.
+        // If the event has expired, create a new one.
         if (!isNotFound(error)) throw error;
       }
     }
@@ -161,14 +164,17 @@ export class EventRecorder {
     remember(this.#known, key, { name: { namespace, name }, count: 1 });
   }
 
-  /** Nanoseconds since the epoch in hexadecimal, as Kubernetes names events; the digits below a millisecond make it unique. */
+  /**
+   * The suffix of an event's name: nanoseconds since the epoch in hexadecimal, as in Kubernetes. The sub-millisecond
+   * digits are a counter that makes it unique.
+   */
   #stamp(atMs: number): string {
     this.#sequence = (this.#sequence + 1) % 1_000_000;
     return (BigInt(Math.floor(atMs)) * 1_000_000n + BigInt(this.#sequence)).toString(16);
   }
 }
 
-/** Puts the entry last and drops the first ones beyond the limit. */
+/** Inserts into an LRU map, and evicts the oldest entries beyond the limit. */
 function remember<V>(map: Map<string, V>, key: string, value: V): void {
   map.delete(key);
   map.set(key, value);

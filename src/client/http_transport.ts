@@ -14,7 +14,7 @@ export interface HttpTransportOptions {
     readonly certificatePem?: string;
     readonly privateKeyPem?: string;
   };
-  /** Becomes the field manager of writes that name none. */
+  /** Also the default field manager of writes. */
   readonly userAgent?: string;
 }
 
@@ -28,7 +28,7 @@ export const methods: Readonly<Record<ApiCall["verb"], "GET" | "POST" | "PUT" | 
   deletecollection: "DELETE",
 };
 
-/** The API of another server, over HTTPS. The command line has a separate connection, for Tables and streams. */
+/** A transport to another server's API over HTTPS. The CLI has a separate connection, for Tables and streams. */
 export function httpTransport(options: HttpTransportOptions): Transport {
   const request = (path: string, init: RequestInit): Promise<Response> => {
     const headers = new Headers(init.headers);
@@ -82,7 +82,7 @@ export function httpTransport(options: HttpTransportOptions): Transport {
           yield { type: event.type, object: event.object };
         }
       } catch (error) {
-        // A connection that breaks ends the watch, as the server may at any time: the caller watches on.
+        // A broken connection ends the watch normally, as the server may do at any time. The caller then resumes it.
         if (error instanceof StatusError) throw error;
       }
     },
@@ -149,7 +149,7 @@ function parse(text: string, server: string): unknown {
   }
 }
 
-/** The server's Status as the error that in-process clients get; any other body becomes its message. */
+/** Converts a Status response to the error that in-process clients get. Any other body becomes the error's message. */
 export function statusErrorOf(code: number, body: string): StatusError {
   let status: unknown;
   try {

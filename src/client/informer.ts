@@ -45,7 +45,7 @@ export class Informer<T extends KubeObject> {
     return this.#isSynced;
   }
 
-  /** The server's version that the cache stands at, "" before the first list. */
+  /** The resourceVersion that the cache has reached, or "" before the first list. */
   get resourceVersion(): string {
     return this.#version;
   }
@@ -59,13 +59,13 @@ export class Informer<T extends KubeObject> {
     return this;
   }
 
-  /** Called for what is in the cache at once (as add), and for each change from then on. */
+  /** Registers handlers. `add` is called immediately for every cached object. */
   on(handlers: Handlers<T>): void {
     this.#handlers.push(handlers);
     for (const object of this.#objects.values()) handlers.add?.(object);
   }
 
-  /** Makes objects findable by values that are computed from them. A second call with the same name is ignored. */
+  /** Adds an index by values computed from each object. A second call with the same name is ignored. */
   addIndex(name: string, values: (object: Observed<T>) => readonly string[]): void {
     if (this.#indexes.has(name)) return;
     const index = new Index(values);
@@ -81,7 +81,7 @@ export class Informer<T extends KubeObject> {
     return this.#objects.get(key);
   }
 
-  /** Whether the cache is at least as new as this object of its kind, which a write has returned. */
+  /** Whether the cache is at least as new as this object, which a write has returned. */
   hasSeen(object: AnyObserved): boolean {
     const seen = BigInt(this.#version || "0") >= BigInt(object.metadata.resourceVersion || "0");
     if (seen) return true;
@@ -90,7 +90,7 @@ export class Informer<T extends KubeObject> {
     return cached !== undefined && anyObserved<T>(cached).metadata.resourceVersion === object.metadata.resourceVersion;
   }
 
-  /** In the order of keys. */
+  /** Sorted by key. */
   list(namespace?: string): Observed<T>[] {
     if (namespace !== undefined) return this.byIndex(byNamespace, namespace);
     return this.#inOrder([...this.#objects.keys()].sort());
@@ -111,7 +111,7 @@ export class Informer<T extends KubeObject> {
     return objects;
   }
 
-  /** Follows the server until `signal` is aborted. Never rejects: failures are logged and tried again. */
+  /** Lists and watches until `signal` is aborted. Never rejects: failures are logged and retried. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, random } = this.#options;
     let failures = 0;
@@ -131,7 +131,7 @@ export class Informer<T extends KubeObject> {
     }
   }
 
-  /** One list, then watches from there, each beginning where the one before ended. Returns only on abort. */
+  /** Lists once, then watches repeatedly, resuming from the last resourceVersion. Returns only on abort. */
   async #listAndWatch(signal: AbortSignal): Promise<void> {
     const { client, clock, random, select } = this.#options;
     const list = await client.listAll(this.kind, select);
@@ -154,7 +154,7 @@ export class Informer<T extends KubeObject> {
         if (error instanceof StatusError && (error.code === 410 || error.code < 500)) throw error;
         this.#log.debug("watch interrupted; resuming", { error: describeError(error) });
       }
-      // A server that ends every watch at once must not be asked without pause.
+      // Back off if the server keeps closing watches immediately.
       const quick = events === 0 && clock.monotonicMs() - startedMs < 1000;
       emptyWatches = quick ? emptyWatches + 1 : 0;
       if (emptyWatches > 0) {
@@ -221,14 +221,14 @@ export interface InformerOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** Absent: everything of the kind. */
+  /** If absent, all objects of the kind. */
   readonly select?: SelectOptions;
 }
 
 export interface Handlers<T extends KubeObject> {
   add?(object: Observed<T>): void;
   update?(object: Observed<T>, old: Observed<T>): void;
-  /** The last state that is known. */
+  /** Receives the object's last known state. */
   delete?(object: Observed<T>): void;
 }
 
@@ -274,7 +274,7 @@ class Index<T extends KubeObject> {
     this.#valuesByKey.delete(key);
   }
 
-  /** Sorted; remembered until the set changes, for lists are asked for again and again. */
+  /** The sorted keys. They are cached until the set changes, because the same lists are requested often. */
   keys(value: string): readonly string[] {
     const sorted = this.#sorted.get(value);
     if (sorted !== undefined) return sorted;

@@ -20,17 +20,17 @@ export class Informers {
 
   of<T extends KubeObject>(kind: Kind<T>): Informer<T> {
     const name = `${kind.apiVersion}/${kind.plural}`;
-    // Sound: under a kind's name stands only an informer that was made of that kind.
+    // Sound: the entry for a kind's name is always an informer of that kind.
     const existing = this.#informers.get(name) as Informer<T> | undefined;
     if (existing !== undefined) return existing;
     const informer = new Informer(kind, this.#options);
-    // Sound for the same reason: it is taken out only under the same kind.
+    // Sound for the same reason: the entry is read only for the same kind.
     this.#informers.set(name, informer as unknown as Informer<KubeObject>);
     if (this.#signal !== undefined) this.#run(name, this.#signal);
     return informer;
   }
 
-  /** For a kind that is served no longer: its informer ends, and who asks for the kind again gets a new one. */
+  /** Stops the informer of a kind that is no longer served. A later `of` call creates a new informer. */
   drop(kind: Pick<Kind, "apiVersion" | "plural">): void {
     const name = `${kind.apiVersion}/${kind.plural}`;
     this.#informers.delete(name);
@@ -45,7 +45,7 @@ export class Informers {
     if (running !== undefined) this.#running.push(running);
   }
 
-  /** Starts all informers; those that are asked for later start then. */
+  /** Starts all informers. Those that are requested later start immediately. */
   start(signal: AbortSignal): void {
     if (this.#signal !== undefined)
       throw new Error("Informers can be started only once: create a new instance for another signal");
@@ -53,12 +53,12 @@ export class Informers {
     for (const name of this.#informers.keys()) this.#run(name, signal);
   }
 
-  /** Resolves when all that were asked for so far have their first list. */
+  /** Resolves when all informers requested so far have synced. */
   async synced(): Promise<void> {
     await Promise.all([...this.#informers.values()].map((informer) => informer.synced));
   }
 
-  /** Resolves when all informers have ended, after the signal. */
+  /** Resolves when all informers have stopped after the signal was aborted. */
   async ended(): Promise<void> {
     await Promise.all(this.#running);
   }

@@ -28,7 +28,7 @@ export class ClientMetrics {
     [0.005, 0.025, 0.1, 0.25, 0.5, 1, 2, 4, 8, 15, 30, 60],
   );
 
-  /** `host`: what stands for the server in the figures. */
+  /** `host` is the value of the metrics' host label. */
   constructor(clock: Clock, host: string) {
     this.#clock = clock;
     this.#host = host;

@@ -4,14 +4,14 @@ import type { KubeObject, Observed } from "../kinds/kind.ts";
 export type AnyObserved = Observed<KubeObject>;
 
 /**
- * The same object, its kind forgotten. Sound: `Observed<T>` has these fields for every T; the compiler cannot see it while T is
- * still open.
+ * Widens an object to the fields common to all kinds. Sound: `Observed<T>` has these fields for every T, but the
+ * compiler cannot prove that for a generic T.
  */
 export function anyObserved<T extends KubeObject>(object: Observed<T>): AnyObserved {
   return object as AnyObserved;
 }
 
-/** "namespace/name", or "name" for what is cluster-scoped. */
+/** "namespace/name", or "name" for a cluster-scoped object. */
 export function keyOf(object: {
   readonly metadata: { readonly namespace?: string | undefined; readonly name: string };
 }): string {

@@ -21,7 +21,7 @@ export const storedFormats = {
 } as const;
 
 export const formatsConfigMap = { namespace: "kube-system", name: "wherry-stored-formats" } as const;
-/** While an upgrade runs: the oldest version that a node may be running when it ends. */
+/** Set during an upgrade: the oldest version that a node may be running when the upgrade ends. */
 const pinAnnotation = "wherry.io/upgrade-oldest-version";
 
 export interface Requirement {
@@ -97,7 +97,7 @@ function rejectIfTooOld(stored: ConfigMap, version: string): void {
 
 async function read(client: Client): Promise<ConfigMap> {
   try {
-    // Sound: callers copy what they change.
+    // Sound: callers copy the object before changing it.
     return (await client.get(configMapKind, formatsConfigMap)) as ConfigMap;
   } catch (error) {
     if (isNotFound(error)) return { metadata: { ...formatsConfigMap } };

@@ -5,8 +5,8 @@
  */
 export interface Transport {
   /**
-   * One request, one object (or list, or Status). Rejects with StatusError. What comes back may be shared with others:
-   * it must not be changed. `body` is handed over: the caller no longer changes it.
+   * Sends one request and returns an object, a list or a Status. Rejects with StatusError. The result may be shared, so
+   * do not modify it. The transport takes ownership of `body`.
    */
   send(call: ApiCall, signal?: AbortSignal): Promise<unknown>;
   /**
@@ -25,7 +25,7 @@ export interface ResourceRef {
 export interface ApiCall {
   readonly verb: "get" | "list" | "create" | "update" | "patch" | "delete" | "deletecollection";
   readonly resource: ResourceRef;
-  /** Absent for cluster-scoped kinds and for every namespace. */
+  /** Absent for cluster-scoped kinds, and to select all namespaces. */
   readonly namespace?: string | undefined;
   readonly name?: string | undefined;
   readonly subresource?: string | undefined;
@@ -48,7 +48,7 @@ export interface WatchCall {
   readonly query?: Readonly<Record<string, string>> | undefined;
 }
 
-/** ERROR never appears: it is thrown. A BOOKMARK's object carries only its resourceVersion (and annotations). */
+/** ERROR events are thrown instead of yielded. A BOOKMARK's object has only its resourceVersion and annotations. */
 export interface TransportEvent {
   readonly type: "ADDED" | "MODIFIED" | "DELETED" | "BOOKMARK";
   readonly object: unknown;

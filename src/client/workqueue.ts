@@ -9,20 +9,20 @@ export interface QueueObserver {
 }
 
 /**
- * Keys that need work. The contract is client-go's:
- * - A key that is added several times before it is taken is handed out once.
- * - A key is never with two workers at the same time. Added while it is being worked on, it comes again after `done`.
- * - Keys come out in the order in which they went in.
- * - After `shutDown` nothing more is accepted; what is queued is not handed out.
+ * A queue of keys to reconcile, with client-go's contract:
+ * - A key that is added several times before it is taken is returned once.
+ * - Only one worker processes a key at a time. If it is added during processing, it is queued again after `done`.
+ * - Keys are returned in FIFO order.
+ * - After `shutDown`, new keys are ignored and queued keys are dropped.
  */
 export class WorkQueue {
   readonly #clock: Clock;
   readonly #retryBaseMs: number;
   readonly #retryMaxMs: number;
-  /** Waits to be taken, in order. */
+  /** The queued keys, in order. */
   readonly #queue = new Set<string>();
   readonly #processing = new Set<string>();
-  /** Added while it was processed. */
+  /** Keys that were added while they were being processed. */
   readonly #again = new Set<string>();
   readonly #delayed = new Map<string, { readonly atMs: number; readonly timer: Timer }>();
   readonly #failures = new Map<string, number>();
@@ -37,7 +37,7 @@ export class WorkQueue {
     this.#retryMaxMs = options.retryMaxMs ?? 60_000;
   }
 
-  /** Keys that are queued, in work or delayed. */
+  /** Whether any key is queued, being processed or delayed. */
   get busy(): boolean {
     return this.#queue.size + this.#processing.size + this.#delayed.size > 0;
   }
@@ -68,7 +68,7 @@ export class WorkQueue {
     worker(key);
   }
 
-  /** Adds the key `delayMs` milliseconds from now; of several delays the earliest counts. */
+  /** Adds the key after `delayMs`. If the key is already delayed, the earlier time applies. */
   addAfter(key: string, delayMs: number): void {
     if (this.#closed) return;
     if (delayMs <= 0) {
@@ -86,24 +86,24 @@ export class WorkQueue {
     this.#delayed.set(key, { atMs, timer });
   }
 
-  /** Adds the key after a pause that grows with each call until `forget`. */
+  /** Adds the key after a back-off that grows with each call, until `forget` is called. */
   addRateLimited(key: string): void {
     const failures = this.#failures.get(key) ?? 0;
     this.#failures.set(key, failures + 1);
     this.addAfter(key, backoffDelayMs(Math.min(failures, 40), this.#retryBaseMs, this.#retryMaxMs));
   }
 
-  /** The key did well: its next retry starts from the shortest pause. */
+  /** Resets the key's back-off after a success. */
   forget(key: string): void {
     this.#failures.delete(key);
   }
 
-  /** How often addRateLimited was called for the key since it was forgotten. */
+  /** The number of `addRateLimited` calls for the key since the last `forget`. */
   failures(key: string): number {
     return this.#failures.get(key) ?? 0;
   }
 
-  /** The next key, when there is one; call `done` with it afterwards. undefined: the queue was shut down. */
+  /** Waits for the next key. Call `done` after processing it. Resolves to undefined after `shutDown`. */
   next(): Promise<string | undefined> {
     if (this.#closed) return Promise.resolve(undefined);
     const [key] = this.#queue;

@@ -5,11 +5,11 @@ import { describeError } from "../env/log.ts";
 import { addTo, type HistoryEvent } from "./history_event.ts";
 import { HistoryFiles, type HistoryFilesOptions } from "./history_files.ts";
 
-/** What the store tells now, where it is kept for an hour. */
+/** The events that are currently in the store, which retains them for an hour. */
 export interface Recent {
-  /** The store's, when it was asked. */
+  /** The store's revision at the time of the read. */
   readonly revision: number;
-  /** Of those that changed after a revision, some at a time. */
+  /** The events that changed after the requested revision, in batches. */
   readonly events: AsyncIterable<readonly HistoryEvent[]>;
 }
 
@@ -17,17 +17,17 @@ export interface HistoryOptions extends HistoryFilesOptions, Pick<Env, "clock" |
   readonly recent: (afterRevision: number) => Promise<Recent>;
 }
 
-/** Events of a namespace go with it, and are to be seen before. */
+/** Short, because deleting a namespace also deletes its Events before they expire. */
 const lookEveryMs = 5 * 60_000;
-/** Half of the hour for which the store has them: a power cut loses nothing. */
+/** Half of the hour for which the store retains events, so that a power failure loses nothing. */
 const writeAfterMs = 30 * 60_000;
-/** So many are written at once, however young they are: they take memory. */
+/** A buffer of this many events is written immediately, to limit memory use. */
 const mostWaiting = 4000;
 
 export class History {
   readonly #options: HistoryOptions;
   readonly #files: HistoryFiles;
-  /** Seen, and not written yet. */
+  /** Events that have been read but not yet written. */
   readonly #waiting = new Map<string, HistoryEvent>();
   #oldestMs = 0;
   #revision: number | undefined;
@@ -38,7 +38,7 @@ export class History {
     this.#files = new HistoryFiles(options);
   }
 
-  /** Writes down what happens, until `signal` is aborted. */
+  /** Copies events from the store to disk until `signal` is aborted. */
   async keep(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options;
     let failure = "";
@@ -55,10 +55,10 @@ export class History {
     }
   }
 
-  /** Until this moment, each thing once, the latest last. */
+  /** Returns the matching events from `sinceMs` until now, deduplicated and oldest first. */
   async read(sinceMs: number, wanted: (event: HistoryEvent) => boolean): Promise<readonly HistoryEvent[]> {
     return this.#inTurn(async () => {
-      // Without a store that answers, what is written has to do.
+      // If the store is unavailable, return what has been recorded so far.
       await this.#look().catch(() => undefined);
       const found = await this.#files.read(sinceMs, wanted);
       for (const event of this.#waiting.values()) if (event.lastMs >= sinceMs && wanted(event)) addTo(found, event);
@@ -76,12 +76,12 @@ export class History {
     const { clock, recent } = this.#options;
     const known = this.#revision ?? (await this.#files.revision());
     const { revision, events } = await recent(known);
-    // A store that is behind what is written is another one: its past is new.
+    // A revision older than the recorded one means that the store was replaced, so read it from the beginning.
     const after = revision < known ? await recent(0) : { revision, events };
     for await (const some of after.events) {
       if (this.#waiting.size === 0) this.#oldestMs = clock.monotonicMs();
       for (const event of some) addTo(this.#waiting, event);
-      // Not told to be complete up to `revision`: what is read again is known by its uid.
+      // Record the old revision, because this batch is incomplete. Events that are read again are deduplicated by UID.
       if (this.#waiting.size >= mostWaiting) await this.#write(known);
     }
     this.#revision = after.revision;
@@ -92,7 +92,7 @@ export class History {
     try {
       await this.#files.write([...this.#waiting.values()], revision, this.#options.clock.now());
     } catch (error) {
-      // The disk has been full for long: memory is worth more than that.
+      // Writes have been failing for a long time, so drop the buffer rather than run out of memory.
       if (this.#waiting.size >= 5 * mostWaiting) this.#waiting.clear();
       throw error;
     }

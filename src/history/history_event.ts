@@ -7,25 +7,25 @@ import { timeMs } from "../kinds/meta/timestamp.ts";
 /** One line of the history: an event on an object, with the number of its occurrences. */
 export const HistoryEvent = z.object({
   namespace: z.string(),
-  /** The owner. "" is an earlier namespace of that name. Absent in the entries of earlier releases. */
+  /** The namespace's UID, or "" for an earlier namespace of that name. Absent in the entries of earlier releases. */
   namespaceUid: z.string().optional(),
-  /** What it is about: "Pod", "web-0", "spec.containers{web}". */
+  /** The involved object's kind, name and field path: "Pod", "web-0", "spec.containers{web}". */
   kind: z.string(),
   name: z.string(),
   part: z.string().optional(),
   type: z.string(),
   reason: z.string(),
   message: z.string(),
-  /** Who says so, with its node: "kubelet/n1". */
+  /** The reporting component and its node: "kubelet/n1". */
   by: z.string(),
   firstMs: z.number(),
   lastMs: z.number(),
-  /** The newest Event that says it, and how often that one counts. */
+  /** The UID and the count of the newest Event object that reported this. */
   uid: z.string(),
   count: z.number(),
-  /** How often others said the same before it. */
+  /** The total count of the earlier Event objects that reported the same thing. */
   before: z.number(),
-  /** What a container wrote last before it ended. */
+  /** The last log lines of a container that exited. */
   lastLines: z.array(z.string()).optional(),
 });
 export type HistoryEvent = z.infer<typeof HistoryEvent>;
@@ -35,7 +35,7 @@ export interface NamespaceIdentity {
   readonly createdMs: number;
 }
 
-/** Whether the entry is of this namespace, and not of an earlier one with the same name. */
+/** Whether the entry belongs to this namespace, rather than to an earlier one with the same name. */
 export function belongsTo({ namespaceUid, firstMs }: HistoryEvent, { uid, createdMs }: NamespaceIdentity): boolean {
   return namespaceUid === undefined ? firstMs >= createdMs : namespaceUid === uid;
 }
@@ -65,7 +65,7 @@ export function historyEvent(event: Observed<Event>): HistoryEvent {
   };
 }
 
-/** Equal for what happened again: numbers, addresses and ids in its words may differ. */
+/** The key is the same for repeats of an event, even if numbers, addresses or IDs in the message differ. */
 export function deduplicationKey({
   namespace,
   namespaceUid,
@@ -76,12 +76,12 @@ export function deduplicationKey({
   reason,
   message,
 }: HistoryEvent): string {
-  // user1 is not user2.
+  // Numbers in a change entry are significant: user1 and user2 are different users.
   const words = reason === changeReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
   return JSON.stringify([namespace, namespaceUid, kind, name, part, type, reason, words]);
 }
 
-/** Of two that are the same, in the words of the later one. What one Event says is counted once, however often it was read. */
+/** Merges two entries with the same key, keeping the later message. An Event that was read twice is counted once. */
 export function joined(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
   const [older, newer] = a.lastMs <= b.lastMs ? [a, b] : [b, a];
   const isOne = a.uid === b.uid;
@@ -95,7 +95,7 @@ export function joined(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
   };
 }
 
-/** Two servers' accounts of the same: neither knows less for having been asked second. */
+/** Merges two servers' copies of an entry. The total count is the larger of the two, not their sum. */
 export function mergeReplicas(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
   const one = joined(a, b);
   return { ...one, before: Math.max(a.before + a.count, b.before + b.count) - one.count };
@@ -107,7 +107,7 @@ export function addTo(known: Map<string, HistoryEvent>, event: HistoryEvent, joi
   known.set(key, present === undefined ? event : join(present, event));
 }
 
-/** For whoever reads Events. */
+/** Converts an entry to an Event, for clients that read Events. */
 export function asEvent(past: HistoryEvent): Observed<Event> {
   const { namespace, kind, name, part, uid, lastLines, by } = past;
   const [component = "", host = ""] = by.split("/");

@@ -14,18 +14,21 @@ export interface HistoryFilesOptions {
 
 interface Piece {
   readonly file: string;
-  /** When the first and the last of what is in it were written: "20261219T093000Z". */
+  /** When the file's first and last parts were written, in the format "20261219T093000Z". */
   readonly from: string;
   readonly to: string;
-  /** The store's, up to which it tells all. */
+  /** The store revision up to which the file is complete. */
   readonly revision: number;
 }
 
-/** More of them in a day become one; so large ones, packed, stay as they are: to unpack them takes memory. */
+/**
+ * The current day is compacted when it has more than this many files. A day with a file of this compressed size is not
+ * compacted, because decompressing it takes too much memory.
+ */
 const [mostPieces, largestBytes] = [24, 256 * 1024];
-/** Of one piece, unpacked. Far more than is ever written. */
+/** The limit on a file's decompressed size. It is far more than is ever written. */
 const unpackedBytes = 64 * 1024 * 1024;
-/** The least that a namespace keeps of each day, unpacked, before the oldest days are deleted. */
+/** The minimum uncompressed size that a namespace retains per day, before the oldest days are deleted. */
 const minShareBytes = 16 * 1024;
 const dayMs = 86_400_000;
 
@@ -54,12 +57,12 @@ export class HistoryFiles {
     this.#options = options;
   }
 
-  /** Up to which revision of the store all is written; 0: nothing is. */
+  /** The store revision up to which the history is complete, or 0 if it is empty. */
   async revision(): Promise<number> {
     return (await this.#pieces()).at(-1)?.revision ?? 0;
   }
 
-  /** On the disk when it resolves. A power cut before that leaves what was there. */
+  /** The events are durable when this resolves. A power failure before that leaves the existing history intact. */
   async write(events: readonly HistoryEvent[], revision: number, nowMs: number): Promise<void> {
     const { disk, directory } = this.#options;
     await disk.makeDirectory(directory);
@@ -72,7 +75,7 @@ export class HistoryFiles {
     await this.#drop(nowMs);
   }
 
-  /** What `wanted` takes of those that happened since `sinceMs`, the same only once. */
+  /** Returns the events since `sinceMs` that match `wanted`, deduplicated. */
   async read(sinceMs: number, wanted: (event: HistoryEvent) => boolean): Promise<Map<string, HistoryEvent>> {
     const found = new Map<string, HistoryEvent>();
     for (const piece of await this.#pieces())
@@ -87,7 +90,10 @@ export class HistoryFiles {
     return (await disk.list(directory)).flatMap((file) => pieceOf(file) ?? []);
   }
 
-  /** Oldest first, without those that a joined one holds too: it was interrupted before it could remove them. */
+  /**
+   * The files, oldest first. Skips those that a compacted file supersedes, which an interrupted compaction leaves
+   * behind.
+   */
   async #pieces(): Promise<Piece[]> {
     const all = await this.#all();
     const whole = all.filter((piece) => !all.some((other) => holds(other, piece)));
@@ -112,7 +118,7 @@ export class HistoryFiles {
     }
   }
 
-  /** A day that is over is one piece, in which each thing that happened has one line. */
+  /** Compacts the files of each finished day into one, with a single line per distinct event. */
   async #join(now: string): Promise<void> {
     const { disk, directory } = this.#options;
     const days = Map.groupBy(await this.#pieces(), ({ to }) => dayOf(to));
@@ -122,7 +128,7 @@ export class HistoryFiles {
       const [first, last] = [small[0], small.at(-1)];
       if (first === undefined || last === undefined || first === last) continue;
       if (day === dayOf(now) && small.length <= mostPieces) continue;
-      // Only neighbours: what lies between two would count as held by the whole.
+      // Merge only a whole day, because a skipped file within the merged time range would count as superseded.
       if (small.length !== pieces.length) continue;
       const known = new Map<string, HistoryEvent>();
       for (const piece of small) for (const event of await this.#load(piece)) addTo(known, event);
@@ -172,7 +178,7 @@ export class HistoryFiles {
     }
   }
 
-  /** What is too old, and the oldest of what is too much. */
+  /** Deletes expired files, and the oldest files that exceed the size limit. */
   async #drop(nowMs: number): Promise<void> {
     const { disk, directory, maxDays, maxBytes } = this.#options;
     const oldest = stampOf(nowMs - maxDays * dayMs);

@@ -19,7 +19,7 @@ export type AdmittedClients = (address: string, port: number) => readonly string
 type Peer = DeepReadonly<NetworkPolicyPeer>;
 type Inputs = Pick<PolicyInputs, "policies" | "pods" | "namespaces">;
 
-/** Works out only what it is asked. */
+/** Returns a function that computes the result lazily, for one pod and port at a time. */
 export function admittedClients(inputs: Inputs): AdmittedClients {
   let byAddress: ReadonlyMap<string, PolicyPod> | undefined;
   return (address, port) => {
@@ -45,7 +45,7 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
         networksOf(range, family),
       );
     const [ipv4, ipv6] = [networks("IPv4"), networks("IPv6")];
-    // Pods are IPv4, so "0.0.0.0/0" is how a policy says "everybody", unless it also lists IPv6 blocks.
+    // Pods are IPv4, so "0.0.0.0/0" means all clients, unless the policies also list IPv6 blocks.
     if (ipv4[0] === "0.0.0.0/0" && (ipv6.length === 0 || ipv6[0] === "::/0")) return undefined;
     return [...ipv4, ...ipv6];
   };

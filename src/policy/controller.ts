@@ -19,15 +19,18 @@ import { ReferencedObjects, type ReferencedObjectsOptions } from "./referenced_o
 export interface PolicyControllerOptions extends ReferencedObjectsOptions {
   readonly link: PolicyLink;
   readonly node: NodeNetwork;
-  /** Where the cluster's DNS answers, if the nodes are its servers. */
+  /** The cluster DNS address, if the nodes serve DNS. */
   readonly clusterDns?: string | undefined;
-  /** Told of all pods whose callers policies choose, by their addresses, and of whom these admit: once the policies are known, and with every change. */
+  /**
+   * Receives the addresses of all pods with ingress restrictions, and the clients that they admit. It is called once
+   * the policies are known, and after every change.
+   */
   readonly restricted?: ((addresses: ReadonlySet<string>, admitted: AdmittedClients) => void) | undefined;
-  /** Changes that come within so long are one. */
+  /** Changes within this many milliseconds are applied together. */
   readonly coalesceMs?: number;
 }
 
-/** What the kernel lacked, and what it cannot be given; for people. */
+/** Descriptions of the kernel state that was restored, and of what could not be applied. */
 export interface Findings {
   readonly restored: readonly string[];
   readonly problems: readonly string[];
@@ -36,7 +39,7 @@ export interface Findings {
 const firstPauseMs = 100;
 const longestPauseMs = 5000;
 
-/** So long a static pod waits for an API that does not say what policies there are. */
+/** How long a static pod waits for the policies while the API is unavailable. */
 const staticPodsMs = 10_000;
 
 interface OwnPod {
@@ -51,12 +54,12 @@ export class PolicyController {
   readonly #own = new Map<string, OwnPod>();
   readonly #waiting = new Set<{ readonly since: number; readonly resolve: () => void }>();
   #referenced: ReferencedObjects | undefined;
-  /** Counts what was observed; the kernel accounts for the first `#carriedOut`. */
+  /** Generation counters of the observed state, and of the state that was last applied to the kernel. */
   #observed = 1;
   #carriedOut = 0;
   #wake: () => void = () => {};
   #problem: string | undefined;
-  /** One call of the link at a time. */
+  /** Serializes calls to the PolicyLink. */
   #turn: Promise<unknown> = Promise.resolve();
 
   constructor(options: PolicyControllerOptions) {
@@ -73,7 +76,7 @@ export class PolicyController {
     });
   }
 
-  /** Until `signal` is aborted; what the kernel does then, it goes on doing. Never rejects. */
+  /** Runs until `signal` is aborted. The rules stay in the kernel afterwards. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log, coalesceMs = 3 } = this.#options;
     const following = this.#policies.run(signal);
@@ -107,8 +110,8 @@ export class PolicyController {
   }
 
   /**
-   * Resolves when what policies say of the pod holds for `address`; at once while there are none. A static pod waits 10 s at most for an API that is away. Never
-   * rejects.
+   * Resolves when the pod's policies are enforced for `address`, or immediately if there are no policies. A static pod
+   * waits at most 10 s if the API is unavailable. Never rejects.
    */
   async guarded(pod: Observed<Pod>, address: string): Promise<void> {
     const known = this.#own.get(pod.metadata.uid);
@@ -121,7 +124,7 @@ export class PolicyController {
     });
     const isStatic = pod.metadata.annotations?.["kubernetes.io/config.source"] === "file";
     if (!isStatic || this.#policies.hasSynced) return holds;
-    // It is there for when the API is away, which alone knows of policies.
+    // A static pod must be able to start without the API, even though the policies are then unknown.
     const given = new AbortController();
     await Promise.race([holds.then(() => given.abort()), sleep(this.#options.clock, staticPodsMs, given.signal)]);
   }
@@ -130,7 +133,7 @@ export class PolicyController {
     if (this.#own.delete(podUid) && this.#referenced !== undefined) this.#changed();
   }
 
-  /** Puts back what others have removed, if `look` says that they may have. */
+  /** Reports problems, and optionally checks for rules that another process has removed and restores them. */
   async restore(look: boolean): Promise<Findings> {
     const restored = look ? await this.#inTurn(() => this.#options.link.restore()) : [];
     const problems = this.#problem === undefined ? [] : [`NetworkPolicies are not enforced: ${this.#problem}`];
@@ -184,7 +187,7 @@ export class PolicyController {
     return { node, clusterDns, frontends, policies, pods: this.#pods(this.#referenced), namespaces };
   }
 
-  /** The node knows its own pods' addresses before the API does. */
+  /** Includes local pods whose addresses have not reached the API yet. */
   #pods({ pods }: ReferencedObjects): PolicyPod[] {
     const { nodeName } = this.#options;
     const listed = pods.list();

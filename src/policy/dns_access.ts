@@ -15,7 +15,7 @@ const ports = { udp: "dns", tcp: "dns-tcp" } as const;
 
 type Namespaces = ReadonlyMap<string, Readonly<Record<string, string>>>;
 
-/** Protocols by which a pod with these policies on what it sends may not ask for names. */
+/** The protocols over which a pod with these egress policies may not send DNS queries. */
 export function blockedDnsProtocols(
   policies: readonly DeepReadonly<NetworkPolicy>[],
   clusterDns: string,

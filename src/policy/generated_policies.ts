@@ -1,6 +1,6 @@
 /**
- * Policies add up, so one that Wherry generates for a Compose service would cancel the user's own. If both select a
- * pod, the generated one therefore keeps only the service's networks within its namespace. Pure.
+ * Policies are additive, so one that Wherry generates for a Compose service would cancel the user's restrictions. If
+ * both select a pod, the generated policy therefore allows only the service's networks within its namespace. Pure.
  */
 import { composeProjectLabel, runLabel } from "../kinds/meta/compose_label.ts";
 import type { NetworkPolicy, NetworkPolicyPeer } from "../kinds/networking/network_policy.ts";
@@ -9,18 +9,20 @@ import type { DeepReadonly } from "../kinds/schema.ts";
 type Policy = DeepReadonly<NetworkPolicy>;
 type Peer = DeepReadonly<NetworkPolicyPeer>;
 
-/** Recognizes the policies of compose/networks.ts and of `compose run`, also those that earlier releases created. */
+/**
+ * Recognizes the policies from compose/networks.ts and `compose run`, including those that earlier releases created.
+ */
 export function isGenerated({ metadata, spec }: Policy): boolean {
   const labels = spec?.podSelector?.matchLabels ?? {};
   if (labels[runLabel] !== undefined) return metadata?.name === labels[runLabel];
   return labels[composeProjectLabel] !== undefined && metadata?.name === `${labels["app.kubernetes.io/name"]}-networks`;
 }
 
-/** Whether the user's policies limit the generated ones. `selecting` restrict one pod in one direction. */
+/** Whether the user's policies limit the generated ones. `selecting` lists the policies for one pod and direction. */
 export const isLimited = (selecting: readonly Policy[]): boolean =>
   selecting.some(isGenerated) && !selecting.every(isGenerated);
 
-/** The policies as they are enforced. `selecting` restrict one pod in one direction. */
+/** The policies as they are enforced. `selecting` lists the policies for one pod and direction. */
 export function enforcedPolicies(selecting: readonly Policy[]): readonly Policy[] {
   return isLimited(selecting) ? selecting.map((policy) => (isGenerated(policy) ? limited(policy) : policy)) : selecting;
 }

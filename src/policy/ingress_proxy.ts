@@ -74,7 +74,7 @@ export function selectedControllers(peer: Peer, ownNamespace: string, namespaces
   return usualControllers.filter((controller) => selectsPod(peer, ownNamespace, namespaces, controller));
 }
 
-/** The nft rules, in addition to `ruleText`, by which an egress rule of a policy in `namespace` reaches the proxy. */
+/** The nft rules that let an egress rule of a policy in `namespace` reach the proxy. They supplement `ruleText`. */
 export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, inputs: ProxyInputs): string[] {
   const allows = (wanted: number | string) =>
     ports.length === 0 ||
@@ -108,7 +108,7 @@ export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, i
       `${toThisNode} ct original ip daddr { ${blocks.map(addressText).join(", ")} } tcp dport`,
       blocks.length === 0 ? [] : proxyPorts.filter(allows),
     ),
-    // Other nodes and Gateway addresses, unless a Service or a host port has taken the connection to a pod.
+    // Other nodes and Gateway addresses, unless a Service or a host port has translated the destination to a pod.
     ...rule(
       `ip daddr != ${inputs.clusterCidr} meta l4proto tcp ct original ip daddr . ct original proto-dst`,
       frontends.sort(),

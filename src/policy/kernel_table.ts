@@ -8,13 +8,16 @@ import type { NodeNetwork, PolicySet, PolicyView } from "./policy_view.ts";
 export const policyTable = "wherry-policy";
 const table = `ip ${policyTable}`;
 
-/** Added first, because deleting what is not there is an error that would undo the transaction. */
+/** Creates the table first, because deleting a missing table would fail the whole transaction. */
 export const removeTable = `table ${table}\ndelete table ${table}\n`;
 
-/** In the mark of a connection, by the Services' rules: who answers is to take its caller for this node. */
+/** The connection mark bit that the Service rules set on connections that must be masqueraded. */
 const masked = "0x4000";
 
-/** The first address of each node's network is the node's own, also the far end of a tunnel: no pod has it. */
+/**
+ * The gateway address of this node, and a match for that of any node. The first address of each pod CIDR belongs to the
+ * node, including as its tunnel endpoint, and never to a pod.
+ */
 function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string; readonly any: string } {
   const [pods, cluster] = [parseCidr(podCidr), parseCidr(clusterCidr)];
   if (pods === undefined || cluster === undefined)
@@ -26,8 +29,9 @@ function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string
 }
 
 /**
- * Replies and what belongs to a connection pass: who may begin one has been decided, and open ones outlive a policy that closes them. Where a caller will be shown as the node
- * to a pod of another one, this node decides for that one, and says so by its own address in the pods' network.
+ * The base chains. Established connections and their replies are accepted, so open connections outlive a policy that
+ * denies them. If a connection to a pod on another node will be masqueraded, this node applies the destination's
+ * ingress rules itself, and signals that by using its gateway address as the source.
  */
 function hooks({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
   const { own, any } = gateways({ podCidr, clusterCidr, bridge });
@@ -61,7 +65,7 @@ function hooks({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
 `;
 }
 
-/** In place of whatever is there, in one transaction. */
+/** A script that replaces the whole table in one transaction. */
 export function fullTableScript({ node, sets, chains }: PolicyView): string {
   return `${removeTable}table ${table} {\n${declared(sets, chains)}${hooks(node)}}\n`;
 }
@@ -72,7 +76,7 @@ function declared(sets: Iterable<readonly [string, PolicySet]>, chains: PolicyVi
     [...sets].filter(([, set]) => !isVerdict(set)),
     [...sets].filter(([, set]) => isVerdict(set)),
   ];
-  // What is led to comes first.
+  // Declare each object before it is referenced: sets, then chains, then verdict maps.
   for (const [name, set] of simple) written.push(setText(name, set));
   for (const [name, rules] of chains)
     written.push(`  chain ${name} {\n${rules.map((rule) => `    ${rule}\n`).join("")}  }\n`);
@@ -89,7 +93,7 @@ function setText(name: string, { type, elements }: PolicySet): string {
 
 const elementText = ([key, value]: readonly [string, string]) => (value === "" ? key : `${key} : ${value}`);
 
-/** "" when nothing differs. */
+/** A script that changes `from` into `to`, or "" if they are equal. */
 export function tableDiffScript(from: PolicyView, to: PolicyView): string {
   const newSets = new Map([...to.sets].filter(([name]) => !from.sets.has(name)));
   const newChains = new Map([...to.chains].filter(([name]) => !from.chains.has(name)));

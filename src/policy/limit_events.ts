@@ -19,7 +19,7 @@ export class LimitEvents {
     this.#events = new EventRecorder({ ...options, component: "network-policy" });
   }
 
-  /** Reports each pod once for the same policies. */
+  /** Reports each pod once, and again only if the policies that select it change. */
   update(policies: PolicyInputs["policies"], pods: readonly Observed<Pod>[]): void {
     const before = this.#reported;
     this.#reported = new Set();

@@ -11,32 +11,32 @@ import { type Direction, type PolicyRule, peerKey, type RuleSets, ruleText, shor
 
 type Labels = Readonly<Record<string, string>>;
 
-/** What policies see of a pod that has an address of its own. */
+/** The fields of a pod that policies depend on. Only pods with their own IP address are included. */
 export interface PolicyPod {
   readonly namespace: string;
   readonly labels: Labels;
   readonly address: string;
   readonly ports: readonly NamedPort[];
-  /** On this node, whose kernel decides who reaches it and whom it reaches. */
+  /** Whether the pod runs on this node, which then enforces both its ingress and its egress rules. */
   readonly isLocal: boolean;
 }
 
 export interface NamedPort {
   readonly name: string;
-  /** "tcp" */
+  /** In lower case, such as "tcp". */
   readonly protocol: string;
   readonly port: number;
 }
 
 export interface PolicyInputs {
   readonly node: NodeNetwork;
-  /** Where the cluster's DNS answers, if the nodes are its servers. */
+  /** The cluster DNS address, if the nodes serve DNS. */
   readonly clusterDns?: string | undefined;
   /** Where Ingresses and Gateways are served. If absent, egress rules do not consider the ingress proxy. */
   readonly frontends?: readonly Frontend[] | undefined;
   readonly policies: readonly DeepReadonly<NetworkPolicy>[];
   readonly pods: readonly PolicyPod[];
-  /** Labels by name. */
+  /** Labels by namespace name. */
   readonly namespaces: ReadonlyMap<string, Labels>;
 }
 
@@ -94,7 +94,7 @@ function readPolicy(policy: DeepReadonly<NetworkPolicy>, index: number) {
   };
 }
 
-/** As Kubernetes fills in `policyTypes` where they are absent. */
+/** Whether the policy applies to this direction. If `policyTypes` is absent, Kubernetes' default applies. */
 export function restricts(spec: DeepReadonly<NetworkPolicySpec> = {}, direction: Direction): boolean {
   const { policyTypes = [], egress = [] } = spec;
   if (policyTypes.length === 0) return direction === "ingress" || egress.length > 0;
@@ -120,12 +120,12 @@ function policyText(
   ]);
 }
 
-/** An absent selector beside one that is there selects everything, and so does an empty one. */
+/** An absent or empty selector matches everything. */
 function matcherOf(selector: DeepReadonly<LabelSelector> | undefined): (labels: Labels) => boolean {
   return labelMatcher(requirementsOf(selector) ?? []);
 }
 
-/** Sets of pods that rules ask for, each filled once. */
+/** Builds the nft sets that rules refer to, each only once. */
 class PodSets implements RuleSets {
   readonly found = new Map<string, PolicySet>();
   readonly #pods: ReadonlyMap<string, readonly PolicyPod[]>;

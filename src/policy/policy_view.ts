@@ -5,16 +5,16 @@
 export interface PolicyView {
   readonly node: NodeNetwork;
   readonly sets: ReadonlyMap<string, PolicySet>;
-  /** Rules as nft writes them. */
+  /** The rules of each chain, in nft syntax. */
   readonly chains: ReadonlyMap<string, readonly string[]>;
 }
 
-/** Where the node is in the pods' network. */
+/** The node's part of the pod network. */
 export interface NodeNetwork {
   /** "10.42.1.0/24" */
   readonly podCidr: string;
   readonly clusterCidr: string;
-  /** The device that its pods are behind. */
+  /** The bridge that the node's pods are attached to. */
   readonly bridge: string;
 }
 
@@ -25,10 +25,10 @@ export interface PolicySet {
   readonly elements: ReadonlyMap<string, string>;
 }
 
-/** The kernel as an effect: real in kernel_policies.ts. */
+/** The interface to the kernel. real/kernel_policies.ts implements it with nft. */
 export interface PolicyLink {
-  /** Makes the kernel do `view`: all of it, or nothing and an error. Undefined: there are no policies, and nothing is left of them. */
+  /** Applies `view` atomically, or rejects without changing anything. Undefined removes all policy rules. */
   apply(view: PolicyView | undefined): Promise<void>;
-  /** Puts back what others have removed; returns what was missing, for people. */
+  /** Restores rules that another process has removed. Returns descriptions of what was missing. */
   restore(): Promise<readonly string[]>;
 }

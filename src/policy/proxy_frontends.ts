@@ -5,7 +5,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { ipFamily } from "../lib/ip.ts";
 import type { Frontend } from "./ingress_proxy.ts";
 
-/** None unless the node's proxy has its ports, because another program might be listening there. */
+/** Empty unless the node's proxy has bound its ports, because another process might be listening on them. */
 export function nodeFrontends({ status }: Observed<Node>): Frontend[] {
   const isServing = status.conditions?.some(({ type, status }) => type === "IngressReady" && status === "True");
   return isServing ? frontends(status.addresses?.map(({ address }) => address) ?? [], [80, 443]) : [];

@@ -4,7 +4,7 @@ export interface Range {
   readonly to: bigint;
 }
 
-/** The same numbers in as few ranges as can be, in their order. */
+/** Merges overlapping and adjacent ranges, and sorts them. */
 export function joined(ranges: readonly Range[]): Range[] {
   const result: Range[] = [];
   for (const range of [...ranges].sort((a, b) => (a.from < b.from ? -1 : a.from > b.from ? 1 : 0))) {
@@ -15,7 +15,7 @@ export function joined(ranges: readonly Range[]): Range[] {
   return result;
 }
 
-/** What is in `range` and in none of `holes`. */
+/** Subtracts `holes` from `range`. */
 export function without(range: Range, holes: readonly Range[]): Range[] {
   const result: Range[] = [];
   let { from } = range;

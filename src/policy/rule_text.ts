@@ -13,23 +13,26 @@ export interface PolicyRule {
   readonly ports: readonly DeepReadonly<NetworkPolicyPort>[];
 }
 
-/** Where a rule's words get their sets from. */
+/** Provides the nft sets that a rule refers to. Each method returns a set's name. */
 export interface RuleSets {
-  /** The set of the addresses of all pods that `peer` means in a policy of `namespace`. */
+  /** The set of the addresses of all pods that `peer` selects in a policy of `namespace`. */
   pods(peer: DeepReadonly<NetworkPolicyPeer>, namespace: string): string;
-  /** The set of addresses and ports that pods call so. */
+  /** The set of (pod address, port number) pairs for a named port. */
   namedPort(protocol: string, name: string): string;
 }
 
 export const shortHash = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 12);
 
-/** Peers that mean the same pods have the same name. */
+/** A key that is the same for peers with the same selectors and namespace. */
 export function peerKey(peer: DeepReadonly<NetworkPolicyPeer>, namespace: string): string {
   const where = peer.namespaceSelector === undefined ? namespace : `{${selectorString(peer.namespaceSelector)}}`;
   return `${where} ${selectorString(peer.podSelector)}`;
 }
 
-/** What the rule allows ends in "return". None: it allows nothing, as when all its addresses are of another family. */
+/**
+ * Returns nft rules that end in "return" for the allowed traffic. The list is empty if the rule allows nothing, for
+ * example because all of its addresses are of another family.
+ */
 export function ruleText(
   direction: Direction,
   { peers, ports }: PolicyRule,

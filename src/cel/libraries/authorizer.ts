@@ -5,7 +5,7 @@ import { CelError, ObjectValue } from "../values.ts";
 /** An authorization check that an expression requests, for an RBAC resource or a URL path. */
 export interface AccessCheck {
   readonly verb: string;
-  /** "namespace:name" of a service account in place of who made the request. */
+  /** The "namespace:name" of a service account to check instead of the requesting user. */
   readonly serviceAccount?: string;
   readonly path?: string;
   readonly group?: string;
@@ -22,7 +22,7 @@ export type Authorizer = (question: AccessCheck) => AccessDecision | Promise<Acc
 
 const prefix = "kubernetes.authorization.";
 
-/** An authorizer, or a question that is being put together; each step makes a new one. */
+/** An authorizer, or a partly built check. Each builder call returns a new value. */
 export class AuthorizerValue extends ObjectValue {
   readonly typeName: string;
   readonly authorizer: Authorizer;
@@ -59,7 +59,7 @@ function check({ authorizer, question }: AuthorizerValue, verb: string, run: Run
   return new DecisionValue(run.checks.answer(JSON.stringify(whole), () => authorizer(whole)));
 }
 
-/** A check costs so much that an expression has two at most. */
+/** Kubernetes' cost of a check, which limits an expression to two checks. */
 const checkCost = fixed(350_000);
 const resource = `${prefix}ResourceCheck`;
 const step =

@@ -62,7 +62,7 @@ const formats: Readonly<Record<string, NameCheck>> = {
 
 const values = new Map(Object.entries(formats).map(([name, check]) => [name, new FormatValue(name, check)]));
 
-/** As a match with the longest of their patterns. */
+/** The cost of matching the longest of the formats' patterns. */
 const patternCost = 128 * costs.pattern;
 const matched: CostRule = {
   estimate: ([, text = unknownSize]) => ({ cost: scaled(scaled(text, costs.text), patternCost) }),

@@ -6,7 +6,7 @@ import { CelError, compareBytes, ObjectValue, type Value } from "../values.ts";
 /** IP addresses and networks. */
 export class IpValue extends ObjectValue {
   readonly typeName = "net.IP";
-  /** 4 or 16. */
+  /** 4 bytes for IPv4, or 16 for IPv6. */
   readonly octets: Uint8Array;
   constructor(octets: Uint8Array) {
     super();
@@ -43,7 +43,7 @@ const sameOctets = (a: Uint8Array, b: Uint8Array) => a.length === b.length && co
 function ipv6Text(octets: Uint8Array): string {
   const groups = Array.from({ length: 8 }, (_, at) => ((octets[2 * at] ?? 0) << 8) | (octets[2 * at + 1] ?? 0));
   const text = groups.map((group) => group.toString(16)).join(":");
-  // The longest run of two or more zero groups, the first of several, becomes "::".
+  // The longest run of two or more zero groups becomes "::". The first run wins a tie.
   const runs = [...text.matchAll(/(?<![^:])0(?::0)+(?![^:])/g)];
   const longest = runs.reduce<string | undefined>(
     (best, [run]) => (run.length > (best?.length ?? 0) ? run : best),
@@ -54,7 +54,7 @@ function ipv6Text(octets: Uint8Array): string {
   return `${text.slice(0, run.index).replace(/:$/, "")}::${text.slice(run.index + run[0].length).replace(/^:/, "")}`;
 }
 
-/** undefined for what is no address, and for IPv4 in the clothes of IPv6, which Kubernetes does not take. */
+/** Returns undefined for an invalid address, and for an IPv4-mapped IPv6 address, which Kubernetes rejects. */
 function parseOctets(text: string): Uint8Array | undefined {
   const family = text.length > 50 ? undefined : ipFamily(text);
   if (family === undefined) return undefined;
@@ -128,7 +128,7 @@ const isGlobalUnicast = (ip: IpValue) =>
   !isMulticast(ip) &&
   !isLinkLocalUnicast(ip);
 
-/** Kubernetes compares at most 16 octets, twice. `more`: the inner network is masked too. */
+/** Kubernetes' cost: two traversals of at most 16 bytes. `more` is 1 if the inner network must be masked too. */
 function containment(more: number, parsed: boolean): CostRule {
   return {
     estimate: ([, text = exactly(0)]) => ({

@@ -59,7 +59,7 @@ const extreme = (name: "min" | "max") => (list: ListValue, run: Meter) => {
   return best;
 };
 
-/** The overload that was picked says what the sum of nothing is. */
+/** The overload determines `zero`, which is the sum of an empty list. */
 const sum = (zero: Value) => (list: ListValue, run: Meter) => {
   let total = zero;
   for (const item of itemsOf(list, run)) {
@@ -72,7 +72,7 @@ const sum = (zero: Value) => (list: ListValue, run: Meter) => {
   return total;
 };
 
-/** Stable; undefined where two keys have no order. */
+/** A stable sort by `keys`. Returns an error if two keys are not comparable. */
 function sorted(list: ListValue, keys: ListValue, run: Meter): Value {
   if (list.size !== keys.size)
     return new CelError(
@@ -124,7 +124,7 @@ const place = (from: "first" | "last") => (list: ListValue, item: Value, run: Me
   return -1n;
 };
 
-/** A new list of so many items. `factor`: what each costs. */
+/** The estimate for creating a list of this size. `factor` is the cost per item. */
 const allocated = (size: SizeEstimate, factor = 1): CallEstimate => ({
   cost: plus(scaled(size, factor), exactly(1 + costs.list)),
   size,
@@ -133,12 +133,12 @@ const copied: CostRule = {
   estimate: ([list = unknownSize]) => allocated({ min: list.min, max: list.max }),
   actual: ([list]) => 1 + costSize(list ?? null),
 };
-/** Each item against each other. */
+/** The cost of comparing every pair of items. */
 const squared: CostRule = {
   estimate: ([list = unknownSize]) => allocated(times(list, list), 2),
   actual: ([list]) => 1 + costSize(list ?? null) ** 2,
 };
-/** By the list at `index`; texts are walked besides. */
+/** The cost of sorting by the list in argument `index`. String items cost extra. */
 const ordered = (index: number): CostRule => ({
   estimate: (sizes) => {
     const list = sizes[index] ?? unknownSize;

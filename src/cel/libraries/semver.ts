@@ -38,7 +38,7 @@ function versionOf(text: string, normalize: boolean): VersionValue | CelError {
   return new VersionValue([BigInt(major), BigInt(minor), BigInt(patch)], pre === "" ? [] : pre.split("."));
 }
 
-/** By the rules of semver.org, 11. Build metadata does not count. */
+/** Precedence as in section 11 of semver.org. Build metadata is ignored. */
 function compareVersions(a: VersionValue, b: VersionValue): number {
   for (const [at, number] of a.numbers.entries()) {
     const other = b.numbers[at] ?? 0n;

@@ -18,7 +18,9 @@ class FormatProblem extends Error {
   override readonly name = "FormatProblem";
 }
 
-/** '%s has %d'.format(['x', 3]): the verbs s d f e b x X o, a precision for f and e. */
+/**
+ * Implements '%s has %d'.format(['x', 3]). Supports the verbs s, d, f, e, b, x, X and o, with a precision for f and e.
+ */
 export function formatText(template: string, args: ListValue, run: Meter): string | CelError {
   let next = 0;
   try {
@@ -78,7 +80,7 @@ function clause(verb: string, value: Value, digits: number, run: Meter): string 
   }
 }
 
-/** toFixed turns to exponents above 1e21. */
+/** Like toFixed, but without its exponent notation from 1e21 upwards. */
 function fixed(value: number, digits: number): string {
   if (Math.abs(value) < 1e21) return value.toFixed(digits);
   return `${BigInt(value)}${digits === 0 ? "" : `.${"0".repeat(digits)}`}`;

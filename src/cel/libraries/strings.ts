@@ -5,7 +5,7 @@ import { formatText } from "./string_format.ts";
 
 /** cel-go's strings extension, version 2. Positions count code points. */
 
-/** Something to index by code points: the text itself where none of them takes two units. */
+/** Returns a value that can be indexed by code point: the string itself if it has no surrogates, otherwise an array. */
 function points(text: string, run: Meter): string | readonly string[] {
   run.work(text.length / 16);
   if (!/[\ud800-\udfff]/.test(text)) return text;
@@ -43,7 +43,7 @@ function substring(text: string, from: bigint, to: bigint | undefined, run: Mete
   return typeof part === "string" ? part : part.join("");
 }
 
-/** A limit below 0 is none. What grows by it is bounded by `work`. */
+/** A negative limit means no limit. The size of the result is bounded by `run.work`. */
 function replace(text: string, old: string, fresh: string, limit: bigint, run: Meter): string {
   if (limit === 0n) return text;
   const pieces = old === "" ? ["", ...text, ""] : text.split(old);
@@ -82,7 +82,7 @@ function join(list: ListValue, separator: string, run: Meter): string | CelError
 /** Unicode's spaces, as Go's strings.TrimSpace sees them. */
 const space = /[\s\x85]/;
 
-/** A loop: to search for the spaces at the end takes the square of a long text's length. */
+/** Uses a loop, because a regex for trailing spaces takes quadratic time on long strings. */
 function trimmed(text: string): string {
   let [from, to] = [0, text.length];
   while (from < to && space.test(text.charAt(from))) from++;
@@ -108,7 +108,7 @@ const joinCost: CostRule = {
   actual: (_, result) => Math.ceil(costSize(result) * twice),
 };
 
-/** How many times something is replaced, and what stays, at most and at least. */
+/** Estimates the result's minimum and maximum size from the possible number of replacements. */
 const replaceCost: CostRule = {
   estimate: ([text = unknownSize, old = unknownSize, fresh = unknownSize]) => {
     const size: Range = {
@@ -121,7 +121,7 @@ const replaceCost: CostRule = {
 };
 
 function replacedSize(text: number, old: number, fresh: number, wanted: "shortest" | "longest"): number {
-  // "" is found around every character.
+  // The empty string matches before and after every character.
   if (old === 0) return times(exactly(text + 1), exactly(fresh)).max + text;
   if (wanted === "longest" ? fresh <= old : old <= fresh) return text;
   return times(exactly(Math.ceil(text / old)), exactly(fresh)).max;
@@ -189,6 +189,6 @@ const quoted: Readonly<Record<string, string>> = {
 };
 
 function quote(text: string): string {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what is escaped.
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters must be escaped.
   return `"${text.replace(/[\x07-\r\\"]/g, (char) => quoted[char] ?? char)}"`;
 }

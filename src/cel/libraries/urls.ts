@@ -37,7 +37,7 @@ export function urlOf(text: string): UrlValue | CelError {
   const problem = (why: string) =>
     new CelError(`URL parse error during conversion from string: parse ${JSON.stringify(text)}: ${why}`);
   if (text === "") return problem("empty url");
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what is refused.
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters must be rejected.
   if (/[\x00-\x1f\x7f]/.test(text)) return problem("net/url: invalid control character in URL");
   const match = form.exec(text);
   const [, scheme = "", , host = "", path = "", query = ""] = match ?? [];
@@ -49,7 +49,7 @@ export function urlOf(text: string): UrlValue | CelError {
   return new UrlValue(text, scheme.toLowerCase(), host, path, query);
 }
 
-/** What a path may hold as it is; the rest is escaped, and what is escaped stays. */
+/** Percent-encodes the characters that are not allowed in a path. Existing escapes are preserved. */
 const escapedPath = (path: string) =>
   path.replace(/[^A-Za-z0-9\-_.~$&+,/:;=@!'()*%]+/gu, (part) => encodeURIComponent(part));
 
@@ -62,7 +62,7 @@ function decoded(text: string): string | undefined {
   }
 }
 
-/** Pairs that cannot be decoded, or that hold a semicolon, are left out: so does Go. */
+/** As in Go, pairs that cannot be decoded or that contain a semicolon are skipped. */
 function queryMap({ query }: UrlValue, run: Meter): Value {
   run.work(query.length);
   const found = new Map<string, [Value, string[]]>();

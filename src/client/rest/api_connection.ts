@@ -20,7 +20,7 @@ export interface ApiConnection extends RestClient {
 
 export type Query = readonly (readonly [name: string, value: string])[];
 
-/** `path` has its query. */
+/** `path` includes the query string. */
 export type RelayedApiRequest = { readonly path: string } & Pick<
   RelayedRequest,
   "method" | "headers" | "body" | "signal"
@@ -30,7 +30,7 @@ export interface ApiRequest {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
   readonly path: string;
   readonly query?: Query;
-  /** JSON unless said. */
+  /** Default: JSON. */
   readonly accept?: string;
   readonly contentType?: string;
   /** Sent as JSON. */
@@ -39,7 +39,10 @@ export interface ApiRequest {
   readonly warn?: (text: string) => void;
 }
 
-/** "/apis/apps/v1/namespaces/default/deployments/web/scale". `namespace` undefined: every one, or a cluster-scoped kind. */
+/**
+ * Builds a path such as "/apis/apps/v1/namespaces/default/deployments/web/scale". Pass an undefined `namespace` for all
+ * namespaces or a cluster-scoped kind.
+ */
 export function resourcePath(
   kind: Pick<AnyKind, "apiVersion" | "plural" | "namespaced">,
   namespace: string | undefined,
@@ -50,7 +53,7 @@ export function resourcePath(
   return [root + scope, kind.plural, ...rest.map(encodeURIComponent)].join("/");
 }
 
-/** The pairs that have a value. */
+/** Builds a query, omitting undefined and empty values. */
 export function query(values: Readonly<Record<string, string | number | boolean | undefined>>): Query {
   return Object.entries(values).flatMap(([name, value]) =>
     value === undefined || value === "" ? [] : [[name, String(value)] as const],

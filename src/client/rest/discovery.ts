@@ -16,19 +16,19 @@ export type DiscoveredResource = z.infer<typeof Resource>;
 const Group = z.object({
   /** The core group's name is "". */
   metadata: z.object({ name: z.string().default("") }).default({ name: "" }),
-  /** The preferred one first. */
+  /** The preferred version is first. */
   versions: z.array(
     z.object({
       version: z.string(),
       resources: z.array(Resource).default([]),
-      /** "Stale": its extension server does not answer. */
+      /** "Stale" if the version's extension API server does not respond. */
       freshness: z.string().optional(),
     }),
   ),
 });
 export type DiscoveredGroup = z.infer<typeof Group>;
 
-/** apidiscovery.k8s.io/v2, of the core group (/api) or of all others (/apis). */
+/** Fetches aggregated discovery (apidiscovery.k8s.io/v2) for the core group (/api) or for all other groups (/apis). */
 export async function discover(api: RestClient, path: "/api" | "/apis"): Promise<DiscoveredGroup[]> {
   const accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
   return z.object({ items: z.array(Group) }).parse(await api.json({ method: "GET", path, accept })).items;

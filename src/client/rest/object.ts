@@ -23,7 +23,7 @@ export interface AnyMeta {
   readonly [field: string]: unknown;
 }
 
-/** Sound: the server answers with a JSON object whose metadata has the published types. */
+/** Sound: the server responds with a JSON object whose metadata has the published types. */
 export function anyObject(answer: unknown): AnyObject {
   return answer as AnyObject;
 }
@@ -33,7 +33,7 @@ export function listItems(list: unknown): readonly AnyObject[] {
   return Array.isArray(items) ? items.map(anyObject) : [];
 }
 
-/** What is there, undefined: nothing. */
+/** Gets an object. Resolves to undefined if it does not exist. */
 export function findObject(api: RestClient, path: string, signal?: AbortSignal): Promise<AnyObject | undefined> {
   return api.json({ method: "GET", path }, signal).then(anyObject, (error: unknown) => {
     if (isNotFound(error)) return undefined;
@@ -41,7 +41,7 @@ export function findObject(api: RestClient, path: string, signal?: AbortSignal):
   });
 }
 
-/** An object of a kind whose fields are known. */
+/** Gets a typed object. */
 export async function readObject<T extends KubeObject>(
   api: RestClient,
   kind: Kind<T>,
@@ -49,7 +49,7 @@ export async function readObject<T extends KubeObject>(
   name: string,
 ): Promise<Observed<T>> {
   const answer = await api.json({ method: "GET", path: resourcePath(kind, namespace, name) });
-  // Sound: what is stored under this path was checked against the kind's schema.
+  // Sound: the object at this path was validated against the kind's schema.
   return answer as Observed<T>;
 }
 
@@ -60,7 +60,7 @@ export async function readList<T extends KubeObject>(
   select: { readonly labelSelector?: string | undefined; readonly fieldSelector?: string | undefined } = {},
 ): Promise<readonly Observed<T>[]> {
   const { items } = await readItems(api, { method: "GET", path: resourcePath(kind, namespace), query: query(select) });
-  // Sound: a list holds objects of its kind; the server leaves out only their apiVersion and kind.
+  // Sound: a list holds objects of its kind, from which the server omits only apiVersion and kind.
   return items.map((item) => ({ ...item, apiVersion: kind.apiVersion, kind: kind.kind }) as unknown as Observed<T>);
 }
 
@@ -103,7 +103,7 @@ export function quotedName(kind: Pick<AnyKind, "singular" | "group">, name: stri
   return `${kind.group === "" ? kind.singular : `${kind.singular}.${kind.group}`} "${name}"`;
 }
 
-/** Who owns which field is shown only on demand. */
+/** Removes managedFields, which are shown only on request. */
 export function withoutManagedFields(object: AnyObject): AnyObject {
   if (!isRecord(object.metadata) || object.metadata.managedFields === undefined) return object;
   const { managedFields: _, ...metadata } = object.metadata;

@@ -4,7 +4,7 @@ import { fullTableScript, policyTable, removeTable, tableDiffScript } from "../k
 import type { PolicyLink, PolicyView } from "../policy_view.ts";
 
 export class KernelPolicies implements PolicyLink {
-  /** What the kernel does; undefined before the first apply, when it may do what an earlier life has told it. */
+  /** The applied state. Undefined before the first apply, when the kernel may still have rules from a previous run. */
   #current: PolicyView | "nothing" | undefined;
 
   async apply(view: PolicyView | undefined): Promise<void> {
@@ -15,7 +15,7 @@ export class KernelPolicies implements PolicyLink {
       await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     else {
       const change = tableDiffScript(current, view);
-      // The table may be gone, or not be what it was: then all of it.
+      // If the incremental change fails, the table was removed or modified, so rewrite it completely.
       if (change !== "" && (await run("nft", ["-f", "-"], change)).code !== 0)
         await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     }

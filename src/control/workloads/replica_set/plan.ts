@@ -47,7 +47,8 @@ export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {
   if (missing >= 0) return { create: Math.min(missing, burstReplicas), remove: [] };
   const relatedOnNode = view.relatedOnNode();
   const slots = view.slots?.();
-  // As in Compose, the replica that was added last is removed first, even if an older one is unhealthy or has restarted.
+  // As in Compose, the replica that was added last is removed first, even if an older one is unhealthy or has
+  // restarted.
   const slotOf = (pod: ObservedPod) => slots?.get(pod.metadata.uid) ?? noSlot;
   const bySlot = (a: ObservedPod, b: ObservedPod) =>
     slotOf(a) === slotOf(b) ? 0 : deletionCost(a) - deletionCost(b) || (slotOf(a) > slotOf(b) ? -1 : 1);

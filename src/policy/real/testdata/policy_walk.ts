@@ -1,4 +1,6 @@
-/** Run by kernel_policies.test.ts inside a network namespace: `unshare -n -m bun policy_walk.ts`. Prints "done" or throws. */
+/**
+ * kernel_policies.test.ts runs this script in a network namespace, with `unshare -n -m`. It prints "done" or throws.
+ */
 import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import type { NetworkPolicyEgressRule, NetworkPolicySpec } from "../../../kinds/networking/network_policy.ts";
@@ -10,7 +12,7 @@ const run = (command: string, ...args: string[]) => execFileSync(command, args, 
 const enter = (child: ChildProcess, ...command: string[]) =>
   spawnSync("nsenter", ["-t", String(child.pid), "-n", ...command], { encoding: "utf8" });
 
-/** Three pods and somebody outside, each behind a link of its own: this namespace is their node. */
+/** Three pods and an external host, each behind a separate veth pair. This network namespace acts as their node. */
 const places = ["10.42.0.2", "10.42.0.3", "10.42.0.4", "192.0.2.7"];
 const sleepers = places.map(() => spawn("unshare", ["-n", "sleep", "600"]));
 const [web, till, guest, outside] = sleepers;
@@ -18,7 +20,7 @@ if (!web || !till || !guest || !outside) throw new Error("nobody to ask");
 
 const echoing = `require("node:net").createServer((socket) => socket.pipe(socket)).listen(81, "0.0.0.0")`;
 
-/** A refusal is an answer: the packet came there, and the answer back. */
+/** "Connection refused" means reachable: the packet arrived, and the reset came back. */
 function reaches(from: ChildProcess, address: string, port = 80): boolean {
   const tried = enter(from, "timeout", "1", "bash", "-c", `echo > /dev/tcp/${address}/${port}`);
   return /refused/.test(tried.stderr);
@@ -66,7 +68,7 @@ try {
   assert.ok(reaches(web, "10.42.0.3"), "but it reaches others, and hears them");
   assert.match(spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/80"], { encoding: "utf8" }).stderr, /refused/);
 
-  // From one set of policies to any other, by changes alone.
+  // Switching between sets of policies uses only incremental changes.
   const handles = () =>
     /chain forward \{ # handle (\d+)/.exec(run("nft", "-a", "list", "table", "ip", "wherry-policy"))?.[1];
   const table = handles();
@@ -87,7 +89,7 @@ try {
   assert.ok(reaches(till, "10.42.0.2"));
   assert.equal(handles(), table, "the table was changed, not replaced");
 
-  // A node translates addresses, so its kernel remembers connections before there is a policy.
+  // A real node does NAT, so conntrack already tracks connections before any policy exists.
   run("nft", "add table ip node");
   run("nft", "add chain ip node postrouting { type nat hook postrouting priority srcnat; }");
   run("nft", "add rule ip node postrouting ip daddr 198.51.100.1 masquerade");
@@ -113,7 +115,7 @@ try {
   assert.deepEqual(await reachable({ to: addresses }), [2, 80]);
   assert.deepEqual(await reachable({ to: [controller, ...addresses], ports: [{ port: 443 }] }), []);
 
-  // An open connection goes on when a policy closes it, and its answers come.
+  // An open connection keeps working in both directions after a policy denies it.
   await kernel.apply(undefined);
   const echo = spawn("nsenter", ["-t", String(web.pid), "-n", process.execPath, "-e", echoing]);
   while (!/ [0-9A-F]+:0051 0+:0000 0A/.test(enter(web, "cat", "/proc/net/tcp").stdout)) run("true");
@@ -137,7 +139,7 @@ try {
   caller.kill();
   echo.kill();
 
-  // Others tidy; a restarted node takes over.
+  // Another process removes the rules, and then a restarted node takes over.
   await kernel.apply(view(pods, { podSelector }));
   assert.deepEqual(await kernel.restore(), []);
   run("nft", "flush", "ruleset");
