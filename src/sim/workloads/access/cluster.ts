@@ -18,6 +18,8 @@ export const other = { namespace: "neighbour", node: "n1" };
 /** The name of each of an app's objects. */
 export const app = "app";
 export const witnessName = "w1";
+/** The signer of each app's pod certificate. */
+export const signerName = "example.com/signer";
 
 export interface AccessCluster {
   readonly server: SimulatedNode;
@@ -184,6 +186,10 @@ async function createApp(admin: AdminApi, { namespace, node }: typeof own): Prom
         { name: "secret", secret: { secretName: app } },
         { name: "config", configMap: { name: app } },
         { name: "data", persistentVolumeClaim: { claimName: app } },
+        {
+          name: "tls",
+          projected: { sources: [{ podCertificate: { signerName, keyType: "ED25519", keyPath: "key" } }] },
+        },
       ],
     },
   });

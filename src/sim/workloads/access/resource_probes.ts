@@ -1,6 +1,6 @@
 /** A request for every verb of every resource that discovery lists. Writes are dry runs, so they pass admission too. */
 import { type ApiRequest, isSuccess } from "../../api_requests.ts";
-import { type AccessCluster, app, other, own } from "./cluster.ts";
+import { type AccessCluster, app, other, own, signerName } from "./cluster.ts";
 
 export const scopes = ["own", "other", "system", "all"] as const;
 export type Scope = (typeof scopes)[number];
@@ -33,6 +33,9 @@ interface Target {
 }
 
 const streams = ["pods/exec", "pods/attach", "pods/portforward"];
+/** The API server verifies the signature, so the simulator's fake requests are not valid. */
+const stubRequest =
+  "MIG6MGICAQAwADBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABPgEDfFHq6umtMtBoMe91w2HNKt023XFPoKQH/14D1JYRVrmVuJFTGgmQPI7xvJYUegUvFKpnejmQ+y14SM9v0mgADAKBggqhkjOPQQDAgNIADBFAiEAv0XSEHQGOqCw0XhMwEgLWxnQWUJ4PKnHOJPil5WfzG0CIHstFMbgRVeQzDkCxuRASM5UvPtI93pBTAAayLkjDBOp";
 
 export async function resourceProbes(cluster: AccessCluster): Promise<ResourceProbe[]> {
   const { admin } = cluster;
@@ -126,6 +129,22 @@ function requiredFields(kind: string, base: string, namespace: string | undefine
   }
 }
 
+/** The request that the node of the namespace's pod would send. */
+async function podCertificateSpec(admin: AccessCluster["admin"], namespace: string | undefined): Promise<object> {
+  const uidOf = async (path: string) => (await admin.json<StoredObject>("GET", `/api/v1/${path}`)).metadata.uid;
+  const nodeName = namespace === own.namespace ? own.node : other.node;
+  return {
+    signerName,
+    podName: app,
+    podUID: await uidOf(`namespaces/${namespace}/pods/${app}`),
+    serviceAccountName: app,
+    serviceAccountUID: await uidOf(`namespaces/${namespace}/serviceaccounts/${app}`),
+    nodeName,
+    nodeUID: await uidOf(`nodes/${nodeName}`),
+    stubPKCS10Request: stubRequest,
+  };
+}
+
 async function requestOf(
   { admin }: AccessCluster,
   base: string,
@@ -177,6 +196,7 @@ async function requestOf(
         metadata: { name, annotations: stored?.metadata.annotations },
         status: undefined,
         ...requiredFields(found.kind, base, namespace),
+        ...(found.kind === "PodCertificateRequest" && { spec: await podCertificateSpec(admin, namespace) }),
       };
       return { method: "POST", path: collection + dryRun, body };
     }
