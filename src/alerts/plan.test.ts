@@ -19,7 +19,10 @@ function finding(id: string, about?: string, severity: Severity = "high"): Findi
   };
 }
 
-/** What a target hears, minute by minute: "3 +NodeLost n1" begins, "-" is over, "=" lasts. */
+/**
+ * The messages that a target receives, by minute. In "3 +NodeLost n1", "+" is new, "-" is resolved and "=" is a
+ * reminder.
+ */
 function heard(
   minutes: number,
   wrongAt: (minute: number) => readonly Finding[],
@@ -34,7 +37,7 @@ function heard(
     readonly isQuiet?: (minute: number) => boolean;
     readonly state?: AlertState;
     readonly fails?: (minute: number) => boolean;
-    /** The minute at which it begins. */
+    /** The minute at which the simulation starts. */
     readonly from?: number;
   } = {},
 ) {
@@ -115,11 +118,11 @@ test("another leader goes on where the last one ended", () => {
   const { state } = heard(10, () => down);
   expect(heard(10, () => down, { state, from: 10 }).said).toEqual([]);
   expect(heard(10, () => [], { state, from: 10 }).said).toEqual(["13 -AppDown shop/web"]);
-  // One whose clock is right, after one that was a year ahead.
+  // The new leader's clock is correct, and the previous leader's was a year ahead.
   expect(heard(10, () => [], { state, from: -365 * 24 * 60 }).said).toEqual([
     `${-365 * 24 * 60 + 3} -AppDown shop/web`,
   ]);
-  // Who is no target any more is waited for by nobody.
+  // An alert does not wait to send its resolution to a target that was removed.
   const left = withTargets(state, ["others"]);
   expect(observed(left, [], AlertSettings.parse({}), startMs).alerts).toEqual([]);
 });

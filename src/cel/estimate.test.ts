@@ -3,7 +3,7 @@ import { compileAll } from "./schema_rules.ts";
 import { type RuleSchema, schemaType, sizesOf } from "./schema_type.ts";
 import { estimates } from "./testdata/estimates.json";
 
-/** A schema whose size is bounded by `max`, where one is given. */
+/** Builds a schema whose size is limited to `max`, if given. */
 type Bounded = (max?: number) => RuleSchema;
 
 const formats = ["duration", "date", "date-time", "byte"];
@@ -43,7 +43,9 @@ function maxCost(schema: RuleSchema, rule: string): number {
   return compiled.program.estimate(sizesOf(type)).max;
 }
 
-/** Rule, schema, its cost without a bound, the bound, its cost with it: what Kubernetes 1.35 computes. */
+/**
+ * Each row has a rule, a schema, the unbounded cost, a bound, and the bounded cost, as Kubernetes 1.35 computes them.
+ */
 const costs: readonly [string, Bounded, number, number, number][] = [
   ["self.all(x, true)", arrayOf("number"), 4_718_591, 10, 32],
   ["self.all(x, true)", arrayOf("string"), 3_145_727, 20, 62],

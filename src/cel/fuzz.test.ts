@@ -6,7 +6,7 @@ import type { Overload } from "./functions.ts";
 import { fromJson, toJson } from "./json.ts";
 import { dyn } from "./types.ts";
 
-/** Pieces that make many texts nearly an expression, and some one. */
+/** Fragments whose random combinations are often almost valid expressions, and sometimes valid ones. */
 const pieces = [
   ..."()[]{},.?:+-*/%!<>'\"\\ \n",
   ..."== != <= >= && || in has( .all(x, .map(x, .exists(i, x, .filter( .orValue( .?a [?0] .matches( .format( .split( .optMap(x,".split(
@@ -43,7 +43,7 @@ describe("any text at all", () => {
   });
 });
 
-/** Values by type, ordinary and odd. Whatever else there is comes from `x`, of which only the run knows what it is. */
+/** Ordinary and edge-case values by type. Other types are covered by `x`, which is dyn. */
 const samples: Readonly<Record<string, readonly string[]>> = {
   bool: ["true", "[1, 2].exists(i, i > 1)"],
   int: ["0", "-1", "7", "9223372036854775807", "-9223372036854775808"],
@@ -75,7 +75,7 @@ const samples: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** A call of it as one would write it. */
+/** The source text of a call to the overload. */
 function written({ name, member }: Overload, [a = "", b = "", c = ""]: readonly string[]): string {
   if (name === "_?_:_") return `(${a} ? ${b} : ${c})`;
   if (name.startsWith("_[")) return a + name.slice(1).replace("_", b);

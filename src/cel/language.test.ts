@@ -6,7 +6,7 @@ import { int } from "./types.ts";
 
 const object = fromJson({ x: 1, s: "text", m: { k: [1, 2] }, half: 1.5, nothing: null, "a-b": true });
 
-/** Expressions and what the language's definition (cel-spec) says of them. "!": an error. */
+/** Expressions and their results according to the language definition (cel-spec). A leading "!" marks an error. */
 const facts: Readonly<Record<string, readonly (readonly [string, unknown])[]>> = {
   "whole numbers": [
     ["-9223372036854775808 < 0", true],

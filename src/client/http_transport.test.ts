@@ -20,7 +20,7 @@ import { KindRegistry } from "../kinds/registry.ts";
 import { httpTransport } from "./http_transport.ts";
 import type { Transport, TransportEvent } from "./transport.ts";
 
-/** The whole way: transport, TLS, HTTP, registry and a store in memory. */
+/** Tests the full stack: transport, TLS, HTTP, registry and an in-memory store. */
 const token = "a-token-for-this-test";
 const configMaps = { group: "", version: "v1", plural: "configmaps" };
 const namespace = "default";

@@ -29,7 +29,7 @@ test("with failing requests, broken watches and lost history, rollouts keep thei
       const created = await client.create(deploymentKind, deploymentOf("web", { replicas: 6 }));
       const { maxSurge, maxUnavailable } = fenceposts(created);
 
-      // A rollout counts what its ReplicaSets want: pods that cannot be deleted come on top, as in Kubernetes.
+      // A rollout counts desired replicas, so pods that cannot be deleted exceed maxSurge, as in Kubernetes.
       const faults = () => injectFaults(cluster, ({ verb }) => verb === "delete");
       let calmed = faults();
 

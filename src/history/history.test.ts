@@ -10,7 +10,7 @@ import type { HistoryEvent } from "./history_event.ts";
 const directory = "/data/history";
 const hourMs = 3_600_000;
 
-/** A store that forgets events after an hour, as Kubernetes has it. */
+/** A fixture whose store expires events after an hour, as Kubernetes does. */
 class World {
   readonly clock = new VirtualClock();
   readonly disk = new SimulatedDisk({ random: new SeededRandom(7) });
@@ -42,7 +42,7 @@ class World {
     yield [...this.events.values()].filter((one) => one.revision > revision).map(({ event }) => event);
   }
 
-  /** It happens, once more when it has the uid of one that is there. */
+  /** Records an event. Reusing a UID increments the existing event's count. */
   say(message: string, { uid = `${this.revision}`, namespace = "shop" } = {}): void {
     const before = this.events.get(uid)?.event;
     const now = this.clock.now();
@@ -77,7 +77,7 @@ class World {
     return all.map(({ message, count, before }) => `${message} ${count + before}`);
   }
 
-  /** The machine's power goes, and comes back. */
+  /** Simulates a power failure and a restart. */
   async cutPower(): Promise<void> {
     this.ending.abort();
     this.disk.cutPower();
@@ -107,7 +107,7 @@ test("an event that repeats ten thousand times costs one line, told by one objec
   for (let at = 0; at < 10_000; at++) world.say(`no answer from 10.42.0.${at % 250}`);
   await world.clock.advance(30 * hourMs);
   expect(await world.read()).toEqual(["port 9999 refused 10000", "no answer from 10.42.0.249 10000"]);
-  // A day that is over is one file, as soon as something is written after it.
+  // A finished day is compacted into one file on the next write.
   world.say("later");
   await world.clock.advance(hourMs);
   const [first = ""] = await world.disk.list(directory);

@@ -29,7 +29,7 @@ const view = (...specs: NetworkPolicySpec[]) =>
     namespaces,
   });
 
-/** Of the pod at `address`: its rules, with the elements of named sets in the place of their names. */
+/** The rules for the pod at `address`, with set names replaced by their elements. */
 function rules(direction: "ingress" | "egress", address: string, ...specs: NetworkPolicySpec[]): string[] | undefined {
   const { sets, chains } = view(...specs);
   const verdict = sets.get(direction)?.elements.get(address);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { shown } from "../cel.test_support.ts";
 
-/** Functions of Kubernetes' libraries, as its documentation describes them. "!": an error. */
+/** The functions of Kubernetes' libraries, as its documentation describes them. A leading "!" marks an error. */
 const facts: Readonly<Record<string, readonly (readonly [string, unknown])[]>> = {
   text: [
     ["'tacocat'.charAt(3) + 'abc'.charAt(3)", "o"],

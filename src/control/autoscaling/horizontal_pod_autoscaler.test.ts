@@ -22,7 +22,7 @@ const cpu: MetricSpec = {
   resource: { name: "cpu", target: { type: "Utilization", averageUtilization: 50 } },
 };
 
-/** An autoscaler and its Deployment of two pods on a played node. */
+/** Runs an autoscaler and its Deployment, of two pods by default, on a fake node. */
 async function withAutoscaler(
   spec: Partial<HorizontalPodAutoscalerSpec>,
   readExtension: ReadExtension | undefined,

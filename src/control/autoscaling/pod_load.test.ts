@@ -5,7 +5,10 @@ import { type PodTarget, type Reading, replicasByPods, replicasByRatio } from ".
 const nowMs = Date.UTC(2026, 0, 1, 12);
 const at = (secondsAgo: number) => new Date(nowMs - secondsAgo * 1000).toISOString().replace(".000Z", "Z");
 
-/** "ready 300": uses 300m. "unready", "pending", "failed" and "silent" ones are what they are called. */
+/**
+ * Builds pods from descriptions: "ready 300" uses 300m. The other states are unready, pending, failed and silent (no
+ * metrics).
+ */
 function podsOf(states: readonly string[]): { readonly pods: ObservedPod[]; readonly readings: Map<string, Reading> } {
   const readings = new Map<string, Reading>();
   const pods = states.map((text, index): ObservedPod => {

@@ -15,7 +15,7 @@ const changed = (...all: [secondsAgo: number, by: number][]): ScalingHistory => 
   changes: all.map(([seconds, by]) => ({ atMs: before(seconds), by })),
 });
 
-/** As the API fills it in. */
+/** A behavior with the API server's defaults. */
 const usual = (own: HorizontalPodAutoscalerBehavior = {}): HorizontalPodAutoscalerBehavior => {
   const all = { type: "Percent", value: 100, periodSeconds: 15 };
   return {

@@ -6,7 +6,7 @@ import { testCluster } from "../cluster.test_support.ts";
 import { isPodReady } from "../pod_state.ts";
 import { runNodeLifecycleController } from "./node_lifecycle.ts";
 
-/** After how many seconds without its server the pods of a node are no longer offered. */
+/** The seconds from a server's disconnection until its pods are marked not ready. */
 const withdrawnAfter = (isSilent: boolean) =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);

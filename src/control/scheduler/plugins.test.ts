@@ -30,7 +30,7 @@ function aPod(
   };
 }
 
-/** Nodes a and b in zone east, c in zone west, with these pods on them. */
+/** Schedules a pod onto nodes a and b (zone east) and c (zone west), which already run the given pods. */
 function choose(
   pod: Observed<Pod>,
   there: Partial<Record<string, Observed<Pod>[]>>,
@@ -156,11 +156,11 @@ test("spreading keeps the difference between domains within its bound", () => {
   const anyway = pod({ whenUnsatisfiable: "ScheduleAnyway" });
   expect(choose(anyway, { ...east, c: [aPod("z", {}), aPod("w", {}), aPod("v", {})] })).toBe("c");
   expect(choose(anyway, east, { c: { unschedulable: true } })).toBe("a");
-  // West is not for this pod, so that it does not count, unless the constraint says so.
+  // The node selector excludes zone west, so it counts only with nodeAffinityPolicy Ignore.
   const eastern = { nodeSelector: { zone: "east" } };
   expect(choose(pod({}, eastern), east)).toBe("a");
   expect(choose(pod({ nodeAffinityPolicy: "Ignore" }, eastern), east)).toStartWith("0/3");
-  // A taint counts only where the constraint says so.
+  // A taint excludes a domain only with nodeTaintsPolicy Honor.
   const western = { c: { taints: [{ key: "own", effect: "NoSchedule" }] } };
   expect(choose(pod(), east, western)).toStartWith("0/3");
   expect(choose(pod({ nodeTaintsPolicy: "Honor" }), east, western)).toBe("a");

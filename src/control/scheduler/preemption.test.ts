@@ -13,7 +13,7 @@ const identity = (name: string) => ({
   creationTimestamp: "2026-01-01T00:00:00Z",
 });
 
-/** Asks for `cpu` of the node's 4 processors. */
+/** A pod that requests `cpu` of a node's 4 CPUs. */
 function aPod(name: string, priority: number, cpu: number, more: { app?: string; started?: string } = {}): ObservedPod {
   return {
     apiVersion: "v1",
@@ -34,7 +34,7 @@ function budget(app: string, disruptionsAllowed: number): Observed<PodDisruption
   };
 }
 
-/** Who must go, and where. */
+/** The chosen node and its victims, or the scheduler's message. */
 function room(pod: ObservedPod, there: Record<string, ObservedPod[]>, budgets: Observed<PodDisruptionBudget>[] = []) {
   const views = Object.entries(there).map(([name, pods]) =>
     nodeView(
@@ -83,7 +83,7 @@ test("budgets are kept where that is possible, and broken where it is not", () =
   expect(room(aPod("high", 10, 2), { n: [guarded, free] }, budgets)).toBe("n: free");
   expect(room(aPod("high", 10, 2), { n: [guarded, free] }, [budget("guarded", 1)])).toBe("n: guarded");
   expect(room(aPod("high", 10, 4), { n: [guarded, free] }, budgets)).toBe("n: free guarded");
-  // Another node, though more important pods go there.
+  // Another node is preferred, even though its victims have a higher priority.
   expect(room(aPod("high", 10, 4), { a: [guarded], b: [aPod("many", 5, 1), free] }, budgets)).toBe("b: many free");
 });
 

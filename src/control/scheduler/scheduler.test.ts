@@ -76,7 +76,7 @@ test("a pod whose resize the node can never give takes what it has", () => {
   expect(podRequests(pod).get("cpu")).toBe(100_000);
   expect(podRequests({ ...pod, status: status("Infeasible") }).get("cpu")).toBe(100);
   expect(podRequests({ ...pod, status: status("Deferred") }).get("cpu")).toBe(100_000);
-  // What waits for more of one thing keeps what it shall have less of.
+  // During a deferred resize, a resource that is shrinking still counts at its allocated amount.
   const less = aPod("p", asking("50m"));
   expect(podRequests({ ...less, status: status("Deferred") }).get("cpu")).toBe(100);
 });
@@ -273,7 +273,7 @@ test("the queue gives the highest priority first, pauses after refusals, and wak
     expect(got).toBe("low");
     queue.refused("low", cpu);
     queue.wake(always);
-    // The second refusal's pause is twice as long.
+    // The back-off doubles after the second failed attempt.
     const startMs = clock.monotonicMs();
     expect(await clock.complete(queue.next(), 5000)).toBe("low");
     expect(clock.monotonicMs() - startMs).toBe(2000);
@@ -397,7 +397,7 @@ test("a pod that arrives before any node is bound when the node becomes schedula
       "0/1 nodes are available: 1 node(s) had untolerated taint(s)",
     );
     await client.patch(nodeKind, { name: "one" }, "application/merge-patch+json", { spec: { taints: null } });
-    // At once: a node that has become ready does not wait for a pod's pause, which has grown to seconds here.
+    // A node change skips the pod's back-off, which has grown to several seconds by now.
     await clock.runUntil(() => pods.list()[0]?.spec.nodeName === "one", 100);
   }));
 
@@ -436,7 +436,7 @@ test("a more important pod takes the room of a lesser one, and waits until that 
       nominatedNodeName: "one",
       conditions: [{ message: "0/1 nodes are available: 1 Insufficient cpu." }],
     });
-    // What is kept for it nobody else gets, who is not more important.
+    // A lower-priority pod cannot use the resources that are reserved for the nominated pod.
     await client.create(podKind, pod("small", "400m"));
     await clock.advance(20_000);
     expect(pods.get("default", "small")?.spec.nodeName).toBeUndefined();

@@ -29,7 +29,7 @@ test("an address is held on its own network, if any node is on that", () => {
   const nodes = [...on("a", "198.51.100.0/24"), ...on("b", "192.0.2.0/24", "10.0.0.0/8")];
   const addresses = anywhere("192.0.2.100", "203.0.113.1");
   expect(plan({ addresses, nodes })).toEqual(["192.0.2.100 b -", "203.0.113.1 a b"]);
-  // Who has not said where it is may be there.
+  // A node that has not reported its networks is eligible.
   expect(plan({ addresses: anywhere("192.0.2.100"), nodes: [...nodes, ...on("c")] })).toEqual(["192.0.2.100 b c"]);
 });
 

@@ -56,7 +56,7 @@ function hostPortPod(nodeName: string, hostPort: number, labels = {}): Observed<
 
 const nodes = [node("a", "192.0.2.11"), node("b", "192.0.2.12")];
 
-/** "NAME ADDRESSES" or "NAME: why not", by name. */
+/** One line per Service, sorted by name: its addresses, or the reason why it has none. */
 function plan(services: Observed<Service>[], view: Partial<LoadBalancerView> = {}): string[] {
   const nothing = { hostPods: [], serverPorts: [6443], nodesWithEndpoints: () => new Set<string>() };
   const verdicts = planAddresses({ ...nothing, nodes, ...view, services });
@@ -73,7 +73,7 @@ describe("without a pool", () => {
       node("d", "192.0.2.14", true, { "node.kubernetes.io/exclude-from-external-load-balancers": "" }),
     ];
     expect(plan([service("web")], { nodes: [...nodes, ...others] })).toEqual(["web 192.0.2.11 192.0.2.12"]);
-    // All of them are just starting.
+    // No node is ready yet.
     expect(plan([service("web")], { nodes: others })).toEqual(["web 192.0.2.13"]);
   });
 
@@ -132,7 +132,7 @@ describe("without a pool", () => {
     const inside = hostPortPod("a", 0, selector);
     const pod = { ...inside, spec: { ...inside.spec, hostNetwork: true } };
     expect(plan([git()], { hostPods: [pod] })).toEqual(["git 192.0.2.11"]);
-    // Who has a port keeps it.
+    // A Service keeps a port that it already holds.
     expect(plan([git("192.0.2.12")])).toEqual(["git 192.0.2.12"]);
     const silent = nodes.map((one) => ({ ...one, metadata: { ...one.metadata, annotations: {} } }));
     expect(plan([service("web")], { nodes: silent })[0]).toStartWith("web NoNode");

@@ -40,7 +40,7 @@ const balancer = (...ports: number[]): Spec => ({ type: "LoadBalancer", ports: p
 const external = (address: string, port: number): Spec => ({ externalIPs: [address], ports: [{ port }] });
 const nodePort = (port: number): Spec => ({ type: "NodePort", ports: [{ port: 1, nodePort: port }] });
 
-/** Keeps nothing between passes but the statuses, as after a change of the leader. */
+/** Keeps only the statuses between passes, as after a leader change. */
 class Cluster {
   readonly #services = new Map<string, Observed<Service>>();
   view: Partial<PortPlanView> = {};
@@ -50,7 +50,7 @@ class Cluster {
     if (!isUpgrade) this.plan();
   }
 
-  /** The thief's Service is the oldest. */
+  /** The Service in the namespace "thief" is always the oldest. */
   put(namespace: string, spec: Spec, annotations: Record<string, string> = {}): this {
     const name = namespace === "default" ? "kubernetes" : "web";
     const metadata = { ...metadataOf(namespace, name, namespace === "thief" ? 2000 : 2026), annotations };
@@ -77,7 +77,7 @@ class Cluster {
 
 describe("the holder keeps a port against an older Service", () => {
   const ways = { balancer: balancer(30080), "external IP": external(a, 30080), "node port": nodePort(30080) };
-  // The API itself refuses a node port that is allocated.
+  // The API server itself rejects a node port that is already allocated.
   for (const [holds, held] of Object.entries(ways))
     for (const [asks, asked] of Object.entries(ways))
       if (holds !== "node port" || asks !== "node port")

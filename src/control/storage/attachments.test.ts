@@ -16,7 +16,7 @@ const driver = "boats.example.com";
 const name = attachedVolumeName(driver, "handle-data");
 const attachment = (node: string) => ({ name: attachmentName(driver, "handle-data", node) });
 
-/** Two nodes, a claim `data` with its volume, and pods of it. */
+/** A fixture with two nodes, the claim `data` with its volume, and pods that use the claim. */
 class Harbour {
   readonly cluster: TestCluster;
 
@@ -59,21 +59,21 @@ class Harbour {
     await this.do(this.cluster.client.delete(podKind, { namespace: "default", name: pod }, options));
   }
 
-  /** As the kubelet says it. */
+  /** Sets `volumesInUse`, as the kubelet does. */
   async inUse(node: string, volumesInUse: string[]): Promise<void> {
     const found = editable(await this.do(this.cluster.client.get(nodeKind, { name: node })));
     found.status = { ...found.status, volumesInUse };
     await this.do(this.cluster.client.updateStatus(nodeKind, found));
   }
 
-  /** As the driver's side-car does. */
+  /** Sets the attachment's status, as the external-attacher does. */
   async attached(node: string, status: { attached: boolean; attachError?: { message: string } }): Promise<void> {
     await this.until(() => this.attachments().includes(node), `the wish of ${node}`);
     const found = editable(await this.do(this.cluster.client.get(volumeAttachmentKind, attachment(node))));
     await this.do(this.cluster.client.updateStatus(volumeAttachmentKind, { ...found, status }));
   }
 
-  /** Nodes to which the volume is to be attached. */
+  /** The nodes that have a VolumeAttachment. */
   attachments(): string[] {
     return this.cluster.api.stored(volumeAttachmentKind).map(({ spec }) => spec.nodeName);
   }

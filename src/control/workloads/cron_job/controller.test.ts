@@ -24,7 +24,7 @@ const cronJobOf = (spec: Partial<CronJobSpec> = {}) => ({
   },
 });
 
-/** Plays the Job controller: each Job ends so long after its creation; undefined: never. */
+/** Simulates the Job controller: each Job finishes `lastsMs` after its creation, or never if that is undefined. */
 function playJobs({ client, informers, clock }: TestCluster, lastsMs: number | undefined, end = "Complete"): void {
   informers.of(jobKind).on({
     add(job) {
@@ -42,7 +42,7 @@ function playJobs({ client, informers, clock }: TestCluster, lastsMs: number | u
           ...(end === "Complete" ? { completionTime: now } : {}),
           conditions,
         };
-        // One that was replaced is gone.
+        // The Job may have been replaced and deleted.
         client.updateStatus(jobKind, copy).catch(() => {});
       });
     },

@@ -24,7 +24,7 @@ describe("the next time of a schedule", () => {
     ["@weekly", "2026-12-23T00:00:00Z", "2026-12-27T00:00Z"],
     ["@yearly", "2026-01-01T00:00:00Z", "2027-01-01T00:00Z"],
     ["0 0 29 2 *", "2026-01-01T00:00:00Z", "2028-02-29T00:00Z"],
-    // Either of day and weekday, unless one of them is a star. A step makes a star a list of days.
+    // Either the day or the weekday must match, unless one of them is "*". With a step, "*" is an ordinary list.
     ["0 0 13 * fri", "2026-12-05T00:00:00Z", "2026-12-11T00:00Z"],
     ["0 0 13 * fri", "2026-12-12T00:00:00Z", "2026-12-13T00:00Z"],
     ["0 0 */2 * mon", "2026-12-05T00:00:00Z", "2026-12-07T00:00Z"],

@@ -45,7 +45,7 @@ async function cluster(sim: Simulation, nodeNames: readonly string[], play: Part
       edit(copy);
       await client.update(nodeKind, copy);
     },
-    /** As `kubectl rollout status` decides. */
+    /** Waits for the same condition as `kubectl rollout status`. */
     async rolledOut(limitMs = 120_000) {
       const { generation } = (await client.get(daemonSetKind, agent)).metadata;
       await clock.runUntil(
@@ -127,7 +127,7 @@ test("pods follow nodes as they come, go, and change their labels and taints", (
     });
     await clock.advance(5000);
     expect(places().sort()).toEqual(["a nginx:1", "b nginx:1", "c nginx:1"]);
-    // Who is there may stay, until the taint is one that ends pods.
+    // An existing pod stays under a NoSchedule taint, but not under NoExecute.
     await changeNode("a", (node) => {
       node.spec = { taints: [{ key: "own", effect: "NoSchedule" }] };
     });

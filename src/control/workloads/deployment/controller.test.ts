@@ -36,7 +36,7 @@ function cluster(sim: Simulation, readyAfterMs: () => number | undefined = () =>
       edit(copy.spec);
       await client.update(deploymentKind, copy);
     },
-    /** As `kubectl rollout status` decides. */
+    /** Waits for the same condition as `kubectl rollout status`. */
     async rolledOut(limitMs = 120_000) {
       const { metadata, spec } = await client.get(deploymentKind, web);
       await clock.runUntil(
@@ -279,7 +279,7 @@ test("scaling in the middle of a rollout keeps the proportions and ends with the
       spec.replicas = 15;
     });
     await clock.advance(2000);
-    // Kubernetes' documentation has this very example: 3 of the 5 go to the larger, 2 to the smaller.
+    // This is the example from Kubernetes' documentation: 3 of the 5 go to the larger ReplicaSet, and 2 to the smaller.
     expect(sizes()).toEqual([7, 11]);
     ready = true;
     await change((spec) => {

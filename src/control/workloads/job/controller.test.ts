@@ -20,7 +20,7 @@ import { runTtlAfterFinished } from "./ttl_after_finished.ts";
 const name = { namespace: "default", name: "work" };
 const labels = { "batch.kubernetes.io/controller-uid": "u" };
 
-/** With the defaults that the API server would give it. */
+/** A Job with the API server's defaults. */
 function jobOf(spec: Partial<JobSpec> = {}): Job {
   return {
     metadata: name,
@@ -47,7 +47,7 @@ const indexOf = ({ metadata }: ObservedPod) =>
 const conditions = ({ status }: Observed<Job>) =>
   (status.conditions ?? []).map((each) => `${each.type} ${each.status} ${each.reason}`);
 
-/** Runs a Job on a played node. */
+/** Runs a Job on a fake node. */
 async function withJob(
   job: Job,
   exit: FakeNodeOptions["exit"],
