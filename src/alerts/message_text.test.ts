@@ -15,7 +15,7 @@ const alert = (key: string, finding: string): Alert => ({
 });
 const web = alert("AppDown shop/web", "shop/web is down: 0 of 2 pods ready: CrashLoopBackOff");
 
-test("a message says what, since when, what it means, and what to do", () => {
+test("a message has the problem, its start time, its impact and a command to run", () => {
   const { title, body } = messageText({ begun: [web], lasting: [], over: [] }, telling);
   expect(title).toBe("harbour: shop/web is down");
   expect(body).toBe(
@@ -28,7 +28,7 @@ test("a message says what, since when, what it means, and what to do", () => {
   );
 });
 
-test("what is over says how long it lasted; of many, the first are told and the rest counted", () => {
+test("a resolution includes the duration, and alerts beyond the first few are only counted", () => {
   const ended = { ...web, sinceMs: nowMs - 2 * 3_600_000, goneMs: nowMs - 3_600_000 };
   const over = messageText({ begun: [], lasting: [], over: [ended] }, telling);
   expect(over.title).toBe("harbour: resolved: shop/web is down");

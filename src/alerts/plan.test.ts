@@ -58,7 +58,7 @@ function heard(
   return { said, state: now };
 }
 
-test("what begins is said once when it has lasted, and once when it is over", () => {
+test("a lasting problem is sent once, and so is its resolution", () => {
   const lost = [finding("NodeNotReady", "n2")];
   expect(heard(600, (minute) => (minute >= 10 && minute < 300 ? lost : [])).said).toEqual([
     "13 +NodeNotReady n2",
@@ -66,13 +66,13 @@ test("what begins is said once when it has lasted, and once when it is over", ()
   ]);
 });
 
-test("what passes in two minutes, and what comes and goes all the time, makes no storm", () => {
+test("a short problem sends nothing, and a flapping one sends a single alert", () => {
   const down = [finding("AppDown", "shop/web")];
   expect(heard(600, (minute) => (minute % 10 < 2 ? down : [])).said).toEqual([]);
   expect(heard(600, (minute) => (minute % 10 < 8 ? down : [])).said).toEqual(["3 +AppDown shop/web"]);
 });
 
-test("what one fault causes is one message, and the next comes after a pause", () => {
+test("alerts from one fault are grouped into a message, and the next message waits for minInterval", () => {
   const apps = Array.from({ length: 40 }, (_, at) => finding("AppDown", `shop/${at}`));
   const { said } = heard(60, (minute) => [
     finding("NodeNotReady", "n2"),
@@ -84,17 +84,17 @@ test("what one fault causes is one message, and the next comes after a pause", (
   expect(said[1]).toBe("8 +Late");
 });
 
-test("what is grave and lasts is said again each day; what is not, once", () => {
+test("a high-severity alert is repeated daily, and other alerts are sent once", () => {
   const { said } = heard(2 * 24 * 60, () => [finding("DiskFull", "n1"), finding("EvenMembers", undefined, "medium")]);
   expect(said).toEqual(["3 +DiskFull n1 +EvenMembers", "1443 =DiskFull n1"]);
 });
 
-test("what becomes graver is said anew", () => {
+test("an alert is sent again if its severity rises", () => {
   const { said } = heard(60, (minute) => [finding("DiskFull", "n1", minute < 30 ? "medium" : "high")]);
   expect(said).toEqual(["3 +DiskFull n1", "30 +DiskFull n1"]);
 });
 
-test("in a quiet time only what is grave is said, and the rest when it ends", () => {
+test("during quiet hours only high-severity alerts are sent, and the rest follow afterwards", () => {
   const wrong = [finding("AppDown", "shop/web"), finding("AppDegraded", "shop/db", "medium")];
   const passing = finding("AppDegraded", "shop/x", "medium");
   const { said } = heard(120, (minute) => [...wrong, ...(minute < 30 ? [passing] : [])], {
@@ -103,7 +103,7 @@ test("in a quiet time only what is grave is said, and the rest when it ends", ()
   expect(said).toEqual(["3 +AppDown shop/web", "60 +AppDegraded shop/db"]);
 });
 
-test("who cannot be reached hears afterwards what is so then, and nobody hears of what is not wanted", () => {
+test("a target that was unreachable gets the current problems, and ignored findings are never sent", () => {
   const wrong = (minute: number) => [
     finding(minute < 30 ? "Early" : "Late"),
     finding("NoBackup"),
@@ -113,7 +113,7 @@ test("who cannot be reached hears afterwards what is so then, and nobody hears o
   expect(heard(60, wrong, { settings, fails: (minute) => minute < 40 }).said).toEqual(["40 +Late"]);
 });
 
-test("another leader goes on where the last one ended", () => {
+test("a new leader continues from the stored state", () => {
   const down = [finding("AppDown", "shop/web")];
   const { state } = heard(10, () => down);
   expect(heard(10, () => down, { state, from: 10 }).said).toEqual([]);
@@ -127,7 +127,7 @@ test("another leader goes on where the last one ended", () => {
   expect(observed(left, [], AlertSettings.parse({}), startMs).alerts).toEqual([]);
 });
 
-test("a quiet time may go over midnight", () => {
+test("quiet hours can span midnight", () => {
   const within = ["21:59", "22:00", "00:00", "06:59", "07:00"].map((time) => isWithin("22:00-07:00", time));
   expect(within).toEqual([false, true, true, true, false]);
   expect([isWithin("12:00-13:00", "12:30"), isWithin("12:00-13:00", "13:00"), isWithin(undefined, "12:30")]).toEqual([

@@ -3,7 +3,7 @@ import { nameOf, readSettings } from "./settings.ts";
 
 const read = (text: string) => readSettings({ "alerts.yaml": btoa(text) });
 
-test("settings are read as people write them", () => {
+test("a typical alerts.yaml is parsed", () => {
   const {
     to,
     heartbeat,
@@ -41,7 +41,7 @@ const wrong: readonly (readonly [text: string, says: string])[] = [
   ["name: x\nto: [secret", "alerts.yaml is not valid YAML (line 2)"],
 ];
 
-test("a mistake is named by its place, and what stands there is kept secret", () => {
+test("an error names the invalid key, but not its value", () => {
   for (const [text, says] of wrong) {
     expect(() => read(text)).toThrow(says);
     expect(() => read(text)).not.toThrow("secret");
@@ -49,7 +49,7 @@ test("a mistake is named by its place, and what stands there is kept secret", ()
   expect(() => readSettings({})).toThrow("the Secret has no key alerts.yaml");
 });
 
-test("lines may end as on any system", () => {
+test("CRLF and CR line endings are accepted", () => {
   for (const end of ["\r\n", "\r"]) {
     const text = ["name: harbour # ours", "to:", "  - ntfy: https://ntfy.example/topic"].join(end);
     expect(readSettings({ "alerts.yaml": btoa(text) }).to).toHaveLength(1);

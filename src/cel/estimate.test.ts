@@ -129,7 +129,7 @@ const every: RuleSchema = {
   },
 };
 
-test("every function of Kubernetes' libraries is taken to cost what Kubernetes takes it to cost", () => {
+test("the estimate of every library function matches Kubernetes", () => {
   const type = schemaType(every, false);
   if (type === undefined) throw new Error("the schema has no type");
   const ours = estimates.map(([rule]) => {
@@ -146,13 +146,13 @@ describe("the estimated cost of a rule", () => {
       expect([maxCost(schema(), rule), maxCost(schema(max), rule)]).toEqual([unbounded, bounded]);
     });
 
-  test("what a loop over either of two lists meets is bounded by their schemas (Istio's ServiceEntry)", () => {
+  test("a loop over a conditional choice of lists is bounded by their schemas (Istio's ServiceEntry)", () => {
     const schema: RuleSchema = { type: "object", properties: { names: array(text(64), 256) } };
     const rule = "(has(self.names) ? self.names : []).exists(k, k.contains('/'))";
     expect(maxCost(schema, rule)).toBeLessThan(10_000);
   });
 
-  test("loops in loops cost too much, unless their lists are short", () => {
+  test("nested loops exceed the limit, unless their lists are short", () => {
     const rule = "self.all(x, self.all(y, true))";
     expect(maxCost(arrayOf("number")(), rule)).toBeGreaterThan(10_000_000);
     expect(maxCost(arrayOf("number")(10), rule)).toBe(352);

@@ -28,8 +28,8 @@ const environment = new Environment({
 });
 const variables = { o: fromJson({ a: [1, "b", null, { a: 2.5 }] }), x: 1n };
 
-describe("any text at all", () => {
-  test("is an expression or a problem with a place, and what runs ends in a value or an error", () => {
+describe("arbitrary input", () => {
+  test("either compiles or gives an error with a position, and evaluates to a value or an error", () => {
     fc.assert(
       fc.property(source, (text) => {
         const compiled = environment.compile(text);
@@ -86,7 +86,7 @@ function written({ name, member }: Overload, [a = "", b = "", c = ""]: readonly 
   return member ? `${a}.${name}(${args.slice(1).join(", ")})` : `${name}(${args.join(", ")})`;
 }
 
-test("every function copes with whatever is of its types", () => {
+test("every function handles any arguments of its parameter types without throwing", () => {
   const overloads = [...kubernetesFunctions.values()]
     .flat()
     .filter(({ name }) => !name.includes("@") || name === "@in");
@@ -108,7 +108,7 @@ test("every function copes with whatever is of its types", () => {
 describe("properties", () => {
   const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
 
-  test("ints are exact, or overflow", () => {
+  test("int arithmetic is exact or reports an overflow", () => {
     fc.assert(
       fc.property(int64, int64, fc.constantFrom("+", "-", "*"), (a, b, operator) => {
         const exact = operator === "+" ? a + b : operator === "-" ? a - b : a * b;
@@ -119,7 +119,7 @@ describe("properties", () => {
     );
   });
 
-  test("what is written as a string literal is read as the same text", () => {
+  test("string literals round-trip", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary" }), (text) => {
         if (/\\u(?![0-9a-f])|[\ud800-\udfff]/.test(JSON.stringify(text)) || JSON.stringify(text).includes("\\ud"))
@@ -130,7 +130,7 @@ describe("properties", () => {
     );
   });
 
-  test("JSON comes back as it was, and equals itself", () => {
+  test("JSON round-trips, and equals itself", () => {
     fc.assert(
       fc.property(fc.jsonValue({ noUnicodeString: false }), (value) => {
         const same = JSON.parse(JSON.stringify(value));

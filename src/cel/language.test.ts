@@ -8,7 +8,7 @@ const object = fromJson({ x: 1, s: "text", m: { k: [1, 2] }, half: 1.5, nothing:
 
 /** Expressions and their results according to the language definition (cel-spec). A leading "!" marks an error. */
 const facts: Readonly<Record<string, readonly (readonly [string, unknown])[]>> = {
-  "whole numbers": [
+  integers: [
     ["-9223372036854775808 < 0", true],
     ["9223372036854775807 + 1", "!integer overflow"],
     ["-9223372036854775808 - 1", "!integer overflow"],
@@ -137,7 +137,7 @@ const facts: Readonly<Record<string, readonly (readonly [string, unknown])[]>> =
     ["bool('True') && !bool('0')", true],
     ["bool('yes')", "!type conversion error from 'string' to 'bool'"],
   ],
-  "types that are found": [
+  "type inference": [
     ["[[], [[]], [[[1]]]].size() + ([] + [[1]] + [])[0][0]", 4],
     ["([].map(x, x))[?0].hasValue()", false],
     ["[optional.none(), optional.of(1)][1].value() + [optional.of(1), optional.none()].size()", 3],
@@ -183,7 +183,7 @@ for (const [subject, table] of Object.entries(facts))
   });
 
 describe("messages", () => {
-  test("a mistake is shown with its line and place, every one of them", () => {
+  test("every error is shown with its line and column", () => {
     const compiled = new Environment({ variables: new Map([["n", int]]) }).compile("n.a ||\n  m == 1");
     expect("problems" in compiled && compiled.problems).toBe(
       [
@@ -201,22 +201,22 @@ describe("messages", () => {
 describe("limits", () => {
   const long = fromJson(Array.from({ length: 10_000 }, (_, index) => index));
 
-  test("what costs more than it may is stopped, and nothing in the expression can catch it", () => {
+  test("exceeding the cost limit aborts the evaluation, and the expression cannot catch it", () => {
     const outcome = evaluate("l.all(x, l.all(y, x + y >= 0)) || true", { l: long });
     expect(outcome).toMatchObject({ error: "operation cancelled: actual cost limit exceeded", exceeded: true });
   });
 
-  test("walks that Kubernetes takes for free are bounded too", () => {
+  test("traversals that Kubernetes treats as free are bounded too", () => {
     const text = "é".repeat(1_000_000);
     const outcome = evaluate("l.all(x, t.size() > 0)", { l: long, t: text });
     expect(outcome).toMatchObject({ exceeded: true });
   });
 
-  test("a pattern that would keep another engine busy for ever takes a moment", () => {
+  test("a pattern that causes catastrophic backtracking in other engines finishes quickly", () => {
     expect(shown("t.matches('^(a+)+$')", { t: `${"a".repeat(100)}!` })).toBe(false);
   });
 
-  test("what nests too deep is refused, whichever way it nests", () => {
+  test("every form of excessive nesting is rejected", () => {
     const limit = "!expression recursion limit exceeded: 250";
     expect(shown(`${"(".repeat(300)}1${")".repeat(300)}`)).toBe(limit);
     expect(shown(`1${" + 1".repeat(300)}`)).toBe(limit);
@@ -226,11 +226,11 @@ describe("limits", () => {
     expect(shown(`true${" && true".repeat(2_000)}`)).toBe(true);
   });
 
-  test("a chain of optMap does not double with every link", () => {
+  test("a chain of optMap does not grow exponentially", () => {
     expect(shown(`optional.of(1)${".optMap(x, x + 1)".repeat(60)}.value()`)).toBe(61);
   });
 
-  test("small values that stand for endless ones end too", () => {
+  test("operations on small values that expand to huge trees are bounded", () => {
     const bomb = `optional.of([1])${".optMap(x, [x, x])".repeat(40)}.value()`;
     expect(shown(bomb)).toBe("!the value is too large for JSON");
     for (const use of [
@@ -242,7 +242,7 @@ describe("limits", () => {
       expect(shown(use)).toBe("!operation cancelled: actual cost limit exceeded");
   });
 
-  test("texts do not grow beyond what they cost", () => {
+  test("string growth is bounded by the limits", () => {
     const t = "a".repeat(100_000);
     for (const growth of [
       "t.replace('', t)",

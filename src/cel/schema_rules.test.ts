@@ -24,7 +24,7 @@ describe("rules of a custom resource", () => {
     spec: object({ min: int, max: int, name: text }, { rule: "self.min <= self.max", message: "min is above max" }),
   });
 
-  test("a rule that is false is an error at its place, with its message", () => {
+  test("a failed rule gives an error with its field path and message", () => {
     expect(verdict(scaled, { spec: { min: 1, max: 2 } })).toEqual([]);
     expect(verdict(scaled, { spec: { min: 3, max: 2 } })).toEqual(['spec: Invalid value: "object": min is above max']);
     expect(verdict(scaled, {})).toEqual([]);
@@ -34,7 +34,7 @@ describe("rules of a custom resource", () => {
     expect(compileRules(object({ spec: object({ n: int }) }))).toBeUndefined();
   });
 
-  test("a field that is absent is an error that names the rule", () => {
+  test("reading an absent field gives an error that names the rule", () => {
     expect(verdict(scaled, { spec: { min: 1 } })).toEqual([
       'spec: Invalid value: "object": no such key: max evaluating rule: min is above max',
     ]);
@@ -62,7 +62,7 @@ describe("rules of a custom resource", () => {
     expect(problems(labels)[0]).toContain("undefined field 'labels'");
   });
 
-  test("items and values of maps have rules of their own", () => {
+  test("list items and map values can have their own rules", () => {
     const positive = { ...int, "x-kubernetes-validations": [{ rule: "self > 0" }] };
     const schema = object({
       list: { type: "array", items: positive },
@@ -74,7 +74,7 @@ describe("rules of a custom resource", () => {
     ]);
   });
 
-  test("rules about a change are skipped on create, unless oldSelf is optional", () => {
+  test("transition rules are skipped on create, unless oldSelf is optional", () => {
     const fixed = (rule: SchemaRule) => object({ n: { ...int, "x-kubernetes-validations": [rule] } });
     const schema = fixed({ rule: "self == oldSelf", message: "may not change" });
     expect(verdict(schema, { n: 1 })).toEqual([]);
@@ -85,7 +85,7 @@ describe("rules of a custom resource", () => {
     expect(verdict(optional, { n: 1 }, { n: 0 })).toEqual([]);
   });
 
-  test("items of a list with keys are compared with the item that had their key", () => {
+  test("items of a map list are correlated by their keys", () => {
     const item = object({ name: text, size: int }, { rule: "self.size >= oldSelf.size", message: "shrinks" });
     const schema = object({
       disks: { type: "array", items: item, "x-kubernetes-list-type": "map", "x-kubernetes-list-map-keys": ["name"] },
@@ -110,7 +110,7 @@ describe("rules of a custom resource", () => {
     ).toEqual(['disks[0]: Invalid value: "object": shrinks']);
   });
 
-  test("what an update left as it was is a warning", () => {
+  test("a failure in a value that an update did not change is only a warning", () => {
     const old = { spec: { min: 3, max: 2, name: "a" }, other: 1 };
     expect(verdict(scaled, { ...old, other: 2 }, old)).toEqual([
       'warning: spec: Invalid value: "object": min is above max',
@@ -119,7 +119,7 @@ describe("rules of a custom resource", () => {
     expect(verdict(scaled, { spec: { ...old.spec, name: "b" } }, old)[0]).not.toStartWith("warning");
   });
 
-  test("strings with a format have its type, int-or-string has none before it is seen", () => {
+  test("formatted strings have the format's type, and int-or-string is dyn", () => {
     const schema = object(
       {
         until: { type: "string", format: "date-time" },
@@ -138,13 +138,13 @@ describe("rules of a custom resource", () => {
     expect(verdict(schema, { ...value, port: 0 })).toHaveLength(1);
   });
 
-  test("sets and lists with keys are equal in any order", () => {
+  test("sets are equal in any order", () => {
     const set = { type: "array", items: text, "x-kubernetes-list-type": "set" };
     const schema = object({ a: set, b: set }, { rule: "self.a == self.b && (self.a + self.b).size() == 2" });
     expect(verdict(schema, { a: ["x", "y"], b: ["y", "x"] })).toEqual([]);
   });
 
-  test("a rule that costs too much ends the validation", () => {
+  test("a rule that exceeds the cost limit stops the validation", () => {
     const list = { type: "array", items: int };
     const schema = object({ l: list }, { rule: "self.l.all(x, self.l.all(y, x + y >= 0))" }, { rule: "false" });
     const l = Array.from({ length: 5_000 }, (_, index) => index);
@@ -154,8 +154,8 @@ describe("rules of a custom resource", () => {
   });
 });
 
-describe("the check of a definition's rules", () => {
-  test("an expression that is wrong is shown with its mistake", () => {
+describe("validation of a CRD's rules", () => {
+  test("an invalid expression is reported with its compile error", () => {
     const [problem = ""] = problems(object({ n: int }, { rule: "self.m > 1" }));
     expect(problem).toBe(
       'schema.x-kubernetes-validations[0].rule: Invalid value: apiextensions.ValidationRule{Rule:"self.m > 1", Message:"", MessageExpression:"", Reason:(*apiextensions.FieldValueErrorReason)(nil), FieldPath:"", OptionalOldSelf:(*bool)(nil)}: compilation failed: ERROR: <input>:1:5: undefined field \'m\'\n | self.m > 1\n | ....^',
@@ -166,7 +166,7 @@ describe("the check of a definition's rules", () => {
     );
   });
 
-  test("a rule that may cost too much is refused, with what would help", () => {
+  test("a rule whose estimated cost is too high is rejected, with advice", () => {
     const nested = (max?: number): RuleSchema => {
       const list = { type: "array", items: text, ...(max === undefined ? {} : { maxItems: max }) };
       return object({ l: list }, { rule: "self.l.all(x, self.l.exists(y, x == y))" });
@@ -181,14 +181,14 @@ describe("the check of a definition's rules", () => {
     expect(problems(short)).toEqual([]);
   });
 
-  test("a cheap rule in a list without a bound counts as often as items fit into a request", () => {
+  test("a rule in an unbounded list is counted once for each item that fits in a request", () => {
     const item = { ...text, "x-kubernetes-validations": [{ rule: "self.contains('x')" }] };
     expect(problems(object({ l: { type: "array", items: item } }))[0]).toContain("estimated rule cost exceeds budget");
     const bounded = { type: "array", items: { ...item, maxLength: 20 }, maxItems: 100 };
     expect(problems(object({ l: bounded }))).toEqual([]);
   });
 
-  test("oldSelf needs a place where old and new can be told to belong together", () => {
+  test("oldSelf is rejected where old and new values cannot be correlated", () => {
     const item = { ...text, "x-kubernetes-validations": [{ rule: "self == oldSelf" }], maxLength: 5 };
     expect(problems(object({ l: { type: "array", items: item, maxItems: 5 } }))).toEqual([
       'schema.properties[l].items.x-kubernetes-validations[0].rule: Invalid value: "self == oldSelf": oldSelf cannot be used on the uncorrelatable portion of the schema within schema.properties[l]',

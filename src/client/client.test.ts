@@ -22,7 +22,7 @@ function begin(sim: Simulation) {
 
 const configMap = (name: string, value = "1") => ({ metadata: { namespace: "default", name }, data: { value } });
 
-test("a client creates, reads, changes and deletes objects, and meets conflicts", () =>
+test("a client creates, reads, updates and deletes objects, and reports conflicts", () =>
   simulate(1, async (sim) => {
     const { client } = begin(sim);
     const created = await client.create(configMapKind, configMap("a"));
@@ -44,7 +44,7 @@ test("a client creates, reads, changes and deletes objects, and meets conflicts"
     await expect(client.get(configMapKind, { namespace: "default", name: "a" })).rejects.toMatchObject({ code: 404 });
   }));
 
-test("an informer lists, follows, outlives broken watches, and lists again when the history is gone", () =>
+test("an informer lists, watches, resumes dropped watches, and lists again after compaction", () =>
   simulate(2, async (sim) => {
     const { client, api, clock } = begin(sim);
     await client.create(configMapKind, configMap("old"));
@@ -86,7 +86,7 @@ test("an informer lists, follows, outlives broken watches, and lists again when 
     expect(api.calls.filter((call) => call.startsWith("list"))).toHaveLength(2);
   }));
 
-test("an informer keeps trying while the server is away, with growing pauses", () =>
+test("an informer retries with back-off while the server is unavailable", () =>
   simulate(3, async (sim) => {
     const { client, api, clock } = begin(sim);
     api.intercept = () => {
@@ -105,7 +105,7 @@ test("an informer keeps trying while the server is away, with growing pauses", (
     await clock.complete(informers.synced(), 70_000);
   }));
 
-test("a work queue hands each key to one worker at a time and folds additions", () =>
+test("a work queue gives each key to one worker at a time, and deduplicates keys", () =>
   simulate(4, async ({ clock }) => {
     const queue = new WorkQueue(clock);
     queue.add("a");
@@ -130,7 +130,7 @@ test("a work queue hands each key to one worker at a time and folds additions", 
     expect(await queue.next()).toBeUndefined();
   }));
 
-test("a controller warns of what fails, not of what belongs to a namespace's end", () =>
+test("a controller logs a warning for failures, except those in a terminating namespace", () =>
   simulate(5, async (sim) => {
     const queue = new WorkQueue(sim.clock);
     const warned: unknown[] = [];
@@ -146,7 +146,7 @@ test("a controller warns of what fails, not of what belongs to a namespace's end
     expect(warned).toEqual([{ key: "refused", error: "no" }]);
   }));
 
-test("a controller tries again after growing pauses, and lets NotFound be", () =>
+test("a controller retries with exponential back-off, and treats NotFound as success", () =>
   simulate(5, async (sim) => {
     const { clock } = sim;
     const queue = new WorkQueue(clock);
@@ -177,7 +177,7 @@ test("a controller tries again after growing pauses, and lets NotFound be", () =
     expect(attempts).toEqual(["again@10000", "again@11000", "again@12000"]);
   }));
 
-test("an event that repeats raises its count, ever other words end in one event, and one object cannot flood", () =>
+test("repeated events are counted, similar events are combined, and each object is rate-limited", () =>
   simulate(6, async (sim) => {
     const { client, clock } = begin(sim);
     const recorder = new EventRecorder({ ...sim, client, component: "tester" });

@@ -119,7 +119,7 @@ test("an object is created, read, patched, listed and deleted over TLS", async (
   });
 });
 
-test("a refusal is the same StatusError that a client in the process gets", async () => {
+test("an error response becomes the same StatusError that an in-process client gets", async () => {
   const error = await refusal(transport.send({ verb: "get", resource: configMaps, namespace, name: "none" }));
   expect(error).toMatchObject({
     code: 404,
@@ -136,14 +136,14 @@ test("a refusal is the same StatusError that a client in the process gets", asyn
   expect((await refusal(transport.send({ verb: "list", resource: nowhere }))).reason).toBe("NotFound");
 });
 
-test("a server out of reach is a 503 that names it", async () => {
+test("an unreachable server gives a 503 that names it", async () => {
   const away = httpTransport({ http: realHttpClient, server: "https://127.0.0.1:1", token });
   const error = await refusal(away.send({ verb: "list", resource: configMaps }));
   expect(error.code).toBe(503);
   expect(error.message).toContain("https://127.0.0.1:1");
 });
 
-test("a watch yields events as they happen and ends when it is told to", async () => {
+test("a watch yields events as they happen, and ends when it is aborted", async () => {
   const stop = new AbortController();
   const seen: string[] = [];
   const first = Promise.withResolvers<void>();
@@ -165,7 +165,7 @@ test("a watch yields events as they happen and ends when it is told to", async (
   expect(seen).toEqual(["ADDED w1", "ADDED w2", "DELETED w1"]);
 });
 
-test("a refused watch throws its StatusError", async () => {
+test("a rejected watch throws its StatusError", async () => {
   const call = { resource: configMaps, namespace, query: { fieldSelector: "spec.none=1" } };
   const watch = transport.watch(call, new AbortController().signal)[Symbol.asyncIterator]();
   expect((await refusal(Promise.resolve(watch.next()))).code).toBe(400);

@@ -14,7 +14,7 @@ import { runReplicaSetController } from "./workloads/replica_set/controller.ts";
 
 const web = { namespace: "default", name: "web" };
 
-test("with failing requests, broken watches and lost history, rollouts keep their bounds and every slice comes right", async () => {
+test("rollouts stay within their bounds and EndpointSlices converge despite failed requests, dropped watches and compaction", async () => {
   for (let seed = 1; seed <= 12; seed++) {
     await simulate(seed, async (sim) => {
       const { clock } = sim;

@@ -126,7 +126,7 @@ const bounds: readonly [
   [0, "25%", "25%", 0, 0],
 ];
 for (const [replicas, surge, unavailable, maxSurge, maxUnavailable] of bounds) {
-  test(`${replicas} replicas with surge ${surge} and unavailable ${unavailable} may be ${maxSurge} more and ${maxUnavailable} fewer`, () => {
+  test(`${replicas} replicas with maxSurge ${surge} and maxUnavailable ${unavailable} resolve to ${maxSurge} and ${maxUnavailable}`, () => {
     const rollingUpdate = { maxSurge: surge, maxUnavailable: unavailable };
     expect(fenceposts(deployment({ replicas, strategy: { type: "RollingUpdate", rollingUpdate } }))).toEqual({
       maxSurge,
@@ -143,12 +143,12 @@ const steps: readonly [
   freshAvailable: number,
   want: Record<string, number>,
 ][] = [
-  ["the new one grows by the surge", 10, 10, 0, 0, { new: 3 }],
-  ["old ones shrink as far as availability allows", 10, 10, 3, 0, { old: 8 }],
-  ["nothing moves while new pods are not available", 8, 8, 5, 0, {}],
-  ["each new available pod lets an old one go", 8, 8, 5, 2, { old: 6 }],
-  ["old pods that are not available go first", 10, 6, 3, 3, { old: 5 }],
-  ["the rest of the old ones goes at the end", 2, 2, 10, 10, { old: 0 }],
+  ["the new ReplicaSet grows by maxSurge", 10, 10, 0, 0, { new: 3 }],
+  ["old ReplicaSets shrink as far as availability allows", 10, 10, 3, 0, { old: 8 }],
+  ["nothing is scaled while new pods are unavailable", 8, 8, 5, 0, {}],
+  ["each available new pod allows an old pod to be removed", 8, 8, 5, 2, { old: 6 }],
+  ["unavailable old pods are removed first", 10, 6, 3, 3, { old: 5 }],
+  ["the remaining old pods are removed at the end", 2, 2, 10, 10, { old: 0 }],
 ];
 for (const [name, old, oldAvailable, fresh, freshAvailable, want] of steps) {
   test(`rolling: ${name}`, () => {
@@ -169,7 +169,7 @@ for (const [name, old, oldAvailable, fresh, freshAvailable, want] of steps) {
   });
 }
 
-test("a template's hash ignores its own label and the order of keys, and notices everything else", () => {
+test("a template's hash ignores the hash label and key order, and changes with everything else", () => {
   const template = { metadata: { labels: { a: "1", b: "2" } }, spec: { containers: [{ name: "x", image: "y" }] } };
   const turned = {
     spec: { containers: [{ image: "y", name: "x" }] },
@@ -184,7 +184,7 @@ test("a template's hash ignores its own label and the order of keys, and notices
   expect(sameTemplate(volume({ emptyDir: {} }), volume({}))).toBe(false);
 });
 
-test("a template that says something empty is the same as one that leaves it out, also when it was stored so", () => {
+test("a template with explicit zero values equals one that omits them", () => {
   const template = { metadata: { labels: { a: "1" } }, spec: { containers: [{ name: "x", image: "y" }] } };
   const wordy = {
     metadata: { labels: { a: "1" }, annotations: {} },
@@ -201,14 +201,14 @@ test("a template that says something empty is the same as one that leaves it out
 });
 
 const victims: readonly [name: string, first: PodFacts, second: PodFacts][] = [
-  ["one without a node before one with", { node: "" }, {}],
-  ["a pending one before a running one", { phase: "Pending" }, {}],
-  ["one that is not ready before one that is", {}, { readySecondsAgo: 10 }],
-  ["the cheaper one", { readySecondsAgo: 99, cost: "-1" }, { readySecondsAgo: 1 }],
-  ["one on the crowded node", { readySecondsAgo: 99, node: "crowded" }, { readySecondsAgo: 1 }],
-  ["the one that became ready last", { readySecondsAgo: 1 }, { readySecondsAgo: 99 }],
-  ["the one that restarted more", { readySecondsAgo: 9, restarts: 3 }, { readySecondsAgo: 9 }],
-  ["the younger one", { readySecondsAgo: 9, ageSeconds: 10 }, { readySecondsAgo: 9, ageSeconds: 20 }],
+  ["an unscheduled pod before a scheduled one", { node: "" }, {}],
+  ["a pending pod before a running one", { phase: "Pending" }, {}],
+  ["an unready pod before a ready one", {}, { readySecondsAgo: 10 }],
+  ["the pod with the lower deletion cost", { readySecondsAgo: 99, cost: "-1" }, { readySecondsAgo: 1 }],
+  ["the pod on the node with more replicas", { readySecondsAgo: 99, node: "crowded" }, { readySecondsAgo: 1 }],
+  ["the pod that became ready last", { readySecondsAgo: 1 }, { readySecondsAgo: 99 }],
+  ["the pod with more restarts", { readySecondsAgo: 9, restarts: 3 }, { readySecondsAgo: 9 }],
+  ["the newer pod", { readySecondsAgo: 9, ageSeconds: 10 }, { readySecondsAgo: 9, ageSeconds: 20 }],
 ];
 for (const [name, first, second] of victims) {
   test(`scaling down removes ${name}`, () => {
@@ -230,7 +230,7 @@ for (const [name, first, second] of victims) {
   });
 }
 
-test("ended pods and pods on their way out are replaced, and counted apart", () => {
+test("terminated and terminating pods are replaced, and do not count as replicas", () => {
   const pods = [
     pod("ready", { readySecondsAgo: 100 }),
     pod("fresh", { readySecondsAgo: 5, labels: { app: "web", extra: "x" } }),
@@ -256,7 +256,7 @@ test("ended pods and pods on their way out are replaced, and counted apart", () 
   });
 });
 
-test("a failure that goes on keeps its first message, or each new status would have the controller try again at once", () => {
+test("a persistent failure keeps its first message, so that status updates do not trigger immediate retries", () => {
   const failed = (name: string) => ({ reason: "FailedCreate" as const, message: `pods "${name}" is forbidden` });
   const first = replicaSetStatus(replicaSet("rs"), [], failed("rs-abcde"), nowMs);
   const set = replicaSet("rs");
@@ -264,7 +264,7 @@ test("a failure that goes on keeps its first message, or each new status would h
   expect(again.conditions).toEqual(first.conditions ?? []);
 });
 
-test("claims adopt what matches and is free, keep what is owned, release what no longer matches, and leave others' alone", () => {
+test("an owner adopts matching orphans, releases pods that no longer match, and ignores other owners' pods", () => {
   const set = replicaSet("rs");
   const names = (pods: readonly Observed<Pod>[]) => pods.map(({ metadata }) => metadata.name);
   const claims = claim(set, set.spec.selector, [
@@ -294,7 +294,7 @@ const verdicts: readonly [
   [{ a: "absent" }, true, ["foregroundDeletion"], { action: "delete", policy: "Foreground" }],
 ];
 for (const [states, dependents, finalizers, want] of verdicts) {
-  test(`an object whose owners are ${JSON.stringify(states)}${dependents ? ", itself an owner," : ""} ${finalizers} is judged`, () => {
+  test(`garbage collection of an object with owners ${JSON.stringify(states)}${dependents ? " and dependents" : ""} and finalizers [${finalizers}]`, () => {
     const base = pod("p");
     const object = { ...base, metadata: { ...base.metadata, finalizers } };
     expect(planCollection(object, new Map(Object.entries(states)), dependents)).toEqual(
@@ -303,7 +303,7 @@ for (const [states, dependents, finalizers, want] of verdicts) {
   });
 }
 
-test("pod networks are given out lowest first, and run out", () => {
+test("pod CIDRs are allocated lowest first until none are left", () => {
   expect(freePodCidr("10.42.0.0/16", new Set())).toBe("10.42.0.0/24");
   expect(freePodCidr("10.42.0.0/16", new Set(["10.42.0.0/24", "10.42.2.0/24"]))).toBe("10.42.1.0/24");
   expect(freePodCidr("172.16.254.0/23", new Set(["172.16.254.0/24"]))).toBe("172.16.255.0/24");
@@ -327,14 +327,22 @@ const taints: readonly [name: string, view: Observed<Node>, want: string[]][] = 
     node({ Ready: "False" }),
     ["node.kubernetes.io/not-ready:NoSchedule", "node.kubernetes.io/not-ready:NoExecute"],
   ],
-  ["never heard of", node({}), ["node.kubernetes.io/not-ready:NoSchedule", "node.kubernetes.io/not-ready:NoExecute"]],
+  [
+    "without conditions",
+    node({}),
+    ["node.kubernetes.io/not-ready:NoSchedule", "node.kubernetes.io/not-ready:NoExecute"],
+  ],
   [
     "unknown",
     node({ Ready: "Unknown" }),
     ["node.kubernetes.io/unreachable:NoSchedule", "node.kubernetes.io/unreachable:NoExecute"],
   ],
   ["cordoned", node({ Ready: "True" }, { unschedulable: true }), ["node.kubernetes.io/unschedulable:NoSchedule"]],
-  ["short of disk", node({ Ready: "True", DiskPressure: "True" }), ["node.kubernetes.io/disk-pressure:NoSchedule"]],
+  [
+    "under disk pressure",
+    node({ Ready: "True", DiskPressure: "True" }),
+    ["node.kubernetes.io/disk-pressure:NoSchedule"],
+  ],
   [
     "ready again",
     node({ Ready: "True" }, { taints: [{ key: "node.kubernetes.io/not-ready", effect: "NoSchedule" }] }),
@@ -342,12 +350,12 @@ const taints: readonly [name: string, view: Observed<Node>, want: string[]][] = 
   ],
 ];
 for (const [name, view, want] of taints) {
-  test(`a node that is ${name} has its taints`, () => {
+  test(`a node that is ${name} gets the matching taints`, () => {
     expect(wantedTaints(view, nowMs).map(({ key, effect }) => `${key}:${effect}`)).toEqual(want);
   });
 }
 
-test("what is written of a silent node is written once", () => {
+test("the Unknown conditions of an unreachable node are written only once", () => {
   const first = unknownConditions(node({ Ready: "True", Custom: "True" }), nowMs);
   expect(first.map(({ type, status, reason }) => `${type} ${status} ${reason}`)).toEqual([
     "Custom True undefined",
@@ -360,7 +368,7 @@ test("what is written of a silent node is written once", () => {
   expect(unknownConditions(silent, nowMs + 60_000)).toEqual(first);
 });
 
-test("an empty namespace says so, and a kind that fails is named", () => {
+test("namespace conditions report that no content remains, or that a deletion failed", () => {
   const texts = (remainders: Parameters<typeof namespaceConditions>[1]) =>
     namespaceConditions(undefined, remainders, nowMs).map(({ status, reason }) => `${status} ${reason}`);
   const none = new Map<string, number>();
@@ -376,7 +384,7 @@ test("an empty namespace says so, and a kind that fails is named", () => {
   );
 });
 
-test("pods of lost nodes, pods deleted before they had a node or on a machine that is off, and the oldest of too many ended ones are garbage", () => {
+test("pod garbage collection selects pods of deleted nodes, terminating pods without a kubelet, and excess terminated pods", () => {
   const pods = [
     pod("fine"),
     pod("lost", { node: "gone" }),
@@ -396,7 +404,7 @@ test("pods of lost nodes, pods deleted before they had a node or on a machine th
   ]);
 });
 
-test("a template that an older release stored with values that say nothing is the same without them, so an upgrade restarts nothing", () => {
+test("a template that an older release stored with zero values equals one without them, so an upgrade restarts no pods", () => {
   const container = { name: "x", image: "y", env: [{ name: "A" }], readinessProbe: { tcpSocket: { port: 80 } } };
   const now = { metadata: { labels: { a: "1" } }, spec: { containers: [container] } };
   const readinessProbe = { ...container.readinessProbe, initialDelaySeconds: 0 };

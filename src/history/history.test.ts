@@ -87,7 +87,7 @@ class World {
   }
 }
 
-test("what happened on Saturday is told on Monday, though the store forgot it after an hour", async () => {
+test("an event is still readable two days after it expired from the store", async () => {
   const world = new World();
   world.keep();
   world.say("the disk is full");
@@ -97,7 +97,7 @@ test("what happened on Saturday is told on Monday, though the store forgot it af
   expect(await world.read(world.clock.now() - hourMs)).toEqual([]);
 });
 
-test("an event that repeats ten thousand times costs one line, told by one object or by many", async () => {
+test("an event that repeats ten thousand times takes one line, whether one Event object reports it or many", async () => {
   const world = new World();
   world.keep();
   for (let at = 0; at < 10_000; at++) {
@@ -115,7 +115,7 @@ test("an event that repeats ten thousand times costs one line, told by one objec
   expect(lines.trim().split("\n")).toHaveLength(2);
 });
 
-test("a power cut at any moment of a write leaves all that happened before it readable, once", async () => {
+test("a power failure at any point of a write loses and duplicates no events", async () => {
   for (let operation = 1; operation < 60; operation++) {
     const world = new World();
     world.keep();
@@ -141,7 +141,7 @@ test("a power cut at any moment of a write leaves all that happened before it re
   }
 });
 
-test("a cluster at rest writes nothing, and a busy one twice an hour", async () => {
+test("an idle cluster writes nothing, and a busy one writes twice an hour", async () => {
   const world = new World();
   world.keep();
   await world.clock.advance(24 * hourMs);
@@ -158,7 +158,7 @@ test("a cluster at rest writes nothing, and a busy one twice an hour", async () 
   expect(syncs).toBeLessThanOrEqual(20);
 });
 
-test("what is too old goes, and the oldest of what is too much", async () => {
+test("expired entries are deleted, and so are the oldest if the size limit is exceeded", async () => {
   const world = new World({ maxDays: 2 });
   world.keep();
   for (const day of ["Monday", "Tuesday", "Wednesday", "Thursday"]) {
@@ -179,7 +179,7 @@ test("what is too old goes, and the oldest of what is too much", async () => {
   expect(left.length).toBeLessThan(4);
 });
 
-test("a damaged piece costs what is in it, and nothing else", async () => {
+test("a corrupt file loses only its own entries", async () => {
   const world = new World();
   world.keep();
   world.say("Monday");
@@ -191,7 +191,7 @@ test("a damaged piece costs what is in it, and nothing else", async () => {
   expect(await world.read()).toEqual(["Tuesday 1"]);
 });
 
-test("the store of another cluster begins a history of its own", async () => {
+test("a store with a lower revision is read from the beginning", async () => {
   const world = new World();
   world.revision = 1_000_000;
   world.keep();

@@ -18,14 +18,14 @@ function admitted(...specs: NetworkPolicySpec[]): readonly string[] | undefined 
 }
 const from = (...peers: NetworkPolicyPeer[]): NetworkPolicySpec => ({ podSelector, ingress: [{ from: peers }] });
 
-test("all clients are let in where no policy restricts who calls, and none where one allows nothing", () => {
+test("all clients are admitted if no policy restricts ingress, and none if a policy allows nothing", () => {
   expect(admitted({ podSelector: { matchLabels: { app: "till" } } })).toBeUndefined();
   expect(admitted({ podSelector, policyTypes: ["Egress"] })).toBeUndefined();
   expect(admitted({ podSelector })).toEqual([]);
   expect(admitted({ podSelector }, { podSelector, ingress: [{}] })).toBeUndefined();
 });
 
-test("clients count by their addresses: blocks without their exceptions, and pods, of all policies together", () => {
+test("the admitted addresses are the union of all policies' pods and IP blocks, minus exceptions", () => {
   const block = { ipBlock: { cidr: "192.0.2.0/24", except: ["192.0.2.64/26"] } };
   expect(admitted(from(block), from({ podSelector: { matchLabels: { app: "till" } } }))).toEqual([
     "10.42.0.3/32",
@@ -46,14 +46,14 @@ test("IPv6 clients are admitted by IPv6 blocks, and by 0.0.0.0/0 unless there ar
   expect(admitted(from(controller, office))).toBeUndefined();
 });
 
-test("the pod's port counts, by number, range or name", () => {
+test("the pod's port is matched by number, range or name", () => {
   for (const port of [{ port: 8080 }, { port: 8000, endPort: 8080 }, { port: "http" }, { protocol: "TCP" as const }])
     expect(admitted({ podSelector, ingress: [{ ports: [port] }] })).toBeUndefined();
   for (const port of [{ port: 80 }, { port: "metrics" }, { port: 8080, protocol: "UDP" as const }])
     expect(admitted({ podSelector, ingress: [{ ports: [port] }] })).toEqual([]);
 });
 
-test("who lets in the pods of ingress-nginx or Traefik lets in the way in, and who names others does not", () => {
+test("a policy that admits the pods of ingress-nginx or Traefik admits all clients of the ingress proxy", () => {
   const named = (name: string) => ({ matchLabels: { "kubernetes.io/metadata.name": name } });
   expect(admitted(from({ namespaceSelector: named("ingress-nginx") }))).toBeUndefined();
   const traefik = { matchLabels: { "app.kubernetes.io/name": "traefik" } };

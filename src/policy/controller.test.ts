@@ -63,7 +63,7 @@ class World {
 }
 
 describe("NetworkPolicies on a node", () => {
-  test("cost nothing while there are none, and nothing is left of the last one", async () => {
+  test("start no watches while there are none, and leave no rules after the last is deleted", async () => {
     await using world = new World();
     await world.start();
     const pod = await world.pod("web");
@@ -82,7 +82,7 @@ describe("NetworkPolicies on a node", () => {
     expect(asked()).toBe(before);
   });
 
-  test("hold for a pod before it has a network, though the API does not know its address", async () => {
+  test("are enforced before a pod's network is connected, even if the API does not have its address yet", async () => {
     await using world = new World();
     await world.start();
     await world.deny();
@@ -127,7 +127,7 @@ describe("NetworkPolicies on a node", () => {
     expect(rules()).toContain("192.0.2.2 . 443");
   });
 
-  test("keep a static pod from the network for seconds only while the API is away", async () => {
+  test("delay a static pod for only a few seconds while the API is unavailable", async () => {
     await using world = new World();
     world.api.intercept = () => {
       throw new Error("no quorum");
@@ -143,7 +143,7 @@ describe("NetworkPolicies on a node", () => {
     void running;
   });
 
-  test("are not written anew for what they do not look at", async () => {
+  test("are not reapplied after irrelevant pod changes", async () => {
     await using world = new World();
     await world.start();
     await world.deny();

@@ -38,17 +38,17 @@ function rules(direction: "ingress" | "egress", address: string, ...specs: Netwo
   return chains.get(verdict.replace("jump ", ""))?.map((rule) => rule.replace(/@(\S+)/g, members));
 }
 
-describe("what a pod may", () => {
+describe("a pod's allowed traffic", () => {
   const onWeb = { podSelector: { matchLabels: { app: "web" } } };
 
-  test("is not restricted where no policy selects it, and nothing where one allows nothing", () => {
+  test("is unrestricted if no policy selects it, and empty if a policy allows nothing", () => {
     expect(rules("ingress", till.address, onWeb)).toBeUndefined();
     expect(rules("ingress", web.address, onWeb)).toEqual(["drop"]);
     expect(rules("egress", web.address, onWeb)).toBeUndefined();
     expect(rules("ingress", guest.address, { podSelector: {} })).toBeUndefined();
   });
 
-  test("is decided by this node for pods of others too, whose callers they cannot tell apart", () => {
+  test("is also checked on this node for ingress to remote pods, whose nodes cannot see masqueraded sources", () => {
     const both = { podSelector: {}, policyTypes: ["Ingress", "Egress"] };
     expect(rules("ingress", far.address, both)).toEqual(["drop"]);
     expect(rules("egress", far.address, both)).toBeUndefined();
@@ -61,7 +61,7 @@ describe("what a pod may", () => {
     expect(rules("ingress", web.address, { ...onWeb, egress: [{}] })).toEqual(["drop"]);
   });
 
-  test("is what any of its policies allows", () => {
+  test("is the union of what its policies allow", () => {
     const fromTill = { ...onWeb, ingress: [{ from: [{ podSelector: { matchLabels: { app: "till" } } }] }] };
     const onPort = { ...onWeb, ingress: [{ ports: [{ port: 80 }] }] };
     expect(rules("ingress", web.address, fromTill, onPort)).toEqual([
@@ -71,7 +71,7 @@ describe("what a pod may", () => {
     ]);
   });
 
-  test("goes by namespaces, by pods, or by both together", () => {
+  test("can be selected by namespace, by pod, or by both", () => {
     const from = (peer: object) => rules("ingress", web.address, { ...onWeb, ingress: [{ from: [peer] }] })?.[0];
     const teamB = { namespaceSelector: { matchLabels: { team: "b" } } };
     expect(from(teamB)).toBe("ip saddr [10.42.0.4] return");
@@ -82,7 +82,7 @@ describe("what a pod may", () => {
     expect(from({ podSelector: { matchExpressions: [notTill] } })).toBe("ip saddr [10.42.0.2] return");
   });
 
-  test("goes by blocks of addresses without their exceptions", () => {
+  test("can be selected by IP blocks minus their exceptions", () => {
     const to = (...blocks: { cidr: string; except?: string[] }[]) =>
       rules("egress", web.address, {
         ...onWeb,
@@ -100,7 +100,7 @@ describe("what a pod may", () => {
     expect(to({ cidr: "fd00::/8" })).toEqual(["drop"]);
   });
 
-  test("goes by ports: numbers and ranges together, names by the pod that has them, protocols", () => {
+  test("can be selected by port number, range, name and protocol", () => {
     const ports = [
       { port: 80 },
       { port: 79, endPort: 90 },
@@ -119,7 +119,7 @@ describe("what a pod may", () => {
   });
 });
 
-test("pods that the same policies select share a chain, and a pod that comes changes elements only", () => {
+test("pods that the same policies select share a chain, and a new pod changes only set elements", () => {
   const everyone = { podSelector: {}, ingress: [{ from: [{ podSelector: {} }] }] };
   const { sets, chains } = view(everyone);
   expect([...new Set(sets.get("ingress")?.elements.values())]).toHaveLength(1);

@@ -8,14 +8,14 @@ const node: RequestedNames = { ...nobody, commonName: "system:node:boat", organi
 const { client, kubeletClient, kubeletServing } = builtInSigners;
 const clientUse = ["digital signature", "client auth"];
 
-test("each signer signs what it is for", () => {
+test("each signer accepts the requests that it is intended for", () => {
   expect(signerProblem(client, nobody, clientUse)).toBeUndefined();
   expect(signerProblem(kubeletClient, node, clientUse)).toBeUndefined();
   const serving = { ...node, ipAddresses: ["192.0.2.7"] };
   expect(signerProblem(kubeletServing, serving, ["digital signature", "server auth"])).toBeUndefined();
 });
 
-test("nobody becomes an administrator, a node or a server by the wrong signer", () => {
+test("signers reject system:masters, and subjects, usages and SANs that they are not intended for", () => {
   const problems: [signer: string, names: RequestedNames, usages: string[], why: string][] = [
     [client, { ...nobody, organizations: ["system:masters"] }, clientUse, "system:masters group is not allowed"],
     [client, nobody, ["server auth"], "invalid usages"],

@@ -7,7 +7,7 @@ import { runTokenSecrets } from "./token_secrets.ts";
 
 const text = (value = "") => Buffer.from(value, "base64").toString();
 
-test("a token Secret is filled in once, and goes with its ServiceAccount", () =>
+test("a token Secret is populated once, and is deleted with its ServiceAccount", () =>
   simulate(1, async (sim) => {
     const { client, clock, run } = testCluster(sim);
     let issued = 0;
@@ -44,7 +44,7 @@ test("a token Secret is filled in once, and goes with its ServiceAccount", () =>
     expect(issued).toBe(1);
   }));
 
-test("a bootstrap token goes when it has ended", () =>
+test("a bootstrap token is deleted when it expires", () =>
   simulate(2, async (sim) => {
     const { client, clock, run } = testCluster(sim);
     run(runTokenSecrets);

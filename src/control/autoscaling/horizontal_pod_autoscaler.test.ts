@@ -58,7 +58,7 @@ const valueList = (pods: readonly string[], value: string) => ({
 });
 
 describe("an autoscaler", () => {
-  test("follows a metric of the pods up, and down after five minutes", async () => {
+  test("scales up on a Pods metric, and down after five minutes", async () => {
     let load = "20";
     const asked = new Set<string>();
     let pods: readonly string[] = [];
@@ -97,7 +97,7 @@ describe("an autoscaler", () => {
     });
   });
 
-  test("scales to zero and back by an external metric, but leaves a zero that a user has set", async () => {
+  test("scales to zero and back on an external metric, but not if a user scaled the target to zero", async () => {
     let queued = "0";
     const read: ReadExtension = async () => ({ items: [{ timestamp: "2026-01-01T00:00:00Z", value: queued }] });
     const external = { metric: { name: "queued" }, target: { type: "AverageValue", averageValue: "10" } };
@@ -118,7 +118,7 @@ describe("an autoscaler", () => {
     });
   });
 
-  test("reads the use of resources from metrics.k8s.io", async () => {
+  test("reads resource usage from metrics.k8s.io", async () => {
     const resource = { name: "memory", target: { type: "AverageValue", averageValue: "1Mi" } };
     await withAutoscaler({ metrics: [{ type: "Resource", resource }] }, undefined, async (cluster, replicas) => {
       const { client, informers, clock } = cluster;
@@ -139,7 +139,7 @@ describe("an autoscaler", () => {
     });
   });
 
-  test("judges by one container where it is told to, whatever the others use", async () => {
+  test("uses only the named container for a ContainerResource metric", async () => {
     const target = { type: "AverageValue", averageValue: "2Mi" };
     const metrics = [{ type: "ContainerResource", containerResource: { name: "memory", container: "main", target } }];
     await withAutoscaler({ metrics }, undefined, async (cluster, replicas) => {
@@ -168,7 +168,7 @@ describe("an autoscaler", () => {
     [{ type: "Value", value: "20" }, { value: "30" }],
     [{ type: "AverageValue", averageValue: "10" }, { averageValue: "15" }],
   ] as const)
-    test(`follows a metric of another object to a target of the type ${target.type}`, async () => {
+    test(`scales on an Object metric with the target type ${target.type}`, async () => {
       const describedObject = { apiVersion: "networking.k8s.io/v1", kind: "Ingress", name: "gate" };
       const metric = { name: "requests" };
       const metrics = [{ type: "Object", object: { describedObject, metric, target } }];
@@ -182,7 +182,7 @@ describe("an autoscaler", () => {
       });
     });
 
-  test("asks for metrics of its own namespace only, whatever it names", async () => {
+  test("queries metrics only in its own namespace, whatever names its spec contains", async () => {
     const target = { type: "AverageValue", averageValue: "10" };
     const of = (apiVersion: string, kind: string, name: string, metric = "hits"): MetricSpec => ({
       type: "Object",
@@ -214,7 +214,7 @@ describe("an autoscaler", () => {
     });
   });
 
-  test("takes the larger of what two values from outside ask for", async () => {
+  test("uses the larger of two external metrics' proposals", async () => {
     const read: ReadExtension = async (path) => ({ items: [{ value: path.includes("queue") ? "70" : "3" }] });
     const external = (metric: string, target: MetricSpec["external"] & {}) => ({
       type: "External",
@@ -233,7 +233,7 @@ describe("an autoscaler", () => {
     });
   });
 
-  test("keeps within its bounds without metrics, and leaves what stands at nothing", async () => {
+  test("enforces its bounds without metrics, and does not scale a target that is at zero", async () => {
     await withAutoscaler({ minReplicas: 3 }, undefined, async (cluster, replicas) => {
       await cluster.clock.runUntil(() => replicas() === 3, 60_000, "the fewest");
       expect(told(cluster)[0]).toBe(
@@ -250,7 +250,7 @@ describe("an autoscaler", () => {
     await withAutoscaler({}, undefined, nothing, 0);
   });
 
-  test("says which metric nobody has, and does not shrink what it cannot judge", async () => {
+  test("reports an unavailable metric, and does not scale down without it", async () => {
     const metric = { name: "qps" };
     const lost = { type: "External", external: { metric, target: { type: "Value", value: "1" } } };
     const idle = { type: "External", external: { metric: { name: "idle" }, target: { type: "Value", value: "100" } } };
@@ -271,7 +271,7 @@ describe("an autoscaler", () => {
     });
   });
 
-  test("says what it cannot scale", async () => {
+  test("reports a target that it cannot scale", async () => {
     const targets: [kind: string, message: string][] = [
       ["Deploymint", 'no matches for kind "Deploymint" in group "apps"'],
       ["StatefulSet", 'statefulsets.apps "web" not found'],
@@ -284,7 +284,7 @@ describe("an autoscaler", () => {
       });
   });
 
-  test("leaves pods alone that another one has as well", async () => {
+  test("does not scale pods that another autoscaler also selects", async () => {
     await withAutoscaler({}, undefined, async (cluster) => {
       const spec = { minReplicas: 1, maxReplicas: 8, scaleTargetRef, metrics: [cpu] };
       await cluster.client.create(horizontalPodAutoscalerKind, { metadata: { ...name, name: "rival" }, spec });

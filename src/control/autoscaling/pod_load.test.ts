@@ -34,16 +34,16 @@ function podsOf(states: readonly string[]): { readonly pods: ObservedPod[]; read
 const tolerance = { up: 0.1, down: 0.1 };
 const half: PodTarget = { resource: "cpu", average: { percent: 50 }, tolerance };
 const cases: readonly [name: string, states: string[], want: number, percent?: number][] = [
-  ["twice the load wants twice the pods", ["ready 100", "ready 100"], 4, 100],
-  ["half the load wants half of them", ["ready 25", "ready 25"], 1, 25],
-  ["a little more than wanted changes nothing", ["ready 54", "ready 54"], 2, 54],
-  ["pods that start count as idle when there shall be more", ["ready 100", "pending", "pending"], 3, 100],
-  ["one that was never ready does not count", ["ready 100", "unready 900"], 2, 100],
-  ["silent ones count as idle when there shall be more", ["ready 150", "silent"], 3, 150],
-  ["... and as loaded to the full when there shall be fewer", ["ready 20", "ready 20", "silent"], 3, 20],
-  ["what has failed is not looked at", ["ready 100", "failed 900"], 2, 100],
+  ["twice the target load doubles the replicas", ["ready 100", "ready 100"], 4, 100],
+  ["half the target load halves the replicas", ["ready 25", "ready 25"], 1, 25],
+  ["a load within the tolerance changes nothing", ["ready 54", "ready 54"], 2, 54],
+  ["pending pods count as idle when scaling up", ["ready 100", "pending", "pending"], 3, 100],
+  ["a pod that was never ready does not count", ["ready 100", "unready 900"], 2, 100],
+  ["pods without metrics count as idle when scaling up", ["ready 150", "silent"], 3, 150],
+  ["pods without metrics count as fully loaded when scaling down", ["ready 20", "ready 20", "silent"], 3, 20],
+  ["failed pods are ignored", ["ready 100", "failed 900"], 2, 100],
 ];
-describe("of pods that shall use half of what they request", () => {
+describe("with a target utilization of 50%", () => {
   for (const [name, states, replicas, percent] of cases)
     test(name, () => {
       const { pods, readings } = podsOf(states);
@@ -53,7 +53,7 @@ describe("of pods that shall use half of what they request", () => {
       });
     });
 
-  test("what cannot be computed is said as in Kubernetes", () => {
+  test("errors have Kubernetes' messages", () => {
     const compute = (states: string[], target = half) => {
       const { pods, readings } = podsOf(states);
       return () => replicasByPods(target, 1, pods, readings, nowMs);
@@ -66,13 +66,13 @@ describe("of pods that shall use half of what they request", () => {
   });
 });
 
-test("an amount for each pod needs no requests", () => {
+test("an average value target needs no resource requests", () => {
   const { pods, readings } = podsOf(["ready 3000", "ready 5000"]);
   const target = { average: { milli: 2000 }, tolerance };
   expect(replicasByPods(target, 2, pods, readings, nowMs)).toEqual({ replicas: 4, averageMilli: 4000 });
 });
 
-test("the load of a processor is not believed before a whole window of it was seen", () => {
+test("CPU usage is ignored until the pod has been ready for a full sampling window", () => {
   const { pods, readings } = podsOf(["ready 900", "ready 100"]);
   const young = pods.map((pod, index) =>
     index > 0
@@ -89,7 +89,7 @@ test("the load of a processor is not believed before a whole window of it was se
   expect(replicasByPods(half, 2, young, readings, nowMs)).toMatchObject({ replicas: 2, percent: 100 });
 });
 
-test("one value for all is met in proportion to the pods that are ready", () => {
+test("a single-value metric scales in proportion to the ready pods", () => {
   const { pods } = podsOf(["ready", "ready", "unready"]);
   expect(replicasByRatio(2, 3, pods, tolerance)).toBe(4);
   expect(replicasByRatio(1.05, 3, pods, tolerance)).toBe(3);

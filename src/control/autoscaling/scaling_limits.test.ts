@@ -40,15 +40,39 @@ type Case = [
 ];
 const onePod = [{ type: "Pods", value: 1, periodSeconds: 60 }];
 const cases: Case[] = [
-  ["what is wanted comes at once", undefined, 2, 4, none, 4, "ReadyForNewScale DesiredWithinRange"],
-  ["not more than twice as many at once", undefined, 3, 9, none, 6, "ReadyForNewScale ScaleUpLimit"],
-  ["never more than the most", undefined, 8, 30, none, 10, "ReadyForNewScale TooManyReplicas"],
-  ["never fewer than the fewest", undefined, 3, 1, none, 2, "ReadyForNewScale TooFewReplicas"],
-  ["fewer only after five minutes", undefined, 5, 2, proposed([290, 5]), 5, "ScaleDownStabilized DesiredWithinRange"],
-  ["and then at once", undefined, 5, 2, proposed([310, 5]), 2, "ReadyForNewScale DesiredWithinRange"],
-  ["by its behavior as well", usual(), 5, 2, proposed([290, 5]), 5, "ScaleDownStabilized DesiredWithinRange"],
+  ["applies a proposal within the limits immediately", undefined, 2, 4, none, 4, "ReadyForNewScale DesiredWithinRange"],
+  ["at most doubles the replicas in one step", undefined, 3, 9, none, 6, "ReadyForNewScale ScaleUpLimit"],
+  ["never exceeds maxReplicas", undefined, 8, 30, none, 10, "ReadyForNewScale TooManyReplicas"],
+  ["never goes below minReplicas", undefined, 3, 1, none, 2, "ReadyForNewScale TooFewReplicas"],
   [
-    "a window upwards waits for lasting load",
+    "does not scale down within the five-minute window",
+    undefined,
+    5,
+    2,
+    proposed([290, 5]),
+    5,
+    "ScaleDownStabilized DesiredWithinRange",
+  ],
+  [
+    "scales down when the window has passed",
+    undefined,
+    5,
+    2,
+    proposed([310, 5]),
+    2,
+    "ReadyForNewScale DesiredWithinRange",
+  ],
+  [
+    "uses the same window with the default behavior",
+    usual(),
+    5,
+    2,
+    proposed([290, 5]),
+    5,
+    "ScaleDownStabilized DesiredWithinRange",
+  ],
+  [
+    "a scale-up window waits for sustained load",
     usual({ scaleUp: { stabilizationWindowSeconds: 60 } }),
     2,
     6,
@@ -56,10 +80,18 @@ const cases: Case[] = [
     3,
     "ScaleUpStabilized DesiredWithinRange",
   ],
-  ["four pods or twice as many, whichever is more", usual(), 2, 10, none, 6, "ReadyForNewScale ScaleUpLimit"],
-  ["counts what came just now", usual(), 6, 10, changed([10, 4]), 6, "ReadyForNewScale ScaleUpLimit"],
+  ["adds four pods or doubles, whichever is more", usual(), 2, 10, none, 6, "ReadyForNewScale ScaleUpLimit"],
   [
-    "the smallest change where that is asked for",
+    "counts recent scaling towards the rate limit",
+    usual(),
+    6,
+    10,
+    changed([10, 4]),
+    6,
+    "ReadyForNewScale ScaleUpLimit",
+  ],
+  [
+    "selectPolicy Min picks the smallest change",
     usual({ scaleUp: { selectPolicy: "Min" } }),
     2,
     10,
@@ -68,7 +100,7 @@ const cases: Case[] = [
     "ReadyForNewScale ScaleUpLimit",
   ],
   [
-    "one pod less a minute",
+    "removes one pod per minute",
     usual({ scaleDown: { stabilizationWindowSeconds: 0, policies: onePod } }),
     6,
     2,
@@ -77,7 +109,7 @@ const cases: Case[] = [
     "ReadyForNewScale ScaleDownLimit",
   ],
   [
-    "and not a second one before that",
+    "does not remove a second pod within the minute",
     usual({ scaleDown: { stabilizationWindowSeconds: 0, policies: onePod } }),
     5,
     2,
@@ -86,7 +118,7 @@ const cases: Case[] = [
     "ReadyForNewScale ScaleDownLimit",
   ],
   [
-    "no way down where it is closed",
+    "does not scale down with selectPolicy Disabled",
     usual({ scaleDown: { stabilizationWindowSeconds: 0, selectPolicy: "Disabled" } }),
     5,
     2,
@@ -95,7 +127,7 @@ const cases: Case[] = [
     "ReadyForNewScale ScaleDownLimit",
   ],
 ];
-describe("a size between 2 and 10", () => {
+describe("limiting replicas to between 2 and 10", () => {
   for (const [name, behavior, current, wanted, history, replicas, reasons] of cases)
     test(name, () => {
       const spec = { minReplicas: 2, maxReplicas: 10, scaleTargetRef, ...(behavior ? { behavior } : {}) };
@@ -104,7 +136,7 @@ describe("a size between 2 and 10", () => {
     });
 });
 
-test("what is older than an hour is forgotten", () => {
+test("history older than an hour is dropped", () => {
   const history = remember({ ...proposed([3700, 5], [3500, 4]), changes: [] }, nowMs, 3, -2);
   expect(history).toEqual({
     proposals: [

@@ -44,7 +44,7 @@ const said = async ({ client }: TestCluster) =>
     message,
   ]);
 
-test("a budget in numbers or percent counts by what the workload wants, rounded up", () =>
+test("absolute and percentage budgets are computed from the desired replicas, rounded up", () =>
   simulate(1, async (sim) => {
     const made = cluster(sim);
     runFakeNode(made, { readyAfterMs: () => 100 });
@@ -75,7 +75,7 @@ test("a budget in numbers or percent counts by what the workload wants, rounded 
     ]);
   }));
 
-test("a pod whose eviction was allowed does not count until it goes, or for two minutes", () =>
+test("a pod in disruptedPods does not count as healthy until the entry expires after two minutes", () =>
   simulate(2, async (sim) => {
     const made = cluster(sim);
     runFakeNode(made, { readyAfterMs: () => 100 });
@@ -99,7 +99,7 @@ test("a pod whose eviction was allowed does not count until it goes, or for two 
     ]);
   }));
 
-test("a budget that cannot be counted allows nothing, and says why", () =>
+test("a budget whose expected pod count is unknown allows no disruptions, and reports why", () =>
   simulate(3, async (sim) => {
     const made = cluster(sim);
     runFakeNode(made, { readyAfterMs: () => 100 });
@@ -124,7 +124,7 @@ test("a budget that cannot be counted allows nothing, and says why", () =>
     ]);
   }));
 
-test("a budget without pods, or over pods that nobody manages, says so", () =>
+test("a budget reports that it matches no pods, or unmanaged pods", () =>
   simulate(4, async (sim) => {
     const made = cluster(sim);
     runFakeNode(made, { readyAfterMs: () => 100 });
@@ -140,7 +140,7 @@ test("a budget without pods, or over pods that nobody manages, says so", () =>
     expect((await statusOf(made, "early")).disruptionsAllowed).toBe(0);
   }));
 
-test("a pod that was to be ended and was not says so no longer after two minutes", () =>
+test("the DisruptionTarget condition of a pod that was not deleted is cleared after two minutes", () =>
   simulate(5, async (sim) => {
     const made = cluster(sim);
     const lastTransitionTime = new Date(sim.clock.now()).toISOString().replace(/\.\d+/, "");

@@ -6,7 +6,7 @@ import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { type ApiServiceContext, localApiServices, runApiServiceController } from "./api_service.ts";
 
-test("every served version has its APIService, and one behind a Service says whether it answers", () =>
+test("every served version has an APIService, and an extension's APIService reports its availability", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock } = cluster;

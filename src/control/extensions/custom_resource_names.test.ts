@@ -30,14 +30,14 @@ const accepted = (one: Definition): Definition => ({
 const told = (one: Definition, others: readonly Definition[] = []) =>
   nameDefinition(one, [one, ...others], []).conditions.map(({ type, status, reason }) => `${type}=${status} ${reason}`);
 
-test("names that nobody has are accepted, and what has them is established", () => {
+test("unused names are accepted, and the CRD is established", () => {
   expect(told(definition("boats", { shortNames: ["bt"] }))).toEqual([
     "NamesAccepted=True NoConflicts",
     "Established=True InitialNamesAccepted",
   ]);
 });
 
-test("a short name that is taken refuses the rest as well; what was established stays so", () => {
+test("a conflicting short name prevents establishment, but an established CRD stays established", () => {
   const boats = accepted(definition("boats", { shortNames: ["bt"] }));
   const bots = definition("bots", { kind: "Bot", shortNames: ["bt"] });
   expect(told(bots, [boats])).toEqual(["NamesAccepted=False ShortNamesConflict", "Established=False NotAccepted"]);
@@ -47,7 +47,7 @@ test("a short name that is taken refuses the rest as well; what was established 
   expect(nameDefinition(established, [boats], []).acceptedNames).toEqual({ plural: "bots", kind: "Bot" });
 });
 
-test("a group of Kubernetes' own says who approved it", () => {
+test("a CRD in a Kubernetes group gets the API approval condition", () => {
   const boats = definition("boats", {});
   const annotations = { "api-approved.kubernetes.io": "https://github.com/kubernetes/kubernetes/pull/1" };
   const own = { ...boats, spec: { ...boats.spec, group: "boats.k8s.io" } };

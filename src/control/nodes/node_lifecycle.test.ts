@@ -41,7 +41,7 @@ const withdrawnAfter = (isSilent: boolean) =>
     return seconds;
   });
 
-test("pods of a machine that answers nobody leave the endpoints at once, those of a server that is started anew do not", async () => {
+test("pods become unready immediately if their host is unresponsive, but only after a grace period if just the server is down", async () => {
   expect((await withdrawnAfter(true)).value).toBeLessThanOrEqual(2);
   const { value } = await withdrawnAfter(false);
   expect(value).toBeGreaterThanOrEqual(6);

@@ -70,7 +70,7 @@ const together = (...terms: PodAffinityTerm[]) => ({
 
 const none = (counted: string) => `0/3 nodes are available: ${counted}.`;
 
-test("pods that want to be apart never share a domain, in either order of arrival", () => {
+test("pods with anti-affinity never share a domain, whichever is scheduled first", () => {
   const lone = aPod("new", db, apart(term("host")));
   expect(choose(lone, { a: [aPod("x", db)], b: [aPod("y", db)] })).toBe("c");
   expect(choose(lone, { a: [aPod("x", db)], b: [aPod("y", db)], c: [aPod("z", db)] })).toStartWith(
@@ -84,7 +84,7 @@ test("pods that want to be apart never share a domain, in either order of arriva
   expect(choose(aPod("new", { app: "web" }), guarded)).toBe("b");
 });
 
-test("namespaces of a term say whose pods it is about", () => {
+test("a term's namespaces and namespaceSelector determine which pods it matches", () => {
   const elsewhere = {
     a: [aPod("x", db, {}, "other")],
     b: [aPod("y", db, {}, "other")],
@@ -99,7 +99,7 @@ test("namespaces of a term say whose pods it is about", () => {
   expect(choose(ofTeam("default-team"), elsewhere)).toBe("a");
 });
 
-test("of wishes to be beside or apart from others the heaviest wins, and those that are there have theirs", () => {
+test("preferred affinity terms are weighted, and those of existing pods count too", () => {
   const wish = (weight: number, labels: Record<string, string>, topologyKey = "host") => ({
     weight,
     podAffinityTerm: { topologyKey, labelSelector: { matchLabels: labels } },
@@ -115,13 +115,13 @@ test("of wishes to be beside or apart from others the heaviest wins, and those t
   expect(choose(aPod("new", web), { a: [aPod("x", {}, { affinity: lonely })] })).toBe("c");
 });
 
-test("a pod goes where its large image is", () => {
+test("a pod prefers a node that already has its large image", () => {
   const pod = aPod("new", {}, { containers: [{ name: "m", image: "big" }] });
   expect(choose(pod, {}, {}, { b: "docker.io/library/big:latest" })).toBe("b");
   expect(choose(pod, {}, {}, { b: "big:2" })).toBe("a");
 });
 
-test("a pod that names its nodes is told of no other's taints", () => {
+test("a pod that is pinned to nodes by name gets no taint reasons for other nodes", () => {
   const terms = [{ matchFields: [{ key: "metadata.name", operator: "In", values: ["b"] }] }];
   const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: terms } };
   const taints = { taints: [{ key: "own", effect: "NoSchedule" }] };
@@ -131,7 +131,7 @@ test("a pod that names its nodes is told of no other's taints", () => {
   );
 });
 
-test("pods that want to be together follow, and the first one begins anywhere", () => {
+test("a pod with affinity follows its peers, and the first pod of a group can go anywhere", () => {
   const follower = aPod("new", { app: "web" }, together(term("zone")));
   expect(choose(follower, { c: [aPod("x", db)] })).toBe("c");
   expect(choose(follower, {})).toStartWith(none("3 node(s) didn't match pod affinity rules"));
@@ -141,7 +141,7 @@ test("pods that want to be together follow, and the first one begins anywhere", 
   );
 });
 
-test("spreading keeps the difference between domains within its bound", () => {
+test("topology spread keeps the difference between domains within maxSkew", () => {
   const constraint: TopologySpreadConstraint = {
     maxSkew: 1,
     topologyKey: "zone",

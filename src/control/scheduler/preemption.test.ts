@@ -53,7 +53,7 @@ function room(pod: ObservedPod, there: Record<string, ObservedPod[]>, budgets: O
   return `${preemption.nodeName}: ${preemption.victims.map(({ metadata }) => metadata.name).join(" ")}`;
 }
 
-test("no more pods go than must, the least important ones, and of equal ones those that came last", () => {
+test("only as many pods as necessary are preempted: lowest priority first, then the newest", () => {
   const there = [aPod("base", 5, 1), aPod("old", 1, 1), aPod("new", 1, 1, { started: "2026-01-02T00:00:00Z" })];
   expect(room(aPod("high", 10, 2), { n: [...there, aPod("top", 20, 1)] })).toBe("n: old new");
   expect(room(aPod("high", 10, 1), { n: [...there, aPod("top", 20, 1)] })).toBe("n: new");
@@ -62,13 +62,13 @@ test("no more pods go than must, the least important ones, and of equal ones tho
   );
 });
 
-test("where all lesser pods are too few, it is said what is missing", () => {
+test("if preempting all lower-priority pods is not enough, the missing resource is reported", () => {
   expect(room(aPod("high", 10, 3), { n: [aPod("low", 1, 2), aPod("top", 20, 2)] })).toBe(
     "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate, preemption: 0/1 nodes are available: 1 Insufficient cpu.",
   );
 });
 
-test("a pod that never preempts waits", () => {
+test("a pod with preemptionPolicy Never waits", () => {
   const pod = aPod("high", 10, 3);
   const never = { ...pod, spec: { ...pod.spec, preemptionPolicy: "Never" } };
   expect(room(never, { n: [aPod("low", 1, 2)] })).toBe(
@@ -76,7 +76,7 @@ test("a pod that never preempts waits", () => {
   );
 });
 
-test("budgets are kept where that is possible, and broken where it is not", () => {
+test("disruption budgets are respected if possible, and violated otherwise", () => {
   const guarded = aPod("guarded", 1, 2);
   const free = aPod("free", 2, 2);
   const budgets = [budget("guarded", 0)];
@@ -87,7 +87,7 @@ test("budgets are kept where that is possible, and broken where it is not", () =
   expect(room(aPod("high", 10, 4), { a: [guarded], b: [aPod("many", 5, 1), free] }, budgets)).toBe("b: many free");
 });
 
-test("of several nodes the one where the least important, then the fewest, then the youngest pods go", () => {
+test("the node with the lowest-priority victims is chosen, then the one with the fewest, then the newest", () => {
   const high = aPod("high", 10, 4);
   expect(room(high, { a: [aPod("x", 3, 1)], b: [aPod("y", 1, 1), aPod("z", 2, 1)] })).toBe("b: z y");
   expect(room(high, { a: [aPod("x", 1, 1), aPod("y", 1, 1)], b: [aPod("z", 1, 1)] })).toBe("b: z");

@@ -49,7 +49,7 @@ const asking = (cpu: string, memory = "1Mi"): Partial<Live<Pod>["spec"]> => ({
   containers: [{ name: "main", resources: { requests: { cpu, memory } } }],
 });
 
-test("a pod's requests are its containers and sidecars, or its greediest init container beside earlier sidecars", () => {
+test("a pod's requests are the larger of its containers plus sidecars, and any init container plus earlier sidecars", () => {
   const cpu = (amount: string) => ({ resources: { requests: { cpu: amount } } });
   const sidecar = { name: "s", restartPolicy: "Always", ...cpu("300m") };
   const containers = [
@@ -65,7 +65,7 @@ test("a pod's requests are its containers and sidecars, or its greediest init co
   expect(requests({ overhead: { cpu: "50m" } })).toBe(350);
 });
 
-test("a pod whose resize the node can never give takes what it has", () => {
+test("a pod with an infeasible resize counts with its allocated resources", () => {
   const status = (reason: string) => ({
     conditions: [{ type: "PodResizePending", status: "True", reason }],
     containerStatuses: [
@@ -108,14 +108,7 @@ const cases: readonly [
   hint?: string,
 ][] = [
   ["an empty node takes a pod", aPod("p"), aNode("n"), [], undefined],
-  [
-    "too much processor",
-    aPod("p", asking("1500m")),
-    aNode("n"),
-    [aPod("q", asking("1"))],
-    "Insufficient cpu",
-    noVictims,
-  ],
+  ["insufficient CPU", aPod("p", asking("1500m")), aNode("n"), [aPod("q", asking("1"))], "Insufficient cpu", noVictims],
   [
     "more than the node has",
     aPod("p", asking("3", "5Gi")),
@@ -135,14 +128,14 @@ const cases: readonly [
   ["exactly what is left", aPod("p", asking("1")), aNode("n"), [aPod("q", asking("1"))], undefined],
   ["a full node", aPod("p"), aNode("n"), [aPod("a"), aPod("b"), aPod("c")], "Too many pods", noVictims],
   [
-    "a node selector that fits",
+    "a node selector that matches",
     aPod("p", { nodeSelector: { disk: "ssd" } }),
     aNode("n", {}, { disk: "ssd" }),
     [],
     undefined,
   ],
   [
-    "a node selector that does not",
+    "a node selector that does not match",
     aPod("p", { nodeSelector: { disk: "ssd" } }),
     aNode("n"),
     [],
@@ -168,7 +161,7 @@ const cases: readonly [
     undefined,
   ],
   [
-    "a taint that only advises",
+    "a PreferNoSchedule taint",
     aPod("p"),
     aNode("n", { taints: [{ ...taint, effect: "PreferNoSchedule" }] }),
     [],
@@ -176,7 +169,7 @@ const cases: readonly [
   ],
   ["a cordoned node", aPod("p"), aNode("n", { unschedulable: true }), [], "node(s) were unschedulable", notHelpful],
   [
-    "a cordoned node, for who tolerates everything",
+    "a cordoned node, for a pod that tolerates all taints",
     aPod("p", { tolerations: [{ operator: "Exists" }] }),
     aNode("n", { unschedulable: true }),
     [],
@@ -210,7 +203,7 @@ for (const [name, pod, node, there, why, hint] of cases) {
   });
 }
 
-test("reasons of several nodes are counted, and no node at all is said", () => {
+test("reasons are counted across nodes, and a cluster without nodes has its own message", () => {
   const views = [aNode("a", { unschedulable: true }), aNode("b", { unschedulable: true }), aNode("c")].map((node) =>
     nodeView(node, []),
   );
@@ -220,7 +213,7 @@ test("reasons of several nodes are counted, and no node at all is said", () => {
   expect(chooseNode(aPod("p"), []).message).toBe("no nodes available to schedule pods");
 });
 
-test("pods of one owner spread, and go where most is free", () => {
+test("pods of one owner are spread, and other pods prefer the least allocated node", () => {
   const ownerReferences = [{ apiVersion: "apps/v1", kind: "ReplicaSet", name: "rs", uid: "rs", controller: true }];
   const busy = nodeView(aNode("a"), [aPod("x", asking("1"))]);
   const sibling = nodeView(aNode("b"), [aPod("y", {}, { ownerReferences })]);
@@ -228,7 +221,7 @@ test("pods of one owner spread, and go where most is free", () => {
   expect(chooseNode(aPod("p", {}, { ownerReferences }), [busy, sibling]).nodeName).toBe("a");
 });
 
-test("no node is ever given more than it has, for any mix of pods", () => {
+test("no node is ever overcommitted, for any mix of pods", () => {
   const random = new SeededRandom(5);
   for (let run = 0; run < 50; run++) {
     const nodes = ["a", "b", "c"].map((name) => aNode(name));
@@ -252,7 +245,7 @@ test("no node is ever given more than it has, for any mix of pods", () => {
 const cpu: ReadonlySet<string> = new Set(["NodeResourcesFit"]);
 const always = () => true;
 
-test("the queue gives the highest priority first, pauses after refusals, and wakes whom a change concerns", () =>
+test("the queue returns the highest priority first, backs off unschedulable pods, and requeues them on relevant changes", () =>
   simulate(1, async ({ clock }) => {
     const queue = new SchedulingQueue(clock);
     queue.add("low", "1", 0);
@@ -284,7 +277,7 @@ test("the queue gives the highest priority first, pauses after refusals, and wak
     expect(await queue.next()).toBeUndefined();
   }));
 
-test("the queue tries at once whom a node may help, the highest priority first, whatever their pause", () =>
+test("waking with atOnce skips the back-off, and returns the highest priority first", () =>
   simulate(1, async ({ clock }) => {
     const queue = new SchedulingQueue(clock);
     queue.add("low", "1", 0);
@@ -314,7 +307,7 @@ const pod = (name: string, cpu = "100m"): Pod => ({
   spec: { containers: [{ name: "main", resources: { requests: { cpu } } }] },
 });
 
-test("a pod is bound with the event people look for", () =>
+test("binding a pod reports the Scheduled event", () =>
   simulate(2, async (sim) => {
     const { client, clock, pods } = cluster(sim);
     await client.create(nodeKind, node("one"));
@@ -332,7 +325,7 @@ test("a pod is bound with the event people look for", () =>
     ]);
   }));
 
-test("a pod without room is marked with the reason, and bound once there is room", () =>
+test("an unschedulable pod gets the reason in its condition, and is bound when resources are freed", () =>
   simulate(3, async (sim) => {
     const { client, clock, pods, api } = cluster(sim);
     await client.create(nodeKind, node("one"));
@@ -356,7 +349,7 @@ test("a pod without room is marked with the reason, and bound once there is room
     expect(items.filter(({ reason }) => reason === "FailedScheduling")).toHaveLength(1);
   }));
 
-test("a hundred pods at once fill three nodes and never more than that", () =>
+test("a burst of a hundred pods fills three nodes without overcommitting them", () =>
   simulate(4, async (sim) => {
     const { client, clock, pods } = cluster(sim);
     for (const name of ["a", "b", "c"]) await client.create(nodeKind, node(name));
@@ -368,7 +361,7 @@ test("a hundred pods at once fill three nodes and never more than that", () =>
     expect(Object.fromEntries(counts)).toEqual({ a: 10, b: 10, c: 10, none: 70 });
   }));
 
-test("a pod that wants to be beside another is bound once the other is", () =>
+test("a pod with pod affinity is bound after its peer is", () =>
   simulate(6, async (sim) => {
     const { client, clock, pods } = cluster(sim);
     await client.create(nodeKind, { ...node("one"), metadata: { name: "one", labels: { zone: "z" } } });
@@ -401,7 +394,7 @@ test("a pod that arrives before any node is bound when the node becomes schedula
     await clock.runUntil(() => pods.list()[0]?.spec.nodeName === "one", 100);
   }));
 
-test("a pod that was refused a moment before the node became schedulable does not wait for its pause", () =>
+test("a pod that was rejected just before the node became schedulable skips its back-off", () =>
   simulate(7, async (sim) => {
     const { client, clock, pods } = cluster(sim);
     const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
@@ -418,7 +411,7 @@ const urgent = (name: string, cpu: string, spec: Partial<NonNullable<Pod["spec"]
   return { ...made, spec: { containers: [], ...made.spec, priority: 1000, ...spec } };
 };
 
-test("a more important pod takes the room of a lesser one, and waits until that has ended", () =>
+test("a higher-priority pod preempts a lower-priority one, and waits until it has terminated", () =>
   simulate(8, async (sim) => {
     const { client, clock, pods } = cluster(sim);
     await client.create(nodeKind, node("one"));
@@ -450,7 +443,7 @@ test("a more important pod takes the room of a lesser one, and waits until that 
     ]);
   }));
 
-test("a waiting pod is tried again when what it waits for changes, and not otherwise", () =>
+test("a pending pod is retried only after a relevant change", () =>
   simulate(9, async (sim) => {
     const { client, clock, pods } = cluster(sim);
     const merge = "application/merge-patch+json";
@@ -482,7 +475,7 @@ test("a waiting pod is tried again when what it waits for changes, and not other
     expect(await tries("large")).toBe(1);
   }));
 
-test("pods of another scheduler, and gated ones, are left alone", () =>
+test("pods with another scheduler or with scheduling gates are ignored", () =>
   simulate(10, async (sim) => {
     const { client, clock, pods, api } = cluster(sim);
     await client.create(nodeKind, node("one"));

@@ -16,7 +16,7 @@ const plan = (view: Partial<AddressLeasesView>) =>
     ({ address, holder, standby }) => `${address} ${holder} ${standby ?? "-"}`,
   );
 
-test("addresses are spread over the nodes, and stay where they are", () => {
+test("addresses are spread over the nodes, and stay with their current holder", () => {
   expect(plan({ addresses: anywhere("1", "2", "3") })).toEqual(["1 a b", "2 b c", "3 c a"]);
   const present = [{ address: "1", holder: "c", standby: "a" }];
   expect(plan({ addresses: anywhere("1"), present })).toEqual(["1 c a"]);
@@ -25,7 +25,7 @@ test("addresses are spread over the nodes, and stay where they are", () => {
   expect(plan({ addresses: anywhere("1"), present, nodes: [] })).toEqual([]);
 });
 
-test("an address is held on its own network, if any node is on that", () => {
+test("an address is assigned to a node on its network, if there is one", () => {
   const nodes = [...on("a", "198.51.100.0/24"), ...on("b", "192.0.2.0/24", "10.0.0.0/8")];
   const addresses = anywhere("192.0.2.100", "203.0.113.1");
   expect(plan({ addresses, nodes })).toEqual(["192.0.2.100 b -", "203.0.113.1 a b"]);
@@ -33,13 +33,13 @@ test("an address is held on its own network, if any node is on that", () => {
   expect(plan({ addresses: anywhere("192.0.2.100"), nodes: [...nodes, ...on("c")] })).toEqual(["192.0.2.100 b c"]);
 });
 
-test("with externalTrafficPolicy Local an address is where a pod is", () => {
+test("with externalTrafficPolicy Local, an address is assigned to a node with a pod", () => {
   const present = [{ address: "1", holder: "a", standby: "b" }];
   const at = (...nodes: string[]) => plan({ addresses: new Map([["1", new Set(nodes)]]), present });
   expect([at("b", "c"), at("c"), at()]).toEqual([["1 b c"], ["1 c -"], ["1 a b"]]);
 });
 
-test("a lost node's addresses go to its stand-by; a Service's end takes the Lease away", () =>
+test("a lost node's addresses move to the standby, and deleting the Service deletes the Lease", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const away = new Set<string>();

@@ -8,7 +8,7 @@ import { runClusterDnsController } from "./cluster_dns.ts";
 
 const target = { namespace: "kube-system", name: "kube-dns" };
 
-test("the DNS server's Service has each ready node as an endpoint, until somebody else's pods are selected", () =>
+test("the DNS Service has each ready node as an endpoint, unless it is given a selector", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run((context, signal) => runClusterDnsController({ ...context, clusterDns: "10.43.0.10" }, signal));
@@ -42,7 +42,7 @@ test("the DNS server's Service has each ready node as an endpoint, until somebod
     expect(addresses()).toBeUndefined();
   }));
 
-test("the Service comes back a minute after it was deleted, unless another one has its address by then", () =>
+test("the DNS Service is re-created a minute after deletion, unless another Service has its address", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run((context, signal) => runClusterDnsController({ ...context, clusterDns: "10.43.0.10" }, signal));

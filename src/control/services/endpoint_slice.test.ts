@@ -66,7 +66,7 @@ test("a Service's slice and Endpoints list its ready pods with names, nodes and 
     ]);
   }));
 
-test("a pod that is being deleted is not ready in the slice at once, though it still serves", () =>
+test("a terminating pod is immediately marked not ready in the slice, but still serving", () =>
   simulate(2, async (sim) => {
     const { client, clock, slices, endpoints, ready, conditions } = cluster(sim);
     await client.create(serviceKind, service());
@@ -85,7 +85,7 @@ test("a pod that is being deleted is not ready in the slice at once, though it s
     expect(endpoints.list()[0]?.subsets).toEqual([]);
   }));
 
-test("a pod that is not ready is in no ready list, unless the Service publishes it", () =>
+test("an unready pod is not a ready endpoint, unless publishNotReadyAddresses is set", () =>
   simulate(3, async (sim) => {
     const { client, clock, endpoints, conditions } = cluster(sim, () => undefined);
     await client.create(serviceKind, service());
@@ -116,7 +116,7 @@ test("a pod that is not ready is in no ready list, unless the Service publishes 
     expect(web?.subsets?.[0]?.addresses).toBeUndefined();
   }));
 
-test("named target ports with different numbers stand in different slices", () =>
+test("named target ports with different numbers are in different slices", () =>
   simulate(4, async (sim) => {
     const { client, clock, slices, endpoints, ready } = cluster(sim);
     await client.create(
@@ -150,7 +150,7 @@ test("named target ports with different numbers stand in different slices", () =
   }));
 
 test(
-  "250 pods fill three slices, and changes touch only the slice concerned",
+  "250 pods fill three slices, and a change updates only the affected slice",
   () =>
     simulate(5, async (sim) => {
       const { client, clock, slices, ready, api } = cluster(sim);
@@ -175,7 +175,7 @@ test(
   60_000,
 );
 
-test("ready endpoints have hints as trafficDistribution asks for them, and lose them with it", () =>
+test("ready endpoints have topology hints while trafficDistribution is set", () =>
   simulate(5, async (sim) => {
     const { client, clock, slices, ready } = cluster(sim);
     await client.create(serviceKind, service({ trafficDistribution: "PreferSameNode" }));

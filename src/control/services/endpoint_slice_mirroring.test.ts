@@ -19,7 +19,7 @@ const endpoints = (ips: string[], labels: Record<string, string> = {}): Endpoint
   ],
 });
 
-test("endpoints that somebody writes by the older kind are copied, changed and removed with it", () =>
+test("user-managed Endpoints are mirrored, and the slices follow their updates and deletion", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run(runEndpointSliceMirroring);
@@ -58,7 +58,7 @@ test("endpoints that somebody writes by the older kind are copied, changed and r
     await clock.runUntil(() => slices.list().length === 0, 1000, "their end");
   }));
 
-test("endpoints that the cluster keeps, or that say so themselves, are not copied", () =>
+test("Endpoints are not mirrored if the Service has a selector or they have the skip-mirror label", () =>
   simulate(2, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run(runEndpointSliceMirroring);

@@ -21,7 +21,7 @@ const service = (name: string, spec: Service["spec"] = {}): Service => ({
   spec: { type: "LoadBalancer", ports: [{ port: 80, protocol: "TCP" }], ...spec },
 });
 
-test("a Service has its address within a second, is told why it has none, and gives it back", () =>
+test("a Service gets an address within a second or reports why not, and releases it on deletion", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const pool = AddressPool.parse(["192.0.2.100"]);
@@ -58,7 +58,7 @@ test("a Service has its address within a second, is told why it has none, and gi
     await clock.runUntil(() => hasAddress("second") && reason() === "", 1000, "the address that is free again");
   }));
 
-test("what is said of a missing address goes with the type, and others' Services are not touched", () =>
+test("changing a Service's type removes its condition, and Services of other classes are not modified", () =>
   simulate(2, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run((context, signal) =>
@@ -76,7 +76,7 @@ test("what is said of a missing address goes with the type, and others' Services
     expect(cluster.api.calls.filter((call) => call.includes("metal"))).toEqual([]);
   }));
 
-test("no two Services have one address, whatever fails meanwhile", async () => {
+test("no two Services get the same address, even if requests fail", async () => {
   for (let seed = 1; seed <= 20; seed++)
     await simulate(seed, async (sim) => {
       const cluster = testCluster(sim);
@@ -100,7 +100,7 @@ test("no two Services have one address, whatever fails meanwhile", async () => {
     });
 });
 
-test("a Service that has its address cannot change to a port of the host, but keeps a port that it had first", () =>
+test("a Service cannot switch to a port that the host uses, but keeps a port that it had first", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run((context, signal) =>

@@ -67,7 +67,7 @@ function plan(services: Observed<Service>[], view: Partial<LoadBalancerView> = {
 }
 
 describe("without a pool", () => {
-  test("a Service has the addresses of all nodes that are ready", () => {
+  test("a Service gets the addresses of all ready nodes", () => {
     const others = [
       node("c", "192.0.2.13", false),
       node("d", "192.0.2.14", true, { "node.kubernetes.io/exclude-from-external-load-balancers": "" }),
@@ -77,7 +77,7 @@ describe("without a pool", () => {
     expect(plan([service("web")], { nodes: others })).toEqual(["web 192.0.2.13"]);
   });
 
-  test("Services of other classes, other types and those that are going are left alone", () => {
+  test("Services of other classes or types, and terminating Services, are ignored", () => {
     const going = service("going");
     const metadata = { ...going.metadata, deletionTimestamp: "2026-01-02T00:00:00Z" };
     const ours = service("ours", { spec: { loadBalancerClass: "wherry.io/load-balancer" } });
@@ -89,7 +89,7 @@ describe("without a pool", () => {
     expect(plan([ours, ...others])).toEqual(["ours 192.0.2.11 192.0.2.12"]);
   });
 
-  test("who has a port keeps it, and the other one is told who has it", () => {
+  test("a port stays with its holder, and the other Service's error names the holder", () => {
     const [first, second] = [service("first"), service("second", { ports: [443, 80] })];
     const both = "192.0.2.11 192.0.2.12";
     expect(plan([second, first])).toEqual([
@@ -105,7 +105,7 @@ describe("without a pool", () => {
     expect(plan([outer, service("web", { ports: [30080] })])[0]).toContain("the node port of Service shop/outer");
   });
 
-  test("who is new takes no port from Ingresses, and who had it before keeps it", () => {
+  test("a new Service cannot take an Ingress port, but an existing holder keeps it", () => {
     const [first, second] = [service("first", { has: "192.0.2.11" }), service("second", { ports: [8080, 443] })];
     expect(plan([first, second], { httpPorts: [80, 443] })).toEqual([
       "first 192.0.2.11 192.0.2.12",
@@ -113,7 +113,7 @@ describe("without a pool", () => {
     ]);
   });
 
-  test("a node whose port leads to a pod is left out, unless the pod is the Service's own", () => {
+  test("a node is skipped if a pod has the port as a host port, unless the Service selects that pod", () => {
     const web = service("web", { spec: { selector: { app: "web" }, ports: [{ port: 80 }] } });
     expect(plan([web], { hostPods: [hostPortPod("a", 80)] })).toEqual(["web 192.0.2.12"]);
     expect(plan([web], { hostPods: [hostPortPod("a", 81)] })).toEqual(["web 192.0.2.11 192.0.2.12"]);
@@ -123,7 +123,7 @@ describe("without a pool", () => {
     ]);
   });
 
-  test("programs of the machine keep their callers, unless they are the Service's own pods", () => {
+  test("a port that a host process uses is not taken, unless the process is one of the Service's pods", () => {
     const selector = { app: "git" };
     const git = (has?: string) =>
       service("git", { ...(has ? { has } : {}), spec: { selector, ports: [{ port: 22 }] } });
@@ -138,7 +138,7 @@ describe("without a pool", () => {
     expect(plan([service("web")], { nodes: silent })[0]).toStartWith("web NoNode");
   });
 
-  test("with externalTrafficPolicy Local only nodes with a ready pod count", () => {
+  test("with externalTrafficPolicy Local, only nodes with a ready pod are used", () => {
     const local = service("web", { spec: { externalTrafficPolicy: "Local", ports: [{ port: 80 }] } });
     expect(plan([local], { nodesWithEndpoints: () => new Set(["b"]) })).toEqual(["web 192.0.2.12"]);
     expect(plan([local])[0]).toStartWith("web NoNode: no ready node runs a ready pod of this Service");
@@ -150,7 +150,7 @@ describe("with a pool", () => {
   const ip = { "metallb.io/loadBalancerIPs": "192.0.2.102" };
   const key = { "metallb.io/allow-shared-ip": "mail" };
 
-  test("each Service has an address of its own, and keeps it", () => {
+  test("each Service gets a separate address, and keeps it", () => {
     const [first, second] = [service("first"), service("second")];
     expect(plan([first, second], { pool })).toEqual(["first 192.0.2.100", "second 192.0.2.101"]);
     expect(plan([first, service("second", { has: "192.0.2.100" })], { pool })).toEqual([
@@ -159,7 +159,7 @@ describe("with a pool", () => {
     ]);
   });
 
-  test("an address may be asked for by the field and by MetalLB's annotation", () => {
+  test("an address can be requested with loadBalancerIP or MetalLB's annotation", () => {
     const byField = service("field", { spec: { loadBalancerIP: "192.0.2.101", ports: [{ port: 80 }] } });
     expect(plan([byField, service("note", { annotations: ip })], { pool })).toEqual([
       "field 192.0.2.101",
@@ -169,7 +169,7 @@ describe("with a pool", () => {
     expect(plan([service("old", { annotations: old })], { pool })).toEqual(["old 192.0.2.101"]);
   });
 
-  test("a wish that cannot be met is told, and takes nothing from anybody", () => {
+  test("a request for an unavailable address is reported, and no Service loses its address", () => {
     const elsewhere = service("far", {
       has: "192.0.2.100",
       spec: { loadBalancerIP: "198.51.100.1", ports: [{ port: 80 }] },
@@ -182,7 +182,7 @@ describe("with a pool", () => {
     ]);
   });
 
-  test("the pool's end is told; no node loses its own address", () => {
+  test("pool exhaustion is reported, and node addresses are never assigned", () => {
     const small = AddressPool.parse(["192.0.2.11-192.0.2.13"]);
     expect(plan([service("one"), service("two")], { pool: small })).toEqual([
       "one 192.0.2.13",
@@ -190,7 +190,7 @@ describe("with a pool", () => {
     ]);
   });
 
-  test("Services share an address when both say so and their ports differ", () => {
+  test("Services share an address if their sharing keys match and their ports differ", () => {
     const mail = service("mail", { ports: [25], annotations: key });
     const web = service("web", { ports: [443], annotations: key });
     expect(plan([mail, web], { pool })).toEqual(["mail 192.0.2.100", "web 192.0.2.100"]);
@@ -207,7 +207,7 @@ describe("with a pool", () => {
     ]);
   });
 
-  test("two that ask for each other's address keep their own", () => {
+  test("two Services that request each other's address keep their own", () => {
     const wants = (name: string, has: string, wish: string) =>
       service(name, { has, annotations: { "metallb.io/loadBalancerIPs": wish } });
     const given = plan([wants("a", "192.0.2.100", "192.0.2.101"), wants("b", "192.0.2.101", "192.0.2.100")], { pool });

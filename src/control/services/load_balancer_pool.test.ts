@@ -7,7 +7,7 @@ const poolOf = (...parts: string[]) => {
   return pool;
 };
 
-test("a pool is of ranges, networks and single addresses", () => {
+test("a pool consists of ranges, CIDRs and single addresses", () => {
   const pool = poolOf("192.0.2.100-192.0.2.101", "192.0.2.128/31", "198.51.100.7");
   const has = (address: string) => pool.has(address);
   expect(["192.0.2.100", "192.0.2.101", "192.0.2.128", "192.0.2.129", "198.51.100.7"].every(has)).toBe(true);
@@ -16,7 +16,7 @@ test("a pool is of ranges, networks and single addresses", () => {
   expect(`${pool}`).toBe("192.0.2.100-192.0.2.101,192.0.2.128/31,198.51.100.7");
 });
 
-test("addresses are given in order, but none that ends in 0 or 255", () => {
+test("addresses are assigned in order, skipping those that end in 0 or 255", () => {
   const pool = poolOf("192.0.2.254-192.0.3.2");
   const given: string[] = [];
   for (let found = pool.find(() => true); found !== undefined; found = pool.find((one) => !given.includes(one)))
@@ -25,7 +25,7 @@ test("addresses are given in order, but none that ends in 0 or 255", () => {
 });
 
 test.each([["boat"], ["192.0.2.9-192.0.2.1"], ["192.0.2.1/24"], ["2001:db8::/120"], ["192.0.2.1-192.0.2.2-192.0.2.3"]])(
-  "%s is no pool",
+  "%s is not a valid pool",
   (part) => {
     expect(AddressPool.parse([part])).toBeUndefined();
   },

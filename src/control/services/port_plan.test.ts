@@ -118,7 +118,7 @@ test("a load balancer holds its port on a host's other address only if it listen
   expect([held({}), held({ "wherry.io/all-addresses": "true" })]).toEqual([[`${second}:81/TCP`], []]);
 });
 
-test.each([82, 80, 22, 6443])("a load balancer that adds the taken port %d stays up on its own", (port) => {
+test.each([82, 80, 22, 6443])("a load balancer that adds the taken port %d keeps serving its existing port", (port) => {
   const cluster = new Cluster().put("shop", balancer(81)).put("thief", balancer(82));
   cluster.plan();
   cluster.put("shop", balancer(81, port));

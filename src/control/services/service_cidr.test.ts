@@ -5,7 +5,7 @@ import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { runServiceCidrController } from "./service_cidr.ts";
 
-test("a ServiceCIDR becomes ready, and stays until the last of its addresses is released", () =>
+test("a ServiceCIDR becomes ready, and is not removed until its last address is released", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run((context, signal) => runServiceCidrController({ ...context, clusterCidr: "10.42.0.0/16" }, signal));

@@ -5,7 +5,7 @@ import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { runUnservedPorts } from "./unserved_ports.ts";
 
-test("a Service says which of its ports lead nowhere, for as long as they do", () =>
+test("a Service reports ports with an unsupported protocol until they are removed", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run(runUnservedPorts);

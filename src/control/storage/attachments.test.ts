@@ -106,7 +106,7 @@ test("a volume is attached for a pod, and detached when the node has stopped usi
   inHarbour(1, async (harbour) => {
     await harbour.build();
     await harbour.pod("one", "east");
-    await harbour.until(() => harbour.attachments().length === 1, "the wish");
+    await harbour.until(() => harbour.attachments().length === 1, "the VolumeAttachment");
     expect(harbour.cluster.api.stored(volumeAttachmentKind)[0]).toMatchObject({
       metadata: attachment("east"),
       spec: { attacher: driver, nodeName: "east", source: { persistentVolumeName: "pv" } },
@@ -123,11 +123,11 @@ test("a volume is attached for a pod, and detached when the node has stopped usi
     await harbour.cluster.clock.advance(3_600_000);
     expect(harbour.attachments()).toEqual(["east"]);
     await harbour.inUse("east", []);
-    await harbour.until(() => harbour.attachments().length === 0, "the end of it");
+    await harbour.until(() => harbour.attachments().length === 0, "the detachment");
     expect(harbour.reported("east")).toEqual([]);
   }));
 
-test("a volume is detached also when it was deleted before the node had stopped using it", () =>
+test("a volume is detached even if its PersistentVolume was deleted while the node still used it", () =>
   inHarbour(7, async (harbour) => {
     await harbour.build();
     await harbour.pod("one", "east");
@@ -138,10 +138,10 @@ test("a volume is detached also when it was deleted before the node had stopped 
     await harbour.cluster.clock.advance(10_000);
     expect(harbour.reported("east")).toEqual([name]);
     await harbour.inUse("east", []);
-    await harbour.until(() => harbour.attachments().length === 0, "the end of it");
+    await harbour.until(() => harbour.attachments().length === 0, "the detachment");
   }));
 
-test("a volume for one node at a time goes to the next when the first has let go, and pods say who has it", () =>
+test("a ReadWriteOnce volume moves only after the first node releases it, and the waiting pod gets a Multi-Attach event", () =>
   inHarbour(2, async (harbour) => {
     await harbour.build();
     await harbour.pod("one", "east");
@@ -156,7 +156,7 @@ test("a volume for one node at a time goes to the next when the first has let go
     await harbour.until(() => harbour.attachments().join() === "west", "the move");
   }));
 
-test("a volume that many nodes may have is attached to all of them at once", () =>
+test("a ReadWriteMany volume is attached to several nodes at once", () =>
   inHarbour(3, async (harbour) => {
     await harbour.build(["ReadWriteMany"]);
     await harbour.pod("one", "east");
@@ -164,7 +164,7 @@ test("a volume that many nodes may have is attached to all of them at once", () 
     await harbour.until(() => harbour.attachments().length === 2, "both");
   }));
 
-test("a driver that attaches nothing by itself is not asked", () =>
+test("no VolumeAttachment is created for a driver with attachRequired false", () =>
   inHarbour(4, async (harbour) => {
     const { client } = harbour.cluster;
     await harbour.do(client.create(csiDriverKind, { metadata: { name: driver }, spec: { attachRequired: false } }));
@@ -174,7 +174,7 @@ test("a driver that attaches nothing by itself is not asked", () =>
     expect(harbour.attachments()).toEqual([]);
   }));
 
-test("pods say why a volume is not attached: the driver's words, or that nobody does it", () =>
+test("an attach error or timeout is reported on the pod", () =>
   inHarbour(5, async (harbour) => {
     await harbour.build();
     await harbour.pod("one", "east");
@@ -182,10 +182,10 @@ test("pods say why a volume is not attached: the driver's words, or that nobody 
     const failed = 'Warning FailedAttachVolume: AttachVolume.Attach failed for volume "pv" : ';
     await harbour.until(() => harbour.events("one").includes(failed + late), "the time-out", 150_000);
     await harbour.attached("east", { attached: false, attachError: { message: "no such quay" } });
-    await harbour.until(() => harbour.events("one").includes(`${failed}no such quay`), "the driver's words");
+    await harbour.until(() => harbour.events("one").includes(`${failed}no such quay`), "the driver's error");
   }));
 
-test("of a node that does not answer a volume is taken after six minutes, or at once when it is out of service", () =>
+test("a volume is force-detached from an unreachable node after six minutes, or immediately if the node is out of service", () =>
   inHarbour(6, async (harbour) => {
     const { client, clock } = harbour.cluster;
     await harbour.build();
@@ -204,11 +204,11 @@ test("of a node that does not answer a volume is taken after six minutes, or at 
     await harbour.remove("one");
     await clock.advance(350_000);
     expect(harbour.attachments()).toEqual(["east"]);
-    await harbour.until(() => harbour.attachments().length === 0, "the end of it", 20_000);
+    await harbour.until(() => harbour.attachments().length === 0, "the detachment", 20_000);
 
     await harbour.pod("two", "west");
     await harbour.attached("west", { attached: true });
     await lose("west", [{ key: "node.kubernetes.io/out-of-service", effect: "NoExecute" }]);
     await harbour.remove("two");
-    await harbour.until(() => harbour.attachments().length === 0, "the end of it", 2000);
+    await harbour.until(() => harbour.attachments().length === 0, "the detachment", 2000);
   }));

@@ -8,7 +8,7 @@ setDefaultTimeout(120_000);
 const works = spawnSync("unshare", ["-n", "true"]).status === 0;
 
 describe.skipIf(!works)("the kernel's policies (needs root)", () => {
-  test("hold between pods, through translated addresses, and for whom comes later", () => {
+  test("are enforced between pods and through NAT, and are restored after removal", () => {
     const walk = join(import.meta.dirname, "testdata", "policy_walk.ts");
     const ran = spawnSync("unshare", ["-n", "-m", process.execPath, walk], { encoding: "utf8" });
     expect(ran.stderr).toBe("");

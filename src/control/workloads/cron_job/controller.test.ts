@@ -69,7 +69,7 @@ async function withCronJob(
 }
 
 describe("a CronJob", () => {
-  test("starts a Job at each full minute, named after it, and keeps the last three", async () => {
+  test("starts a Job every minute, names it after that minute, and retains the last three", async () => {
     await withCronJob({}, 5000, async (cluster) => {
       await cluster.clock.advance(5 * minuteMs + 10_000);
       expect(jobNames(cluster)).toEqual([nameAt(3), nameAt(4), nameAt(5)]);
@@ -87,7 +87,7 @@ describe("a CronJob", () => {
     });
   });
 
-  test("keeps one that failed", async () => {
+  test("retains one failed Job", async () => {
     const check = async (cluster: TestCluster) => {
       await cluster.clock.advance(3 * minuteMs + 10_000);
       expect(jobNames(cluster)).toEqual([nameAt(3)]);
@@ -101,7 +101,7 @@ describe("a CronJob", () => {
     ["Replace", [3], 1],
   ];
   for (const [concurrencyPolicy, minutes, active] of policies)
-    test(`with ${concurrencyPolicy} has ${minutes.length} of three runs that do not end`, async () => {
+    test(`with ${concurrencyPolicy} has ${minutes.length} active Jobs after three runs that never finish`, async () => {
       await withCronJob({ concurrencyPolicy }, undefined, async (cluster) => {
         await cluster.clock.advance(3 * minuteMs + 10_000);
         expect(jobNames(cluster)).toEqual(minutes.map(nameAt));
@@ -109,14 +109,14 @@ describe("a CronJob", () => {
       });
     });
 
-  test("with Forbid makes up for a missed run when the one before has ended", async () => {
+  test("with Forbid starts a missed run after the previous one finishes", async () => {
     await withCronJob({ concurrencyPolicy: "Forbid" }, 70_000, async (cluster) => {
       await cluster.clock.advance(2 * minuteMs + 20_000);
       expect(jobNames(cluster)).toEqual([nameAt(1), nameAt(2)]);
     });
   });
 
-  test("runs once for all that was missed, and says that it was much", async () => {
+  test("runs once for many missed times, and reports TooManyMissedTimes", async () => {
     await simulate(1, async (sim) => {
       const cluster = testCluster(sim);
       await cluster.client.create(cronJobKind, cronJobOf());
@@ -128,7 +128,7 @@ describe("a CronJob", () => {
     });
   });
 
-  test("does not make up for what its deadline for starting forbids", async () => {
+  test("skips a missed run that is past startingDeadlineSeconds", async () => {
     await simulate(1, async (sim) => {
       const cluster = testCluster(sim);
       const spec = { schedule: "0 * * * *", startingDeadlineSeconds: 30 };
@@ -142,7 +142,7 @@ describe("a CronJob", () => {
     });
   });
 
-  test("runs by the clock of its time zone, and soon after the machine's clock was put right", async () => {
+  test("uses its time zone, and runs soon after the host's clock is corrected", async () => {
     await withCronJob({ schedule: "0 2 * * *", timeZone: "Asia/Tokyo" }, 5000, async (cluster) => {
       cluster.clock.jumpWallClock(17 * 60 * minuteMs);
       await cluster.clock.advance(2 * minuteMs);
@@ -151,7 +151,7 @@ describe("a CronJob", () => {
     });
   });
 
-  test("whose time never comes says so, and a suspended one rests", async () => {
+  test("reports a schedule that never fires, and starts no Jobs while suspended", async () => {
     await withCronJob({ schedule: "0 0 31 2 *" }, 5000, async (cluster) => {
       await cluster.clock.advance(5 * minuteMs);
       expect(cluster.api.stored(eventKind).map(({ message }) => message)).toEqual([
@@ -165,7 +165,7 @@ describe("a CronJob", () => {
   });
 });
 
-test("with lost requests, lost answers and changing leaders every minute has one run", async () => {
+test("every minute has exactly one run, despite lost requests, lost responses and leader changes", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     await simulate(seed, async (sim) => {
       const cluster = testCluster(sim);

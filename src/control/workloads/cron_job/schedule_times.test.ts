@@ -34,13 +34,13 @@ describe("the next time of a schedule", () => {
   for (const [schedule, after, want] of cases)
     test(`${schedule} after ${after} is ${want}`, () => expect(next(schedule, after)).toBe(want));
 
-  test("every so often counts from the last time, in whole seconds", () => {
+  test("@every counts from the previous time, in whole seconds", () => {
     const at = Date.parse("2026-12-07T00:00:00.700Z");
     expect(nextTime(timesOf("@every 1m30.5s"), at, "UTC")).toBe(Date.parse("2026-12-07T00:01:30Z"));
     expect(nextTime(timesOf("@every 1ms"), at, "UTC")).toBe(Date.parse("2026-12-07T00:00:01Z"));
   });
 
-  test("never comes for the 31st of February, nor for an empty field", () => {
+  test("does not exist for 31 February or an empty field", () => {
     expect(next("0 0 31 2 *", "2026-01-01T00:00:00Z")).toBeUndefined();
     expect(next(", * * * *", "2026-01-01T00:00:00Z")).toBeUndefined();
   });
@@ -48,17 +48,17 @@ describe("the next time of a schedule", () => {
 
 describe("in a time zone", () => {
   const newYork: [name: string, schedule: string, after: string, next: string][] = [
-    ["nights are local ones", "0 2 * * *", "2026-07-09T12:00:00Z", "2026-07-10T06:00Z"],
-    ["an hour that is skipped in spring does not come", "30 2 * * *", "2026-03-07T12:00:00Z", "2026-03-09T06:30Z"],
-    ["hours go on across the skipped one", "0 * * * *", "2026-03-08T06:00:00Z", "2026-03-08T07:00Z"],
-    ["an hour that comes twice in autumn runs once ...", "0 1 * * *", "2026-11-01T04:00:00Z", "2026-11-01T05:00Z"],
+    ["the schedule is in local time", "0 2 * * *", "2026-07-09T12:00:00Z", "2026-07-10T06:00Z"],
+    ["a time that is skipped in spring does not run", "30 2 * * *", "2026-03-07T12:00:00Z", "2026-03-09T06:30Z"],
+    ["an hourly schedule continues across the skipped hour", "0 * * * *", "2026-03-08T06:00:00Z", "2026-03-08T07:00Z"],
+    ["a time that is repeated in autumn runs once ...", "0 1 * * *", "2026-11-01T04:00:00Z", "2026-11-01T05:00Z"],
     ["... and once more", "0 1 * * *", "2026-11-01T05:00:00Z", "2026-11-01T06:00Z"],
     ["... and then on the next day", "0 1 * * *", "2026-11-01T06:00:00Z", "2026-11-02T06:00Z"],
   ];
   for (const [name, schedule, after, want] of newYork)
     test(name, () => expect(next(schedule, after, "America/New_York")).toBe(want));
 
-  test("quarters of hours and the far side of the date line are right", () => {
+  test("quarter-hour offsets and zones beyond the date line are handled", () => {
     expect(next("0 0 * * *", "2026-07-09T12:00:00Z", "Asia/Kathmandu")).toBe("2026-07-09T18:15Z");
     expect(next("0 0 1 1 *", "2026-12-31T09:59:00Z", "Pacific/Kiritimati")).toBe("2026-12-31T10:00Z");
     // A midnight that does not exist: Cairo goes from 23:59 to 01:00.
@@ -66,7 +66,7 @@ describe("in a time zone", () => {
   });
 });
 
-test("of missed times the last one is found, however many there are", () => {
+test("the latest missed time is found, however many there are", () => {
   const last = (schedule: string, after: string, until: string) => {
     const found = lastTime(timesOf(schedule), Date.parse(after), Date.parse(until), "UTC");
     return found && [new Date(found.atMs).toISOString(), found.many];

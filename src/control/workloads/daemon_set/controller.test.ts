@@ -66,7 +66,7 @@ const image = (tag: number) => (spec: NonNullable<DaemonSet["spec"]>) => {
   for (const container of spec.template.spec?.containers ?? []) container.image = `nginx:${tag}`;
 };
 
-test("each node has its pod, bound by affinity and tolerant of what befalls nodes, and status and events are Kubernetes'", () =>
+test("each node gets a pod with node affinity and the automatic tolerations, and status and events match Kubernetes", () =>
   simulate(1, async (sim) => {
     const { client, clock, pods, rolledOut, status, api } = await cluster(sim, ["a", "b", "c"]);
     await client.create(daemonSetKind, daemonSetOf("agent"));
@@ -114,7 +114,7 @@ test("each node has its pod, bound by affinity and tolerant of what befalls node
     expect(api.calls).toEqual([]);
   }));
 
-test("pods follow nodes as they come, go, and change their labels and taints", () =>
+test("pods are created and deleted as nodes are added and as taints and selectors change", () =>
   simulate(2, async (sim) => {
     const { client, clock, places, addNode, changeNode, change, status } = await cluster(sim, ["a", "b"]);
     await client.create(daemonSetKind, daemonSetOf("agent"));
@@ -144,7 +144,7 @@ test("pods follow nodes as they come, go, and change their labels and taints", (
     expect(places()).toEqual(["c nginx:1"]);
   }));
 
-test("an update goes on while it may, stops at a version that never gets ready, and undo brings the old revision back", () =>
+test("an update stops at a revision that never becomes ready, and a rollback restores the old revision", () =>
   simulate(3, async (sim) => {
     const { client, clock, places, change, rolledOut, api } = await cluster(sim, ["a", "b", "c"], {
       readyAfterMs: (pod) => (pod.spec.containers[0]?.image === "nginx:2" ? undefined : 1000),
@@ -165,7 +165,7 @@ test("an update goes on while it may, stops at a version that never gets ready, 
     ).toEqual(["2", "3"]);
   }));
 
-test("with OnDelete a node has the new version only after somebody deleted its pod", () =>
+test("with OnDelete, a pod is updated only after it is deleted", () =>
   simulate(4, async (sim) => {
     const { client, clock, pods, places, change, rolledOut } = await cluster(sim, ["a", "b"]);
     await client.create(daemonSetKind, daemonSetOf("agent", { updateStrategy: { type: "OnDelete" } }));
@@ -179,7 +179,7 @@ test("with OnDelete a node has the new version only after somebody deleted its p
     expect(places().sort()).toEqual(["a nginx:2", "b nginx:1"]);
   }));
 
-test("a pod that fails again and again is replaced after growing pauses, and each time an event says so", () =>
+test("a pod that keeps failing is replaced with exponential back-off, and an event is reported", () =>
   simulate(5, async (sim) => {
     const { client, clock, pods } = await cluster(sim, ["a"], { readyAfterMs: () => undefined });
     const failedMs: number[] = [];
@@ -201,7 +201,7 @@ test("a pod that fails again and again is replaced after growing pauses, and eac
     );
   }));
 
-test("whatever fails, an update never takes more pods away than may be missing, nor adds more than the surge", async () => {
+test("an update stays within maxUnavailable and maxSurge, despite failures", async () => {
   const draw = new SeededRandom(11);
   for (let seed = 1; seed <= 12; seed++) {
     const names = Array.from({ length: draw.between(1, 6) }, (_, at) => `node-${at}`);

@@ -56,7 +56,7 @@ function cluster(sim: Simulation, readyAfterMs: () => number | undefined = () =>
   };
 }
 
-test("a deployment becomes available, with revision, hash label, conditions and events as Kubernetes has them", () =>
+test("a deployment becomes available, and its revision, hash label, conditions and events match Kubernetes", () =>
   simulate(1, async (sim) => {
     const { client, clock, rolledOut, pods, replicaSets, deployments, condition } = cluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
@@ -92,7 +92,7 @@ test("a deployment becomes available, with revision, hash label, conditions and 
     expect(said.filter((text) => text.startsWith("SuccessfulCreate: Created pod: web-"))).toHaveLength(3);
   }));
 
-test("once a rollout is done nothing is written any more", () =>
+test("nothing is written after a rollout has completed", () =>
   simulate(2, async (sim) => {
     const { client, clock, rolledOut, api } = cluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
@@ -103,7 +103,7 @@ test("once a rollout is done nothing is written any more", () =>
     expect(api.calls).toEqual([]);
   }));
 
-test("an image change rolls, undo goes back to the old ReplicaSet with a new revision, and history is kept to its limit", () =>
+test("an image change rolls out, a rollback renumbers the old ReplicaSet, and history is trimmed to its limit", () =>
   simulate(3, async (sim) => {
     const { client, clock, rolledOut, change, replicaSets, deployments } = cluster(sim);
     await client.create(deploymentKind, deploymentOf("web", { revisionHistoryLimit: 2 }));
@@ -132,7 +132,7 @@ test("an image change rolls, undo goes back to the old ReplicaSet with a new rev
     expect(back?.metadata.annotations?.["deployment.kubernetes.io/revision-history"]).toBe("4");
   }));
 
-test("the revision follows that of a ReplicaSet which is adopted, also beyond what a number holds exactly", () =>
+test("the revision follows an adopted ReplicaSet's, even beyond the safe integer range", () =>
   simulate(4, async (sim) => {
     const { client, deployments, rolledOut } = cluster(sim);
     const { metadata, spec } = deploymentOf("web", { replicas: 1 });
@@ -152,7 +152,7 @@ test("the revision follows that of a ReplicaSet which is adopted, also beyond wh
     expect(annotations?.["deployment.kubernetes.io/revision"]).toBe("3546343826724305833");
   }));
 
-test("a rolling update never has too few available or too many pods, whatever the pods' delays", async () => {
+test("a rolling update stays within maxUnavailable and maxSurge, however long pods take to start", async () => {
   const draw = new SeededRandom(99);
   for (let run = 0; run < 25; run++) {
     const replicas = draw.between(1, 8);
@@ -185,7 +185,7 @@ test("a rolling update never has too few available or too many pods, whatever th
   }
 }, 120_000);
 
-test("Recreate ends every old pod before the first new one is made", () =>
+test("Recreate removes all old pods before it creates a new one", () =>
   simulate(4, async (sim) => {
     const { client, rolledOut, change, pods } = cluster(sim);
     await client.create(deploymentKind, deploymentOf("web", { strategy: { type: "Recreate" } }));
@@ -234,7 +234,7 @@ test("a paused deployment does not roll but scales, and rolls when it is resumed
     expect(condition("Progressing")).toMatchObject({ status: "True", reason: "NewReplicaSetAvailable" });
   }));
 
-test("a rollout that does not get on is said to have failed after its deadline, and recovers", () =>
+test("a stalled rollout fails after its progress deadline, and can recover", () =>
   simulate(6, async (sim) => {
     let ready = true;
     const { client, clock, rolledOut, change, pods, condition } = cluster(sim, () => (ready ? 1000 : undefined));
@@ -257,7 +257,7 @@ test("a rollout that does not get on is said to have failed after its deadline, 
     expect(condition("Progressing")).toMatchObject({ status: "True", reason: "NewReplicaSetAvailable" });
   }));
 
-test("scaling in the middle of a rollout keeps the proportions and ends with the wanted number", () =>
+test("scaling during a rollout is proportional, and ends at the desired replica count", () =>
   simulate(7, async (sim) => {
     let ready = true;
     const { client, clock, rolledOut, change, replicaSets } = cluster(sim, () => (ready ? 1000 : undefined));
@@ -312,7 +312,7 @@ test("a ReplicaSet adopts matching orphans, releases what no longer matches, and
     );
   }));
 
-test("pods that cannot be created are tried one at a time, and the reason stands in both statuses until it is over", () =>
+test("failing pod creations are retried one at a time, and both statuses show ReplicaFailure until they succeed", () =>
   simulate(13, async (sim) => {
     const { client, clock, rolledOut, api, condition, replicaSets } = cluster(sim);
     let attempts = 0;
@@ -333,7 +333,7 @@ test("pods that cannot be created are tried one at a time, and the reason stands
     expect(condition("ReplicaFailure")).toBeUndefined();
   }));
 
-test("a name that is taken by another's ReplicaSet is left alone, and another name is found", () =>
+test("if another ReplicaSet has the name, it is not modified and a different name is used", () =>
   simulate(14, async (sim) => {
     const { client, rolledOut, replicaSets, status } = cluster(sim);
     const wanted = deploymentOf("web");

@@ -70,7 +70,7 @@ async function withJob(
 const exits = (code: (pod: ObservedPod) => number) => (pod: ObservedPod) => ({ afterMs: 1000, code: code(pod) });
 
 describe("a Job", () => {
-  test("is complete when its pod has succeeded, and its pod is let go of", async () => {
+  test("completes when its pod succeeds, and removes the pod's finalizer", async () => {
     await withJob(
       jobOf(),
       exits(() => 0),
@@ -88,7 +88,7 @@ describe("a Job", () => {
     );
   });
 
-  test("tries again with growing pauses, and gives up beyond its back-off limit", async () => {
+  test("retries with exponential back-off, and fails when it exceeds backoffLimit", async () => {
     await withJob(
       jobOf({ backoffLimit: 3 }),
       exits(() => 1),
@@ -114,7 +114,7 @@ describe("a Job", () => {
     );
   });
 
-  test("with indexes has a pod for each, which knows its own", async () => {
+  test("in Indexed mode creates one pod per index, and passes the index to it", async () => {
     await withJob(
       indexed(3, { parallelism: 2 }),
       exits(() => 0),
@@ -131,7 +131,7 @@ describe("a Job", () => {
     );
   });
 
-  test("with a limit for each index finishes the good ones and names the bad ones", async () => {
+  test("with backoffLimitPerIndex reports its completed and failed indexes", async () => {
     await withJob(
       indexed(4, { backoffLimitPerIndex: 1, backoffLimit: 2 ** 31 - 1 }),
       exits((pod) => indexOf(pod) % 2),
@@ -148,7 +148,7 @@ describe("a Job", () => {
     );
   });
 
-  test("does without its pods while it is suspended, and does not hold that against it", async () => {
+  test("deletes its pods while suspended, without counting them as failures", async () => {
     await withJob(jobOf({ backoffLimit: 0 }), undefined, async ({ api, client }, until) => {
       await until("running", ({ status }) => status.ready === 1);
       const suspend = (value: boolean) =>
@@ -167,7 +167,7 @@ describe("a Job", () => {
     });
   });
 
-  test("that stops at a failed index names no other one that it ended", async () => {
+  test("that exceeds maxFailedIndexes does not list the indexes of the pods it deletes as failed", async () => {
     const exit = (pod: ObservedPod) => (indexOf(pod) === 0 ? { afterMs: 1000, code: 1 } : undefined);
     const limits = { backoffLimitPerIndex: 0, maxFailedIndexes: 0, backoffLimit: 2 ** 31 - 1 };
     await withJob(indexed(3, limits), exit, async ({ api }, until) => {
@@ -178,7 +178,7 @@ describe("a Job", () => {
     });
   });
 
-  test("that has succeeded by its policy ends the other pods, and does not take them for failures", async () => {
+  test("that meets its success policy deletes the other pods without counting them as failures", async () => {
     const successPolicy = { rules: [{ succeededIndexes: "1" }] };
     const exit = (pod: ObservedPod) => (indexOf(pod) === 1 ? { afterMs: 1000, code: 0 } : undefined);
     await withJob(indexed(3, { successPolicy, backoffLimit: 0 }), exit, async ({ api }, until) => {
@@ -191,7 +191,7 @@ describe("a Job", () => {
     });
   });
 
-  test("that took too long has failed, and its pods are ended", async () => {
+  test("that exceeds its deadline fails, and its pods are deleted", async () => {
     await withJob(jobOf({ activeDeadlineSeconds: 60n as never }), undefined, async ({ api }, until) => {
       await until("failed", isFinished);
       const [job] = api.stored(jobKind);
@@ -200,7 +200,7 @@ describe("a Job", () => {
     });
   });
 
-  test("goes away with the time that it was given after its end", async () => {
+  test("is deleted after ttlSecondsAfterFinished", async () => {
     await withJob(
       jobOf({ ttlSecondsAfterFinished: 100 }),
       exits(() => 0),
@@ -214,7 +214,7 @@ describe("a Job", () => {
     );
   });
 
-  test("keeps its verdict when the leader changes while its pods are ended", async () => {
+  test("keeps its outcome if the leader changes while its pods are being deleted", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       await simulate(seed, async (sim) => {
         const cluster = testCluster(sim);
@@ -236,7 +236,7 @@ describe("a Job", () => {
     }
   });
 
-  test("that somebody else manages is left alone", async () => {
+  test("that another controller manages is ignored", async () => {
     await withJob(
       jobOf({ managedBy: "example.com/queue" }),
       exits(() => 0),
@@ -249,7 +249,7 @@ describe("a Job", () => {
   });
 });
 
-test("with failing requests, broken watches and changing leaders no index succeeds twice, and every pod counts once", async () => {
+test("no index succeeds twice and every pod is counted once, despite failed requests, dropped watches and leader changes", async () => {
   for (let seed = 1; seed <= 20; seed++) {
     await simulate(seed, async (sim) => {
       const { clock, random } = sim;
@@ -295,7 +295,7 @@ test("with failing requests, broken watches and changing leaders no index succee
   }
 }, 120_000);
 
-test("a Job whose pod was adopted counts it, and a pod that lost its labels is replaced", async () => {
+test("a Job releases and replaces a pod that loses its labels, and adopts it when they are restored", async () => {
   await withJob(jobOf(), undefined, async ({ api, client, clock }, until) => {
     await until("running", ({ status }) => status.ready === 1);
     const [pod] = api.stored(podKind);

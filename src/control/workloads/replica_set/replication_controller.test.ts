@@ -6,7 +6,7 @@ import { runFakeNode, testCluster } from "../../cluster.test_support.ts";
 import { isPodActive } from "../../pod_state.ts";
 import { runReplicationController } from "./replication_controller.ts";
 
-test("a ReplicationController takes over a pod that matches, lets it go when it does not, and keeps its number", () =>
+test("a ReplicationController adopts a matching pod, releases it when its labels change, and maintains its replica count", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;

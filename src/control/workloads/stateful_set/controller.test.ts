@@ -71,7 +71,7 @@ const image = (tag: number) => (spec: NonNullable<StatefulSet["spec"]>) => {
   for (const container of spec.template.spec?.containers ?? []) container.image = `nginx:${tag}`;
 };
 
-test("pods come one after the other, each with its name, labels and claim, and events and status are Kubernetes'", () =>
+test("pods are created in order with their names, labels and claims, and events and status match Kubernetes", () =>
   simulate(1, async (sim) => {
     const { client, clock, pods, rolledOut, status, api } = cluster(sim);
     const tooEarly: string[] = [];
@@ -123,7 +123,7 @@ test("pods come one after the other, each with its name, labels and claim, and e
     expect(api.calls).toEqual([]);
   }));
 
-test("an update goes from the highest number down to the partition, and a pod below it that is lost comes back as it was", () =>
+test("an update proceeds from the highest ordinal down to the partition, and a pod below it is re-created at the old revision", () =>
   simulate(2, async (sim) => {
     const { client, clock, pods, rolledOut, change, images, status } = cluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db"));
@@ -148,7 +148,7 @@ test("an update goes from the highest number down to the partition, and a pod be
     expect(images()).toEqual(["nginx:2", "nginx:2", "nginx:2"]);
   }));
 
-test("with OnDelete a pod has the new version only after somebody deleted it", () =>
+test("with OnDelete, a pod is updated only after it is deleted", () =>
   simulate(3, async (sim) => {
     const { client, clock, rolledOut, change, images } = cluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { updateStrategy: { type: "OnDelete" } }));
@@ -166,7 +166,7 @@ test("with OnDelete a pod has the new version only after somebody deleted it", (
     expect(images()).toEqual(["nginx:2", "nginx:2", "nginx:2"]);
   }));
 
-test("history keeps to its limit, and a template of the past is its old revision with a new number", () =>
+test("history is trimmed to its limit, and a rollback renumbers the old revision", () =>
   simulate(4, async (sim) => {
     const { client, clock, rolledOut, change, api } = cluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { replicas: 1, revisionHistoryLimit: 2 }));
@@ -188,7 +188,7 @@ test("history keeps to its limit, and a template of the past is its old revision
     expect(revisions()).toEqual(["4 nginx:4", "5 nginx:5", "6 nginx:3"]);
   }));
 
-test("a name that another revision has is gone round, and the collision is counted", () =>
+test("a revision name collision is counted, and another name is used", () =>
   simulate(5, async (sim) => {
     const { client, rolledOut, status, api } = cluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { replicas: 1 }));
@@ -205,7 +205,7 @@ test("a name that another revision has is gone round, and the collision is count
     expect(status()?.currentRevision).not.toBe(name);
   }));
 
-test("scaling down ends the highest number first, and claims stay or go by the retention policy", async () => {
+test("scaling down deletes the highest ordinal first, and claims follow the retention policy", async () => {
   for (const whenScaled of ["Retain", "Delete"])
     for (const whenDeleted of ["Retain", "Delete"])
       await simulate(6, async (sim) => {
@@ -240,7 +240,7 @@ test("scaling down ends the highest number first, and claims stay or go by the r
       });
 });
 
-test("numbers begin at the start ordinal, and moving it moves the pods", () =>
+test("ordinals begin at ordinals.start, and changing it replaces pods", () =>
   simulate(7, async (sim) => {
     const { client, clock, rolledOut, change, names } = cluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { replicas: 2, ordinals: { start: 5 } }));
@@ -253,7 +253,7 @@ test("numbers begin at the start ordinal, and moving it moves the pods", () =>
     expect(names()).toEqual(["db-6", "db-7"]);
   }));
 
-test("a pod that has ended is replaced, in order and in parallel", async () => {
+test("a terminated pod is replaced under both pod management policies", async () => {
   for (const podManagementPolicy of ["OrderedReady", "Parallel"])
     for (const phase of ["Failed", "Succeeded"])
       await simulate(8, async (sim) => {
@@ -268,7 +268,7 @@ test("a pod that has ended is replaced, in order and in parallel", async () => {
       });
 });
 
-test("a pod on a node that is silent is not replaced, however long that takes, until a person forces it", () =>
+test("a pod on an unreachable node is not replaced until it is force-deleted", () =>
   simulate(9, async (sim) => {
     const silent = new Set<string>();
     const { client, clock, rolledOut, pods } = cluster(sim, { silent });
@@ -285,7 +285,7 @@ test("a pod on a node that is silent is not replaced, however long that takes, u
     expect(pods.get("default", "db-1")?.metadata.uid).not.toBe(uid);
   }));
 
-test("a version that never gets ready stops an ordered rollout at its first pod, which somebody has to delete after the way back", () =>
+test("a revision that never becomes ready stops an ordered rollout, and its pod must be deleted after the rollback", () =>
   simulate(10, async (sim) => {
     const isGood = (pod: ObservedPod) => pod.spec.containers[0]?.image !== "nginx:2";
     const { client, clock, rolledOut, change, images } = cluster(sim, {
@@ -304,7 +304,7 @@ test("a version that never gets ready stops an ordered rollout at its first pod,
     expect(images()).toEqual(["nginx:1", "nginx:1", "nginx:1"]);
   }));
 
-test("whatever fails, an update never takes more pods away than may be missing, and all is as wanted in the end", async () => {
+test("an update never exceeds maxUnavailable and eventually completes, despite failures", async () => {
   const draw = new SeededRandom(7);
   for (let seed = 1; seed <= 12; seed++) {
     const replicas = draw.between(1, 6);
