@@ -19,8 +19,8 @@ export function wantsUpgrade({ headers }: Request): boolean {
 }
 
 export function withoutHopByHop(headers: Headers): void {
-  const named = (headers.get("connection") ?? "").split(",").map((word) => word.trim());
-  for (const name of [...hopByHop, ...named]) if (/^[\w-]+$/.test(name)) headers.delete(name);
+  const connectionOptions = (headers.get("connection") ?? "").split(",").map((token) => token.trim());
+  for (const name of [...hopByHop, ...connectionOptions]) if (/^[\w-]+$/.test(name)) headers.delete(name);
 }
 
 /** Copies data in both directions until both have ended or one fails. */

@@ -53,7 +53,7 @@ export interface ProtocolSwitch {
 }
 
 /** A character that is not valid in a header value. */
-const between = "\u001f";
+const valueSeparator = "\u001f";
 
 /**
  * Joins the values of a repeated header for storage in Headers. Headers itself would join them with commas, which a
@@ -61,12 +61,12 @@ const between = "\u001f";
  * repeated `Impersonate-` headers to the handler in this form.
  */
 export function joinHeaderValues(values: readonly string[]): string {
-  return values.join(between);
+  return values.join(valueSeparator);
 }
 
 /** Returns an empty list if the header is absent. */
 export function splitHeaderValues(header: string | null): readonly string[] {
-  return header === null ? [] : header.split(between);
+  return header === null ? [] : header.split(valueSeparator);
 }
 
 /** For servers: adds a received header. `name` must be in lower case. */
@@ -78,7 +78,7 @@ export function addHeader(headers: Headers, name: string, value: string): void {
 
 /** For clients: converts a value for node:http, which sends an array as repeated headers. */
 export function toNodeHeader(value: string): string | string[] {
-  return value.includes(between) ? value.split(between) : value;
+  return value.includes(valueSeparator) ? value.split(valueSeparator) : value;
 }
 
 export interface HttpHandler {
@@ -87,8 +87,8 @@ export interface HttpHandler {
   upgrade(request: Request, peer: Peer): Promise<WebSocketAccept | ProtocolSwitch | Response>;
 }
 
-const written = new WeakMap<Response, () => void>();
-const cuts = new WeakMap<Response, () => void>();
+const writtenCallbacks = new WeakMap<Response, () => void>();
+const aborters = new WeakMap<Response, () => void>();
 const receivedBodies = new WeakMap<Request, Uint8Array>();
 
 /** For servers: the request's complete body has arrived, and has the length that the client declared. */
@@ -103,24 +103,24 @@ export function receivedBody(request: Request): Uint8Array | undefined {
 
 /** Calls `callback` when the response is fully written or the client disconnects. Replaces an earlier callback. */
 export function whenWritten(response: Response, callback: () => void): void {
-  written.set(response, callback);
+  writtenCallbacks.set(response, callback);
 }
 
 /** For servers: reports that the response is fully written or abandoned. */
 export function notifyWritten(response: Response): void {
-  written.get(response)?.();
-  written.delete(response);
-  cuts.delete(response);
+  writtenCallbacks.get(response)?.();
+  writtenCallbacks.delete(response);
+  aborters.delete(response);
 }
 
 /** For servers: registers the function that `abortResponse` calls. Call this before writing the response. */
-export function setResponseAborter(response: Response, cut: () => void): void {
-  cuts.set(response, cut);
+export function setResponseAborter(response: Response, abort: () => void): void {
+  aborters.set(response, abort);
 }
 
 /** Aborts a response whose client has stopped reading. Over HTTP/2, the client's other requests are not affected. */
 export function abortResponse(response: Response): void {
-  cuts.get(response)?.();
+  aborters.get(response)?.();
 }
 
 export interface ListenOptions {

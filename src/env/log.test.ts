@@ -6,9 +6,9 @@ test("an error is described with its causes, without repeating any", () => {
   expect(describeError(new Error("Cannot read the keys", { cause }))).toBe(
     "Cannot read the keys: connect ECONNREFUSED 192.0.2.7:2379",
   );
-  const told = new Error(`Cannot connect: ${cause.message}`, { cause });
-  expect(describeError(told)).toBe("Cannot connect: connect ECONNREFUSED 192.0.2.7:2379");
-  expect(describeError(new Error(`Cannot start: ${told.message}`, { cause: told }))).toBe(
+  const wrapped = new Error(`Cannot connect: ${cause.message}`, { cause });
+  expect(describeError(wrapped)).toBe("Cannot connect: connect ECONNREFUSED 192.0.2.7:2379");
+  expect(describeError(new Error(`Cannot start: ${wrapped.message}`, { cause: wrapped }))).toBe(
     "Cannot start: Cannot connect: connect ECONNREFUSED 192.0.2.7:2379",
   );
   expect(describeError("text")).toBe("text");

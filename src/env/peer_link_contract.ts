@@ -27,11 +27,11 @@ class Process {
   readonly events: string[] = [];
   readonly frames: Uint8Array[] = [];
   clusterId: bigint | undefined = 7n;
-  readonly #under: PeerLinkUnderTest;
+  readonly #subject: PeerLinkUnderTest;
   #network: PeerNetwork | undefined;
 
-  constructor(under: PeerLinkUnderTest, identity: PeerIdentity) {
-    this.#under = under;
+  constructor(subject: PeerLinkUnderTest, identity: PeerIdentity) {
+    this.#subject = subject;
     this.identity = identity;
   }
 
@@ -50,7 +50,7 @@ class Process {
 
   async open(listens = true, port = 0): Promise<void> {
     this.events.length = 0;
-    const opening = this.#under.link.open(
+    const opening = this.#subject.link.open(
       {
         listen: listens ? { address: "127.0.0.1", port } : undefined,
         identity: this.identity,
@@ -64,7 +64,7 @@ class Process {
         disconnected: () => void this.events.push("disconnected"),
       },
     );
-    this.#network = await this.#under.complete(opening);
+    this.#network = await this.#subject.complete(opening);
   }
 
   admit(...others: readonly Process[]): this {
@@ -72,7 +72,7 @@ class Process {
     return this;
   }
 
-  seek(other: Process, ...addresses: readonly string[]): void {
+  dial(other: Process, ...addresses: readonly string[]): void {
     this.network.setPeers([{ publicKey: other.key, addresses }]);
   }
 
@@ -82,34 +82,34 @@ class Process {
 
   async close(): Promise<void> {
     const closing = this.#network?.close();
-    if (closing !== undefined) await this.#under.complete(closing);
+    if (closing !== undefined) await this.#subject.complete(closing);
   }
 }
 
-export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnderTest>): void {
+export function peerLinkContract(name: string, createSubject: () => Promise<PeerLinkUnderTest>): void {
   describe(`${name} meets the PeerLink contract`, () => {
-    let under: PeerLinkUnderTest;
+    let subject: PeerLinkUnderTest;
     let processes: Process[];
     let a: Process;
     let b: Process;
 
     const newProcess = async (name: string) => {
-      const process = new Process(under, await under.identity(name));
+      const process = new Process(subject, await subject.identity(name));
       processes.push(process);
       return process;
     };
     const haveConnected = (...all: readonly Process[]) =>
-      under.until(() => all.every(({ events }) => events.at(-1) === "connected"), "the connections");
+      subject.until(() => all.every(({ events }) => events.at(-1) === "connected"), "the connections");
     /** Both listen and admit each other; the first dials. */
     const connect = async () => {
       await a.admit(b).open();
       await b.admit(a).open();
-      a.seek(b, b.address);
+      a.dial(b, b.address);
       await haveConnected(a, b);
     };
 
     beforeEach(async () => {
-      under = await make();
+      subject = await createSubject();
       processes = [];
       [a, b] = [await newProcess("a"), await newProcess("b")];
     });
@@ -123,7 +123,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
         expect(a.network.send(b.key, numbered(number, 8 + (number % 3000)))).toBe(true);
         expect(b.network.send(a.key, numbered(number, 8))).toBe(true);
       }
-      await under.until(() => a.frames.length === 1000 && b.frames.length === 1000, "the frames");
+      await subject.until(() => a.frames.length === 1000 && b.frames.length === 1000, "the frames");
       expect(b.frames.map(numberOf)).toEqual(Array.from({ length: 1000 }, (_, number) => number));
       expect(b.frames.map(({ length }) => length)).toEqual(
         Array.from({ length: 1000 }, (_, number) => 8 + (number % 3000)),
@@ -137,7 +137,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       await connect();
       a.network.send(b.key, new Uint8Array(0));
       a.network.send(b.key, new Uint8Array(maxFrameBytes).fill(7));
-      await under.until(() => b.frames.length === 2, "the frames");
+      await subject.until(() => b.frames.length === 2, "the frames");
       expect(b.frames.map(({ length }) => length)).toEqual([0, maxFrameBytes]);
       expect(b.frames[1]?.every((byte) => byte === 7)).toBe(true);
       expect(() => a.network.send(b.key, new Uint8Array(maxFrameBytes + 1))).toThrow(RangeError);
@@ -148,29 +148,29 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       const frame = numbered(1);
       a.network.send(b.key, frame);
       frame.fill(0xff);
-      await under.until(() => b.frames.length === 1, "the frame");
+      await subject.until(() => b.frames.length === 1, "the frame");
       expect(numberOf(b.frames[0])).toBe(1);
     });
 
     test("frames beyond the queue limit are rejected, and accepted frames arrive", async () => {
       await connect();
       const frame = new Uint8Array(1 << 20);
-      let taken = 0;
-      while (a.network.send(b.key, numbered(taken, frame.length))) {
-        taken++;
-        if (taken > 100) throw new Error("nothing bounds the queue");
+      let accepted = 0;
+      while (a.network.send(b.key, numbered(accepted, frame.length))) {
+        accepted++;
+        if (accepted > 100) throw new Error("nothing bounds the queue");
       }
-      expect(taken).toBeGreaterThanOrEqual(maxQueuedBytes / frame.length - 1);
+      expect(accepted).toBeGreaterThanOrEqual(maxQueuedBytes / frame.length - 1);
       expect(a.network.queuedBytes(b.key)).toBeLessThanOrEqual(maxQueuedBytes);
-      await under.until(() => b.frames.length === taken, "the frames");
-      expect(b.frames.map(numberOf)).toEqual(Array.from({ length: taken }, (_, number) => number));
+      await subject.until(() => b.frames.length === accepted, "the frames");
+      expect(b.frames.map(numberOf)).toEqual(Array.from({ length: accepted }, (_, number) => number));
       expect(a.network.send(b.key, frame)).toBe(true);
     });
 
     test("nothing is sent to a peer that is not connected", async () => {
       await a.admit(b).open();
       expect(a.network.send(b.key, numbered(1))).toBe(false);
-      a.seek(b, "127.0.0.1:1");
+      a.dial(b, "127.0.0.1:1");
       expect(a.network.send(b.key, numbered(1))).toBe(false);
       expect(a.network.queuedBytes(b.key)).toBe(0);
       expect(a.network.status()).toMatchObject([{ publicKey: b.key, connected: false, address: undefined }]);
@@ -180,26 +180,26 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       await a.admit(b).open(false);
       await b.admit(a).open();
       expect(a.network.port).toBe(0);
-      b.seek(a);
-      a.seek(b, b.address);
+      b.dial(a);
+      a.dial(b, b.address);
       await haveConnected(a, b);
       b.network.send(a.key, numbered(5));
-      await under.until(() => a.frames.length === 1, "the frame");
+      await subject.until(() => a.frames.length === 1, "the frame");
       expect(numberOf(a.frames[0])).toBe(5);
     });
 
     test("simultaneous dials result in one connection, and no frame is lost or duplicated", async () => {
       await a.admit(b).open();
       await b.admit(a).open();
-      a.seek(b, b.address);
-      b.seek(a, a.address);
+      a.dial(b, b.address);
+      b.dial(a, a.address);
       const sent = { a: 0, b: 0 };
-      await under.until(() => {
+      await subject.until(() => {
         if (a.network.send(b.key, numbered(sent.a))) sent.a++;
         if (b.network.send(a.key, numbered(sent.b))) sent.b++;
         return sent.a >= 200 && sent.b >= 200;
       }, "sending");
-      await under.until(() => a.frames.length === sent.b && b.frames.length === sent.a, "the frames");
+      await subject.until(() => a.frames.length === sent.b && b.frames.length === sent.a, "the frames");
       expect(a.frames.map(numberOf)).toEqual(Array.from({ length: sent.b }, (_, number) => number));
       expect(b.frames.map(numberOf)).toEqual(Array.from({ length: sent.a }, (_, number) => number));
       expect([a.events, b.events]).toEqual([["connected"], ["connected"]]);
@@ -217,13 +217,13 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       await haveConnected(c);
       expect(a.isConnectedTo(b)).toBe(false);
       expect(b.events).toEqual([]);
-      const refusing = () => a.network.status().flatMap(({ publicKey, refuses }) => (refuses ? [publicKey] : []));
-      await under.until(() => refusing().length > 0, "the refusal");
-      expect(refusing()).toEqual([b.key]);
+      const rejectingPeers = () => a.network.status().flatMap(({ publicKey, refuses }) => (refuses ? [publicKey] : []));
+      await subject.until(() => rejectingPeers().length > 0, "the refusal");
+      expect(rejectingPeers()).toEqual([b.key]);
       b.admit(a);
       await haveConnected(b);
-      await under.until(() => a.isConnectedTo(b), "the connection");
-      expect(refusing()).toEqual([]);
+      await subject.until(() => a.isConnectedTo(b), "the connection");
+      expect(rejectingPeers()).toEqual([]);
     });
 
     test("a connection whose key is no longer admitted is closed and delivers no more frames", async () => {
@@ -233,7 +233,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       a.network.setPeers([]);
       expect(a.network.send(b.key, numbered(1))).toBe(false);
       expect(a.events).toEqual(["connected"]);
-      await under.until(() => a.events.length > 1 && b.events.length > 1, "the end of the connection");
+      await subject.until(() => a.events.length > 1 && b.events.length > 1, "the end of the connection");
       expect([a.events, b.events]).toEqual([
         ["connected", "disconnected"],
         ["connected", "disconnected"],
@@ -251,7 +251,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       ]);
       await haveConnected(c);
       b.network.send(a.key, numbered(3));
-      await under.until(() => a.frames.length === 1, "the frame");
+      await subject.until(() => a.frames.length === 1, "the frame");
       expect(b.events).toEqual(["connected"]);
       const known = a.network.status().map(({ publicKey, connected }) => [publicKey, connected]);
       expect(known).toEqual([b.key, c.key].sort().map((key) => [key, true]));
@@ -264,8 +264,8 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       await b.admit(a).open();
       c.clusterId = undefined;
       await c.admit(a).open();
-      b.seek(a, a.address);
-      c.seek(a, a.address);
+      b.dial(a, a.address);
+      c.dial(a, a.address);
       await haveConnected(a, c);
       expect([b.events, a.events]).toEqual([[], ["connected"]]);
       b.clusterId = 7n;
@@ -281,11 +281,11 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
         { publicKey: b.key, addresses: [c.address] },
         { publicKey: c.key, addresses: [] },
       ]);
-      c.seek(a, a.address);
+      c.dial(a, a.address);
       await haveConnected(a, c);
       expect(a.isConnectedTo(b)).toBe(false);
       a.network.send(c.key, numbered(2));
-      await under.until(() => c.frames.length === 1, "the frame");
+      await subject.until(() => c.frames.length === 1, "the frame");
       expect(b.events).toEqual([]);
       expect(a.events).toEqual(["connected"]);
     });
@@ -293,7 +293,7 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
     test("the next address is tried if one is unreachable", async () => {
       await a.admit(b).open();
       await b.admit(a).open();
-      a.seek(b, "127.0.0.1:1", "127.0.0.1:2", b.address);
+      a.dial(b, "127.0.0.1:1", "127.0.0.1:2", b.address);
       await haveConnected(a, b);
       expect(a.network.status()).toMatchObject([{ connected: true, address: b.address, build: "0.0.7" }]);
     });
@@ -302,13 +302,13 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       await connect();
       b.network.send(a.key, numbered(1));
       await b.close();
-      await under.until(() => a.events.length === 2, "the end of the connection");
+      await subject.until(() => a.events.length === 2, "the end of the connection");
       expect(a.frames.map(numberOf)).toEqual([1]);
       await b.open();
-      b.seek(a, a.address);
+      b.dial(a, a.address);
       await haveConnected(a, b);
       b.network.send(a.key, numbered(2));
-      await under.until(() => a.frames.length === 2, "the frame");
+      await subject.until(() => a.frames.length === 2, "the frame");
       expect(a.events).toEqual(["connected", "disconnected", "connected"]);
     });
 
@@ -316,11 +316,11 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       await connect();
       const { port } = b.network;
       await b.close();
-      await under.until(() => a.events.length === 2, "the end of the connection");
+      await subject.until(() => a.events.length === 2, "the end of the connection");
       await b.open(true, port);
       await haveConnected(a, b);
       expect(a.network.send(b.key, numbered(9))).toBe(true);
-      await under.until(() => b.frames.length === 1, "the frame");
+      await subject.until(() => b.frames.length === 1, "the frame");
     });
 
     test("a closed link reports no events, sends nothing and releases its port", async () => {
@@ -329,16 +329,16 @@ export function peerLinkContract(name: string, make: () => Promise<PeerLinkUnder
       await a.close();
       expect(old.send(b.key, numbered(1))).toBe(false);
       old.setPeers([{ publicKey: b.key, addresses: [b.address] }]);
-      await under.until(() => b.events.length === 2, "the end of the connection");
+      await subject.until(() => b.events.length === 2, "the end of the connection");
       expect(a.events).toEqual(["connected"]);
       await a.open(true, old.port);
-      let refusal = "it opened";
+      let failure = "it opened";
       try {
         await b.open(true, old.port);
       } catch (error) {
-        refusal = String(error);
+        failure = String(error);
       }
-      expect(refusal).toContain(`Cannot listen on 127.0.0.1:${old.port}`);
+      expect(failure).toContain(`Cannot listen on 127.0.0.1:${old.port}`);
     });
   });
 }

@@ -60,13 +60,13 @@ export interface SigningOptions {
 export interface Pki {
   /** notBefore is far in the past, so the CA stays valid if a clock that is ahead is corrected later. */
   createCa(commonName: string, validDays: number): Promise<KeyPair>;
-  issue(authority: KeyPair, request: CertificateRequest): Promise<KeyPair>;
+  issue(ca: KeyPair, request: CertificateRequest): Promise<KeyPair>;
   /** A new private key, PEM. */
   createKey(): Promise<string>;
   /** The subject public key info of a private key, PEM. */
   publicKeyOf(privateKeyPem: string): Promise<string>;
   /** Issues a PEM certificate for an existing public key. Rejects if the key cannot be parsed. */
-  issueForKey(authority: KeyPair, publicKeyPem: string, request: CertificateRequest): Promise<string>;
+  issueForKey(ca: KeyPair, publicKeyPem: string, request: CertificateRequest): Promise<string>;
   /** Creates a member's peer certificate. It is self-signed and valid from 1970 to 9999, so clocks do not matter. */
   createPeerIdentity(commonName: string): Promise<PeerIdentity>;
   inspect(certificatePem: string): Promise<CertificateInfo>;
@@ -77,7 +77,7 @@ export interface Pki {
   /** Rejects if the request cannot be parsed or its signature is invalid. */
   readRequest(requestPem: string): Promise<RequestedNames>;
   /** Issues a PEM certificate with the subject, names and key of a request that `readRequest` has verified. */
-  certify(authority: KeyPair, requestPem: string, certification: SigningOptions): Promise<string>;
+  certify(ca: KeyPair, requestPem: string, options: SigningOptions): Promise<string>;
   /** Whether the CA signed the certificate. False if either cannot be parsed. */
   isIssuedBy(certificatePem: string, caPem: string): Promise<boolean>;
   /** Whether the private key belongs to the certificate. False if either cannot be parsed. */

@@ -14,9 +14,9 @@ export const realDiffTool: DiffTool = {
       ] as const)
         directories.push(await writeDirectory(name, texts));
       return await new Promise((resolve, reject) => {
-        const program = spawn("/bin/sh", ["-c", `${command} "$1" "$2"`, "sh", ...directories], { stdio: "inherit" });
-        program.on("error", reject);
-        program.on("exit", (code) => resolve(code ?? 2));
+        const child = spawn("/bin/sh", ["-c", `${command} "$1" "$2"`, "sh", ...directories], { stdio: "inherit" });
+        child.on("error", reject);
+        child.on("exit", (code) => resolve(code ?? 2));
       });
     } finally {
       for (const directory of directories) await rm(directory, { recursive: true, force: true });

@@ -42,8 +42,8 @@ function asText(fields: LogFields): string {
   for (const [key, value] of Object.entries(fields)) {
     if (value === undefined) continue;
     const shown = plain(value);
-    const word = typeof shown === "string" ? shown : (JSON.stringify(shown) ?? "null");
-    text += ` ${key}=${/^[^\s"=]+$/.test(word) ? word : JSON.stringify(word)}`;
+    const formatted = typeof shown === "string" ? shown : (JSON.stringify(shown) ?? "null");
+    text += ` ${key}=${/^[^\s"=]+$/.test(formatted) ? formatted : JSON.stringify(formatted)}`;
   }
   return text;
 }

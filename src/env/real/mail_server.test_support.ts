@@ -28,58 +28,58 @@ export async function startMailServer(identity: Identity, startsEncrypted: boole
     new TLSSocket(socket, { isServer: true, secureContext: createSecureContext(identity) });
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
-    talk(startsEncrypted ? secure(socket) : socket, startsEncrypted, true);
+    serve(startsEncrypted ? secure(socket) : socket, startsEncrypted, true);
   });
 
-  const talk = (socket: Socket, isEncrypted: boolean, greets: boolean) => {
+  const serve = (socket: Socket, isEncrypted: boolean, greets: boolean) => {
     let [from, signedInAs, text, pending] = ["", "", "", ""];
     let to: string[] = [];
     let isData = false;
-    const say = (line: string) => void socket.write(`${line}\r\n`);
-    const hear = (line: string) => {
+    const reply = (line: string) => void socket.write(`${line}\r\n`);
+    const handleLine = (line: string) => {
       if (isData) {
         if (line !== ".") text += `${line}\n`;
         else {
           isData = false;
           mails.push({ from, to, isEncrypted, signedInAs, text });
           [to, text] = [[], ""];
-          say("250 kept");
+          reply("250 kept");
         }
         return;
       }
-      const [word = "", argument = "", more = ""] = line.split(" ");
+      const [command = "", argument = "", more = ""] = line.split(" ");
       const address = /<(.*)>/.exec(line)?.[1] ?? "";
-      if (word === "EHLO") {
-        say("250-mail.example");
-        say(isEncrypted ? "250 AUTH PLAIN" : "250 STARTTLS");
-      } else if (word === "STARTTLS") {
-        say("220 go ahead");
+      if (command === "EHLO") {
+        reply("250-mail.example");
+        reply(isEncrypted ? "250 AUTH PLAIN" : "250 STARTTLS");
+      } else if (command === "STARTTLS") {
+        reply("220 go ahead");
         socket.removeAllListeners("data");
-        talk(secure(socket), true, false);
-      } else if (word === "AUTH" && argument === "PLAIN") {
+        serve(secure(socket), true, false);
+      } else if (command === "AUTH" && argument === "PLAIN") {
         signedInAs = Buffer.from(more, "base64").toString().slice(1).replace("\0", " ");
-        say("235 welcome");
-      } else if (word === "MAIL") {
+        reply("235 welcome");
+      } else if (command === "MAIL") {
         from = address;
-        say("250 ok");
-      } else if (word === "RCPT") {
+        reply("250 ok");
+      } else if (command === "RCPT") {
         to.push(address);
-        say("250 ok");
-      } else if (word === "DATA") {
+        reply("250 ok");
+      } else if (command === "DATA") {
         isData = true;
-        say("354 go on");
-      } else if (word === "QUIT") {
-        say("221 bye");
+        reply("354 go on");
+      } else if (command === "QUIT") {
+        reply("221 bye");
         socket.end();
-      } else say("250 ok");
+      } else reply("250 ok");
     };
     socket.on("error", () => undefined);
     socket.on("data", (bytes: Buffer) => {
       const lines = (pending + bytes.toString()).split("\r\n");
       pending = lines.pop() ?? "";
-      for (const line of lines) hear(line);
+      for (const line of lines) handleLine(line);
     });
-    if (greets) say("220 mail.example");
+    if (greets) reply("220 mail.example");
   };
 
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));

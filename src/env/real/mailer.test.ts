@@ -19,14 +19,14 @@ const mail = {
 };
 
 async function identity() {
-  const authority = await pki.createCa("mail-ca", 1);
+  const ca = await pki.createCa("mail-ca", 1);
   const names = { commonName: "mail", dnsNames: ["localhost"], ipAddresses: ["127.0.0.1"] };
-  const { certificatePem: cert, privateKeyPem: key } = await pki.issue(authority, {
+  const { certificatePem: cert, privateKeyPem: key } = await pki.issue(ca, {
     ...names,
     usages: ["server"],
     validDays: 1,
   });
-  return { cert, key, caPem: authority.certificatePem };
+  return { cert, key, caPem: ca.certificatePem };
 }
 
 for (const [scheme, startsEncrypted] of [

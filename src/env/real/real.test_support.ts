@@ -8,8 +8,8 @@ import { realRandom } from "./random.ts";
 export const pki = realPki(realClock, realRandom);
 
 /** Polls in real time. */
-export async function until(condition: () => boolean, what: string, limitMs = 15_000): Promise<void> {
-  const endMs = realClock.monotonicMs() + limitMs;
+export async function until(condition: () => boolean, what: string, timeoutMs = 15_000): Promise<void> {
+  const endMs = realClock.monotonicMs() + timeoutMs;
   while (!condition()) {
     if (realClock.monotonicMs() > endMs) throw new Error(`Waited in vain for ${what}`);
     await new Promise<void>((resolve) => realClock.schedule(1, resolve));

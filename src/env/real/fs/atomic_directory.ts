@@ -24,7 +24,7 @@ export interface DirectoryFile {
 }
 
 /** The symbolic link that applications watch for changes. The name is the same as in Kubernetes. */
-const current = "..data";
+const dataLink = "..data";
 
 /**
  * Atomically replaces the contents of `directory` with `files`, like the kubelet's AtomicWriter. The files are written
@@ -37,54 +37,54 @@ export async function writeDirectory(
   group?: number,
 ): Promise<void> {
   const wanted = new Map(files.map((file) => [file.path, file]));
-  const link = join(directory, current);
-  let shown = await readlink(link).catch(() => undefined);
-  if (shown === undefined || !(await holds(join(directory, shown), wanted))) {
+  const link = join(directory, dataLink);
+  let currentDirectory = await readlink(link).catch(() => undefined);
+  if (currentDirectory === undefined || !(await isUpToDate(join(directory, currentDirectory), wanted))) {
     // Named with a timestamp, as in Kubernetes: "..2026_11_23_22_05_00.x4f9Qz".
     const stamp = new Date(Date.now()).toISOString().slice(0, 19).replace(/[-T:]/g, "_");
-    const made = await mkdtemp(join(directory, `..${stamp}.`));
+    const created = await mkdtemp(join(directory, `..${stamp}.`));
     try {
-      await fill(made, wanted.values(), group);
+      await writeFiles(created, wanted.values(), group);
     } catch (error) {
       // Otherwise each attempt on a full disk would leave a directory behind.
-      await rm(made, { recursive: true, force: true });
+      await rm(created, { recursive: true, force: true });
       throw error;
     }
-    shown = relative(directory, made);
+    currentDirectory = relative(directory, created);
     const next = join(directory, "..next");
     await rm(next, { force: true });
-    await symlink(shown, next);
+    await symlink(currentDirectory, next);
     await rename(next, link);
   }
 
   // Runs even if the files were up to date, because a crash may have happened before the links were created.
   const names = new Set([...wanted.keys()].map((path) => path.split("/")[0] ?? path));
   for (const name of names) {
-    const place = join(directory, name);
-    const target = join(current, name);
-    if ((await readlink(place).catch(() => undefined)) === target) continue;
-    await rm(place, { recursive: true, force: true });
-    await symlink(target, place);
+    const entryPath = join(directory, name);
+    const target = join(dataLink, name);
+    if ((await readlink(entryPath).catch(() => undefined)) === target) continue;
+    await rm(entryPath, { recursive: true, force: true });
+    await symlink(target, entryPath);
   }
   for (const name of await readdir(directory))
-    if (name !== current && name !== shown && !names.has(name))
+    if (name !== dataLink && name !== currentDirectory && !names.has(name))
       await rm(join(directory, name), { recursive: true, force: true });
 }
 
-async function fill(directory: string, files: Iterable<DirectoryFile>, group: number | undefined): Promise<void> {
-  const own = async (path: string, mode: number, owner = -1) => {
+async function writeFiles(directory: string, files: Iterable<DirectoryFile>, group: number | undefined): Promise<void> {
+  const setPermissions = async (path: string, mode: number, owner = -1) => {
     if (group !== undefined || owner !== -1) await chown(path, owner, group ?? -1);
     await chmod(path, mode);
   };
-  await own(directory, 0o755);
+  await setPermissions(directory, 0o755);
   for (const { path, content, mode, owner } of files) {
     const target = join(directory, path);
-    for (const above of directoriesBetween(directory, target)) {
-      await mkdir(above, { recursive: true });
-      await own(above, 0o755);
+    for (const parent of directoriesBetween(directory, target)) {
+      await mkdir(parent, { recursive: true });
+      await setPermissions(parent, 0o755);
     }
     await writeFile(target, content);
-    await own(target, mode, owner);
+    await setPermissions(target, mode, owner);
   }
 }
 
@@ -94,16 +94,16 @@ function directoriesBetween(top: string, path: string): string[] {
   return directories;
 }
 
-async function holds(directory: string, wanted: ReadonlyMap<string, DirectoryFile>): Promise<boolean> {
+async function isUpToDate(directory: string, wanted: ReadonlyMap<string, DirectoryFile>): Promise<boolean> {
   try {
     const entries = await readdir(directory, { recursive: true, withFileTypes: true });
     if (entries.filter((entry) => entry.isFile()).length !== wanted.size) return false;
     for (const { path, content, mode, owner } of wanted.values()) {
-      const place = join(directory, path);
-      const found = await stat(place);
+      const entryPath = join(directory, path);
+      const found = await stat(entryPath);
       if ((found.mode & 0o7777) !== mode || found.size !== content.length) return false;
       if (owner !== undefined && found.uid !== owner) return false;
-      if (!(await readFile(place)).equals(content)) return false;
+      if (!(await readFile(entryPath)).equals(content)) return false;
     }
     return true;
   } catch {

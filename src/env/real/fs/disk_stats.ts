@@ -11,13 +11,13 @@ interface FileSystemStats {
 }
 
 /** One statfs call per path at a time, so that a hung network file system blocks only one thread. */
-const asked = new Map<string, Promise<FileSystemStats | undefined>>();
+const inFlight = new Map<string, Promise<FileSystemStats | undefined>>();
 const statfsTimeoutMs = 1000;
 
 function fileSystem(path: string): Promise<FileSystemStats | undefined> {
-  const known = asked.get(path);
-  if (known) return inTime(known);
-  const asking = statfs(path)
+  const pending = inFlight.get(path);
+  if (pending) return withTimeout(pending);
+  const request = statfs(path)
     .then(
       ({ bsize, blocks, bfree, bavail, files, ffree }) => ({
         sizeBytes: blocks * bsize,
@@ -28,17 +28,17 @@ function fileSystem(path: string): Promise<FileSystemStats | undefined> {
       }),
       () => undefined,
     )
-    .finally(() => asked.delete(path));
-  asked.set(path, asking);
-  return inTime(asking);
+    .finally(() => inFlight.delete(path));
+  inFlight.set(path, request);
+  return withTimeout(request);
 }
 
-function inTime<T>(answer: Promise<T>): Promise<T | undefined> {
+function withTimeout<T>(result: Promise<T>): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<undefined>((resolve) => {
+  const timeout = new Promise<undefined>((resolve) => {
     timer = setTimeout(() => resolve(undefined), statfsTimeoutMs);
   });
-  return Promise.race([answer, late]).finally(() => clearTimeout(timer));
+  return Promise.race([result, timeout]).finally(() => clearTimeout(timer));
 }
 
 /** Runs `du` with the lowest priority, because a directory may contain a million files. */

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { applyFsGroup } from "./group_ownership.ts";
 
-const of = (path: string) => {
+const groupAndMode = (path: string) => {
   const { gid, mode } = lstatSync(path);
   return `${gid} ${(mode & 0o7777).toString(8)}`;
 };
@@ -21,7 +21,7 @@ test("fsGroup is applied without following links, and lazy mode skips a volume w
     chmodSync(program ?? "", 0o500);
     symlinkSync(outside, join(volume, "link"));
     await applyFsGroup(volume, 4711, true);
-    expect([volume, inner, file, program].map((path) => of(path ?? ""))).toEqual([
+    expect([volume, inner, file, program].map((path) => groupAndMode(path ?? ""))).toEqual([
       "4711 2775",
       "4711 2770",
       "4711 664",
@@ -30,9 +30,9 @@ test("fsGroup is applied without following links, and lazy mode skips a volume w
     expect(statSync(outside).gid).toBe(0);
     writeFileSync(join(volume, "late"), "", { mode: 0o600 });
     await applyFsGroup(volume, 4711, true);
-    expect(of(join(volume, "late"))).toBe("4711 600");
+    expect(groupAndMode(join(volume, "late"))).toBe("4711 600");
     await applyFsGroup(volume, 4711, false);
-    expect(of(join(volume, "late"))).toBe("4711 660");
+    expect(groupAndMode(join(volume, "late"))).toBe("4711 660");
   } finally {
     rmSync(top, { recursive: true });
   }

@@ -2,9 +2,9 @@ import { chmod, lchown, lstat, opendir } from "node:fs/promises";
 import { join } from "node:path";
 
 const setGroupId = 0o2000;
-const groupOfFile = 0o660;
+const fileGroupBits = 0o660;
 /** With the setgid bit, new files inherit the directory's group. */
-const groupOfDirectory = setGroupId | 0o770;
+const directoryGroupBits = setGroupId | 0o770;
 
 /**
  * Applies an fsGroup: gives `group` ownership of `path` and its contents, with read and write access. With `lazily`
@@ -13,18 +13,18 @@ const groupOfDirectory = setGroupId | 0o770;
  */
 export async function applyFsGroup(path: string, group: number, lazily: boolean): Promise<void> {
   const { gid, mode } = await lstat(path);
-  if (lazily && gid === group && (mode & groupOfDirectory) === groupOfDirectory) return;
-  await give(path, group);
+  if (lazily && gid === group && (mode & directoryGroupBits) === directoryGroupBits) return;
+  await applyRecursively(path, group);
 }
 
 /** A directory is changed after its contents, so that an interrupted run is repeated even with `lazily`. */
-async function give(path: string, group: number): Promise<void> {
+async function applyRecursively(path: string, group: number): Promise<void> {
   const { gid, mode, ...found } = await lstat(path);
   const isDirectory = (mode & 0o170000) === 0o040000;
-  if (isDirectory) for await (const { name } of await opendir(path)) await give(join(path, name), group);
+  if (isDirectory) for await (const { name } of await opendir(path)) await applyRecursively(join(path, name), group);
   if (gid !== group) await lchown(path, found.uid, group);
   const isLink = (mode & 0o170000) === 0o120000;
-  const wanted = (mode & 0o7777) | (isDirectory ? groupOfDirectory : groupOfFile);
+  const wanted = (mode & 0o7777) | (isDirectory ? directoryGroupBits : fileGroupBits);
   // chown may have cleared the setuid and setgid bits.
   if (!isLink && (gid !== group || wanted !== (mode & 0o7777))) await chmod(path, wanted);
 }

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 
 /** A memory-backed directory comes first, so that a node can start on a full disk. */
 const directories = ["/dev/shm", "/run", tmpdir()];
-let made = 0;
+let fileCount = 0;
 
 /**
  * Calls `start` with the descriptor of an unlinked file that contains `text`, for a child's standard input. This
@@ -21,7 +21,7 @@ export function withInputFile<T>(text: string, start: (input: number) => T): T {
 function openInput(text: string): number {
   const failures: unknown[] = [];
   for (const directory of directories) {
-    const path = `${directory}/.wherry-input-${process.pid}-${made++}`;
+    const path = `${directory}/.wherry-input-${process.pid}-${fileCount++}`;
     try {
       writeFileSync(path, text, { flag: "wx", mode: 0o600 });
       try {

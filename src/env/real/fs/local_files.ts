@@ -33,14 +33,14 @@ export const realLocalFiles: LocalFiles = {
 };
 
 async function* walk(root: string, path: string): AsyncGenerator<LocalEntry> {
-  const whole = join(root, path);
-  const found = await lstat(whole);
+  const fullPath = join(root, path);
+  const found = await lstat(fullPath);
   const modifiedAt = Math.floor(found.mtimeMs / 1000);
-  const about = { path, mode: found.mode & 0o7777, modifiedAt, size: 0, read: () => Readable.from([]) };
-  if (found.isSymbolicLink()) yield { ...about, type: "symlink", target: await readlink(whole) };
-  else if (found.isFile()) yield { ...about, type: "file", size: found.size, read: () => createReadStream(whole) };
+  const header = { path, mode: found.mode & 0o7777, modifiedAt, size: 0, read: () => Readable.from([]) };
+  if (found.isSymbolicLink()) yield { ...header, type: "symlink", target: await readlink(fullPath) };
+  else if (found.isFile()) yield { ...header, type: "file", size: found.size, read: () => createReadStream(fullPath) };
   else if (found.isDirectory()) {
-    yield { ...about, type: "directory" };
-    for (const name of (await readdir(whole)).sort()) yield* walk(root, join(path, name));
+    yield { ...header, type: "directory" };
+    for (const name of (await readdir(fullPath)).sort()) yield* walk(root, join(path, name));
   }
 }

@@ -10,7 +10,7 @@ export interface MountPoint {
 }
 
 /** Mount tables escape a space as \040. */
-const plainPath = (field: string) =>
+const unescapePath = (field: string) =>
   field.replace(/\\([0-7]{3})/g, (_, octal) => String.fromCharCode(Number.parseInt(octal, 8)));
 
 /** In the order in which they were mounted. */
@@ -18,7 +18,7 @@ export async function mountPoints(): Promise<MountPoint[]> {
   const lines = (await readFile("/proc/self/mounts", "utf8")).trimEnd().split("\n");
   return lines.map((line) => {
     const [, path = "", type = "", options = ""] = line.split(" ");
-    return { path: plainPath(path), type, options: options.split(",") };
+    return { path: unescapePath(path), type, options: options.split(",") };
   });
 }
 
@@ -85,26 +85,26 @@ export async function mount(args: readonly string[], target: string): Promise<vo
 
 /** Whether the mount that contains `path` is shared. */
 export function isSharedMount(path: string): Promise<boolean> {
-  return isOfPeers(path, /^shared:/);
+  return hasPropagation(path, /^shared:/);
 }
 
 /** Whether the mount that contains `path` is shared or a slave, and so receives mount events. */
 export function isSharedOrSlaveMount(path: string): Promise<boolean> {
-  return isOfPeers(path, /^(shared|master):/);
+  return hasPropagation(path, /^(shared|master):/);
 }
 
 /** Whether an optional field in proc_pid_mountinfo(5) matches, for the mount that contains the path. */
-async function isOfPeers(given: string, peers: RegExp): Promise<boolean> {
+async function hasPropagation(given: string, pattern: RegExp): Promise<boolean> {
   const path = await canonical(given);
   let [longest, isFound] = ["", false];
   for (const line of (await readFile("/proc/self/mountinfo", "utf8")).split("\n")) {
     const fields = line.split(" ");
-    const point = plainPath(fields[4] ?? "");
+    const point = unescapePath(fields[4] ?? "");
     // Of several mounts at one path, the last is the visible one.
-    const holds = path === point || point === "/" || path.startsWith(`${point}/`);
-    if (point === "" || !holds || point.length < longest.length) continue;
+    const containsPath = path === point || point === "/" || path.startsWith(`${point}/`);
+    if (point === "" || !containsPath || point.length < longest.length) continue;
     longest = point;
-    isFound = fields.slice(6, fields.indexOf("-", 6)).some((field) => peers.test(field));
+    isFound = fields.slice(6, fields.indexOf("-", 6)).some((field) => pattern.test(field));
   }
   return isFound;
 }

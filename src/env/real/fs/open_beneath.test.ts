@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(root, { recursive: true, force: true }));
 
-async function found(path: string): Promise<string> {
+async function resolved(path: string): Promise<string> {
   const handle = await openBeneath(volume, path, directories);
   try {
     return (await readlink(`/proc/self/fd/${handle.fd}`)).slice(volume.length);
@@ -30,10 +30,10 @@ async function found(path: string): Promise<string> {
 test("a path inside the volume is opened, including through links that stay inside", async () => {
   await symlink("data", join(volume, "link"));
   await symlink("../data/file", join(volume, "data", "round"));
-  expect(await found("data/file")).toBe("/data/file");
-  expect(await found("link/file")).toBe("/data/file");
-  expect(await found("data/round")).toBe("/data/file");
-  expect(await found("./data/../data/")).toBe("/data");
+  expect(await resolved("data/file")).toBe("/data/file");
+  expect(await resolved("link/file")).toBe("/data/file");
+  expect(await resolved("data/round")).toBe("/data/file");
+  expect(await resolved("./data/../data/")).toBe("/data");
 });
 
 test("a link that leaves the volume is rejected at any position in the path", async () => {
@@ -48,7 +48,7 @@ test("a link that leaves the volume is rejected at any position in the path", as
 });
 
 test("missing directories are created with the given mode", async () => {
-  expect(await found("new/below")).toBe("/new/below");
+  expect(await resolved("new/below")).toBe("/new/below");
   for (const path of ["new", "new/below"]) expect((await stat(join(volume, path))).mode & 0o777).toBe(0o777);
 });
 

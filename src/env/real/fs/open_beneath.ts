@@ -8,7 +8,7 @@ import { abi } from "../linux_abi.ts";
 /** Opens the path without its content, and does not follow a symbolic link. */
 const pathOnlyFlags = abi.O_PATH | abi.O_NOFOLLOW;
 /** The kernel's limit on symbolic links in one path. */
-const mostLinks = 40;
+const maxLinks = 40;
 
 const pathOfDescriptor = ({ fd }: FileHandle) => `/proc/self/fd/${fd}`;
 
@@ -25,51 +25,51 @@ export interface NewDirectoryOptions {
  */
 export async function openBeneath(base: string, path: string, directories?: NewDirectoryOptions): Promise<FileHandle> {
   const opened: FileHandle[] = [await open(base, pathOnlyFlags)];
-  const leaves = () => new Error(`the path ${JSON.stringify(path)} leaves the volume`);
+  const escapeError = () => new Error(`the path ${JSON.stringify(path)} leaves the volume`);
   const parts = path.split("/");
   let links = 0;
   try {
     for (let part = parts.shift(); part !== undefined; part = parts.shift()) {
       if (part === "" || part === ".") continue;
       if (part === "..") {
-        if (opened.length === 1) throw leaves();
+        if (opened.length === 1) throw escapeError();
         await opened.pop()?.close();
         continue;
       }
       const [parent] = opened.slice(-1);
-      if (parent === undefined) throw leaves();
-      const place = `${pathOfDescriptor(parent)}/${part}`;
-      const found = await (directories ? openOrMake(place, directories) : open(place, pathOnlyFlags));
+      if (parent === undefined) throw escapeError();
+      const entryPath = `${pathOfDescriptor(parent)}/${part}`;
+      const found = await (directories ? openOrCreate(entryPath, directories) : open(entryPath, pathOnlyFlags));
       if (!(await found.stat()).isSymbolicLink()) {
         opened.push(found);
         continue;
       }
       await found.close();
-      const target = await readlink(place);
+      const target = await readlink(entryPath);
       // An absolute target is relative to the container's root, which is not known here.
-      if (target.startsWith("/") || ++links > mostLinks) throw leaves();
+      if (target.startsWith("/") || ++links > maxLinks) throw escapeError();
       parts.unshift(...target.split("/"));
     }
     const last = opened.pop();
-    if (last === undefined) throw leaves();
+    if (last === undefined) throw escapeError();
     return last;
   } finally {
     await Promise.all(opened.map((handle) => handle.close()));
   }
 }
 
-async function openOrMake(place: string, { mode, group }: NewDirectoryOptions): Promise<FileHandle> {
+async function openOrCreate(entryPath: string, { mode, group }: NewDirectoryOptions): Promise<FileHandle> {
   try {
-    return await open(place, pathOnlyFlags);
+    return await open(entryPath, pathOnlyFlags);
   } catch (error) {
     if (!(error instanceof Error && "code" in error && error.code === "ENOENT")) throw error;
   }
-  await mkdir(place, { mode: 0o700 });
-  const made = await open(place, pathOnlyFlags);
+  await mkdir(entryPath, { mode: 0o700 });
+  const created = await open(entryPath, pathOnlyFlags);
   // Another process may have replaced the new directory, so change permissions only through the descriptor.
-  if (!(await made.stat()).isDirectory()) return made;
-  if (group !== undefined) await chown(pathOfDescriptor(made), -1, group);
+  if (!(await created.stat()).isDirectory()) return created;
+  if (group !== undefined) await chown(pathOfDescriptor(created), -1, group);
   // The umask may have cleared some bits.
-  await chmod(pathOfDescriptor(made), mode);
-  return made;
+  await chmod(pathOfDescriptor(created), mode);
+  return created;
 }

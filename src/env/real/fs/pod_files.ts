@@ -150,7 +150,8 @@ export const realPodFiles = {
     const { mode, gid } = await stat(path);
     const options = [`mode=${(mode & 0o7777).toString(8)}`, `gid=${gid}`];
     if (sizeBytes !== undefined) options.push(`size=${sizeBytes}`);
-    const attempt = (of: readonly string[]) => mount(["-t", "tmpfs", "-o", of.join(","), "tmpfs"], path);
+    const attempt = (mountOptions: readonly string[]) =>
+      mount(["-t", "tmpfs", "-o", mountOptions.join(","), "tmpfs"], path);
     // noswap keeps the contents off the disk. Kernels before 6.4 do not support it.
     await attempt([...options, "noswap"]).catch(() => attempt(options));
   },
@@ -192,28 +193,28 @@ export const realPodFiles = {
 
   async unmount(path: string): Promise<void> {
     await unmountAll(path);
-    const left = await lstat(path).catch(() => undefined);
+    const remaining = await lstat(path).catch(() => undefined);
     // rmdir fails if the directory is still a mount point or is not empty. An empty file was the mount point of a
     // device.
-    if (left?.isDirectory()) await rmdir(path);
-    else if (left?.isFile() && left.size === 0) await unlink(path);
+    if (remaining?.isDirectory()) await rmdir(path);
+    else if (remaining?.isFile() && remaining.size === 0) await unlink(path);
   },
 
   async mountInside(base: string, path: string, target: string): Promise<void> {
     const { mode, gid } = await stat(base);
-    const place = await openBeneath(base, path, { mode: mode & 0o7777, group: gid });
+    const source = await openBeneath(base, path, { mode: mode & 0o7777, group: gid });
     try {
       await unmountAll(target, true);
       await removeUnlessMounted(target);
-      if ((await place.stat()).isDirectory()) await makeDirectory(target);
+      if ((await source.stat()).isDirectory()) await makeDirectory(target);
       else {
         await makeDirectory(dirname(target));
         await writeFile(target, "");
       }
       // Mount the descriptor, because the path may refer to something else by now.
-      await mount(["--no-canonicalize", "--bind", `/proc/${process.pid}/fd/${place.fd}`], target);
+      await mount(["--no-canonicalize", "--bind", `/proc/${process.pid}/fd/${source.fd}`], target);
     } finally {
-      await place.close();
+      await source.close();
     }
   },
 

@@ -17,8 +17,8 @@ async function syncDirectory(path: string): Promise<void> {
 
 export const realVolumeDirectories = {
   async make(path: string): Promise<void> {
-    const above = dirname(path);
-    const first = await mkdir(above, { recursive: true, mode: 0o700 });
+    const parent = dirname(path);
+    const first = await mkdir(parent, { recursive: true, mode: 0o700 });
     try {
       await mkdir(path);
       // The umask may have cleared some bits.
@@ -27,8 +27,8 @@ export const realVolumeDirectories = {
       if (codeOf(error) !== "EEXIST") throw error;
     }
     // Sync each parent, up to the first one that already existed.
-    const top = first === undefined ? above : dirname(first);
-    for (let directory = above; directory.length >= top.length; directory = dirname(directory)) {
+    const top = first === undefined ? parent : dirname(first);
+    for (let directory = parent; directory.length >= top.length; directory = dirname(directory)) {
       await syncDirectory(directory);
       if (directory === "/") break;
     }
@@ -72,9 +72,9 @@ export const realVolumeDirectories = {
   },
 
   async limit(path: string, bytes: number): Promise<boolean> {
-    const holds = ({ path: point }: { readonly path: string }) =>
+    const containsPath = ({ path: point }: { readonly path: string }) =>
       point === "/" || path === point || path.startsWith(`${point}/`);
-    const found = (await mountPoints()).filter(holds).sort((a, b) => a.path.length - b.path.length);
+    const found = (await mountPoints()).filter(containsPath).sort((a, b) => a.path.length - b.path.length);
     const point = found.at(-1);
     if (point === undefined || !point.options.some((option) => option === "prjquota" || option === "pquota"))
       return false;

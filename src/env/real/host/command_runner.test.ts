@@ -21,7 +21,7 @@ test.each([
   ["without", () => undefined],
 ])("both the output and the exit promise name a command that is not installed, %s input", async (_, input) => {
   const running = realCommandRunner.start("no-such-oarlock", [], input());
-  const words = "Cannot run no-such-oarlock: is it installed here?";
-  await expect(outputOf(running)).rejects.toThrow(words);
-  await expect(running.ended).rejects.toThrow(words);
+  const message = "Cannot run no-such-oarlock: is it installed here?";
+  await expect(outputOf(running)).rejects.toThrow(message);
+  await expect(running.ended).rejects.toThrow(message);
 });

@@ -8,13 +8,13 @@ const megabyte = 2 ** 20;
 function startProcess() {
   const clock = new VirtualClock();
   const state = { load: 0, heapBytes: 20 * megabyte, shrunk: 0 };
-  let processorMs = 900;
+  let cpuMs = 900;
   let countedMs = 0;
   releaseMemoryWhenIdle(clock, {
-    processorMs: () => {
-      processorMs += (clock.monotonicMs() - countedMs) * state.load;
+    cpuMs: () => {
+      cpuMs += (clock.monotonicMs() - countedMs) * state.load;
       countedMs = clock.monotonicMs();
-      return processorMs;
+      return cpuMs;
     },
     heapBytes: () => state.heapBytes,
     shrink: () => {

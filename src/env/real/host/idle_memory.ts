@@ -3,7 +3,7 @@ import { type Clock, untilNextTickMs } from "../../clock.ts";
 /** Reports this process's resource use, and releases memory that it no longer needs. */
 export interface ProcessMemory {
   /** The CPU time of all threads since the process started. */
-  processorMs(): number;
+  cpuMs(): number;
   /** The size of the JavaScript heap. */
   heapBytes(): number;
   /** Collects garbage and discards compiled code, which is recompiled on demand. Blocks the event loop. */
@@ -15,27 +15,27 @@ const checkEveryMs = 5000;
  * A process that uses less CPU time between two checks is idle. An idle node uses 20 ms, or 130 ms on an overloaded
  * host.
  */
-const restMs = 250;
+const idleCpuMs = 250;
 /**
  * The number of consecutive idle checks before memory is released. It is higher after work, so that an intermittent
  * load keeps its compiled code. Startup code rarely runs again.
  */
-const restAfterStart = 1;
-const restAfterWork = 12;
+const idleChecksAfterStart = 1;
+const idleChecksAfterWork = 12;
 /** The CPU time after which there is enough garbage to be worth releasing. */
 const workMs = 500;
 /**
  * The pause grows with the heap: 30 to 60 ms for 30 MB after startup, and less later. A larger heap is left to the
  * garbage collector.
  */
-const largestHeap = 192 * 2 ** 20;
+const maxHeapBytes = 192 * 2 ** 20;
 /**
  * Heavy work also leaves live data that expires later: the watch cache within three minutes, and the store's history
  * within eleven. So memory is released again this many times, at this number of checks (2.5 minutes) apart.
  */
 const heavyWorkMs = 5000;
 const repeats = 5;
-const restBetweenRepeats = 30;
+const idleChecksBetweenRepeats = 30;
 
 /**
  * Startup and bursts of work leave 10 to 25 MB of unused compiled code and garbage, which is not collected while
@@ -45,24 +45,27 @@ const restBetweenRepeats = 30;
 export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): void {
   if (memory === undefined) return;
   // The start counts as work.
-  let worked = workMs;
-  let wanted = restAfterStart;
-  let quiet = 0;
+  let workedMs = workMs;
+  let requiredIdleChecks = idleChecksAfterStart;
+  let idleChecks = 0;
   let repeatsLeft = 0;
-  let before = memory.processorMs();
+  let before = memory.cpuMs();
   const check = () => {
-    const now = memory.processorMs();
+    const now = memory.cpuMs();
     const used = now - before;
     before = now;
-    if (used > restMs) {
-      worked += used;
-      quiet = 0;
-    } else if (++quiet >= wanted && (worked >= workMs || (repeatsLeft > 0 && quiet >= restBetweenRepeats))) {
-      repeatsLeft = worked >= heavyWorkMs ? repeats : Math.max(0, repeatsLeft - 1);
-      worked = 0;
-      quiet = 0;
-      wanted = restAfterWork;
-      if (memory.heapBytes() <= largestHeap) memory.shrink();
+    if (used > idleCpuMs) {
+      workedMs += used;
+      idleChecks = 0;
+    } else if (
+      ++idleChecks >= requiredIdleChecks &&
+      (workedMs >= workMs || (repeatsLeft > 0 && idleChecks >= idleChecksBetweenRepeats))
+    ) {
+      repeatsLeft = workedMs >= heavyWorkMs ? repeats : Math.max(0, repeatsLeft - 1);
+      workedMs = 0;
+      idleChecks = 0;
+      requiredIdleChecks = idleChecksAfterWork;
+      if (memory.heapBytes() <= maxHeapBytes) memory.shrink();
     }
     clock.schedule(untilNextTickMs(clock, checkEveryMs), check);
   };
@@ -74,7 +77,7 @@ const processMemory: ProcessMemory | undefined =
   typeof Bun === "undefined"
     ? undefined
     : {
-        processorMs() {
+        cpuMs() {
           const { user, system } = process.cpuUsage();
           return (user + system) / 1000;
         },

@@ -62,7 +62,7 @@ function inspectDocker(host: string): Promise<HostDiagnostics["docker"]> {
       : { host: at.hostname, port: at.port === "" ? 2375 : at.port };
   return new Promise((resolve) => {
     const fail = (error: Error) => resolve({ problem: `${host}: ${error.message}` });
-    const asked = request({ ...where, path: "/info", timeout: dockerTimeoutMs }, (response) => {
+    const infoRequest = request({ ...where, path: "/info", timeout: dockerTimeoutMs }, (response) => {
       let body = "";
       response.setEncoding("utf8");
       response.on("data", (chunk: string) => {
@@ -73,22 +73,22 @@ function inspectDocker(host: string): Promise<HostDiagnostics["docker"]> {
         try {
           // The cast is safe, because each field is converted below.
           const info = JSON.parse(body) as Readonly<Record<string, unknown>>;
-          const facts: DockerDiagnostics = {
+          const diagnostics: DockerDiagnostics = {
             version: String(info.ServerVersion ?? ""),
             liveRestore: info.LiveRestoreEnabled === true,
             runningContainers: Number(info.ContainersRunning ?? 0),
             rootDir: String(info.DockerRootDir ?? "/var/lib/docker"),
             storageDriver: String(info.Driver ?? ""),
           };
-          resolve(facts);
+          resolve(diagnostics);
         } catch {
           resolve({ problem: `${host} did not return a valid Docker API response` });
         }
       });
     });
-    asked.on("timeout", () => asked.destroy(new Error(`no response within ${dockerTimeoutMs / 1000} s`)));
-    asked.on("error", fail);
-    asked.end();
+    infoRequest.on("timeout", () => infoRequest.destroy(new Error(`no response within ${dockerTimeoutMs / 1000} s`)));
+    infoRequest.on("error", fail);
+    infoRequest.end();
   });
 }
 
@@ -109,9 +109,9 @@ async function inspectDisk(paths: readonly string[]): Promise<DiskDiagnostics[]>
     // Before installation the directory does not exist, so use its nearest existing parent.
     let path = wanted;
     while (path !== "/" && !existsSync(path)) path = path.slice(0, path.lastIndexOf("/")) || "/";
-    const figures = await realDiskStats.fileSystem(path);
-    if (figures === undefined) continue;
-    const { sizeBytes, availableBytes, inodes, freeInodes } = figures;
+    const stats = await realDiskStats.fileSystem(path);
+    if (stats === undefined) continue;
+    const { sizeBytes, availableBytes, inodes, freeInodes } = stats;
     const same = found.some((one) => one.sizeBytes === sizeBytes && one.freeInodes === freeInodes);
     if (!same) found.push({ path: wanted, sizeBytes, availableBytes, inodes, freeInodes });
   }
@@ -202,7 +202,7 @@ async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "in
 
 async function missing(programs: readonly string[]): Promise<string[]> {
   const directories = [...new Set([...(process.env.PATH ?? "").split(":"), "/usr/sbin", "/sbin"])];
-  const isThere = async (program: string) => {
+  const isInstalled = async (program: string) => {
     for (const directory of directories)
       if (
         await access(`${directory}/${program}`, constants.X_OK).then(
@@ -213,7 +213,7 @@ async function missing(programs: readonly string[]): Promise<string[]> {
         return true;
     return false;
   };
-  const found = await Promise.all(programs.map(async (program) => ((await isThere(program)) ? [] : [program])));
+  const found = await Promise.all(programs.map(async (program) => ((await isInstalled(program)) ? [] : [program])));
   return found.flat();
 }
 

@@ -12,8 +12,8 @@ export interface ToolResult {
  * A tool can hang on a lock or a namespace that is being torn down. It must not block a pod or the node's network
  * indefinitely.
  */
-const limitMs = 30_000;
-const longestShown = 2000;
+const defaultTimeoutMs = 30_000;
+const maxQuotedLength = 2000;
 
 /** After `su`, and under cron, the PATH lacks the sbin directories. LC_ALL=C keeps the output parseable. */
 export const toolEnvironment = () => ({
@@ -23,10 +23,15 @@ export const toolEnvironment = () => ({
 });
 
 /** Runs a host tool such as ip or nft. Rejects only if the tool cannot be started. */
-export function run(command: string, args: readonly string[], input = "", timeout = limitMs): Promise<ToolResult> {
+export function run(
+  command: string,
+  args: readonly string[],
+  input = "",
+  timeout = defaultTimeoutMs,
+): Promise<ToolResult> {
   return new Promise((resolve, reject) => {
-    const how = { env: toolEnvironment(), timeout, killSignal: "SIGKILL" } as const;
-    const start = (stdin: number | "ignore") => spawn(command, args, { stdio: [stdin, "pipe", "pipe"], ...how });
+    const options = { env: toolEnvironment(), timeout, killSignal: "SIGKILL" } as const;
+    const start = (stdin: number | "ignore") => spawn(command, args, { stdio: [stdin, "pipe", "pipe"], ...options });
     const child = input === "" ? start("ignore") : withInputFile(input, start);
     let stdout = "";
     let stderr = "";
@@ -40,21 +45,21 @@ export function run(command: string, args: readonly string[], input = "", timeou
       reject(new Error(`Cannot run ${command}: install it (packages iproute2, nftables, util-linux)`, { cause })),
     );
     child.on("close", (code, signal) => {
-      const ended = code === null ? `killed by ${signal} (the timeout is ${timeout / 1000} s)` : "";
-      resolve({ code: code ?? -1, stdout, stderr: stderr + ended });
+      const killReason = code === null ? `killed by ${signal} (the timeout is ${timeout / 1000} s)` : "";
+      resolve({ code: code ?? -1, stdout, stderr: stderr + killReason });
     });
   });
 }
 
 /** Resolves to the tool's standard output. If the tool fails, rejects with its standard error. */
 export async function runOrThrow(command: string, args: readonly string[], input = ""): Promise<string> {
-  const ran = await run(command, args, input);
-  if (ran.code === 0) return ran.stdout;
-  const shown = [command, ...args].join(" ");
+  const result = await run(command, args, input);
+  if (result.code === 0) return result.stdout;
+  const commandLine = [command, ...args].join(" ");
   // Omit a long input, such as the rules of thousands of Services. nft quotes the line that it rejects.
-  const of = input === "" || input.length > longestShown ? "" : ` with input:\n${input.trim()}\n`;
+  const quotedInput = input === "" || input.length > maxQuotedLength ? "" : ` with input:\n${input.trim()}\n`;
   throw new Error(
-    `Command "${shown}"${of} failed with exit code ${ran.code}: ${ran.stderr.trim().slice(0, longestShown)}`,
+    `Command "${commandLine}"${quotedInput} failed with exit code ${result.code}: ${result.stderr.trim().slice(0, maxQuotedLength)}`,
   );
 }
 

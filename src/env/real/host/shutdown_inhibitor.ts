@@ -46,7 +46,7 @@ export function createShutdownInhibitor({
   }
 
   /** Raises logind's limit, which is five seconds by default. Resolves to the limit that is in effect afterwards. */
-  async function allow(seconds: number): Promise<number> {
+  async function raiseDelayLimit(seconds: number): Promise<number> {
     let granted = await maxDelaySeconds();
     if (granted >= seconds) return granted;
     await mkdir(dirname(settingsPath), { recursive: true });
@@ -66,7 +66,7 @@ export function createShutdownInhibitor({
   }
 
   /** Resolves when the host begins to shut down. Rejects if the D-Bus signal cannot be monitored. */
-  async function heard(signal: AbortSignal): Promise<void> {
+  async function waitForShutdown(signal: AbortSignal): Promise<void> {
     const monitor = spawn("busctl", ["monitor", "--match", signalRule], { stdio: ["ignore", "pipe", "ignore"] });
     const stop = () => monitor.kill();
     signal.addEventListener("abort", stop, { once: true });
@@ -97,14 +97,14 @@ export function createShutdownInhibitor({
       }
       while (!signal.aborted) {
         const why = "Wherry needs time to terminate pods";
-        const words = ["--what=shutdown", "--mode=delay", "--who=wherry", `--why=${why}`, "cat"];
+        const lockArgs = ["--what=shutdown", "--mode=delay", "--who=wherry", `--why=${why}`, "cat"];
         // The lock is held until `cat` exits, which it does when its input is closed.
-        const lock = spawn("systemd-inhibit", words, { stdio: ["pipe", "ignore", "ignore"] });
+        const lock = spawn("systemd-inhibit", lockArgs, { stdio: ["pipe", "ignore", "ignore"] });
         lock.on("error", () => undefined);
         lock.stdin.on("error", () => undefined);
         try {
-          const allowed = await allow(seconds);
-          await heard(signal);
+          const allowed = await raiseDelayLimit(seconds);
+          await waitForShutdown(signal);
           // Other software may have changed the limit since.
           const granted = await maxDelaySeconds().catch(() => allowed);
           return { seconds: Math.min(seconds, granted), release: () => lock.stdin.end() };

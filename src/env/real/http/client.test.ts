@@ -27,24 +27,24 @@ test("a connection failure reports the address, the cause and the error code", a
 });
 
 test("commands use the environment's proxy by Go's rules, and servers use it only outside the cluster", async () => {
-  const answering = async (text: string) => {
+  const serveText = async (text: string) => {
     const server = createHttpServer((_, response) => void response.end(text));
     await new Promise<void>((resolve) => server.listen(0, "0.0.0.0", resolve));
     const address = server.address();
     return { server, port: typeof address === "object" && address !== null ? address.port : 0 };
   };
-  const [proxy, target] = [await answering("by the proxy"), await answering("directly")];
+  const [proxy, target] = [await serveText("by the proxy"), await serveText("directly")];
   const before = process.env.HTTP_PROXY;
   process.env.HTTP_PROXY = `127.0.0.1:${proxy.port}`;
   try {
-    const ask = async (client: HttpClient, host: string, isOutside?: boolean) =>
+    const get = async (client: HttpClient, host: string, isOutside?: boolean) =>
       (await client.fetch(`http://${host}:${target.port}/`, { isOutside })).text();
     // Reaches this host, but is not a loopback address.
     const elsewhere = "0.0.0.0";
-    expect(await ask(realHttpClient, elsewhere)).toBe("by the proxy");
-    expect(await ask(realHttpClient, "127.0.0.1")).toBe("directly");
-    expect(await ask(clusterHttpClient(), elsewhere)).toBe("directly");
-    expect(await ask(clusterHttpClient(), elsewhere, true)).toBe("by the proxy");
+    expect(await get(realHttpClient, elsewhere)).toBe("by the proxy");
+    expect(await get(realHttpClient, "127.0.0.1")).toBe("directly");
+    expect(await get(clusterHttpClient(), elsewhere)).toBe("directly");
+    expect(await get(clusterHttpClient(), elsewhere, true)).toBe("by the proxy");
   } finally {
     if (before === undefined) delete process.env.HTTP_PROXY;
     else process.env.HTTP_PROXY = before;
@@ -54,23 +54,25 @@ test("commands use the environment's proxy by Go's rules, and servers use it onl
 
 test("a server is trusted through its CA or its own certificate, but not through a sibling certificate", async () => {
   const pki = realPki(realClock, realRandom);
-  const authority = await pki.createCa("hooks-ca", 1);
+  const ca = await pki.createCa("hooks-ca", 1);
   const issue = (dnsNames: readonly string[]) =>
-    pki.issue(authority, { commonName: "hook", dnsNames: [...dnsNames], usages: ["server"], validDays: 1 });
+    pki.issue(ca, { commonName: "hook", dnsNames: [...dnsNames], usages: ["server"], validDays: 1 });
   const [own, other] = [await issue(["hook.example"]), await issue(["hook.example"])];
-  const server = createHttpsServer({ cert: own.certificatePem, key: own.privateKeyPem }, (_, answer) => answer.end());
+  const server = createHttpsServer({ cert: own.certificatePem, key: own.privateKeyPem }, (_, response) =>
+    response.end(),
+  );
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const address = server.address();
   const port = typeof address === "object" && address !== null ? address.port : 0;
   try {
     // Requests with repeated headers use undici, and the others use fetch.
     for (const headers of [new Headers(), new Headers({ "impersonate-group": joinHeaderValues(["a", "b"]) })]) {
-      const ask = (caPem: string, serverName = "hook.example") =>
+      const get = (caPem: string, serverName = "hook.example") =>
         realHttpClient.fetch(`https://127.0.0.1:${port}/`, { headers, tls: { caPem, serverName } });
-      expect((await ask(authority.certificatePem)).status).toBe(200);
-      expect((await ask(own.certificatePem)).status).toBe(200);
-      await expect(ask(other.certificatePem)).rejects.toThrow();
-      await expect(ask(own.certificatePem, "other.example")).rejects.toThrow();
+      expect((await get(ca.certificatePem)).status).toBe(200);
+      expect((await get(own.certificatePem)).status).toBe(200);
+      await expect(get(other.certificatePem)).rejects.toThrow();
+      await expect(get(own.certificatePem, "other.example")).rejects.toThrow();
     }
   } finally {
     server.close();

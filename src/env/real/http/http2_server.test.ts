@@ -14,14 +14,14 @@ import { realHttpServer } from "./server.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 const pki = realPki(realClock, realRandom);
-let authority: KeyPair;
+let ca: KeyPair;
 let server: KeyPair;
 let listening: Listening | undefined;
 let session: ClientHttp2Session | undefined;
 
 beforeAll(async () => {
-  authority = await pki.createCa("test-ca", 1);
-  server = await pki.issue(authority, {
+  ca = await pki.createCa("test-ca", 1);
+  server = await pki.issue(ca, {
     commonName: "s",
     ipAddresses: ["127.0.0.1"],
     usages: ["server"],
@@ -34,19 +34,19 @@ afterEach(async () => {
 });
 
 async function listen(fetch: HttpHandler["fetch"]): Promise<number> {
-  const tls = { ...server, clientCaPem: authority.certificatePem };
+  const tls = { ...server, clientCaPem: ca.certificatePem };
   const handler = { fetch, upgrade: async () => new Response("no", { status: 403 }) };
   listening = await realHttpServer(silent).listen({ address: "127.0.0.1", port: 0, tls }, handler);
   return listening.port;
 }
 
 async function start(fetch: HttpHandler["fetch"]): Promise<ClientHttp2Session> {
-  session = connect(`https://127.0.0.1:${await listen(fetch)}`, { ca: authority.certificatePem });
+  session = connect(`https://127.0.0.1:${await listen(fetch)}`, { ca: ca.certificatePem });
   return session;
 }
 
 /** Status and body; "cut off" when the stream was reset. */
-function answerOf(stream: ClientHttp2Stream): Promise<string> {
+function responseOf(stream: ClientHttp2Stream): Promise<string> {
   return new Promise((resolve) => {
     let text = "";
     stream.on("response", (headers) => {
@@ -67,7 +67,7 @@ test("empty, small and large request bodies arrive complete", async () => {
   const sent = [0, 7, 3_000_000].map((size) => {
     const stream = client.request({ ":path": "/", ":method": "POST" });
     stream.end(Buffer.alloc(size));
-    return answerOf(stream);
+    return responseOf(stream);
   });
   expect(await Promise.all(sent)).toEqual(["200 POST 0", "200 POST 7", "200 POST 3000000"]);
 });
@@ -75,7 +75,7 @@ test("empty, small and large request bodies arrive complete", async () => {
 test("a request that ends with its headers has an empty body, whatever its method", async () => {
   const client = await start(async (request) => new Response(`${request.method} ${(await request.bytes()).length}`));
   const sent = ["DELETE", "POST", "GET"].map((method) =>
-    answerOf(client.request({ ":path": "/", ":method": method }, { endStream: true })),
+    responseOf(client.request({ ":path": "/", ":method": method }, { endStream: true })),
   );
   expect(await Promise.all(sent)).toEqual(["200 DELETE 0", "200 POST 0", "200 GET 0"]);
 });
@@ -88,16 +88,16 @@ test("an unread request body blocks its sender, but not other streams on the con
     return new Response(String((await request.bytes()).length));
   });
   const large = client.request({ ":path": "/", ":method": "POST" });
-  const answer = answerOf(large);
-  let isTaken = false;
+  const response = responseOf(large);
+  let isSent = false;
   large.end(Buffer.alloc(2_000_000));
   large.once("finish", () => {
-    isTaken = true;
+    isSent = true;
   });
-  expect(await answerOf(client.request({ ":path": "/" }))).toBe("200 meanwhile");
-  expect(isTaken).toBe(false);
+  expect(await responseOf(client.request({ ":path": "/" }))).toBe("200 meanwhile");
+  expect(isSent).toBe(false);
   read.resolve();
-  expect(await answer).toBe("200 2000000");
+  expect(await response).toBe("200 2000000");
 });
 
 test("a response sent before the request body is read is complete, and the connection stays usable", async () => {
@@ -106,8 +106,8 @@ test("a response sent before the request body is read is complete, and the conne
   );
   const refused = client.request({ ":path": "/", ":method": "POST" });
   refused.write(Buffer.alloc(1000));
-  expect(await answerOf(refused)).toBe("403 no");
-  expect(await answerOf(client.request({ ":path": "/" }))).toBe("200 still here");
+  expect(await responseOf(refused)).toBe("403 no");
+  expect(await responseOf(client.request({ ":path": "/" }))).toBe("200 still here");
 });
 
 test("slow clients receive long responses intact, although buffers are reused", async () => {
@@ -133,10 +133,10 @@ test("slow clients receive long responses intact, although buffers are reused", 
   const read = async (connection: number) => {
     // The windows are so large that the server's socket fills up first.
     const settings = { initialWindowSize: 2 ** 30 };
-    const client = connect(`https://127.0.0.1:${port}`, { ca: authority.certificatePem, settings });
+    const client = connect(`https://127.0.0.1:${port}`, { ca: ca.certificatePem, settings });
     await new Promise((resolve) => client.once("connect", resolve));
     client.setLocalWindowSize(2 ** 30);
-    const answers = [0, 1, 2].map(async (stream) => {
+    const responses = [0, 1, 2].map(async (stream) => {
       const seed = connection * 3 + stream;
       const chunks: Buffer[] = [];
       // Pause between chunks, so that the server has to queue data that the kernel does not accept.
@@ -146,9 +146,9 @@ test("slow clients receive long responses intact, although buffers are reused", 
       }
       return Buffer.concat(chunks).equals(content(seed));
     });
-    const isWhole = await Promise.all(answers);
+    const isIntact = await Promise.all(responses);
     client.destroy();
-    return isWhole;
+    return isIntact;
   };
   const seen = await Promise.all([0, 1, 2, 3, 4].map(read));
   expect(seen.flat()).toEqual(Array.from({ length: 15 }, () => true));
@@ -161,24 +161,24 @@ test("a response body that fails resets only its own stream", async () => {
       pull: (controller) => controller.error(new Error("the disk is gone")),
     });
   const client = await start(async (request) => new Response(request.url.endsWith("/broken") ? broken() : "well"));
-  expect(await answerOf(client.request({ ":path": "/broken" }))).toBe("cut off");
-  expect(await answerOf(client.request({ ":path": "/" }))).toBe("200 well");
+  expect(await responseOf(client.request({ ":path": "/broken" }))).toBe("cut off");
+  expect(await responseOf(client.request({ ":path": "/" }))).toBe("200 well");
 });
 
 /** Sends raw frames that a client library would not send. Returns each stream's reset or response. */
 async function sendFrames(port: number, ...frames: Uint8Array[]): Promise<string[]> {
   const socket = await new Promise<TLSSocket>((resolve) => {
-    const options = { host: "127.0.0.1", port, ca: authority.certificatePem, ALPNProtocols: ["h2"] };
+    const options = { host: "127.0.0.1", port, ca: ca.certificatePem, ALPNProtocols: ["h2"] };
     const connected = connectTls(options, () => resolve(connected));
   });
-  const said: string[] = [];
+  const reactions: string[] = [];
   const reader = new FrameReader();
-  const heard = new Promise<void>((resolve) =>
+  const pingAcked = new Promise<void>((resolve) =>
     socket.on("data", (chunk: Buffer) =>
       reader.read(chunk, {
         frame(type, flags, streamId, bytes, from) {
-          if (type === frameType.rstStream) said.push(`${streamId} reset ${readUint32(bytes, from)}`);
-          if (type === frameType.headers) said.push(`${streamId} answered`);
+          if (type === frameType.rstStream) reactions.push(`${streamId} reset ${readUint32(bytes, from)}`);
+          if (type === frameType.headers) reactions.push(`${streamId} answered`);
           if (type === frameType.ping && (flags & flag.ack) !== 0) resolve();
           return true;
         },
@@ -187,17 +187,17 @@ async function sendFrames(port: number, ...frames: Uint8Array[]): Promise<string
   );
   socket.write(Buffer.concat([preface, frame(frameType.settings, 0, 0, settingsPayload()), ...frames]));
   // Wait for the first reaction, then ping: any further reactions arrive before the ping's ACK.
-  await eventuallyAnswered(socket, said);
+  await firstReaction(socket, reactions);
   socket.write(frame(frameType.ping, 0, 0, Buffer.alloc(8)));
-  await heard;
+  await pingAcked;
   socket.destroy();
-  return said;
+  return reactions;
 }
 
-function eventuallyAnswered(socket: TLSSocket, said: readonly string[]): Promise<void> {
+function firstReaction(socket: TLSSocket, reactions: readonly string[]): Promise<void> {
   return new Promise((resolve) => {
-    const look = () => (said.length > 0 ? resolve() : socket.once("data", () => queueMicrotask(look)));
-    look();
+    const check = () => (reactions.length > 0 ? resolve() : socket.once("data", () => queueMicrotask(check)));
+    check();
   });
 }
 

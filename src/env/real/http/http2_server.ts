@@ -104,7 +104,7 @@ class Exchange implements StreamOwner {
   readonly #head: RequestHead;
   readonly #headers: Headers;
   readonly #body: IncomingBody;
-  readonly #gone = new AbortController();
+  readonly #abort = new AbortController();
   /** Called when the stream becomes writable again or is closed. */
   #wake: (() => void) | undefined;
 
@@ -143,12 +143,12 @@ class Exchange implements StreamOwner {
   #request(): Request {
     const { method, path, authority } = this.#head;
     const url = urlOf(this.#headers.get("host") ?? authority, path);
-    const init = { method, headers: this.#headers, signal: this.#gone.signal };
+    const init = { method, headers: this.#headers, signal: this.#abort.signal };
     if (method === "GET" || method === "HEAD") return new Request(url, init);
-    const whole = this.#body.takeWhole();
-    if (whole) {
-      const request = new Request(url, whole.length === 0 ? init : { ...init, body: whole });
-      setReceivedBody(request, whole);
+    const completeBody = this.#body.takeIfComplete();
+    if (completeBody) {
+      const request = new Request(url, completeBody.length === 0 ? init : { ...init, body: completeBody });
+      setReceivedBody(request, completeBody);
       return request;
     }
     const streamed: RequestInit & { duplex: "half" } = { ...init, body: this.#body.stream(), duplex: "half" };
@@ -169,7 +169,7 @@ class Exchange implements StreamOwner {
         http2.reset(stream, errorCode.cancel);
         this.closed();
       });
-      await this.#pass(response.body);
+      await this.#streamBody(response.body);
     } else http2.answerWhole(stream, headers, noBytes);
     if (!stream.isOver)
       await new Promise<void>((resolve) => {
@@ -178,17 +178,17 @@ class Exchange implements StreamOwner {
   }
 
   /** Streams the response body, with backpressure. */
-  async #pass(body: ReadableStream<Uint8Array>): Promise<void> {
+  async #streamBody(body: ReadableStream<Uint8Array>): Promise<void> {
     const [http2, stream] = [this.#http2, this.#stream];
     const reader = body.getReader();
     stream.whenSent = () => void reader.cancel().catch(() => undefined);
-    const turnAfter = yieldBetweenChunks();
+    const yieldAfter = yieldBetweenChunks();
     for (;;) {
       const { done, value } = await reader.read();
       if (done || stream.isOver) break;
       http2.send(stream, value);
-      const turn = turnAfter(value.length);
-      if (turn) await turn;
+      const pause = yieldAfter(value.length);
+      if (pause) await pause;
       if (stream.wasHigh && !stream.isOver)
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
@@ -206,11 +206,11 @@ class Exchange implements StreamOwner {
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
     if (to > from) this.#body.push(bytes.subarray(from, to));
     if (!isEnd) return;
-    const said = this.#headers.get("content-length");
-    if (said === null || Number(said) === this.#body.size) this.#body.end();
+    const declaredLength = this.#headers.get("content-length");
+    if (declaredLength === null || Number(declaredLength) === this.#body.size) this.#body.end();
     else {
       // RFC 9113, 8.1.1: the request is malformed, because an intermediary could frame it differently.
-      this.#body.end(`The body has ${this.#body.size} bytes, but its Content-Length is ${said}`);
+      this.#body.end(`The body has ${this.#body.size} bytes, but its Content-Length is ${declaredLength}`);
       this.#http2.reset(this.#stream, errorCode.protocolError);
       this.closed();
     }
@@ -218,7 +218,7 @@ class Exchange implements StreamOwner {
 
   closed(): void {
     this.#body.end("The client disconnected");
-    this.#gone.abort();
+    this.#abort.abort();
     this.writable();
   }
 
@@ -231,25 +231,25 @@ class Exchange implements StreamOwner {
 /** Buffers the unread part of a request body. The flow-control windows limit its size. */
 class IncomingBody {
   size = 0;
-  readonly #hasRead: (bytes: number) => void;
+  readonly #onRead: (bytes: number) => void;
   #chunks: Uint8Array[] = [];
-  #isOver = false;
+  #isEnded = false;
   #failure: string | undefined;
   #wake: (() => void) | undefined;
 
-  constructor(hasRead: (bytes: number) => void) {
-    this.#hasRead = hasRead;
+  constructor(onRead: (bytes: number) => void) {
+    this.#onRead = onRead;
   }
 
   push(chunk: Uint8Array): void {
     this.size += chunk.length;
-    if (this.#isOver) this.#hasRead(chunk.length);
-    else this.#keep(chunk);
+    if (this.#isEnded) this.#onRead(chunk.length);
+    else this.#append(chunk);
     this.#wake?.();
   }
 
   /** Merges small chunks, because a client may send one byte per frame and the windows count only the payload. */
-  #keep(chunk: Uint8Array): void {
+  #append(chunk: Uint8Array): void {
     const last = this.#chunks.length - 1;
     const before = this.#chunks[last];
     if (before === undefined || before.length + chunk.length > smallBytes) this.#chunks.push(chunk);
@@ -258,17 +258,17 @@ class IncomingBody {
 
   /** Ends the body. `failure` says why it is incomplete. Later calls are ignored. */
   end(failure?: string): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isEnded) return;
+    this.#isEnded = true;
     this.#failure = failure;
     this.#wake?.();
   }
 
   /** Returns the body if it is complete and in a single chunk. */
-  takeWhole(): Uint8Array<ArrayBuffer> | undefined {
-    if (!this.#isOver || this.#failure || this.#chunks.length > 1) return undefined;
+  takeIfComplete(): Uint8Array<ArrayBuffer> | undefined {
+    if (!this.#isEnded || this.#failure || this.#chunks.length > 1) return undefined;
     const [chunk = noBytes] = this.#chunks;
-    this.#hasRead(chunk.length);
+    this.#onRead(chunk.length);
     return new Uint8Array(chunk);
   }
 
@@ -277,18 +277,18 @@ class IncomingBody {
     return new ReadableStream<Uint8Array>(
       {
         pull: async (controller) => {
-          while (this.#chunks.length === 0 && !this.#isOver)
+          while (this.#chunks.length === 0 && !this.#isEnded)
             await new Promise<void>((resolve) => {
               this.#wake = resolve;
             });
           const chunk = this.#chunks.shift();
           if (this.#failure !== undefined) throw new Error(this.#failure);
           if (chunk === undefined) return controller.close();
-          this.#hasRead(chunk.length);
+          this.#onRead(chunk.length);
           controller.enqueue(chunk);
         },
         cancel: () => {
-          for (const chunk of this.#chunks.splice(0)) this.#hasRead(chunk.length);
+          for (const chunk of this.#chunks.splice(0)) this.#onRead(chunk.length);
           this.end();
         },
       },

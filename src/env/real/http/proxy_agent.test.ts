@@ -39,37 +39,37 @@ test.each([
   "on %s requests, relays and WebSockets of commands go through the proxy of the environment",
   async (_, runtime, flags) => {
     const pki = realPki(realClock, realRandom);
-    const authority = await pki.createCa("ca", 1);
-    const own = await pki.issue(authority, {
+    const ca = await pki.createCa("ca", 1);
+    const own = await pki.issue(ca, {
       commonName: "boat",
       dnsNames: ["boat.invalid"],
       usages: ["server"],
       validDays: 1,
     });
-    const plain = createHttpServer((_, answer) => answer.end("page"));
-    const secure = createHttpsServer({ cert: own.certificatePem, key: own.privateKeyPem }, (_, answer) =>
-      answer.end("page"),
+    const plain = createHttpServer((_, response) => response.end("page"));
+    const secure = createHttpsServer({ cert: own.certificatePem, key: own.privateKeyPem }, (_, response) =>
+      response.end("page"),
     );
     for (const server of [plain, secure])
       new WebSocketServer({ server }).on("connection", (socket) => {
         socket.send(Buffer.from("message"));
         socket.close();
       });
-    const between = proxy();
+    const proxyServer = proxy();
     try {
-      const address = `http://127.0.0.1:${await portOf(between)}`;
+      const address = `http://127.0.0.1:${await portOf(proxyServer)}`;
       const env = {
         HTTP_PROXY: address,
         HTTPS_PROXY: address,
         DENO_NO_UPDATE_CHECK: "1",
-        AUTHORITY: authority.certificatePem,
+        AUTHORITY: ca.certificatePem,
       };
       const urls = [`http://boat.invalid:${await portOf(plain)}/`, `https://boat.invalid:${await portOf(secure)}/`];
-      const walk = join(import.meta.dirname, "testdata/proxy_scenario.ts");
-      const { stdout } = await promisify(execFile)(runtime, [...flags, walk, ...urls], { env });
+      const scenario = join(import.meta.dirname, "testdata/proxy_scenario.ts");
+      const { stdout } = await promisify(execFile)(runtime, [...flags, scenario, ...urls], { env });
       expect(stdout.trim()).toBe("page,page,page,page,message,page,page,page,page,message,page,refused");
     } finally {
-      for (const server of [plain, secure, between]) server.close();
+      for (const server of [plain, secure, proxyServer]) server.close();
     }
   },
   60_000,

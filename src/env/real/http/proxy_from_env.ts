@@ -35,8 +35,8 @@ interface Destination {
 function excludes(rule: string, { host, port }: Destination): boolean {
   if (rule === "" || rule === "*") return rule === "*";
   if (rule.includes("/")) return isWithin(host, rule);
-  const [, name = rule, only] = /^(\[.*\]|[^:]*):(\d+)$/.exec(rule) ?? [];
-  if (only !== undefined && only !== port) return false;
+  const [, name = rule, rulePort] = /^(\[.*\]|[^:]*):(\d+)$/.exec(rule) ?? [];
+  if (rulePort !== undefined && rulePort !== port) return false;
   const bare = name.replace(/^\[(.*)\]$/, "$1").replace(/^\*\./, ".");
   if (bare === "") return false;
   if (isIP(bare) !== 0) return host === bare;

@@ -10,15 +10,15 @@ afterEach(() => {
   server?.close();
 });
 
-async function serve(made: Server): Promise<string> {
-  server = made;
-  await new Promise<void>((resolve) => made.listen(0, "127.0.0.1", resolve));
-  const address = made.address();
+async function serve(created: Server): Promise<string> {
+  server = created;
+  await new Promise<void>((resolve) => created.listen(0, "127.0.0.1", resolve));
+  const address = created.address();
   if (typeof address !== "object" || address === null) throw new Error("the server has no port");
   return `http://127.0.0.1:${address.port}`;
 }
 
-const asked = (url: string, more: Partial<RelayedRequest> = {}): RelayedRequest => ({
+const requestTo = (url: string, more: Partial<RelayedRequest> = {}): RelayedRequest => ({
   url,
   method: "GET",
   headers: new Headers(),
@@ -41,26 +41,26 @@ test("redirects, repeated headers, compressed bytes and streamed bodies are forw
       request.on("end", () => response.end());
     }),
   );
-  const answer = await realHttpRelay.send(
-    asked(`${url}/a%2Fb?c=d`, { method: "PATCH", body: new Response("hello").body }),
+  const relayed = await realHttpRelay.send(
+    requestTo(`${url}/a%2Fb?c=d`, { method: "PATCH", body: new Response("hello").body }),
   );
-  expect(answer.status).toBe(302);
-  expect(answer.headers.get("location")).toBe("/next");
-  expect(answer.headers.getSetCookie()).toEqual(["a=1", "b=2"]);
-  expect(await textOf(answer.body)).toBe("PATCH /a%2Fb?c=d hello");
+  expect(relayed.status).toBe(302);
+  expect(relayed.headers.get("location")).toBe("/next");
+  expect(relayed.headers.getSetCookie()).toEqual(["a=1", "b=2"]);
+  expect(await textOf(relayed.body)).toBe("PATCH /a%2Fb?c=d hello");
 
-  const zipped = await realHttpRelay.send(asked(`${url}/zipped`));
+  const zipped = await realHttpRelay.send(requestTo(`${url}/zipped`));
   expect(new Uint8Array(await new Response(zipped.body).arrayBuffer())).toEqual(new Uint8Array(gzipSync("small")));
 });
 
 test("an upgrade returns the connection, including the bytes that followed the response", async () => {
-  const made = createServer();
-  made.on("upgrade", (_request, socket) => {
+  const created = createServer();
+  created.on("upgrade", (_request, socket) => {
     socket.write("HTTP/1.1 101 Switching Protocols\r\nUpgrade: echo\r\nConnection: Upgrade\r\n\r\nhi ");
     socket.on("data", (chunk: Buffer) => socket.end(chunk));
   });
   const headers = new Headers({ connection: "Upgrade", upgrade: "echo" });
-  const { status, switched } = await realHttpRelay.send(asked(await serve(made), { headers }));
+  const { status, switched } = await realHttpRelay.send(requestTo(await serve(created), { headers }));
   expect(status).toBe(101);
   await switched?.write(new TextEncoder().encode("there"));
   let text = "";
@@ -71,5 +71,5 @@ test("an upgrade returns the connection, including the bytes that followed the r
 test("a connection failure has Go's error message", async () => {
   const url = await serve(createServer());
   await new Promise((resolve) => server?.close(resolve));
-  expect(realHttpRelay.send(asked(url))).rejects.toThrow(/^dial tcp 127.0.0.1:\d+: connect: connection refused$/);
+  expect(realHttpRelay.send(requestTo(url))).rejects.toThrow(/^dial tcp 127.0.0.1:\d+: connect: connection refused$/);
 });

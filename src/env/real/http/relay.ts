@@ -11,7 +11,7 @@ import { rawConnection } from "./raw_connection.ts";
 import { toWebStream } from "./readable_stream.ts";
 
 /** The connect timeout. The response has no timeout. */
-const dialLimitMs = 10_000;
+const dialTimeoutMs = 10_000;
 
 /** Uses node:http, because fetch would follow redirects, decompress bodies and reject upgrades. */
 export const realHttpRelay: HttpRelay = { send: (relayed) => send(relayed, false) };
@@ -35,23 +35,23 @@ function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedRes
     const secure = target.protocol === "https:";
     const port = target.port === "" ? (secure ? 443 : 80) : Number(target.port);
     const request = (secure ? secureRequest : plainRequest)(target, { ...optionsOf(relayed), agent });
-    const late = setTimeout(() => request.destroy(new Error("i/o timeout")), dialLimitMs);
+    const dialTimer = setTimeout(() => request.destroy(new Error("i/o timeout")), dialTimeoutMs);
     request.once("socket", (socket) => {
-      const reached = () => clearTimeout(late);
-      if (!socket.connecting) reached();
-      socket.once(secure ? "secureConnect" : "connect", reached);
+      const onConnected = () => clearTimeout(dialTimer);
+      if (!socket.connecting) onConnected();
+      socket.once(secure ? "secureConnect" : "connect", onConnected);
     });
     request.on("error", (cause) => {
-      clearTimeout(late);
+      clearTimeout(dialTimer);
       const host = target.hostname;
       reject(new Error(`dial tcp ${host}:${port}: ${dialFailure(cause)}`, { cause }));
     });
     request.once("response", (incoming) => {
-      clearTimeout(late);
-      resolve(answerOf(incoming, relayed.method));
+      clearTimeout(dialTimer);
+      resolve(responseOf(incoming, relayed.method));
     });
     request.once("upgrade", (incoming, socket, head) => {
-      clearTimeout(late);
+      clearTimeout(dialTimer);
       socket.on("error", () => socket.destroy());
       resolve({ ...headOf(incoming), body: null, switched: rawConnection(socket, head) });
     });
@@ -93,7 +93,7 @@ function headOf({ statusCode = 502, rawHeaders }: IncomingMessage): Pick<Relayed
   return { status: statusCode, headers };
 }
 
-function answerOf(incoming: IncomingMessage, method: string): RelayedResponse {
+function responseOf(incoming: IncomingMessage, method: string): RelayedResponse {
   const head = headOf(incoming);
   const empty = head.status === 204 || head.status === 304 || method === "HEAD";
   if (empty) incoming.resume();

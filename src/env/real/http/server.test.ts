@@ -26,8 +26,8 @@ import { realWebSocketClient } from "./websocket_client.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 const pki = realPki(realClock, realRandom);
-let authority: KeyPair;
-let stranger: KeyPair;
+let clusterCa: KeyPair;
+let otherCa: KeyPair;
 let server: KeyPair;
 let client: KeyPair;
 let listening: Listening | undefined;
@@ -36,22 +36,22 @@ const serverRequest = { commonName: "s", ipAddresses: ["127.0.0.1"], usages: ["s
 const clientRequest = { commonName: "ann", organizations: ["devs", "ops"], usages: ["client"], validDays: 1 } as const;
 
 beforeAll(async () => {
-  authority = await pki.createCa("test-ca", 1);
-  stranger = await pki.createCa("other-ca", 1);
-  server = await pki.issue(authority, serverRequest);
-  client = await pki.issue(authority, clientRequest);
+  clusterCa = await pki.createCa("test-ca", 1);
+  otherCa = await pki.createCa("other-ca", 1);
+  server = await pki.issue(clusterCa, serverRequest);
+  client = await pki.issue(clusterCa, clientRequest);
 });
 afterEach(async () => {
   await listening?.close(0);
   listening = undefined;
 });
 
-const refuse: HttpHandler["upgrade"] = async () => new Response("no", { status: 403 });
+const rejectUpgrade: HttpHandler["upgrade"] = async () => new Response("no", { status: 403 });
 
 async function start(handler: Partial<HttpHandler>): Promise<string> {
   listening = await realHttpServer(silent).listen(
-    { address: "127.0.0.1", port: 0, tls: { ...server, clientCaPem: authority.certificatePem } },
-    { fetch: async () => new Response("ok"), upgrade: refuse, ...handler },
+    { address: "127.0.0.1", port: 0, tls: { ...server, clientCaPem: clusterCa.certificatePem } },
+    { fetch: async () => new Response("ok"), upgrade: rejectUpgrade, ...handler },
   );
   return `https://127.0.0.1:${listening.port}`;
 }
@@ -61,7 +61,10 @@ function peerEcho(): Partial<HttpHandler> {
 }
 
 test("a dual-stack listener serves IPv6 and IPv4, and reports IPv4 peers as IPv4", async () => {
-  const handler = { fetch: async (_request: Request, peer: Peer) => new Response(peer.address), upgrade: refuse };
+  const handler = {
+    fetch: async (_request: Request, peer: Peer) => new Response(peer.address),
+    upgrade: rejectUpgrade,
+  };
   listening = await realHttpServer(silent).listen({ address: "0.0.0.0", dualStack: true, port: 0 }, handler);
   const peerVia = async (host: string) => (await fetch(`http://${host}:${listening?.port}/`)).text();
   expect([await peerVia("127.0.0.1"), await peerVia("[::1]")]).toEqual(["127.0.0.1", "::1"]);
@@ -71,23 +74,25 @@ test("a dual-stack listener serves IPv6 and IPv4, and reports IPv4 peers as IPv4
 
 test("only a client certificate signed by the client CA identifies the peer", async () => {
   const url = await start(peerEcho());
-  const caPem = authority.certificatePem;
-  const ask = async (tls: object) => (await realHttpClient.fetch(url, { tls: { caPem, ...tls } })).json();
-  expect(await ask(client)).toMatchObject({ certificate: { commonName: "ann", organizations: ["devs", "ops"] } });
-  expect((await ask({})).certificate).toBeUndefined();
-  const forged = await pki.issue(stranger, clientRequest);
-  expect((await ask(forged)).certificate).toBeUndefined();
+  const caPem = clusterCa.certificatePem;
+  const peerSeenWith = async (tls: object) => (await realHttpClient.fetch(url, { tls: { caPem, ...tls } })).json();
+  expect(await peerSeenWith(client)).toMatchObject({
+    certificate: { commonName: "ann", organizations: ["devs", "ops"] },
+  });
+  expect((await peerSeenWith({})).certificate).toBeUndefined();
+  const forged = await pki.issue(otherCa, clientRequest);
+  expect((await peerSeenWith(forged)).certificate).toBeUndefined();
 });
 
 test("a request body is received and the response is streamed, over HTTP/1.1 and HTTP/2", async () => {
   let release = () => {};
   const url = await start({
     async fetch(request) {
-      const asked = await request.text();
+      const requestBody = await request.text();
       return new Response(
         new ReadableStream({
           async start(controller) {
-            controller.enqueue(new TextEncoder().encode(asked));
+            controller.enqueue(new TextEncoder().encode(requestBody));
             await new Promise<void>((resolve) => {
               release = resolve;
             });
@@ -98,14 +103,14 @@ test("a request body is received and the response is streamed, over HTTP/1.1 and
       );
     },
   });
-  const tls = { caPem: authority.certificatePem };
+  const tls = { caPem: clusterCa.certificatePem };
   const response = await realHttpClient.fetch(url, { method: "POST", body: "hello", tls });
   const reader = response.body?.getReader();
   expect(new TextDecoder().decode((await reader?.read())?.value)).toBe("hello");
   release();
   expect(new TextDecoder().decode((await reader?.read())?.value)).toBe(" and done");
 
-  const session = connectHttp2(url, { ca: authority.certificatePem });
+  const session = connectHttp2(url, { ca: clusterCa.certificatePem });
   const stream = session.request({ ":method": "POST", ":path": "/" });
   let text = "";
   stream.on("data", (chunk) => {
@@ -121,13 +126,13 @@ test("a request body is received and the response is streamed, over HTTP/1.1 and
 
 test("repeated Impersonate-Group headers stay separate, and a comma does not split one, with every client", async () => {
   const groups = ["clerks", "cn=night, o=shop"];
-  const heard: (readonly string[])[] = [];
-  const hear = async (request: Request) => {
-    heard.push(splitHeaderValues(request.headers.get("impersonate-group")));
+  const receivedGroups: (readonly string[])[] = [];
+  const recordGroups = async (request: Request) => {
+    receivedGroups.push(splitHeaderValues(request.headers.get("impersonate-group")));
     return new Response("ok");
   };
-  const url = await start({ fetch: hear, upgrade: hear });
-  const tls = { caPem: authority.certificatePem };
+  const url = await start({ fetch: recordGroups, upgrade: recordGroups });
+  const tls = { caPem: clusterCa.certificatePem };
   const headers = { "Impersonate-Group": joinHeaderValues(groups) };
   await realHttpClient.fetch(url, { headers, tls });
   await realHttpClient.fetch(url, { headers: { "impersonate-group": "cn=night, o=shop" }, tls });
@@ -139,11 +144,11 @@ test("repeated Impersonate-Group headers stay separate, and a comma does not spl
     });
   await expect(open("cn=night, o=shop")).rejects.toThrow("the server responded with HTTP status 200");
   await expect(open(joinHeaderValues(groups))).rejects.toThrow("the server responded with HTTP status 200");
-  const session = connectHttp2(url, { ca: authority.certificatePem });
+  const session = connectHttp2(url, { ca: clusterCa.certificatePem });
   const stream = session.request({ ":path": "/", "impersonate-group": groups });
   await new Promise((resolve) => stream.once("response", resolve));
   session.close();
-  expect(heard).toEqual([groups, groups.slice(1), groups.slice(1), groups, groups]);
+  expect(receivedGroups).toEqual([groups, groups.slice(1), groups.slice(1), groups, groups]);
 });
 
 test("a client disconnect aborts the request and cancels the response body", async () => {
@@ -160,12 +165,12 @@ test("a client disconnect aborts the request and cancels the response body", asy
       );
     },
   });
-  const away = new AbortController();
-  const tls = { caPem: authority.certificatePem };
-  const response = await realHttpClient.fetch(url, { signal: away.signal, tls });
+  const disconnect = new AbortController();
+  const tls = { caPem: clusterCa.certificatePem };
+  const response = await realHttpClient.fetch(url, { signal: disconnect.signal, tls });
   const reader = response.body?.getReader();
   await reader?.read();
-  away.abort();
+  disconnect.abort();
   await reader?.read().catch(() => undefined);
   await aborted.promise;
   await cancelled.promise;
@@ -191,7 +196,7 @@ test("a stalled response can be aborted, and other HTTP/2 streams are not affect
     if (one) abortResponse(one.response);
     await one?.cancelled;
   };
-  const ca = authority.certificatePem;
+  const ca = clusterCa.certificatePem;
   const socket = connectTls({ host: "127.0.0.1", port: Number(new URL(url).port), ca, ALPNProtocols: ["http/1.1"] });
   const closed = new Promise((resolve) => socket.once("close", resolve));
   socket.on("error", () => undefined);
@@ -218,12 +223,12 @@ test("a stalled response can be aborted, and other HTTP/2 streams are not affect
 test("responses with a Content-Length reuse a keep-alive connection", async () => {
   const url = await start({ fetch: async () => new Response("all of it", { headers: { "content-length": "9" } }) });
   const port = Number(new URL(url).port);
-  const socket = connectTls({ host: "127.0.0.1", port, ca: authority.certificatePem, ALPNProtocols: ["http/1.1"] });
+  const socket = connectTls({ host: "127.0.0.1", port, ca: clusterCa.certificatePem, ALPNProtocols: ["http/1.1"] });
   await new Promise((resolve) => socket.once("secureConnect", resolve));
   let received = "";
   for (let request = 0; request < 3; request++) {
     received = "";
-    const whole = new Promise<void>((resolve) => {
+    const completed = new Promise<void>((resolve) => {
       const take = (chunk: Buffer) => {
         received += String(chunk);
         if (!received.endsWith("all of it")) return;
@@ -233,7 +238,7 @@ test("responses with a Content-Length reuse a keep-alive connection", async () =
       socket.on("data", take);
     });
     socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
-    await whole;
+    await completed;
     expect(received).toStartWith("HTTP/1.1 200");
   }
   socket.destroy();
@@ -241,55 +246,55 @@ test("responses with a Content-Length reuse a keep-alive connection", async () =
 
 /** A handler that streams up to 200 MiB, and counts how much the server has pulled. */
 function flood() {
-  const made = { mebibytes: 0 };
+  const produced = { mebibytes: 0 };
   const handler: Partial<HttpHandler> = {
     fetch: async () =>
       new Response(
         new ReadableStream({
           pull(controller) {
-            made.mebibytes++;
+            produced.mebibytes++;
             controller.enqueue(new Uint8Array(1 << 20));
-            if (made.mebibytes === 200) controller.close();
+            if (produced.mebibytes === 200) controller.close();
           },
         }),
       ),
   };
   /** Resolves when the writer has stopped. */
   const stalled = async () => {
-    for (let before = -1; made.mebibytes !== before || made.mebibytes === 0; ) {
-      before = made.mebibytes;
+    for (let before = -1; produced.mebibytes !== before || produced.mebibytes === 0; ) {
+      before = produced.mebibytes;
       await new Promise((resolve) => realClock.schedule(100, () => resolve(undefined)));
     }
   };
-  return { made, handler, stalled };
+  return { made: produced, handler, stalled };
 }
 
 test("a slow reader applies backpressure over HTTP/1.1", async () => {
-  const { made, handler, stalled } = flood();
+  const { made: produced, handler, stalled } = flood();
   const url = await start(handler);
   const socket = connectTls({
     host: "127.0.0.1",
     port: Number(new URL(url).port),
-    ca: authority.certificatePem,
+    ca: clusterCa.certificatePem,
     ALPNProtocols: ["http/1.1"],
   });
   await new Promise((resolve) => socket.once("secureConnect", resolve));
   socket.pause();
   socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
   await stalled();
-  expect(made.mebibytes).toBeLessThan(100);
+  expect(produced.mebibytes).toBeLessThan(100);
   socket.destroy();
 });
 
 test("a slow reader applies backpressure over HTTP/2", async () => {
-  const { made, handler, stalled } = flood();
-  const session = connectHttp2(await start(handler), { ca: authority.certificatePem });
+  const { made: produced, handler, stalled } = flood();
+  const session = connectHttp2(await start(handler), { ca: clusterCa.certificatePem });
   // The stream is never read, so its flow-control window stays full.
   const stream = session.request({ ":path": "/" });
   await new Promise((resolve) => stream.once("response", resolve));
   stream.pause();
   await stalled();
-  expect(made.mebibytes).toBeLessThan(100);
+  expect(produced.mebibytes).toBeLessThan(100);
   session.destroy();
 });
 
@@ -298,18 +303,18 @@ test("new connections get a renewed certificate, and existing connections stay o
   const port = Number(new URL(url).port);
   const connection = () =>
     new Promise<ReturnType<typeof connectTls>>((resolve) => {
-      const socket = connectTls({ host: "127.0.0.1", port, ca: authority.certificatePem, ALPNProtocols: ["http/1.1"] });
+      const socket = connectTls({ host: "127.0.0.1", port, ca: clusterCa.certificatePem, ALPNProtocols: ["http/1.1"] });
       socket.once("secureConnect", () => resolve(socket));
     });
   const old = await connection();
-  const renewed = await pki.issue(authority, { ...serverRequest, commonName: "renewed" });
+  const renewed = await pki.issue(clusterCa, { ...serverRequest, commonName: "renewed" });
   listening?.renew(renewed);
   const fresh = await connection();
   expect(old.getPeerCertificate().subject.CN).toBe("s");
   expect(fresh.getPeerCertificate().subject.CN).toBe("renewed");
-  const answered = new Promise<string>((resolve) => old.once("data", (chunk: Buffer) => resolve(String(chunk))));
+  const responded = new Promise<string>((resolve) => old.once("data", (chunk: Buffer) => resolve(String(chunk))));
   old.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
-  expect(await answered).toStartWith("HTTP/1.1 200");
+  expect(await responded).toStartWith("HTTP/1.1 200");
   old.destroy();
   fresh.destroy();
 });
@@ -331,18 +336,18 @@ test("a WebSocket negotiates a subprotocol with a slash and sends frames both wa
   });
   const port = new URL(url).port;
   const key = "dGhlIHNhbXBsZSBub25jZQ==";
-  const socket = connectTls({ host: "127.0.0.1", port: Number(port), ca: authority.certificatePem });
-  const answer = new Promise<string>((resolve) => socket.once("data", (chunk: Buffer) => resolve(String(chunk))));
+  const socket = connectTls({ host: "127.0.0.1", port: Number(port), ca: clusterCa.certificatePem });
+  const reply = new Promise<string>((resolve) => socket.once("data", (chunk: Buffer) => resolve(String(chunk))));
   socket.write(
     `GET / HTTP/1.1\r\nhost: x\r\nconnection: Upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: ${key}\r\nsec-websocket-protocol: ${protocol}\r\n\r\n`,
   );
-  const head = await answer;
+  const head = await reply;
   expect(head).toStartWith("HTTP/1.1 101");
   expect(head.toLowerCase()).toContain(`sec-websocket-protocol: ${protocol.toLowerCase()}`);
   socket.destroy();
 
   served = false;
-  const webSocket = new WebSocket(`wss://127.0.0.1:${port}/`, { ca: authority.certificatePem });
+  const webSocket = new WebSocket(`wss://127.0.0.1:${port}/`, { ca: clusterCa.certificatePem });
   const received: number[] = [];
   const closed = new Promise<number>((resolve) => webSocket.once("close", resolve));
   webSocket.on("message", (data: Buffer) => received.push(...data));
@@ -365,7 +370,7 @@ test("a WebSocket with sendsText sends text frames", async () => {
     },
   });
   const url = await start({ upgrade });
-  const webSocket = new WebSocket(url.replace("https", "wss"), { ca: authority.certificatePem });
+  const webSocket = new WebSocket(url.replace("https", "wss"), { ca: clusterCa.certificatePem });
   const frame = new Promise((resolve) =>
     webSocket.once("message", (data: Buffer, isBinary) => resolve([isBinary, String(data)])),
   );
@@ -374,7 +379,7 @@ test("a WebSocket with sendsText sends text frames", async () => {
 
 test("a rejected upgrade gets an ordinary response", async () => {
   const url = await start({});
-  const webSocket = new WebSocket(`wss://127.0.0.1:${new URL(url).port}/`, { ca: authority.certificatePem });
+  const webSocket = new WebSocket(`wss://127.0.0.1:${new URL(url).port}/`, { ca: clusterCa.certificatePem });
   const status = await new Promise((resolve) => {
     webSocket.once("error", (error) => resolve(error.message));
   });
@@ -386,7 +391,7 @@ test("close aborts responses that outlast the grace period", async () => {
     fetch: async () =>
       new Response(new ReadableStream({ start: (controller) => controller.enqueue(new Uint8Array(1)) })),
   });
-  const response = await realHttpClient.fetch(url, { tls: { caPem: authority.certificatePem } });
+  const response = await realHttpClient.fetch(url, { tls: { caPem: clusterCa.certificatePem } });
   const reader = response.body?.getReader();
   await reader?.read();
   await listening?.close(20);
@@ -406,11 +411,11 @@ test("close lets a request in flight complete within the grace period", async ()
       return new Promise((resolve) => realClock.schedule(100, () => resolve(new Response("late"))));
     },
   });
-  const tls = { caPem: authority.certificatePem };
-  const asked = realHttpClient.fetch(url, { tls });
+  const tls = { caPem: clusterCa.certificatePem };
+  const pending = realHttpClient.fetch(url, { tls });
   await entered.promise;
   const closing = listening?.close(5000);
-  expect(await (await asked).text()).toBe("late");
+  expect(await (await pending).text()).toBe("late");
   await closing;
   await expect(realHttpClient.fetch(url, { tls })).rejects.toThrow();
 });
@@ -426,13 +431,13 @@ test("idle connections and incomplete requests time out, but a request that awai
         });
       return new Response("ok");
     },
-    upgrade: refuse,
+    upgrade: rejectUpgrade,
   };
-  const tls = { ...server, clientCaPem: authority.certificatePem };
+  const tls = { ...server, clientCaPem: clusterCa.certificatePem };
   listening = await realHttpServer(silent, timeouts).listen({ address: "127.0.0.1", port: 0, tls }, handler);
   const { port } = listening;
   const connection = (sent: string) => {
-    const socket = connectTls({ host: "127.0.0.1", port, ca: authority.certificatePem, ALPNProtocols: ["http/1.1"] });
+    const socket = connectTls({ host: "127.0.0.1", port, ca: clusterCa.certificatePem, ALPNProtocols: ["http/1.1"] });
     let received = "";
     socket.on("data", (chunk: Buffer) => {
       received += String(chunk);
@@ -448,27 +453,27 @@ test("idle connections and incomplete requests time out, but a request that awai
   expect(await slow).toStartWith("HTTP/1.1 200");
 
   // An idle HTTP/2 connection gets GOAWAY and closes without an error, but not while a request is in flight.
-  const session = connectHttp2(`https://127.0.0.1:${port}`, { ca: authority.certificatePem });
+  const session = connectHttp2(`https://127.0.0.1:${port}`, { ca: clusterCa.certificatePem });
   const errors: Error[] = [];
   session.on("error", (error) => errors.push(error));
-  let toldToGo = false;
+  let gotGoaway = false;
   session.once("goaway", () => {
-    toldToGo = true;
+    gotGoaway = true;
   });
   const closed = new Promise((resolve) => session.once("close", resolve));
   const stream = session.request({ ":path": "/slow" });
-  const answered = new Promise((resolve) => stream.once("response", (headers) => resolve(headers[":status"])));
+  const responded = new Promise((resolve) => stream.once("response", (headers) => resolve(headers[":status"])));
   stream.resume();
   stream.end();
   realClock.schedule(4 * (timeouts.firstRequestMs + timeouts.sweepMs), () => release());
-  expect(await answered).toBe(200);
+  expect(await responded).toBe(200);
   await closed;
-  expect([errors, toldToGo]).toEqual([[], true]);
+  expect([errors, gotGoaway]).toEqual([[], true]);
 });
 
 test("a URL may hold a long command line, and a longer one gets 431", async () => {
   const url = await start({ fetch: async (request) => new Response(String(request.url.length > 200_000)) });
-  const tls = { caPem: authority.certificatePem };
+  const tls = { caPem: clusterCa.certificatePem };
   expect(await (await realHttpClient.fetch(`${url}/?command=${"x".repeat(200_000)}`, { tls })).text()).toBe("true");
   expect((await realHttpClient.fetch(`${url}/?command=${"x".repeat(1_200_000)}`, { tls })).status).toBe(431);
 });
@@ -484,7 +489,7 @@ test("reading an incomplete request body fails once the response is sent, even i
       return new Response("too late");
     },
   });
-  const options = { host: "127.0.0.1", port: Number(new URL(url).port), ca: authority.certificatePem };
+  const options = { host: "127.0.0.1", port: Number(new URL(url).port), ca: clusterCa.certificatePem };
   const socket = connectTls({ ...options, ALPNProtocols: ["http/1.1"] });
   socket.once("secureConnect", () => socket.write("POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 100\r\n\r\nhalf"));
   await new Promise((resolve) => socket.once("data", resolve));
@@ -502,53 +507,53 @@ test("an unread HTTP/1.1 request body applies backpressure, and the connection s
       return new Response(String((await request.bytes()).length));
     },
   });
-  const options = { host: "127.0.0.1", port: Number(new URL(url).port), ca: authority.certificatePem };
+  const options = { host: "127.0.0.1", port: Number(new URL(url).port), ca: clusterCa.certificatePem };
   const socket = connectTls({ ...options, ALPNProtocols: ["http/1.1"] });
   await new Promise((resolve) => socket.once("secureConnect", resolve));
-  let heard = "";
+  let responseText = "";
   socket.on("data", (chunk: Buffer) => {
-    heard += chunk.toString();
+    responseText += chunk.toString();
   });
   const size = 50 << 20;
   const post = (path: string, length: number) =>
     `POST ${path} HTTP/1.1\r\nhost: x\r\ncontent-length: ${length}\r\n\r\n`;
   socket.write(post("/", size));
-  let isTaken = false;
+  let isSent = false;
   socket.write(Buffer.alloc(size), () => {
-    isTaken = true;
+    isSent = true;
   });
   // Other requests take much longer than the upload would need without backpressure.
-  const tls = { caPem: authority.certificatePem };
-  for (let turn = 0; turn < 100; turn++)
+  const tls = { caPem: clusterCa.certificatePem };
+  for (let round = 0; round < 100; round++)
     await (await realHttpClient.fetch(`${url}/unread`, { method: "POST", body: "x".repeat(1 << 18), tls })).text();
-  expect(isTaken).toBe(false);
+  expect(isSent).toBe(false);
   read.resolve();
-  await until(() => heard.includes(String(size)), "the length");
-  for (const [path, answer] of [
+  await until(() => responseText.includes(String(size)), "the length");
+  for (const [path, reply] of [
     ["/unread", "no"],
     ["/", "200000"],
   ] as const) {
     socket.write(post(path, 200_000));
     socket.write(Buffer.alloc(200_000));
-    await until(() => heard.includes(`\r\n${answer}\r\n`), `the answer to ${path}`);
+    await until(() => responseText.includes(`\r\n${reply}\r\n`), `the answer to ${path}`);
   }
   socket.destroy();
 });
 
 test("an invalid Host header gets 400", async () => {
   const url = await start({});
-  const socket = connectTls({ host: "127.0.0.1", port: Number(new URL(url).port), ca: authority.certificatePem });
+  const socket = connectTls({ host: "127.0.0.1", port: Number(new URL(url).port), ca: clusterCa.certificatePem });
   socket.once("secureConnect", () => socket.write("GET / HTTP/1.1\r\nhost: a:99999\r\n\r\n"));
-  const answer = await new Promise<Buffer>((resolve) => socket.once("data", resolve));
+  const reply = await new Promise<Buffer>((resolve) => socket.once("data", resolve));
   socket.destroy();
-  expect(String(answer)).toStartWith("HTTP/1.1 400");
+  expect(String(reply)).toStartWith("HTTP/1.1 400");
 });
 
 const protocols = ["h2", "http/1.1"] as const;
 
 /** Sends a GET and returns the connection as soon as the response begins, without reading it. */
-async function answered(url: string, protocol: (typeof protocols)[number]): Promise<TLSSocket> {
-  const options = { host: "127.0.0.1", port: Number(new URL(url).port), ca: authority.certificatePem };
+async function startResponse(url: string, protocol: (typeof protocols)[number]): Promise<TLSSocket> {
+  const options = { host: "127.0.0.1", port: Number(new URL(url).port), ca: clusterCa.certificatePem };
   const socket = connectTls({ ...options, ALPNProtocols: [protocol] });
   await new Promise((resolve) => socket.once("secureConnect", resolve));
   if (protocol === "http/1.1") socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
@@ -577,7 +582,7 @@ test.each(protocols)(
         pull: (controller) => (++pieces > 500 ? controller.close() : controller.enqueue(new Uint8Array(65_536))),
       });
     const url = await start({ fetch: async () => new Response(long()) });
-    const reader = await answered(url, protocol);
+    const reader = await startResponse(url, protocol);
     // Client and server share this process, so the client sees the first chunk only when the server yields.
     expect(pieces).toBeLessThan(20);
     reader.destroy();
@@ -589,7 +594,7 @@ test.each(protocols)("unread response data is not copied for each stalled client
   const body = () => new ReadableStream({ pull: (controller) => controller.enqueue(chunk) }, { highWaterMark: 0 });
   const url = await start({ fetch: async () => new Response(body()) });
   const before = process.memoryUsage.rss();
-  const readers = await Promise.all(Array.from({ length: 50 }, () => answered(url, protocol)));
+  const readers = await Promise.all(Array.from({ length: 50 }, () => startResponse(url, protocol)));
   // 50 copies of 16 MiB would take 800 MiB.
   expect((process.memoryUsage.rss() - before) >> 20).toBeLessThan(400);
   for (const reader of readers) reader.destroy();
@@ -598,19 +603,19 @@ test.each(protocols)("unread response data is not copied for each stalled client
 test("the query is not logged, because it may contain a command with passwords", async () => {
   const lines: string[] = [];
   const log: Log = { ...silent, warn: (text, fields) => lines.push(`${text} ${JSON.stringify(fields)}`) };
-  const tls = { ...server, clientCaPem: authority.certificatePem };
+  const tls = { ...server, clientCaPem: clusterCa.certificatePem };
   const failing = {
     fetch: () => Promise.reject(new Error("a bug")),
     upgrade: () => Promise.reject(new Error("a bug")),
   };
   listening = await realHttpServer(log).listen({ address: "127.0.0.1", port: 0, tls }, failing);
   const url = `https://127.0.0.1:${listening.port}/exec?command=sesame`;
-  await realHttpClient.fetch(url, { tls: { caPem: authority.certificatePem } }).catch(() => undefined);
-  const session = connectHttp2(url, { ca: authority.certificatePem });
+  await realHttpClient.fetch(url, { tls: { caPem: clusterCa.certificatePem } }).catch(() => undefined);
+  const session = connectHttp2(url, { ca: clusterCa.certificatePem });
   const stream = session.request({ ":path": "/exec?command=sesame" });
   await new Promise((resolve) => stream.once("error", resolve));
   session.destroy();
-  const socket = new WebSocket(url.replace("https", "wss"), { ca: authority.certificatePem });
+  const socket = new WebSocket(url.replace("https", "wss"), { ca: clusterCa.certificatePem });
   await new Promise((resolve) => socket.once("error", resolve));
   await until(() => lines.length === 3, "a line for each");
   expect(lines.join()).toContain("/exec");

@@ -28,9 +28,9 @@ const keepAliveMs = 30_000;
  * Serves HTTP/1.1 and HTTP/2 on one port with node:tls. On Bun, Deno and Node alike, it supports client certificates,
  * raw upgrades, and certificate renewal without closing connections.
  */
-export function realHttpServer(log: Log, silence = defaultTimeouts): HttpServer {
+export function realHttpServer(log: Log, timeouts = defaultTimeouts): HttpServer {
   return {
-    listen: (options, handler) => listen(options, handler, log, silence),
+    listen: (options, handler) => listen(options, handler, log, timeouts),
   };
 }
 
@@ -53,9 +53,9 @@ async function listen(
   options: ListenOptions,
   handler: HttpHandler,
   log: Log,
-  silence: ConnectionTimeouts,
+  timeouts: ConnectionTimeouts,
 ): Promise<Listening> {
-  const http1 = createServer({ keepAliveTimeout: silence.idleMs, maxHeaderSize: maxHeaderBytes });
+  const http1 = createServer({ keepAliveTimeout: timeouts.idleMs, maxHeaderSize: maxHeaderBytes });
   const secure =
     options.tls &&
     createTlsServer({
@@ -67,8 +67,8 @@ async function listen(
       ca: options.tls.clientCaPem,
     });
   const server = secure ?? http1;
-  const connections = new Map<Socket, Use>();
-  const remember = (socket: Socket) => {
+  const connections = new Map<Socket, ConnectionActivity>();
+  const track = (socket: Socket) => {
     connections.set(socket, { requests: 0, idleSince: performance.now(), wasUsed: false });
     socket.setKeepAlive(true, keepAliveMs);
     // Without a listener, a connection reset would crash the process.
@@ -79,39 +79,39 @@ async function listen(
   // Closes idle connections. node:http's own timeouts do not apply to the TLS sockets that are passed to it.
   const sweeping = setInterval(() => {
     const now = performance.now();
-    for (const [socket, use] of connections) {
-      const { requests, idleSince, wasUsed, session } = use;
-      if (requests > 0 || now - idleSince <= (wasUsed ? silence.idleMs : silence.firstRequestMs)) continue;
+    for (const [socket, activity] of connections) {
+      const { requests, idleSince, wasUsed, session } = activity;
+      if (requests > 0 || now - idleSince <= (wasUsed ? timeouts.idleMs : timeouts.firstRequestMs)) continue;
       // HTTP/2 sends GOAWAY, so that the client retries a request that is in transit.
       if (session) session.leave("idle for too long");
       else socket.destroy();
     }
-  }, silence.sweepMs);
+  }, timeouts.sweepMs);
   sweeping.unref?.();
 
   let active = 0;
   let idle: (() => void) | undefined;
   /** Called with 1 when a request starts, and with -1 when it finishes. */
   const count = (socket: Socket, change: 1 | -1) => {
-    const use = connections.get(socket);
-    if (use) {
-      use.requests += change;
-      use.wasUsed = true;
-      use.idleSince = performance.now();
+    const activity = connections.get(socket);
+    if (activity) {
+      activity.requests += change;
+      activity.wasUsed = true;
+      activity.idleSince = performance.now();
     }
     active += change;
     if (active === 0) idle?.();
   };
 
   secure?.on("secureConnection", (socket) => {
-    remember(socket);
+    track(socket);
     if (socket.alpnProtocol !== "h2") return void http1.emit("connection", socket);
-    const use = connections.get(socket);
+    const activity = connections.get(socket);
     const counted = (change: 1 | -1) => count(socket, change);
     const session = new Http2Session(socket, { handler, peer: peerOf(socket), log, maxHeaderBytes, count: counted });
-    if (use) use.session = session;
+    if (activity) activity.session = session;
   });
-  if (!secure) http1.on("connection", remember);
+  if (!secure) http1.on("connection", track);
   http1.on("request", (request, response) => {
     const { socket } = request;
     count(socket, 1);
@@ -176,7 +176,7 @@ async function listen(
 }
 
 /** The activity on one connection. */
-interface Use {
+interface ConnectionActivity {
   requests: number;
   /** When the last request ended, or the connection was opened. */
   idleSince: number;
@@ -186,15 +186,19 @@ interface Use {
 }
 
 async function serve(handler: HttpHandler, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
-  const gone = new AbortController();
+  const disconnect = new AbortController();
   outgoing.once("close", () => {
     // No abort is needed once the response is complete.
-    if (!outgoing.writableFinished) gone.abort();
+    if (!outgoing.writableFinished) disconnect.abort();
   });
   const body = new RequestBody(incoming);
   let response: Response;
   try {
-    response = await handleRequest(() => toRequest(incoming, gone.signal, body), handler, peerOf(incoming.socket));
+    response = await handleRequest(
+      () => toRequest(incoming, disconnect.signal, body),
+      handler,
+      peerOf(incoming.socket),
+    );
   } catch (error) {
     outgoing.writeHead(500, { "content-type": "text/plain" });
     outgoing.end("internal error\n");
@@ -204,7 +208,7 @@ async function serve(handler: HttpHandler, incoming: IncomingMessage, outgoing: 
     await write(response, incoming, outgoing);
   } finally {
     notifyWritten(response);
-    body.answered();
+    body.responseSent();
   }
 }
 
@@ -248,13 +252,13 @@ function toRequest(incoming: IncomingMessage, signal: AbortSignal, body = new Re
 class RequestBody {
   readonly #incoming: IncomingMessage;
   /** A large body also pauses the socket, because a paused message alone keeps buffering incoming data. */
-  readonly #isLong: boolean;
+  readonly #isLarge: boolean;
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
 
   constructor(incoming: IncomingMessage) {
     this.#incoming = incoming;
     const { headers } = incoming;
-    this.#isLong =
+    this.#isLarge =
       headers["transfer-encoding"] !== undefined || Number(headers["content-length"] ?? 0) > writeChunkBytes;
   }
 
@@ -286,7 +290,7 @@ class RequestBody {
    * Call this after the response is sent. It fails any pending read of the body, which a slow or disconnected client
    * could otherwise block indefinitely.
    */
-  answered(): void {
+  responseSent(): void {
     if (this.#controller === undefined || this.#incoming.readableEnded) return;
     this.#drop();
     this.#controller.error(new Error("the response was sent before the request body had arrived"));
@@ -301,11 +305,11 @@ class RequestBody {
 
   #pause(): void {
     this.#incoming.pause();
-    if (this.#isLong) this.#incoming.socket.pause();
+    if (this.#isLarge) this.#incoming.socket.pause();
   }
 
   #resume(): void {
-    if (this.#isLong) this.#incoming.socket.resume();
+    if (this.#isLarge) this.#incoming.socket.resume();
     this.#incoming.resume();
   }
 }
@@ -337,16 +341,16 @@ async function write(response: Response, incoming: IncomingMessage, outgoing: Se
   const reader = response.body.getReader();
   const cancel = () => void reader.cancel().catch(() => undefined);
   outgoing.once("close", cancel);
-  const turnAfter = yieldBetweenChunks();
+  const yieldAfter = yieldBetweenChunks();
   try {
     for (;;) {
       const { done, value } = await reader.read();
       if (done) break;
       for (let at = 0; at < value.length && !outgoing.destroyed; at += writeChunkBytes) {
-        const piece = value.subarray(at, at + writeChunkBytes);
-        if (!outgoing.write(piece)) await drained(outgoing);
-        const turn = turnAfter(piece.length);
-        if (turn) await turn;
+        const slice = value.subarray(at, at + writeChunkBytes);
+        if (!outgoing.write(slice)) await drained(outgoing);
+        const pause = yieldAfter(slice.length);
+        if (pause) await pause;
       }
       if (outgoing.destroyed) break;
     }
@@ -397,14 +401,14 @@ async function switchProtocol(socket: Duplex, head: Buffer, { switchTo, serveRaw
 
 async function upgrade(handler: HttpHandler, incoming: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
   socket.on("error", () => socket.destroy());
-  const gone = new AbortController();
-  socket.once("close", () => gone.abort());
-  const answer = await handler.upgrade(toRequest(incoming, gone.signal), peerOf(incoming.socket));
-  if ("protocol" in answer) return acceptWebSocket(incoming, socket, head, answer);
-  if ("switchTo" in answer) return switchProtocol(socket, head, answer);
+  const disconnect = new AbortController();
+  socket.once("close", () => disconnect.abort());
+  const result = await handler.upgrade(toRequest(incoming, disconnect.signal), peerOf(incoming.socket));
+  if ("protocol" in result) return acceptWebSocket(incoming, socket, head, result);
+  if ("switchTo" in result) return switchProtocol(socket, head, result);
 
-  const body = new Uint8Array(await answer.arrayBuffer());
-  let headers = `HTTP/1.1 ${answer.status} ${answer.statusText || "Refused"}\r\nconnection: close\r\n`;
-  for (const [name, value] of answer.headers) if (name !== "content-length") headers += `${name}: ${value}\r\n`;
+  const body = new Uint8Array(await result.arrayBuffer());
+  let headers = `HTTP/1.1 ${result.status} ${result.statusText || "Refused"}\r\nconnection: close\r\n`;
+  for (const [name, value] of result.headers) if (name !== "content-length") headers += `${name}: ${value}\r\n`;
   socket.end(Buffer.concat([Buffer.from(`${headers}content-length: ${body.length}\r\n\r\n`), body]));
 }

@@ -7,9 +7,9 @@ import { realClock } from "../clock.ts";
 import { realWebSocketClient } from "./websocket_client.ts";
 
 /** The second case takes a different code path on Bun, whose built-in client cannot repeat a header. */
-const ways = [{}, { "impersonate-group": joinHeaderValues(["crew", "cooks"]) }];
+const headerSets = [{}, { "impersonate-group": joinHeaderValues(["crew", "cooks"]) }];
 
-test.each(ways)(
+test.each(headerSets)(
   "messages of every length are echoed, and the server's close code is reported (headers %j)",
   async (headers) => {
     const http = createServer();
@@ -26,18 +26,18 @@ test.each(ways)(
     const sent = [1, 125, 126, 65_535, 65_536, 300_000].map((length) => new Uint8Array(length).fill(length % 251));
     for (const frame of sent) await connection.send(frame);
     await connection.send(new Uint8Array());
-    const back: Uint8Array[] = [];
-    for await (const frame of connection.messages) back.push(frame);
-    expect(back.map(({ length }) => length)).toEqual(sent.map(({ length }) => length));
-    expect(back.every((frame, at) => Buffer.compare(frame, sent[at] ?? new Uint8Array()) === 0)).toBe(true);
+    const echoed: Uint8Array[] = [];
+    for await (const frame of connection.messages) echoed.push(frame);
+    expect(echoed.map(({ length }) => length)).toEqual(sent.map(({ length }) => length));
+    expect(echoed.every((frame, at) => Buffer.compare(frame, sent[at] ?? new Uint8Array()) === 0)).toBe(true);
     expect(await connection.closed).toEqual({ code: 4001, reason: "enough" });
     http.close();
   },
 );
 
-test.each(ways)("a connection with unread messages can be closed (headers %j)", async (headers) => {
+test.each(headerSets)("a connection with unread messages can be closed (headers %j)", async (headers) => {
   const http = createServer();
-  const over = new Promise<void>((resolve) => {
+  const closed = new Promise<void>((resolve) => {
     new WebSocketServer({ server: http }).on("connection", (socket) => {
       for (let sent = 0; sent < 100; sent++) socket.send(new Uint8Array(1 << 16));
       socket.on("close", () => resolve());
@@ -49,11 +49,11 @@ test.each(ways)("a connection with unread messages can be closed (headers %j)", 
   await connection.messages[Symbol.asyncIterator]().next();
   connection.close(1000);
   expect((await connection.closed).code).toBe(1000);
-  await over;
+  await closed;
   http.close();
 });
 
-test.each(ways)(
+test.each(headerSets)(
   "a slow reader applies backpressure to the server (headers %j)",
   async (headers) => {
     const frame = new Uint8Array(1 << 16);

@@ -10,10 +10,10 @@ const maxMessageBytes = 4 * 1024 * 1024;
 /** Beyond this many unread bytes the connection is paused, so that a slow process slows its client down. */
 const highWaterBytes = 256 * 1024;
 
-const agreed = new WeakMap<IncomingMessage, string>();
+const negotiatedProtocols = new WeakMap<IncomingMessage, string>();
 const server = new WebSocketServer({ noServer: true, maxPayload: maxMessageBytes, perMessageDeflate: false });
 server.on("headers", (headers, request) => {
-  const protocol = agreed.get(request);
+  const protocol = negotiatedProtocols.get(request);
   if (protocol !== undefined && protocol !== "") headers.push(`Sec-WebSocket-Protocol: ${protocol}`);
 });
 
@@ -24,7 +24,7 @@ export function acceptWebSocket(
   head: Buffer,
   accept: WebSocketAccept,
 ): Promise<void> {
-  agreed.set(request, accept.protocol);
+  negotiatedProtocols.set(request, accept.protocol);
   // ws cannot parse "SPDY/3.1+portforward.k8s.io" because of the slash. So the header is hidden from ws, and the
   // "headers" listener above writes the negotiated subprotocol.
   delete request.headers["sec-websocket-protocol"];

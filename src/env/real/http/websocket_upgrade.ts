@@ -23,7 +23,7 @@ export async function upgradedWebSocket(
   const repeated = Object.fromEntries(
     Object.entries(headers).map(([name, value]) => [name, [toNodeHeader(value)].flat()]),
   );
-  const answer = await relay.send({
+  const response = await relay.send({
     url: url.replace(/^ws/, "http"),
     method: "GET",
     headers: new Headers({
@@ -38,18 +38,18 @@ export async function upgradedWebSocket(
     ...(tls === undefined ? {} : { tls }),
     signal: new AbortController().signal,
   });
-  const { switched, status } = answer;
-  if (switched === undefined) throw new WebSocketRejected(url, status, await new Response(answer.body).text());
+  const { switched, status } = response;
+  if (switched === undefined) throw new WebSocketRejected(url, status, await new Response(response.body).text());
   const expected = createHash("sha1")
     .update(key + keySuffix)
     .digest("base64");
-  if (answer.headers.get("sec-websocket-accept") !== expected) {
+  if (response.headers.get("sec-websocket-accept") !== expected) {
     switched.close();
     throw new Error(
       `Cannot open a WebSocket to ${url}: the server's Sec-WebSocket-Accept header does not match the request`,
     );
   }
-  return connectionOver(switched, answer.headers.get("sec-websocket-protocol") ?? "");
+  return connectionOver(switched, response.headers.get("sec-websocket-protocol") ?? "");
 }
 
 /** The number of unread bytes above which reading pauses. */
@@ -61,7 +61,7 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
   let isClosing = false;
   let hasEnded = false;
   let wakeReader: () => void = () => undefined;
-  let readOn: () => void = () => undefined;
+  let resumeReading: () => void = () => undefined;
   // A send error is ignored, because `messages` reports that the connection closed.
   const send = (opcode: number, payload: Uint8Array) =>
     raw.write(clientFrame(opcode, payload, randomBytes(4))).catch(() => undefined);
@@ -69,7 +69,7 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
     if (!isClosing) void send(opcodes.close, payload);
     isClosing = true;
     // Keep reading, because the peer's close frame is queued behind its data.
-    readOn();
+    resumeReading();
   };
 
   /**
@@ -92,7 +92,7 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
         wakeReader();
         if (waitingBytes > waitingLimit && !isClosing)
           await new Promise<void>((resolve) => {
-            readOn = resolve;
+            resumeReading = resolve;
           });
       }
     }
@@ -111,7 +111,7 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
       const message = waiting.shift();
       if (message !== undefined) {
         waitingBytes -= message.length;
-        if (waitingBytes <= waitingLimit / 2) readOn();
+        if (waitingBytes <= waitingLimit / 2) resumeReading();
         yield message;
       } else if (hasEnded) return;
       else

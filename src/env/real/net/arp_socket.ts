@@ -78,7 +78,7 @@ export class ArpSocket {
    * Sends an ARP probe (sender IP 0.0.0.0), which does not change any neighbour's ARP cache. Returns false if the
    * interface is missing or down.
    */
-  ask(at: Interface, address: string): boolean {
+  probe(at: Interface, address: string): boolean {
     return this.#send(at, encodeArp(request, at.mac, "0.0.0.0", address));
   }
 
@@ -97,9 +97,16 @@ export class ArpSocket {
   /** Returns the messages received since the last call. */
   read(): ArpMessage[] {
     const messages: ArpMessage[] = [];
-    const room = Uint8Array.from([this.#from.length, 0, 0, 0]);
+    const fromLength = Uint8Array.from([this.#from.length, 0, 0, 0]);
     for (let count = 0; count < 1000; count++) {
-      const length = this.#libc.recvfrom(this.#fd, this.#frame, this.#frame.length, abi.MSG_DONTWAIT, this.#from, room);
+      const length = this.#libc.recvfrom(
+        this.#fd,
+        this.#frame,
+        this.#frame.length,
+        abi.MSG_DONTWAIT,
+        this.#from,
+        fromLength,
+      );
       if (length < 0) break;
       const message = decodeArp(this.#frame.subarray(0, length));
       if (message !== undefined) messages.push(message);

@@ -5,7 +5,7 @@ import type { Clock } from "../../clock.ts";
 const resolverPath = "/etc/resolv.conf";
 /** The file in which systemd-resolved lists its upstream servers. */
 const resolvedPath = "/run/systemd/resolve/resolv.conf";
-const lookAgainMs = 1000;
+const checkIntervalMs = 1000;
 
 /**
  * Returns a function that lists the current servers, such as "192.0.2.53:53". It checks the files for changes at most
@@ -15,17 +15,19 @@ const lookAgainMs = 1000;
 export function hostDnsServers(clock: Clock, paths = [resolverPath, resolvedPath]): () => readonly string[] {
   let servers: readonly string[] = [];
   let seen = "";
-  let lookedMs = Number.NEGATIVE_INFINITY;
+  let checkedMs = Number.NEGATIVE_INFINITY;
   return () => {
-    if (clock.monotonicMs() < lookedMs + lookAgainMs) return servers;
-    lookedMs = clock.monotonicMs();
+    if (clock.monotonicMs() < checkedMs + checkIntervalMs) return servers;
+    checkedMs = clock.monotonicMs();
     const now = paths.map(versionOf).join();
     if (now === seen) return servers;
     seen = now;
-    const [own = [], behind = []] = paths.map(serversIn);
+    const [configured = [], upstream = []] = paths.map(serversIn);
     const isStub = (server: string) => /^127\.0\.0\.5[34]$/.test(server);
-    const asked = own.some(isStub) ? [...behind, ...own.filter((server) => !isStub(server))] : own;
-    servers = [...new Set(asked)].map((server) => `${server}:53`);
+    const effective = configured.some(isStub)
+      ? [...upstream, ...configured.filter((server) => !isStub(server))]
+      : configured;
+    servers = [...new Set(effective)].map((server) => `${server}:53`);
     return servers;
   };
 }

@@ -119,12 +119,12 @@ export class FloatingAddress {
 
   poll(neighbours: readonly string[]): { readonly holder: string | undefined; readonly anyHost: boolean } {
     const own = new Set(Object.values(this.#interfaces).flatMap((entries = []) => entries.map(({ mac }) => mac)));
-    const heard = (this.#socket?.read() ?? []).filter(({ mac }) => !own.has(mac));
+    const received = (this.#socket?.read() ?? []).filter(({ mac }) => !own.has(mac));
     for (const address of [this.#address, ...(neighbours.length === 0 ? [] : [...neighbours, ...routers()])]) {
       const at = this.#interfaceFor(address);
-      if (at !== undefined) this.#socket?.ask(at, address);
+      if (at !== undefined) this.#socket?.probe(at, address);
     }
-    return { holder: heard.findLast(({ address }) => address === this.#address)?.mac, anyHost: heard.length > 0 };
+    return { holder: received.findLast(({ address }) => address === this.#address)?.mac, anyHost: received.length > 0 };
   }
 
   /** Listing the interfaces is slow on a node with many pods, so the list is cached. */

@@ -12,7 +12,7 @@ interface GrpcResponse {
 const unknownCode = 2;
 const resourceExhausted = 8;
 /** The server runs in a pod and is not trusted to limit its response. */
-const longestAnswer = 64 * 1024;
+const maxResponseBytes = 64 * 1024;
 
 /**
  * Makes one unary call without TLS. Rejects if the connection fails or `signal` is aborted before the response is
@@ -28,12 +28,12 @@ export function callGrpc(
   const host = address.includes(":") ? `[${address}]` : address;
   return new Promise((resolve, reject) => {
     const session = connect(`http://${host}:${port}`);
-    const leave = () => {
+    const cleanUp = () => {
       signal.removeEventListener("abort", stop);
       session.destroy();
     };
     const fail = (cause: Error) => {
-      leave();
+      cleanUp();
       reject(new Error(`dial tcp ${host}:${port}: ${dialFailure(cause)}`, { cause }));
     };
     const stop = () => fail(new Error("i/o timeout"));
@@ -52,30 +52,30 @@ export function callGrpc(
     const chunks: Buffer[] = [];
     let length = 0;
     // A call that fails at once has its status in the headers.
-    const said: IncomingHttpHeaders = {};
-    stream.on("response", (headers) => Object.assign(said, headers));
-    stream.on("trailers", (trailers) => Object.assign(said, trailers));
+    const metadata: IncomingHttpHeaders = {};
+    stream.on("response", (headers) => Object.assign(metadata, headers));
+    stream.on("trailers", (trailers) => Object.assign(metadata, trailers));
     stream.on("data", (chunk: Buffer) => {
       chunks.push(chunk);
       length += chunk.length;
-      if (length <= longestAnswer) return;
-      leave();
+      if (length <= maxResponseBytes) return;
+      cleanUp();
       resolve({
         code: resourceExhausted,
-        message: `the response is longer than ${longestAnswer} bytes`,
+        message: `the response is longer than ${maxResponseBytes} bytes`,
         body: new Uint8Array(),
       });
     });
     stream.on("error", fail);
     stream.once("close", () => {
-      leave();
-      const status = said["grpc-status"];
-      const message = decodeMessage(String(said["grpc-message"] ?? ""));
+      cleanUp();
+      const status = metadata["grpc-status"];
+      const message = decodeMessage(String(metadata["grpc-message"] ?? ""));
       resolve(
         status === undefined
           ? {
               code: unknownCode,
-              message: `unexpected HTTP status ${said[":status"] ?? "none"}`,
+              message: `unexpected HTTP status ${metadata[":status"] ?? "none"}`,
               body: new Uint8Array(),
             }
           : { code: Number(status), message, body: firstMessage(Buffer.concat(chunks)) },

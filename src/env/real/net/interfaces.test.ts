@@ -3,12 +3,12 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 
 test("interfaces are listed once while no address changes, and a new address is seen at once (needs root)", () => {
-  const walk = `
+  const script = `
     const { cachedInterfaces } = await import(${JSON.stringify(join(import.meta.dirname, "interfaces.ts"))});
     await Bun.$\`ip link set lo up\`;
     console.log(cachedInterfaces() === cachedInterfaces());
     await Bun.$\`ip address add 192.0.2.7/24 dev lo\`;
     console.log(cachedInterfaces().lo.some(({ address }) => address === "192.0.2.7"));`;
-  const ran = spawnSync("unshare", ["-n", process.execPath, "-e", walk], { encoding: "utf8" });
+  const ran = spawnSync("unshare", ["-n", process.execPath, "-e", script], { encoding: "utf8" });
   expect(ran.stdout + ran.stderr).toBe("true\ntrue\n");
 });

@@ -4,7 +4,7 @@ import { realKernelFiles } from "../host/kernel_files.ts";
 type Interfaces = ReturnType<typeof networkInterfaces>;
 
 /** The maximum age of the cached list. Unplugging a cable changes no address. */
-const freshMs = 60_000;
+const maxAgeMs = 60_000;
 
 let last: { readonly addresses: string; readonly atMs: number; readonly interfaces: Interfaces } | undefined;
 
@@ -15,7 +15,7 @@ let last: { readonly addresses: string; readonly atMs: number; readonly interfac
 export function cachedInterfaces(): Interfaces {
   const [addresses, atMs] = [realKernelFiles.read("/proc/net/fib_trie"), performance.now()];
   if (addresses === undefined) return networkInterfaces();
-  if (last?.addresses !== addresses || atMs - last.atMs > freshMs)
+  if (last?.addresses !== addresses || atMs - last.atMs > maxAgeMs)
     last = { addresses, atMs, interfaces: networkInterfaces() };
   return last.interfaces;
 }

@@ -8,7 +8,7 @@ import type { Clock } from "../../clock.ts";
 import { describeError, type Log } from "../../log.ts";
 
 /** The kernel's limit for a socket's path. */
-const longestPathBytes = 107;
+const maxPathBytes = 107;
 
 export async function listenLazily(path: string, methods: GrpcMethods, clock: Clock, log: Log) {
   let accept: (socket: Socket) => void = (socket) => socket.destroy();
@@ -28,7 +28,7 @@ export async function listenLazily(path: string, methods: GrpcMethods, clock: Cl
   });
   // A longer path is bound through its directory's descriptor. The directory stays open, because closing the server
   // unlinks the socket by that name.
-  const directory = Buffer.byteLength(path) > longestPathBytes ? await open(dirname(path), "r") : undefined;
+  const directory = Buffer.byteLength(path) > maxPathBytes ? await open(dirname(path), "r") : undefined;
   const close = async () => {
     server.close();
     await grpc?.then((loaded) => loaded.close()).catch(() => undefined);

@@ -8,7 +8,14 @@ export interface Libc {
   socket(family: number, type: number, protocol: number): number;
   setsockopt(fd: number, level: number, name: number, value: Uint8Array, length: number): number;
   sendto(fd: number, bytes: Uint8Array, length: number, flags: number, to: Uint8Array, toLength: number): number;
-  recvfrom(fd: number, bytes: Uint8Array, length: number, flags: number, from: Uint8Array, room: Uint8Array): number;
+  recvfrom(
+    fd: number,
+    bytes: Uint8Array,
+    length: number,
+    flags: number,
+    from: Uint8Array,
+    fromLength: Uint8Array,
+  ): number;
   if_nametoindex(name: Uint8Array): number;
   close(fd: number): number;
   getxattr(path: Uint8Array, name: Uint8Array, value: Uint8Array, length: number): number;

@@ -12,8 +12,8 @@ const works = spawnSync("unshare", ["-n", "true"]).status === 0;
 test.skipIf(!works)(
   "an address is claimed, moved and released, and neighbours' ARP caches follow at once (needs root)",
   () => {
-    const walk = join(import.meta.dirname, "testdata", "addresses_scenario.ts");
-    const ran = spawnSync("unshare", ["-n", process.execPath, walk], { encoding: "utf8" });
+    const scenario = join(import.meta.dirname, "testdata", "addresses_scenario.ts");
+    const ran = spawnSync("unshare", ["-n", process.execPath, scenario], { encoding: "utf8" });
     expect(ran.stderr).toBe("");
     expect(ran.stdout).toBe("done\n");
   },
@@ -33,8 +33,8 @@ test("an address belongs to the interface whose subnet contains it", () => {
 });
 
 test("packets that are not ARP for Ethernet and IPv4 are ignored", () => {
-  const said = encodeArp(1, "02:00:00:00:00:0a", "192.0.2.100", "192.0.2.100");
-  expect(decodeArp(said)).toEqual({ mac: "02:00:00:00:00:0a", address: "192.0.2.100" });
-  expect(decodeArp(said.subarray(0, 27))).toBeUndefined();
-  expect(decodeArp(Uint8Array.from(said, (byte, at) => (at === 3 ? 1 : at === 2 ? 0x86 : byte)))).toBeUndefined();
+  const packet = encodeArp(1, "02:00:00:00:00:0a", "192.0.2.100", "192.0.2.100");
+  expect(decodeArp(packet)).toEqual({ mac: "02:00:00:00:00:0a", address: "192.0.2.100" });
+  expect(decodeArp(packet.subarray(0, 27))).toBeUndefined();
+  expect(decodeArp(Uint8Array.from(packet, (byte, at) => (at === 3 ? 1 : at === 2 ? 0x86 : byte)))).toBeUndefined();
 });

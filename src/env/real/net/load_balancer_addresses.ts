@@ -90,16 +90,17 @@ export class LoadBalancerAddresses {
     if (addresses.length === 0 && present.length === 0) return;
     /** The arguments for `ip address`. */
     const addressArguments = ({ address }: Held) => `${address}/32 dev ${deviceFor(interfaceFor(address))}`;
-    const places = addresses.map(addressArguments);
-    const stale = present.filter((place) => !places.includes(place));
-    const missing = places.filter((place) => !present.includes(place));
-    const labelled = (place: string) => `address add ${place} label ${place.replace(/.* dev /, "")}:${label}`;
-    const lines = [...stale.map((place) => `address del ${place}`), ...missing.map(labelled)];
+    const assignments = addresses.map(addressArguments);
+    const stale = present.filter((assignment) => !assignments.includes(assignment));
+    const missing = assignments.filter((assignment) => !present.includes(assignment));
+    const labelled = (assignment: string) =>
+      `address add ${assignment} label ${assignment.replace(/.* dev /, "")}:${label}`;
+    const lines = [...stale.map((assignment) => `address del ${assignment}`), ...missing.map(labelled)];
     // Start the guard first, so that a crash in between cannot leave the addresses behind.
-    this.#watchOver(addresses.filter(({ isShared }) => isShared).map(addressArguments));
+    this.#replaceGuard(addresses.filter(({ isShared }) => isShared).map(addressArguments));
     if (lines.length > 0) await runOrThrow("ip", ["-batch", "-"], batch(lines));
     await this.#listen();
-    for (const place of missing) this.announce(place.replace(/\/.*/, ""));
+    for (const assignment of missing) this.announce(assignment.replace(/\/.*/, ""));
   }
 
   async #listen(): Promise<void> {
@@ -131,12 +132,12 @@ export class LoadBalancerAddresses {
    * Starts a shell that removes the addresses when this process exits or is killed, because another host will take them
    * over. The shell uses less than a megabyte.
    */
-  #watchOver(places: readonly string[]): void {
+  #replaceGuard(assignments: readonly string[]): void {
     const before = this.#guard;
     this.#guard = undefined;
-    if (places.length > 0) {
+    if (assignments.length > 0) {
       const script = `trap "" TERM INT HUP; read -r word; [ "$word" = stay ] || for place in "$@"; do ip address del $place; done`;
-      const guard = spawn("sh", ["-c", script, "wherry-addresses", ...places], {
+      const guard = spawn("sh", ["-c", script, "wherry-addresses", ...assignments], {
         stdio: ["pipe", "ignore", "ignore"],
         detached: true,
       });
@@ -158,20 +159,20 @@ export class LoadBalancerAddresses {
   }
 
   async poll(
-    ask: readonly string[],
+    targets: readonly string[],
     neighbours?: readonly string[],
   ): Promise<{ readonly addresses: ReadonlySet<string>; readonly asked: ReadonlySet<string> }> {
     await this.#listen();
     if (this.#socket === undefined) return { addresses: none, asked: none };
     const interfaces = networkInterfaces();
     const own = new Set(Object.values(interfaces).flatMap((entries) => (entries ?? []).map(({ mac }) => mac)));
-    const heard = this.#socket.read().filter(({ mac }) => !own.has(mac));
+    const received = this.#socket.read().filter(({ mac }) => !own.has(mac));
     const asked = new Set<string>();
-    for (const address of [...ask, ...(neighbours === undefined ? [] : [...neighbours, ...routers()])]) {
+    for (const address of [...targets, ...(neighbours === undefined ? [] : [...neighbours, ...routers()])]) {
       const at = interfaceFor(address, interfaces);
-      if (at !== undefined && this.#socket.ask(at, address)) asked.add(address);
+      if (at !== undefined && this.#socket.probe(at, address)) asked.add(address);
     }
-    return { addresses: new Set(heard.map(({ address }) => address)), asked };
+    return { addresses: new Set(received.map(({ address }) => address)), asked };
   }
 
   close(): void {

@@ -60,20 +60,20 @@ export async function openNetlink(): Promise<Netlink | undefined> {
     function* pieces(message: Uint8Array): Generator<readonly NetlinkMessage[]> {
       send(message);
       for (;;) {
-        const some = receive(0);
-        if (some.length === 0) throw new Error("The kernel did not finish a netlink dump within 2 s");
-        const end = some.findIndex(({ type }) => type === messageDone || type === messageError);
-        yield end === -1 ? some : some.slice(0, end);
+        const messages = receive(0);
+        if (messages.length === 0) throw new Error("The kernel did not finish a netlink dump within 2 s");
+        const end = messages.findIndex(({ type }) => type === messageDone || type === messageError);
+        yield end === -1 ? messages : messages.slice(0, end);
         if (end !== -1) return;
       }
     }
     return {
       request(message) {
         send(message);
-        const answers: NetlinkMessage[] = [];
-        for (let some = receive(abi.MSG_DONTWAIT); some.length > 0; some = receive(abi.MSG_DONTWAIT))
-          answers.push(...some);
-        return answers;
+        const replies: NetlinkMessage[] = [];
+        for (let messages = receive(abi.MSG_DONTWAIT); messages.length > 0; messages = receive(abi.MSG_DONTWAIT))
+          replies.push(...messages);
+        return replies;
       },
       dump: (message) => [...pieces(message)].flat(),
       pieces,

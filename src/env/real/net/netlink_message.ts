@@ -24,7 +24,7 @@ function write(view: DataView, bytes: Uint8Array, at: number, attribute: Attribu
   const isNested = !(value instanceof Uint8Array);
   view.setUint16(at, length, true);
   view.setUint16(at + 2, isNested ? type | nestedFlag : type, true);
-  if (isNested) value.reduce((place, one) => write(view, bytes, place, one), at + 4);
+  if (isNested) value.reduce((offset, one) => write(view, bytes, offset, one), at + 4);
   else bytes.set(value, at + 4);
   return at + padded(length);
 }
@@ -59,11 +59,11 @@ export function netlinkMessage(
 export function attributesIn(bytes: Uint8Array, at = 0): Map<number, Uint8Array> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const found = new Map<number, Uint8Array>();
-  for (let place = at; place + 4 <= bytes.length; ) {
-    const length = view.getUint16(place, true);
+  for (let offset = at; offset + 4 <= bytes.length; ) {
+    const length = view.getUint16(offset, true);
     if (length < 4) break;
-    found.set(view.getUint16(place + 2, true) & 0x3fff, bytes.subarray(place + 4, place + length));
-    place += padded(length);
+    found.set(view.getUint16(offset + 2, true) & 0x3fff, bytes.subarray(offset + 4, offset + length));
+    offset += padded(length);
   }
   return found;
 }

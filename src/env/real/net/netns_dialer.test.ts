@@ -8,30 +8,30 @@ const never = new AbortController().signal;
 
 test("the helper forwards concurrent connections and half-closes to a loopback listener", async () => {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
-    let said = "";
+    let request = "";
     socket.on("data", (bytes) => {
-      said += bytes.toString();
+      request += bytes.toString();
     });
-    socket.on("end", () => socket.end(`heard ${said}`));
+    socket.on("end", () => socket.end(`heard ${request}`));
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const at = server.address();
   const port = at !== null && typeof at === "object" ? at.port : 0;
-  const doors = new NetnsDialer({ executable: process.execPath, args: [main, "inner-door"] });
+  const dialer = new NetnsDialer({ executable: process.execPath, args: [main, "inner-door"] });
   try {
     const talk = async (text: string) => {
-      const connection = await doors.connect(process.pid, port, never);
+      const connection = await dialer.connect(process.pid, port, never);
       await connection.write(new TextEncoder().encode(text));
       connection.end();
-      let heard = "";
-      for await (const bytes of connection.input) heard += new TextDecoder().decode(bytes);
-      return heard;
+      let reply = "";
+      for await (const bytes of connection.input) reply += new TextDecoder().decode(bytes);
+      return reply;
     };
     expect(await Promise.all([talk("one"), talk("two")])).toEqual(["heard one", "heard two"]);
   } finally {
     server.close();
   }
-  await expect(doors.connect(process.pid, port, never)).rejects.toThrow(
+  await expect(dialer.connect(process.pid, port, never)).rejects.toThrow(
     `dial tcp 127.0.0.1:${port}: connect: connection refused`,
   );
 });

@@ -38,17 +38,17 @@ export class NetnsDialer {
    */
   async connect(pid: number, port: number, signal: AbortSignal): Promise<RawConnection> {
     const namespace = await readlink(`/proc/${pid}/ns/net`);
-    const door = this.#helpers.get(namespace) ?? this.#open(namespace, pid);
-    this.#helpers.set(namespace, door);
-    const socket = connect({ path: await door, allowHalfOpen: true });
+    const helper = this.#helpers.get(namespace) ?? this.#open(namespace, pid);
+    this.#helpers.set(namespace, helper);
+    const socket = connect({ path: await helper, allowHalfOpen: true });
     const stop = () => socket.destroy(new Error("i/o timeout"));
     signal.addEventListener("abort", stop, { once: true });
     try {
       await once(socket, "connect");
       socket.write(`${port}\n`);
-      const [answer] = await once(socket, "data");
+      const [reply] = await once(socket, "data");
       socket.pause();
-      const text = Buffer.from(answer);
+      const text = Buffer.from(reply);
       const end = text.indexOf("\n");
       const problem = text.subarray(0, end).toString();
       if (problem !== "") throw new Error(`dial tcp ${loopbacks[0]}:${port}: ${problem}`);
@@ -70,13 +70,13 @@ export class NetnsDialer {
       stdio: ["pipe", "pipe", "ignore"],
     });
     const closed = new Promise<never>((_, reject) => {
-      const over = (why: string) => {
+      const onExit = (why: string) => {
         this.#helpers.delete(namespace);
         void rm(directory, { recursive: true, force: true });
         reject(new Error(`Cannot enter the network namespace of process ${pid}: ${why}`));
       };
-      child.once("error", (error) => over(`nsenter: ${error.message}`));
-      child.once("exit", (code) => over(`the helper process exited with code ${code}`));
+      child.once("error", (error) => onExit(`nsenter: ${error.message}`));
+      child.once("exit", (code) => onExit(`the helper process exited with code ${code}`));
     });
     closed.catch(() => undefined);
     await Promise.race([once(child.stdout, "data"), closed]);
@@ -86,29 +86,29 @@ export class NetnsDialer {
 
 /** Runs the helper inside the other namespace. Resolves after the idle timeout, or when the parent process exits. */
 export async function runNetnsHelper(path: string, clock: Clock): Promise<void> {
-  const over = Promise.withResolvers<void>();
+  const finished = Promise.withResolvers<void>();
   let open = 0;
-  let idle = clock.schedule(idleMs, over.resolve);
+  let idle = clock.schedule(idleMs, finished.resolve);
   const server = createServer({ allowHalfOpen: true }, (outside) => {
     idle.cancel();
     open++;
     outside.on("error", () => undefined);
     outside.once("close", () => {
       open--;
-      if (open === 0) idle = clock.schedule(idleMs, over.resolve);
+      if (open === 0) idle = clock.schedule(idleMs, finished.resolve);
     });
     outside.once("data", (first: Buffer) => {
       outside.pause();
       const end = first.indexOf("\n");
-      void letThrough(outside, Number(first.subarray(0, end).toString()), first.subarray(end + 1));
+      void forward(outside, Number(first.subarray(0, end).toString()), first.subarray(end + 1));
     });
   });
   server.listen(path, () => process.stdout.write("open\n"));
-  process.stdin.on("end", over.resolve).resume();
-  await over.promise;
+  process.stdin.on("end", finished.resolve).resume();
+  await finished.promise;
 }
 
-async function letThrough(outside: Socket, port: number, head: Uint8Array): Promise<void> {
+async function forward(outside: Socket, port: number, head: Uint8Array): Promise<void> {
   let problem = "";
   for (const host of loopbacks) {
     const inside = connect({ host, port, allowHalfOpen: true });
@@ -118,12 +118,12 @@ async function letThrough(outside: Socket, port: number, head: Uint8Array): Prom
       problem ||= error instanceof Error ? dialFailure(error) : String(error);
       continue;
     }
-    const cut = () => {
+    const closeBoth = () => {
       inside.destroy();
       outside.destroy();
     };
-    inside.on("error", cut);
-    outside.on("error", cut);
+    inside.on("error", closeBoth);
+    outside.on("error", closeBoth);
     outside.write("\n");
     if (head.length > 0) inside.write(head);
     outside.pipe(inside);

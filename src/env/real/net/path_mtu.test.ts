@@ -10,8 +10,8 @@ test("an echo reply is matched by ID and sequence, and a Fragmentation Needed er
   reply[24] = 0;
   expect(parseEchoReply(reply, 7, 9)).toBe("arrived");
   expect(parseEchoReply(reply, 7, 10)).toBeUndefined();
-  const refusal = Buffer.from([3, 4, 0, 0, 0, 0, 0x05, 0x14]);
-  const packet = Buffer.concat([ipHeader(), refusal, ipHeader(), echo.subarray(0, 8)]);
+  const icmpError = Buffer.from([3, 4, 0, 0, 0, 0, 0x05, 0x14]);
+  const packet = Buffer.concat([ipHeader(), icmpError, ipHeader(), echo.subarray(0, 8)]);
   expect(parseEchoReply(packet, 7, 9)).toEqual({ mtu: 1300 });
   expect(parseEchoReply(packet, 8, 9)).toBeUndefined();
   for (let length = 0; length < 48; length++) expect(parseEchoReply(packet.subarray(0, length), 7, 9)).toBeUndefined();

@@ -11,7 +11,7 @@ import { type Libc, loadLibc } from "./libc.ts";
 const [echoRequest, echoReply, unreachable, tooLarge] = [8, 0, 3, 4];
 const ipHeaderBytes = 20;
 /** The packet size that every IPv4 host must accept. */
-const leastMtu = 576;
+const minMtu = 576;
 const waitMs = 250;
 const tries = 2;
 
@@ -62,15 +62,15 @@ export async function measurePathMtu(address: string, linkMtu: number): Promise<
     // Never fragment, and ignore the cached path MTU.
     libc.setsockopt(fd, abi.IPPROTO_IP, abi.IP_MTU_DISCOVER, Uint8Array.from([abi.IP_PMTUDISC_PROBE, 0, 0, 0]), 4);
     const arrives = (size: number) => probeSize(libc, fd, address, size);
-    let [good, bad] = [leastMtu, linkMtu + 1];
+    let [good, bad] = [minMtu, linkMtu + 1];
     for (let next = linkMtu; bad - good > 1; ) {
-      const answer = await arrives(next);
-      if (answer === true) good = next;
+      const result = await arrives(next);
+      if (result === true) good = next;
       // If a router reported an MTU, try it next instead of bisecting.
-      else bad = typeof answer === "number" && answer > good && answer < next ? answer + 1 : next;
+      else bad = typeof result === "number" && result > good && result < next ? result + 1 : next;
       // If the host ignores even the smallest probe, the path MTU cannot be measured.
-      if (next === linkMtu && answer === false && (await arrives(leastMtu)) !== true) return undefined;
-      next = typeof answer === "number" ? bad - 1 : Math.floor((good + bad) / 2);
+      if (next === linkMtu && result === false && (await arrives(minMtu)) !== true) return undefined;
+      next = typeof result === "number" ? bad - 1 : Math.floor((good + bad) / 2);
     }
     return good;
   } finally {
@@ -98,9 +98,9 @@ async function probeSize(libc: Libc, fd: number, address: string, size: number):
         await pause(2);
         continue;
       }
-      const answer = parseEchoReply(packet.subarray(0, length), id, own);
-      if (answer === "arrived") return true;
-      if (answer !== undefined) return answer.mtu || false;
+      const result = parseEchoReply(packet.subarray(0, length), id, own);
+      if (result === "arrived") return true;
+      if (result !== undefined) return result.mtu || false;
     }
   }
   return false;

@@ -19,30 +19,30 @@ export class RulesGeneration {
 
   /** Whether the rules have changed since the last call. Changes made inside `own` do not count. */
   haveChanged(): boolean {
-    this.#look();
-    const answer = this.#hasChanged;
+    this.#check();
+    const changed = this.#hasChanged;
     this.#hasChanged = false;
-    return answer;
+    return changed;
   }
 
   async own<T>(work: () => Promise<T>): Promise<T> {
-    this.#look();
+    this.#check();
     try {
       return await work();
     } finally {
-      this.#known = this.#now();
+      this.#known = this.#generation();
     }
   }
 
-  #look(): void {
-    const now = this.#now();
+  #check(): void {
+    const now = this.#generation();
     if (now !== this.#known || now === undefined) this.#hasChanged = true;
     this.#known = now;
   }
 
-  #now(): number | undefined {
-    const [answer] = this.#netlink.request(generationRequest);
-    const bytes = answer && attributesIn(answer.payload, 4).get(1);
+  #generation(): number | undefined {
+    const [reply] = this.#netlink.request(generationRequest);
+    const bytes = reply && attributesIn(reply.payload, 4).get(1);
     return bytes === undefined ? undefined : new DataView(bytes.buffer, bytes.byteOffset, 4).getUint32(0);
   }
 }

@@ -14,10 +14,10 @@ export class RulesMonitor {
   /** Whether the rules may have changed since the last call. Always true while no monitor is running. */
   haveChanged(): boolean {
     if (this.#child === undefined) this.#start();
-    const answer = this.#hasChanged || this.#callsUntilSure > 0;
+    const changed = this.#hasChanged || this.#callsUntilSure > 0;
     this.#hasChanged = false;
     this.#callsUntilSure = Math.max(0, this.#callsUntilSure - 1);
-    return answer;
+    return changed;
   }
 
   #start(): void {

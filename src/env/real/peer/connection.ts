@@ -16,7 +16,7 @@ import {
 /** How often the network calls `tick` of each connection. */
 export const tickMs = 500;
 /** Ticks without incoming data before a ping is sent (1 s), and before the connection is closed (3 s). */
-const askAfterTicks = 2;
+const pingAfterTicks = 2;
 const deadAfterTicks = 6;
 /** A connection is closed if it gets no hello, or is not chosen, within 5 s. */
 const unusedLimitTicks = 10;
@@ -27,20 +27,20 @@ const measureEveryTicks = 20;
 /** The most bytes passed to the socket at a time. The rest is queued here, where it can be counted. */
 const windowBytes = 256 << 10;
 
-const nothing = new Uint8Array(0);
+const emptyPayload = new Uint8Array(0);
 
 export interface ConnectionOwner {
   readonly hello: Hello;
   monotonicMs(): number;
   /** The peer's hello has arrived, with a supported protocol version. */
-  greeted(connection: PeerConnection): void;
+  helloReceived(connection: PeerConnection): void;
   /** The peer is the side that chooses, and has chosen this connection. */
   chosen(connection: PeerConnection): void;
   received(connection: PeerConnection, frame: Uint8Array): void;
   /** The pong for `probe` has arrived. */
-  answered(connection: PeerConnection): void;
+  probeSucceeded(connection: PeerConnection): void;
   /** The connection was lost. Not called if the owner called `end`. */
-  gone(connection: PeerConnection, reason: string): void;
+  lost(connection: PeerConnection, reason: string): void;
   /** The socket has closed. */
   closed(connection: PeerConnection): void;
 }
@@ -84,7 +84,7 @@ export class PeerConnection {
       this.#lose("closed");
       owner.closed(this);
     });
-    this.#say(message.hello, encodeHello(owner.hello));
+    this.#enqueue(message.hello, encodeHello(owner.hello));
   }
 
   get isUp(): boolean {
@@ -110,14 +110,14 @@ export class PeerConnection {
 
   send(frame: Uint8Array): boolean {
     if (this.#state !== "up" || this.queuedBytes + frame.length > maxQueuedBytes) return false;
-    this.#say(message.data, frame);
+    this.#enqueue(message.data, frame);
     return true;
   }
 
   /** Starts sending frames on this connection. The side that chooses also sends `use` to the peer. */
-  use(tellPeer: boolean): void {
+  use(notifyPeer: boolean): void {
     this.#state = "up";
-    if (tellPeer) this.#say(message.use, nothing);
+    if (notifyPeer) this.#enqueue(message.use, emptyPayload);
     this.#ping();
   }
 
@@ -129,7 +129,7 @@ export class PeerConnection {
   /** Closes gracefully: queued data gets one second to be sent. Only `closed` is reported afterwards. */
   end(reason: string): void {
     if (this.#state === "over") return;
-    this.#say(message.bye, Buffer.from(reason));
+    this.#enqueue(message.bye, Buffer.from(reason));
     this.#state = "over";
     this.#ticks = 0;
     this.#flush();
@@ -156,18 +156,18 @@ export class PeerConnection {
       return;
     }
     if (this.#quietTicks >= deadAfterTicks) this.#abandon("silent");
-    else if (this.#quietTicks === askAfterTicks || this.#ticks % measureEveryTicks === 0) this.#ping();
+    else if (this.#quietTicks === pingAfterTicks || this.#ticks % measureEveryTicks === 0) this.#ping();
   }
 
   #ping(): number {
     const payload = Buffer.alloc(8);
     const token = this.#owner.monotonicMs();
     payload.writeDoubleBE(token);
-    this.#say(message.ping, payload);
+    this.#enqueue(message.ping, payload);
     return token;
   }
 
-  #say(type: number, payload: Uint8Array): void {
+  #enqueue(type: number, payload: Uint8Array): void {
     const bytes = encodeMessage(type, payload);
     this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;
@@ -207,7 +207,7 @@ export class PeerConnection {
     if (this.#state === "over") return;
     try {
       this.#reader.read(chunk, (type, payload) => {
-        this.#take(type, payload);
+        this.#handleMessage(type, payload);
         return this.#state !== "over";
       });
     } catch (error) {
@@ -216,15 +216,15 @@ export class PeerConnection {
     }
   }
 
-  #take(type: number, payload: Uint8Array): void {
+  #handleMessage(type: number, payload: Uint8Array): void {
     if (type === message.data) {
       if (this.#state !== "up") throw new ProtocolError("a frame over a connection that is not in use");
       this.#owner.received(this, payload);
     } else if (type === message.ping) {
       if (payload.length !== 8) throw new ProtocolError("a malformed ping");
-      this.#say(message.pong, payload);
-    } else if (type === message.pong) this.#ponged(payload);
-    else if (type === message.hello) this.#greeted(payload);
+      this.#enqueue(message.pong, payload);
+    } else if (type === message.pong) this.#handlePong(payload);
+    else if (type === message.hello) this.#handleHello(payload);
     else if (type === message.use) {
       if (this.#state !== "waiting") throw new ProtocolError("an unexpected message to use this connection");
       this.#owner.chosen(this);
@@ -232,7 +232,7 @@ export class PeerConnection {
     else throw new ProtocolError(`a message of the unknown type ${type}`);
   }
 
-  #greeted(payload: Uint8Array): void {
+  #handleHello(payload: Uint8Array): void {
     const hello = decodeHello(payload);
     if (this.#state !== "greeting" || hello === undefined) throw new ProtocolError("a malformed or unexpected hello");
     if (hello.version !== protocolVersion) {
@@ -242,27 +242,27 @@ export class PeerConnection {
     this.#hello = hello;
     this.#state = "waiting";
     this.#ticks = 0;
-    this.#owner.greeted(this);
+    this.#owner.helloReceived(this);
   }
 
-  #ponged(payload: Uint8Array): void {
+  #handlePong(payload: Uint8Array): void {
     if (payload.length !== 8) throw new ProtocolError("a malformed pong");
     const token = Buffer.from(payload).readDoubleBE(0);
     this.#roundTripMs = this.#owner.monotonicMs() - token;
     if (token !== this.#probe) return;
     this.#probe = undefined;
-    this.#owner.answered(this);
+    this.#owner.probeSucceeded(this);
   }
 
   /** Closes the connection from this side, and notifies the owner. */
   #abandon(reason: string): void {
     this.end(reason);
-    this.#owner.gone(this, reason);
+    this.#owner.lost(this, reason);
   }
 
   #lose(reason: string): void {
     if (this.#state === "over") return;
     this.destroy();
-    this.#owner.gone(this, reason);
+    this.#owner.lost(this, reason);
   }
 }

@@ -8,11 +8,11 @@ import type { KeyPair } from "../../pki.ts";
 import type { Random } from "../../random.ts";
 
 /** The TCP connect timeout. If a SYN is lost, the next attempt resends it sooner than the kernel would. */
-const connectLimitMs = 1000;
+const connectTimeoutMs = 1000;
 /** The TLS handshake timeout. */
-const handshakeLimitMs = 5000;
+const handshakeTimeoutMs = 5000;
 const firstWaitMs = 100;
-const longestWaitMs = 1000;
+const maxWaitMs = 1000;
 
 export interface DialerOptions {
   /** The peer's name in logs. */
@@ -63,7 +63,7 @@ export class Dialer {
   }
 
   /** Schedules an attempt, unless one is pending. */
-  seek(): void {
+  scheduleAttempt(): void {
     if (this.#timer !== undefined || this.#stopAttempt !== undefined || this.#addresses.length === 0) return;
     const { random } = this.#options;
     const waitMs = this.#failures === 0 ? 50 * random.fraction() : this.#waitMs() * (0.5 + 0.5 * random.fraction());
@@ -76,18 +76,18 @@ export class Dialer {
   /**
    * Records a failed attempt and schedules the next. A rejection is logged as a warning, because it needs attention.
    */
-  failed(address: string, reason: string, isRefusal: boolean): void {
+  failed(address: string, reason: string, isRejection: boolean): void {
     this.#failures++;
     this.#lastFailures.set(address, reason);
     const { log, peer } = this.#options;
     const what = `${address} ${reason}`;
     if (!this.#reported.has(what)) {
       const fields = { peer: peer(), address, reason };
-      if (isRefusal) log.warn("the handshake with a peer was rejected", fields);
+      if (isRejection) log.warn("the handshake with a peer was rejected", fields);
       else log.info("cannot reach a peer", fields);
     }
     this.#reported.add(what);
-    this.seek();
+    this.scheduleAttempt();
   }
 
   succeeded(): void {
@@ -102,7 +102,7 @@ export class Dialer {
   }
 
   #waitMs(): number {
-    return backoffDelayMs(Math.min(10, this.#failures - 1), firstWaitMs, longestWaitMs);
+    return backoffDelayMs(Math.min(10, this.#failures - 1), firstWaitMs, maxWaitMs);
   }
 
   #attempt(): void {
@@ -122,20 +122,20 @@ export class Dialer {
     const ended = (error?: Error) => fail(error?.message ?? "connection closed during the TLS handshake");
     const reached = () => {
       limit.cancel();
-      limit = clock.schedule(handshakeLimitMs, () => fail("TLS handshake timed out"));
+      limit = clock.schedule(handshakeTimeoutMs, () => fail("TLS handshake timed out"));
     };
     const secured = () => {
-      over();
+      cleanUp();
       this.#options.connected(socket, address);
     };
-    const over = () => {
+    const cleanUp = () => {
       limit.cancel();
       this.#stopAttempt = undefined;
       socket.off("connect", reached).off("secureConnect", secured).off("error", ended).off("close", closed);
     };
     const closed = () => ended();
     const drop = () => {
-      over();
+      cleanUp();
       // Without a listener, a late error would crash the process.
       socket.on("error", () => undefined);
       socket.destroy();
@@ -144,7 +144,7 @@ export class Dialer {
       drop();
       this.failed(address, reason, false);
     };
-    let limit = clock.schedule(connectLimitMs, () => fail("connection timed out"));
+    let limit = clock.schedule(connectTimeoutMs, () => fail("connection timed out"));
     this.#stopAttempt = drop;
     socket.on("connect", reached).on("secureConnect", secured).on("error", ended).on("close", closed);
   }

@@ -60,7 +60,7 @@ describe("the real link", () => {
     return wire;
   };
   const addressOf = (node: Node) => `127.0.0.1:${node.network.port}`;
-  const seek = (node: Node, other: Node, address = addressOf(other)) =>
+  const dial = (node: Node, other: Node, address = addressOf(other)) =>
     node.network.setPeers([{ publicKey: other.key, addresses: [address] }]);
   const connected = (...nodes: readonly Node[]) =>
     until(() => nodes.every(({ events }) => events.at(-1) === "connected"), "the connections");
@@ -93,14 +93,14 @@ describe("the real link", () => {
       const request = { commonName: "n", usages: ["server", "client"] as const, validDays: 1 };
       return there.issue(await there.createCa("nobody we know", 1), request);
     };
-    const [over, notYet] = [await issued(2001), await issued(2090)];
-    const facts = await Promise.all([over, notYet].map(({ certificatePem }) => pki.inspect(certificatePem)));
-    expect(facts[0]?.notAfter).toBeLessThan(realClock.now());
-    expect(facts[1]?.notBefore).toBeGreaterThan(realClock.now());
-    const keys = facts.map(({ publicKeySha256 }) => publicKeySha256);
-    const a = await open(over, keys);
+    const [expired, notYet] = [await issued(2001), await issued(2090)];
+    const infos = await Promise.all([expired, notYet].map(({ certificatePem }) => pki.inspect(certificatePem)));
+    expect(infos[0]?.notAfter).toBeLessThan(realClock.now());
+    expect(infos[1]?.notBefore).toBeGreaterThan(realClock.now());
+    const keys = infos.map(({ publicKeySha256 }) => publicKeySha256);
+    const a = await open(expired, keys);
     const b = await open(notYet, keys);
-    seek(a, b);
+    dial(a, b);
     await connected(a, b);
     expect(a.network.send(b.key, Uint8Array.of(1))).toBe(true);
     await until(() => b.frames.length === 1, "the frame");
@@ -114,10 +114,10 @@ describe("the real link", () => {
       closers.push(() => forger.stop());
       a.network.setPeers([{ publicKey: high.publicKeySha256, addresses: [forger.address] }]);
       await until(() => refused("client", forger) && refused("server", forger), "both refusals");
-      expect(forger.said()).not.toContain("believed");
+      expect(forger.output()).not.toContain("believed");
       expect(a.events).toEqual([]);
       const member = await open(high, [low.publicKeySha256]);
-      seek(member, a);
+      dial(member, a);
       await connected(a, member);
     },
   );
@@ -182,7 +182,7 @@ describe("the real link", () => {
     }
     expect(a.frames.map((frame) => Buffer.from(frame).toString())).toEqual(garbage.map(([what]) => what));
     const b = await open(high, [low.publicKeySha256]);
-    seek(b, a);
+    dial(b, a);
     await connected(a, b);
   });
 
@@ -199,7 +199,7 @@ describe("the real link", () => {
     }
     await until(() => begun === 80 && ended === 16, "the end of those that are too many");
     const b = await open(high, [low.publicKeySha256]);
-    seek(b, a);
+    dial(b, a);
     await connected(a, b);
   });
 
@@ -209,8 +209,8 @@ describe("the real link", () => {
     const hello = { version: 2, clusterId: 7n, instance: "", build: "" };
     newer.write(encodeMessage(message.hello, encodeHello(hello)));
     await until(() => newer.isClosed, "the end of the connection");
-    const said = Buffer.from(newer.messages.find(({ type }) => type === message.bye)?.payload ?? []).toString();
-    expect(said).toBe("it uses version 2 of the peer protocol, not 1");
+    const reason = Buffer.from(newer.messages.find(({ type }) => type === message.bye)?.payload ?? []).toString();
+    expect(reason).toBe("it uses version 2 of the peer protocol, not 1");
     expect(a.log.some((line) => line.includes("rejected a peer") && line.includes("version 2"))).toBe(true);
   });
 
@@ -218,7 +218,7 @@ describe("the real link", () => {
     const other = await pki.createPeerIdentity("other");
     const a = await open(low, [high.publicKeySha256, other.publicKeySha256]);
     const b = await open(other, [low.publicKeySha256]);
-    seek(b, a);
+    dial(b, a);
     await connected(a, b);
     const stuck = await greeted(a, high);
     stuck.pause();
@@ -246,7 +246,7 @@ describe("the real link", () => {
     const a = await open(low, [high.publicKeySha256], clock);
     const b = await open(high, [low.publicKeySha256], clock);
     const wire = await wireTo(b);
-    seek(a, b, wire.address);
+    dial(a, b, wire.address);
     await connected(a, b);
     const idleMs = clock.monotonicMs() + 10_000;
     await until(() => clock.monotonicMs() > idleMs, "10 s of idleness");
@@ -296,7 +296,7 @@ describe("the real link", () => {
     const a = await open(low, [high.publicKeySha256], clock);
     const b = await open(high, [low.publicKeySha256], fast);
     const wire = await wireTo(b);
-    seek(a, b, wire.address);
+    dial(a, b, wire.address);
     await connected(a, b);
     wire.cut();
     await until(() => a.events.length > 1, "the silence");
@@ -332,11 +332,11 @@ describe("the real link", () => {
       const a = await open(mine, [theirs.publicKeySha256], tickedClock().clock);
       const b = await open(theirs, [mine.publicKeySha256]);
       const wire = await wireTo(a);
-      seek(b, a, wire.address);
+      dial(b, a, wire.address);
       await connected(a, b);
       wire.cut();
       const again = await open(theirs, [mine.publicKeySha256]);
-      seek(again, a);
+      dial(again, a);
       await connected(again);
       await until(() => a.events.length === 3, "the new connection");
       expect(a.events).toEqual(["connected", "disconnected", "connected"]);
@@ -349,7 +349,7 @@ describe("the real link", () => {
       const a = await open(mine, [theirs.publicKeySha256]);
       const b = await open(theirs, [mine.publicKeySha256]);
       const wire = await wireTo(a);
-      seek(b, a, wire.address);
+      dial(b, a, wire.address);
       await connected(a, b);
       wire.resetNear();
       await until(() => b.events.length === 3, "the new connection");
@@ -372,7 +372,7 @@ describe("the real link", () => {
     );
     const a = await open(low, [high.publicKeySha256]);
     const b = await open(high, [low.publicKeySha256]);
-    seek(a, b);
+    dial(a, b);
     await connected(a, b);
     const secret = low.privateKeyPem.split("\n")[1] ?? "";
     expect([...a.log, ...b.log].join("\n")).not.toContain(secret.slice(0, 20));

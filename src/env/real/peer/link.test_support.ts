@@ -201,21 +201,21 @@ const forger = `
 export async function startForger(victim: KeyPair, port: number) {
   const forged = { cert: victim.certificatePem, key: forgedKey(victim.privateKeyPem), port };
   const child = spawn("node", ["-e", forger, JSON.stringify(forged)], { stdio: ["ignore", "pipe", "inherit"] });
-  let said = "";
+  let output = "";
   child.stdout.on("data", (chunk: Buffer) => {
-    said += chunk.toString();
+    output += chunk.toString();
   });
-  await until(() => /port \d+/.test(said), "the forger");
+  await until(() => /port \d+/.test(output), "the forger");
   return {
-    address: `127.0.0.1:${/port (\d+)/.exec(said)?.[1]}`,
-    said: () => said,
+    address: `127.0.0.1:${/port (\d+)/.exec(output)?.[1]}`,
+    output: () => output,
     stop: () => void child.kill(),
   };
 }
 
 /** Whether TLS rejected the forger because its signature did not match the certificate's key. */
-export function refused(side: "client" | "server", forger: { said(): string }): boolean {
-  return new RegExp(`^${side}: .*decrypt error`, "m").test(forger.said());
+export function refused(side: "client" | "server", forger: { output(): string }): boolean {
+  return new RegExp(`^${side}: .*decrypt error`, "m").test(forger.output());
 }
 
 /** A new private key whose `publicKey` field (RFC 5915) claims the public key of `privateKeyPem`. */

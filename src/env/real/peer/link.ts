@@ -26,7 +26,7 @@ import { Dialer } from "./dialer.ts";
 import { encodeMessage, type Hello, message, protocolVersion } from "./frames.ts";
 import { Pair } from "./pair.ts";
 
-const handshakeLimitMs = 5000;
+const handshakeTimeoutMs = 5000;
 /** The limit on unauthenticated connections. Beyond it, the oldest is closed. */
 const maxHandshakes = 64;
 /** How long `close` and a rejection wait for the last bytes to be sent. */
@@ -57,8 +57,8 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly #publicKey: string;
   readonly #instance: string;
   readonly #dialers = new Map<string, Dialer>();
-  readonly #pairs = new Map<string, Pair<Linked>>();
-  readonly #linked = new Map<PeerConnection, Linked>();
+  readonly #pairs = new Map<string, Pair<PairCandidate>>();
+  readonly #candidates = new Map<PeerConnection, PairCandidate>();
   /** Connections whose TLS handshake is in progress, by remote address. */
   readonly #handshakes = new Map<string, Socket>();
   readonly #rejections = new Map<string, string>();
@@ -91,9 +91,9 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       requestCert: true,
       rejectUnauthorized: false,
       minVersion: "TLSv1.3",
-      handshakeTimeout: handshakeLimitMs,
+      handshakeTimeout: handshakeTimeoutMs,
     });
-    server.on("connection", (socket) => this.#began(socket));
+    server.on("connection", (socket) => this.#trackHandshake(socket));
     server.on("secureConnection", (socket) => this.#accepted(socket));
     server.on("tlsClientError", (error, socket) => {
       this.#effects.log.debug("a peer's TLS handshake failed", { error: error.message });
@@ -134,7 +134,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     for (const [key, { addresses }] of targets) {
       const dialer = this.#dialers.get(key) ?? this.#newDialer(key);
       dialer.addresses = addresses;
-      if (this.#isAlone(key)) dialer.seek();
+      if (this.#isAlone(key)) dialer.scheduleAttempt();
     }
   }
 
@@ -178,12 +178,12 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     });
     const empty = new Promise<void>((resolve) => {
       this.#whenEmpty = resolve;
-      if (this.#linked.size === 0) resolve();
+      if (this.#candidates.size === 0) resolve();
     });
     const limit = this.#effects.clock.schedule(lingerMs, () => {
-      for (const connection of this.#linked.keys()) connection.destroy();
+      for (const connection of this.#candidates.keys()) connection.destroy();
     });
-    for (const connection of this.#linked.keys()) connection.end("closing");
+    for (const connection of this.#candidates.keys()) connection.end("closing");
     this.#pairs.clear();
     await Promise.all([empty, stopped]);
     limit.cancel();
@@ -211,7 +211,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       connected: (socket, address) => {
         const found = keyOf(socket);
         if (found === key && this.#handler.admits(key)) {
-          this.#meet(new PeerConnection(socket, key, address, true, this));
+          this.#register(new PeerConnection(socket, key, address, true, this));
           return;
         }
         socket.on("error", () => undefined);
@@ -227,7 +227,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     return dialer;
   }
 
-  #began(socket: Socket): void {
+  #trackHandshake(socket: Socket): void {
     const from = remoteAddress(socket);
     this.#handshakes.set(from, socket);
     socket.on("error", () => socket.destroy());
@@ -246,11 +246,11 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const key = keyOf(socket);
     // This member's own key means that a peer's address routes back to this process.
     if (key !== undefined && key !== this.#publicKey && this.#handler.admits(key) && !this.#isClosed) {
-      this.#meet(new PeerConnection(socket, key, from, false, this));
+      this.#register(new PeerConnection(socket, key, from, false, this));
       return;
     }
-    if (key === undefined) this.#refused("", from, "it presented no certificate");
-    else if (key !== this.#publicKey) this.#refused(key, from, notAdmitted);
+    if (key === undefined) this.#logRejection("", from, "it presented no certificate");
+    else if (key !== this.#publicKey) this.#logRejection(key, from, notAdmitted);
     socket.on("error", () => undefined);
     socket.resume();
     socket.end(encodeMessage(message.bye, Buffer.from(notAdmitted)));
@@ -258,23 +258,23 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     socket.once("close", () => limit.cancel());
   }
 
-  #refused(key: string, address: string, reason: string): void {
+  #logRejection(key: string, address: string, reason: string): void {
     if (this.#rejections.get(key) === reason) return;
     if (this.#rejections.size >= 100) this.#rejections.clear();
     this.#rejections.set(key, reason);
     this.#effects.log.warn("rejected a peer", { peer: this.#nameOf(key), address, reason });
   }
 
-  #meet(connection: PeerConnection): void {
-    this.#linked.set(connection, new Linked(connection));
+  #register(connection: PeerConnection): void {
+    this.#candidates.set(connection, new PairCandidate(connection));
     if (this.#ticker === undefined) this.#tick();
   }
 
   #tick(): void {
     this.#ticker = undefined;
-    if (this.#isClosed || this.#linked.size === 0) return;
+    if (this.#isClosed || this.#candidates.size === 0) return;
     this.#ticker = this.#effects.clock.schedule(tickMs, () => {
-      for (const connection of [...this.#linked.keys()]) connection.tick();
+      for (const connection of [...this.#candidates.keys()]) connection.tick();
       for (const pair of [...this.#pairs.values()]) pair.tick();
       this.#tick();
     });
@@ -295,26 +295,26 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     return this.#effects.clock.monotonicMs();
   }
 
-  greeted(connection: PeerConnection): void {
-    const linked = this.#linked.get(connection);
-    if (this.#isClosed || linked === undefined) return;
+  helloReceived(connection: PeerConnection): void {
+    const candidate = this.#candidates.get(connection);
+    if (this.#isClosed || candidate === undefined) return;
     const { publicKey, address } = connection;
     const [ours, theirs] = [this.#options.clusterId(), connection.hello?.clusterId];
     if (ours !== undefined && theirs !== undefined && ours !== theirs) {
       const reason = `it belongs to cluster ${theirs}, but this is cluster ${ours}`;
-      if (!connection.isDialled) this.#refused(publicKey, address, reason);
+      if (!connection.isDialled) this.#logRejection(publicKey, address, reason);
       connection.end(`this is cluster ${ours}, not ${theirs}`);
-      this.gone(connection, reason);
+      this.lost(connection, reason);
       return;
     }
-    this.#pair(publicKey).greeted(linked);
+    this.#pair(publicKey).helloReceived(candidate);
   }
 
-  #pair(key: string): Pair<Linked> {
+  #pair(key: string): Pair<PairCandidate> {
     const known = this.#pairs.get(key);
     if (known !== undefined) return known;
     const decides = this.#publicKey < key;
-    const pair = new Pair<Linked>(decides, {
+    const pair = new Pair<PairCandidate>(decides, {
       use: ({ connection }) => {
         connection.use(decides);
         const { address, hello } = connection;
@@ -332,7 +332,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       },
       cloned: ({ host, connection: { address } }) => {
         this.#clones.set(key, { address: host, atMs: this.monotonicMs() });
-        this.#refused(key, address, alreadyConnected);
+        this.#logRejection(key, address, alreadyConnected);
       },
     });
     this.#pairs.set(key, pair);
@@ -340,35 +340,35 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   }
 
   chosen(connection: PeerConnection): void {
-    const linked = this.#linked.get(connection);
-    if (linked !== undefined) this.#pairs.get(connection.publicKey)?.chosen(linked);
+    const candidate = this.#candidates.get(connection);
+    if (candidate !== undefined) this.#pairs.get(connection.publicKey)?.chosen(candidate);
   }
 
   received(connection: PeerConnection, frame: Uint8Array): void {
     this.#handler.received(connection.publicKey, frame);
   }
 
-  answered(connection: PeerConnection): void {
-    const linked = this.#linked.get(connection);
-    if (linked !== undefined) this.#pairs.get(connection.publicKey)?.answered(linked);
+  probeSucceeded(connection: PeerConnection): void {
+    const candidate = this.#candidates.get(connection);
+    if (candidate !== undefined) this.#pairs.get(connection.publicKey)?.probeSucceeded(candidate);
   }
 
-  gone(connection: PeerConnection, reason: string): void {
-    const linked = this.#linked.get(connection);
+  lost(connection: PeerConnection, reason: string): void {
+    const candidate = this.#candidates.get(connection);
     const { publicKey, address } = connection;
     const pair = this.#pairs.get(publicKey);
-    if (this.#isClosed || linked === undefined) return;
-    const wasInUse = pair?.inUse === linked;
+    if (this.#isClosed || candidate === undefined) return;
+    const wasInUse = pair?.inUse === candidate;
     const isRejected = reason === alreadyConnected;
     if (isRejected) this.#rejectedMs.set(publicKey, this.monotonicMs());
     if (wasInUse) this.#notifyLost(publicKey, reason);
-    else if (!connection.isDialled && connection.hello === undefined) this.#refused(publicKey, address, reason);
-    pair?.gone(linked);
+    else if (!connection.isDialled && connection.hello === undefined) this.#logRejection(publicKey, address, reason);
+    pair?.lost(candidate);
     if (!this.#isAlone(publicKey)) return;
     this.#pairs.delete(publicKey);
     const dialer = this.#dialers.get(publicKey);
     if (connection.isDialled && (!wasInUse || isRejected)) dialer?.failed(address, reason, true);
-    else dialer?.seek();
+    else dialer?.scheduleAttempt();
   }
 
   #notifyLost(key: string, reason: string): void {
@@ -378,13 +378,13 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   }
 
   closed(connection: PeerConnection): void {
-    this.#linked.delete(connection);
-    if (this.#linked.size === 0) this.#whenEmpty?.();
+    this.#candidates.delete(connection);
+    if (this.#candidates.size === 0) this.#whenEmpty?.();
   }
 }
 
 /** Adapts a connection to the Candidate interface of Pair. */
-class Linked {
+class PairCandidate {
   readonly connection: PeerConnection;
 
   constructor(connection: PeerConnection) {

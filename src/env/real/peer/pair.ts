@@ -57,7 +57,7 @@ export class Pair<C extends Candidate> {
     return this.#inUse === undefined && this.#waiting.size === 0;
   }
 
-  greeted(connection: C): void {
+  helloReceived(connection: C): void {
     if (!this.#decides) {
       if (!this.#rejectRival(connection)) this.#waiting.add(connection);
     } else if (
@@ -78,7 +78,7 @@ export class Pair<C extends Candidate> {
   }
 
   /** A connection responded to its probe. */
-  answered(connection: C): void {
+  probeSucceeded(connection: C): void {
     if (connection !== this.#inUse) return;
     if (this.#rival?.isRepeated) this.#actions.cloned(this.#rival.connection);
     if (this.#rival !== undefined) this.#rival = { ...this.#rival, isRepeated: false };
@@ -97,7 +97,7 @@ export class Pair<C extends Candidate> {
     if (this.#decides && next !== undefined && ++this.#probeTicks >= probeLimitTicks) this.#use(next);
   }
 
-  gone(connection: C): void {
+  lost(connection: C): void {
     this.#waiting.delete(connection);
     if (connection !== this.#inUse) return;
     this.#inUse = undefined;

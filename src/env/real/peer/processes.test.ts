@@ -43,25 +43,25 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
 
   /** Starts a peer on Deno that admits and dials this process's key. */
   const start = async (addresses: readonly string[]) => {
-    const words = ["run", "--allow-all", "--config", join(root, "deno.json"), join(testdata, "peer_process.ts")];
-    const peer = spawn(deno, words, { stdio: ["pipe", "pipe", "inherit"] });
+    const args = ["run", "--allow-all", "--config", join(root, "deno.json"), join(testdata, "peer_process.ts")];
+    const peer = spawn(deno, args, { stdio: ["pipe", "pipe", "inherit"] });
     closers.push(() => peer.kill());
-    let said = "";
+    let output = "";
     peer.stdout.on("data", (chunk: Buffer) => {
-      said += chunk.toString();
+      output += chunk.toString();
     });
     const other = { publicKey: mine.publicKeySha256, addresses };
     peer.stdin.write(`${JSON.stringify({ identity: theirs, address: "127.0.0.1", port: 0, other })}\ntell\n`);
-    await until(() => said.includes("\n"), "the peer on Deno");
-    const { port } = z.object({ port: z.number() }).parse(JSON.parse(said));
-    return { port, tell: () => void peer.stdin.write("tell\n"), said: () => said };
+    await until(() => output.includes("\n"), "the peer on Deno");
+    const { port } = z.object({ port: z.number() }).parse(JSON.parse(output));
+    return { port, requestStatus: () => void peer.stdin.write("tell\n"), output: () => output };
   };
 
-  for (const [who, dials] of [
+  for (const [role, dials] of [
     ["dials", true],
     ["is dialled", false],
   ] as const) {
-    test(`a peer that ${who} exchanges frames with one on Bun`, async () => {
+    test(`a peer that ${role} exchanges frames with one on Bun`, async () => {
       const a = await openNode(mine, [theirs.publicKeySha256]);
       closers.push(() => a.network.close());
       const peer = await start(dials ? [`127.0.0.1:${a.network.port}`] : []);
@@ -70,8 +70,8 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
       await until(() => a.frames.length >= 3, "frames from Deno");
       a.network.send(theirs.publicKeySha256, Uint8Array.of(0, 0, 0, 77));
       await until(() => {
-        peer.tell();
-        return peer.said().includes(`"last":77`);
+        peer.requestStatus();
+        return peer.output().includes(`"last":77`);
       }, "the frame on Deno");
     });
   }
@@ -84,6 +84,6 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
     closers.push(() => server.stop());
     await start([server.address]);
     await until(() => refused("server", server), "the refusal of a server");
-    expect(client.said() + server.said()).not.toContain("believed");
+    expect(client.output() + server.output()).not.toContain("believed");
   });
 });

@@ -14,11 +14,11 @@ const longAgo = new Date(Date.UTC(2025, 0, 1));
 /** RFC 5280, 4.1.2.5: 99991231235959Z means that there is no expiry date. */
 const always = { notBefore: new Date(0), notAfter: new Date("9999-12-31T23:59:59Z") };
 
-type Made = Record<"createPeerIdentity", (commonName: string) => Promise<KeyPair>> &
+type CertificateIssuer = Record<"createPeerIdentity", (commonName: string) => Promise<KeyPair>> &
   Pick<Pki, "createCa" | "issue" | "issueForKey" | "createRequest" | "readRequest" | "certify">;
 
 /** Issues certificates with WebCrypto, on Bun, Deno and Node. Loaded on first use: see pki.ts. */
-export function certificateIssuer(clock: Clock, random: Random): Made {
+export function certificateIssuer(clock: Clock, random: Random): CertificateIssuer {
   const validity = (days: number) => ({
     notBefore: new Date(clock.now() - skewMs),
     notAfter: new Date(clock.now() + days * dayMs),
@@ -32,9 +32,9 @@ export function certificateIssuer(clock: Clock, random: Random): Made {
     bytes[0] = ((bytes[0] ?? 0) & 0x3f) | 0x40;
     return Buffer.from(bytes).toString("hex");
   };
-  const sign = async (authority: KeyPair, publicKey: CryptoKey, request: CertificateRequest): Promise<string> => {
-    const issuer = new x509.X509Certificate(authority.certificatePem);
-    const signingKey = await importKey(authority.privateKeyPem);
+  const sign = async (ca: KeyPair, publicKey: CryptoKey, request: CertificateRequest): Promise<string> => {
+    const issuer = new x509.X509Certificate(ca.certificatePem);
+    const signingKey = await importKey(ca.privateKeyPem);
     const names = [
       ...(request.dnsNames ?? []).map((value) => ({ type: "dns" as const, value })),
       ...(request.ipAddresses ?? []).map((value) => ({ type: "ip" as const, value })),
@@ -95,17 +95,17 @@ export function certificateIssuer(clock: Clock, random: Random): Made {
       return { certificatePem: pem(certificate), privateKeyPem: await exportKey(keys.privateKey) };
     },
 
-    async issue(authority: KeyPair, request: CertificateRequest): Promise<KeyPair> {
+    async issue(ca: KeyPair, request: CertificateRequest): Promise<KeyPair> {
       const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
       return {
-        certificatePem: await sign(authority, keys.publicKey, request),
+        certificatePem: await sign(ca, keys.publicKey, request),
         privateKeyPem: await exportKey(keys.privateKey),
       };
     },
 
-    async issueForKey(authority, publicKeyPem, request) {
+    async issueForKey(ca, publicKeyPem, request) {
       const der = x509.PemConverter.decodeFirst(publicKeyPem);
-      return sign(authority, await crypto.subtle.importKey("spki", der, algorithm, true, ["verify"]), request);
+      return sign(ca, await crypto.subtle.importKey("spki", der, algorithm, true, ["verify"]), request);
     },
 
     async createRequest(dnsNames) {
@@ -128,19 +128,19 @@ export function certificateIssuer(clock: Clock, random: Random): Made {
       if (!(await request.verify())) throw new Error("the request is not signed by its own key");
       const subject = subjectOf(request);
       const names = namesOf(request);
-      const of = (type: string) => names.filter((name) => name.type === type).map(({ value }) => value);
+      const namesOfType = (type: string) => names.filter((name) => name.type === type).map(({ value }) => value);
       return {
         commonName: subject.getField("CN")[0] ?? "",
         organizations: subject.getField("O"),
-        dnsNames: of("dns"),
-        ipAddresses: of("ip"),
+        dnsNames: namesOfType("dns"),
+        ipAddresses: namesOfType("ip"),
         otherNames: names.filter(({ type }) => type !== "dns" && type !== "ip").map(({ value }) => value),
       };
     },
 
-    async certify(authority, requestPem, { usages, keyEncipherment, validSeconds }) {
+    async certify(ca, requestPem, { usages, keyEncipherment, validSeconds }) {
       const request = new x509.Pkcs10CertificateRequest(requestPem);
-      const issuer = new x509.X509Certificate(authority.certificatePem);
+      const issuer = new x509.X509Certificate(ca.certificatePem);
       const names = namesOf(request);
       const encipherment = keyEncipherment ? x509.KeyUsageFlags.keyEncipherment : 0;
       const certificate = await x509.X509CertificateGenerator.create({
@@ -150,7 +150,7 @@ export function certificateIssuer(clock: Clock, random: Random): Made {
         ...validity(validSeconds / 86_400),
         signingAlgorithm: algorithm,
         publicKey: request.publicKey,
-        signingKey: await importKey(authority.privateKeyPem),
+        signingKey: await importKey(ca.privateKeyPem),
         extensions: [
           new x509.BasicConstraintsExtension(false, undefined, true),
           new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature | encipherment, true),

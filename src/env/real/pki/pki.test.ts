@@ -7,9 +7,9 @@ import { realPki } from "./pki.ts";
 const pki = realPki(realClock, realRandom);
 
 test("an issued certificate has the requested fields and is signed by its CA", async () => {
-  const authority = await pki.createCa("wherry-ca", 10);
+  const ca = await pki.createCa("wherry-ca", 10);
   const before = realClock.now();
-  const issued = await pki.issue(authority, {
+  const issued = await pki.issue(ca, {
     commonName: "system:node:n1",
     organizations: ["system:nodes", "others"],
     dnsNames: ["localhost", "n1"],
@@ -17,17 +17,17 @@ test("an issued certificate has the requested fields and is signed by its CA", a
     usages: ["server", "client"],
     validDays: 5,
   });
-  const facts = await pki.inspect(issued.certificatePem);
-  expect(facts).toMatchObject({
+  const info = await pki.inspect(issued.certificatePem);
+  expect(info).toMatchObject({
     commonName: "system:node:n1",
     organizations: ["system:nodes", "others"],
     dnsNames: ["localhost", "n1"],
   });
-  expect(facts.ipAddresses[0]).toBe("127.0.0.1");
-  expect(new URL(`http://[${facts.ipAddresses[1]}]`).hostname).toBe("[2001:db8::7]");
-  expect(facts.notBefore).toBeLessThan(before);
-  expect(Math.round((facts.notAfter - before) / 86_400_000)).toBe(5);
-  const [certificate, signer] = [issued, authority].map((pair) => new X509Certificate(pair.certificatePem));
+  expect(info.ipAddresses[0]).toBe("127.0.0.1");
+  expect(new URL(`http://[${info.ipAddresses[1]}]`).hostname).toBe("[2001:db8::7]");
+  expect(info.notBefore).toBeLessThan(before);
+  expect(Math.round((info.notAfter - before) / 86_400_000)).toBe(5);
+  const [certificate, signer] = [issued, ca].map((pair) => new X509Certificate(pair.certificatePem));
   if (!certificate || !signer) throw new Error("no certificates");
   expect(certificate.verify(signer.publicKey)).toBe(true);
   expect(signer.ca).toBe(true);
@@ -36,9 +36,9 @@ test("an issued certificate has the requested fields and is signed by its CA", a
 
 test("a peer identity is self-signed, never expires, and has its key's hash", async () => {
   const identity = await pki.createPeerIdentity("n1");
-  const facts = await pki.inspect(identity.certificatePem);
-  expect(facts).toMatchObject({ commonName: "n1", notBefore: 0, publicKeySha256: identity.publicKeySha256 });
-  expect(new Date(facts.notAfter).toISOString()).toBe("9999-12-31T23:59:59.000Z");
+  const info = await pki.inspect(identity.certificatePem);
+  expect(info).toMatchObject({ commonName: "n1", notBefore: 0, publicKeySha256: identity.publicKeySha256 });
+  expect(new Date(info.notAfter).toISOString()).toBe("9999-12-31T23:59:59.000Z");
   expect(identity.publicKeySha256).toMatch(/^[A-Za-z0-9+/]{43}=$/);
   const certificate = new X509Certificate(identity.certificatePem);
   expect(certificate.verify(certificate.publicKey)).toBe(true);
@@ -84,15 +84,15 @@ test("a CSR gets a certificate with its key, subject and names, and a modified C
     ipAddresses: [],
     otherNames: ["jane@example.com"],
   });
-  const authority = await pki.createCa("wherry-ca", 10);
-  const wish = { usages: ["client" as const], keyEncipherment: false, validSeconds: 600 };
-  const certificatePem = await pki.certify(authority, pem, wish);
+  const ca = await pki.createCa("wherry-ca", 10);
+  const options = { usages: ["client" as const], keyEncipherment: false, validSeconds: 600 };
+  const certificatePem = await pki.certify(ca, pem, options);
   const privateKey = await crypto.subtle.exportKey("pkcs8", keys.privateKey);
   const privateKeyPem = x509.PemConverter.encode(privateKey, "PRIVATE KEY");
   expect(await pki.matches({ certificatePem, privateKeyPem })).toBeTrue();
-  const facts = await pki.inspect(certificatePem);
-  expect(facts).toMatchObject({ commonName: "jane", organizations: ["clerks"], dnsNames: ["jane.example"] });
-  expect(Math.round((facts.notAfter - realClock.now()) / 60_000)).toBe(10);
+  const info = await pki.inspect(certificatePem);
+  expect(info).toMatchObject({ commonName: "jane", organizations: ["clerks"], dnsNames: ["jane.example"] });
+  expect(Math.round((info.notAfter - realClock.now()) / 60_000)).toBe(10);
 
   const bytes = new Uint8Array(request.rawData);
   // The name's last letter.
@@ -119,7 +119,7 @@ test.each([
   const request = await x509.Pkcs10CertificateRequestGenerator.create({ name, keys, signingAlgorithm: algorithm });
   const pem = request.toString("pem");
   expect(pki.readRequest(pem)).rejects.toThrow("not plain text");
-  const authority = await pki.createCa("wherry-ca", 10);
-  const wish = { usages: ["client" as const], keyEncipherment: false, validSeconds: 600 };
-  expect(pki.certify(authority, pem, wish)).rejects.toThrow("not plain text");
+  const ca = await pki.createCa("wherry-ca", 10);
+  const options = { usages: ["client" as const], keyEncipherment: false, validSeconds: 600 };
+  expect(pki.certify(ca, pem, options)).rejects.toThrow("not plain text");
 });

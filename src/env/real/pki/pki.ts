@@ -9,29 +9,27 @@ import { createStubRequest } from "./stub_request.ts";
  * a node that already has its certificates does not need it.
  */
 export function realPki(clock: Clock, random: Random): Pki {
-  const maker = async () => {
+  const loadIssuer = async () => {
     // @peculiar/x509 needs this loaded first, and a bundler does not preserve the order of static imports.
     await import("reflect-metadata");
     return (await import("./certificates.ts")).certificateIssuer(clock, random);
   };
   return {
-    createCa: async (commonName, validDays) => (await maker()).createCa(commonName, validDays),
-    issue: async (authority, request) => (await maker()).issue(authority, request),
+    createCa: async (commonName, validDays) => (await loadIssuer()).createCa(commonName, validDays),
+    issue: async (ca, request) => (await loadIssuer()).issue(ca, request),
     createKey: async () =>
       String(generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ type: "pkcs8", format: "pem" })),
     publicKeyOf: async (privateKeyPem) =>
       String(createPublicKey(privateKeyPem).export({ type: "spki", format: "pem" })),
-    issueForKey: async (authority, publicKeyPem, request) =>
-      (await maker()).issueForKey(authority, publicKeyPem, request),
+    issueForKey: async (ca, publicKeyPem, request) => (await loadIssuer()).issueForKey(ca, publicKeyPem, request),
     async createPeerIdentity(commonName) {
-      const pair = await (await maker()).createPeerIdentity(commonName);
+      const pair = await (await loadIssuer()).createPeerIdentity(commonName);
       return { ...pair, publicKeySha256: publicKeySha256(new X509Certificate(pair.certificatePem)) };
     },
-    createRequest: async (dnsNames) => (await maker()).createRequest(dnsNames),
+    createRequest: async (dnsNames) => (await loadIssuer()).createRequest(dnsNames),
     createStubRequest,
-    readRequest: async (requestPem) => (await maker()).readRequest(requestPem),
-    certify: async (authority, requestPem, certification) =>
-      (await maker()).certify(authority, requestPem, certification),
+    readRequest: async (requestPem) => (await loadIssuer()).readRequest(requestPem),
+    certify: async (ca, requestPem, options) => (await loadIssuer()).certify(ca, requestPem, options),
     inspect: async (certificatePem) => inspect(certificatePem),
     isIssuedBy: async (certificatePem, caPem) => isIssuedBy(certificatePem, caPem),
     matches: async (pair) => matches(pair),

@@ -9,22 +9,22 @@ import { commandWebSocketClient } from "../websocket_client.ts";
 
 const [plain = "", secure = "", caPem = ""] = process.argv.slice(2, 4).concat(process.env.AUTHORITY ?? "");
 const tls = { caPem };
-const answers: string[] = [];
+const results: string[] = [];
 for (const url of [plain, secure]) {
   for (const headers of [{}, { "impersonate-group": joinHeaderValues(["a", "b"]) }])
-    answers.push(await (await realHttpClient.fetch(url, { headers, tls })).text());
-  answers.push(await (await clusterHttpClient().fetch(url, { tls, isOutside: true })).text());
+    results.push(await (await realHttpClient.fetch(url, { headers, tls })).text());
+  results.push(await (await clusterHttpClient().fetch(url, { tls, isOutside: true })).text());
   const { signal } = new AbortController();
   const relayed = await commandHttpRelay.send({ url, method: "GET", headers: new Headers(), body: null, tls, signal });
-  answers.push(await new Response(relayed.body).text());
+  results.push(await new Response(relayed.body).text());
   const socket = await commandWebSocketClient.connect(url.replace(/^http/, "ws"), { protocols: [], tls });
-  for await (const message of socket.messages) answers.push(new TextDecoder().decode(message));
+  for await (const message of socket.messages) results.push(new TextDecoder().decode(message));
 }
 // A server's requests inside the cluster bypass the proxy, which would reject this address.
-answers.push(await (await clusterHttpClient().fetch(plain.replace("boat.invalid", "0.0.0.0"))).text());
+results.push(await (await clusterHttpClient().fetch(plain.replace("boat.invalid", "0.0.0.0"))).text());
 // The server's certificate is verified through a tunnel too.
 const headers = { "impersonate-group": joinHeaderValues(["a", "b"]) };
 const stranger = realHttpClient.fetch(secure, { headers, tls: { caPem, serverName: "other.invalid" } });
-answers.push(await stranger.then(String, () => "refused"));
-console.log(answers.join());
+results.push(await stranger.then(String, () => "refused"));
+console.log(results.join());
 process.exit(0);

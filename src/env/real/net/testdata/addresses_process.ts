@@ -11,9 +11,9 @@ const link = new LoadBalancerAddresses(log);
 for await (const line of createInterface({ input: process.stdin })) {
   const [verb, ...addresses] = line.split(" ");
   if (verb === "look") {
-    const heard = await link.poll(addresses);
-    const unasked = addresses.filter((address) => !heard.asked.has(address));
-    console.log(unasked.length > 0 ? `not asked: ${unasked}` : [...heard.addresses].join());
+    const result = await link.poll(addresses);
+    const unasked = addresses.filter((address) => !result.asked.has(address));
+    console.log(unasked.length > 0 ? `not asked: ${unasked}` : [...result.addresses].join());
   } else {
     await link.hold(addresses.map((address) => ({ address, isShared: verb === "hold" })));
     console.log("held");

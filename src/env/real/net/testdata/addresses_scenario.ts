@@ -12,7 +12,7 @@ const address = "192.0.2.100";
 const children: ChildProcess[] = [];
 
 /** Creates a host in a new network namespace, attached to the bridge `sw0`. */
-function machine(name: string, own: string) {
+function createHost(name: string, own: string) {
   const child = spawn("unshare", ["-n", "sleep", "600"]);
   children.push(child);
   const pid = pidOf(child);
@@ -37,10 +37,10 @@ function holder(pid: number) {
   children.push(child);
   return {
     child,
-    tell: (words: string) =>
+    send: (command: string) =>
       new Promise<string>((resolve) => {
         child.stdout.once("data", (chunk: Buffer) => resolve(chunk.toString().trim()));
-        child.stdin.write(`${words}\n`);
+        child.stdin.write(`${command}\n`);
       }),
   };
 }
@@ -48,54 +48,54 @@ function holder(pid: number) {
 try {
   run("ip", "link", "add", "sw0", "type", "bridge");
   run("ip", "link", "set", "sw0", "up");
-  const [a, b, caller] = [
-    machine("port1", "192.0.2.11"),
-    machine("port2", "192.0.2.12"),
-    machine("port3", "192.0.2.13"),
+  const [a, b, client] = [
+    createHost("port1", "192.0.2.11"),
+    createHost("port2", "192.0.2.12"),
+    createHost("port3", "192.0.2.13"),
   ];
   const [first, second] = [holder(a.pid), holder(b.pid)];
   // "Connection refused" proves that a host has the address.
-  const answers = () =>
-    /refused/.test(caller.inside("timeout", "2", "bash", "-c", `echo > /dev/tcp/${address}/9`).stderr);
-  const cached = () => /lladdr (\S+)/.exec(caller.inside("ip", "neigh", "show", address).stdout)?.[1];
+  const isReachable = () =>
+    /refused/.test(client.inside("timeout", "2", "bash", "-c", `echo > /dev/tcp/${address}/9`).stderr);
+  const cached = () => /lladdr (\S+)/.exec(client.inside("ip", "neigh", "show", address).stdout)?.[1];
   const heldBy = (one: typeof a) => one.inside("ip", "address", "show", "dev", "lo").stdout.includes(address);
   const until = async (what: string, condition: () => boolean | Promise<boolean>) => {
     const endMs = performance.now() + 10_000;
     while (!(await condition())) assert.ok(performance.now() < endMs, `waited in vain for ${what}`);
   };
 
-  assert.equal(await first.tell(`hold ${address}`), "held");
-  await until("an answer", answers);
+  assert.equal(await first.send(`hold ${address}`), "held");
+  await until("an answer", isReachable);
   assert.equal(cached(), a.mac);
-  await until("it to be heard", async () => (await second.tell(`look ${address}`)) === address);
+  await until("it to be heard", async () => (await second.send(`look ${address}`)) === address);
   // Other hosts reply to probes too. 192.0.2.13 plays the router.
-  await until("a neighbour", async () => (await second.tell("look 192.0.2.13")) === "192.0.2.13");
-  assert.equal(await second.tell("look 198.51.100.1"), "not asked: 198.51.100.1");
+  await until("a neighbour", async () => (await second.send("look 192.0.2.13")) === "192.0.2.13");
+  assert.equal(await second.send("look 198.51.100.1"), "not asked: 198.51.100.1");
 
   // Neighbours update their ARP caches at once, although the old entry has not expired.
-  assert.equal(await second.tell(`hold ${address}`), "held");
-  assert.equal(await first.tell("hold"), "held");
+  assert.equal(await second.send(`hold ${address}`), "held");
+  assert.equal(await first.send("hold"), "held");
   await until("the neighbour to follow", () => cached() === b.mac);
-  assert.ok(answers());
+  assert.ok(isReachable());
   assert.deepEqual([heldBy(a), heldBy(b)], [false, true]);
 
   // If the process dies, shared addresses are removed and exclusive ones stay.
   second.child.kill("SIGKILL");
   await until("the address to be given up", () => !heldBy(b));
-  assert.equal(await first.tell(`keep ${address}`), "held");
+  assert.equal(await first.send(`keep ${address}`), "held");
   first.child.kill("SIGKILL");
   const next = holder(a.pid);
-  assert.equal(await next.tell("look"), "");
+  assert.equal(await next.send("look"), "");
   assert.ok(heldBy(a));
-  assert.equal(await next.tell("hold"), "held");
+  assert.equal(await next.send("hold"), "held");
   assert.ok(!heldBy(a));
 
   // With arp_ignore, the address is assigned to the interface instead of lo.
   a.inside("sysctl", "-q", "-w", "net.ipv4.conf.all.arp_ignore=1");
-  assert.equal(await next.tell(`hold ${address}`), "held");
-  caller.inside("ip", "neigh", "flush", "all");
-  assert.ok(answers());
-  assert.equal(await next.tell("hold"), "held");
+  assert.equal(await next.send(`hold ${address}`), "held");
+  client.inside("ip", "neigh", "flush", "all");
+  assert.ok(isReachable());
+  assert.equal(await next.send("hold"), "held");
   assert.doesNotMatch(a.inside("ip", "address").stdout, /192\.0\.2\.100/);
   console.log("done");
 } finally {

@@ -10,18 +10,18 @@ import { createInterface } from "node:readline";
 import type { PeerIdentity } from "../../../pki.ts";
 import { realClock } from "../../clock.ts";
 import { pki, until } from "../../real.test_support.ts";
-import { openSide, type Side, type SideOrders } from "./peer_process.ts";
+import { openSide, type Side, type SideConfig } from "./peer_process.ts";
 
-function run(...words: string[]): void {
-  const [program = "", ...args] = words;
+function run(...command: string[]): void {
+  const [program = "", ...args] = command;
   const { status, stderr } = spawnSync(program, args, { encoding: "utf8" });
-  if (status !== 0) throw new Error(`${words.join(" ")}: ${stderr}`);
+  if (status !== 0) throw new Error(`${command.join(" ")}: ${stderr}`);
 }
 
 const far = spawn("unshare", ["-n", process.execPath, join(import.meta.dirname, "peer_process.ts")], {
   stdio: ["pipe", "pipe", "inherit"],
 });
-const inFar = (...words: string[]) => run("nsenter", "-t", String(far.pid), "-n", ...words);
+const inFar = (...command: string[]) => run("nsenter", "-t", String(far.pid), "-n", ...command);
 // Wait until unshare has created the namespace.
 const namespaceOf = (process: string) => readlinkSync(`/proc/${process}/ns/net`);
 await until(() => namespaceOf(String(far.pid)) !== namespaceOf("self"), "the namespace");
@@ -35,23 +35,23 @@ inFar("ip", "address", "add", "198.51.100.2/24", "dev", "far");
 inFar("ip", "link", "set", "far", "up");
 
 const [mine, theirs] = [await pki.createPeerIdentity("near"), await pki.createPeerIdentity("far")];
-const orders = (identity: PeerIdentity, address: string, other: PeerIdentity, otherAddress: string): SideOrders => ({
+const configFor = (identity: PeerIdentity, address: string, other: PeerIdentity, otherAddress: string): SideConfig => ({
   identity,
   address,
   port: 2380,
   other: { publicKey: other.publicKeySha256, addresses: [`${otherAddress}:2380`] },
 });
-const answers = createInterface({ input: far.stdout })[Symbol.asyncIterator]();
-far.stdin.write(`${JSON.stringify(orders(theirs, "198.51.100.2", mine, "198.51.100.1"))}\n`);
-const ours = await openSide(orders(mine, "198.51.100.1", theirs, "198.51.100.2"));
-const ask = async (): Promise<Side> => {
+const replies = createInterface({ input: far.stdout })[Symbol.asyncIterator]();
+far.stdin.write(`${JSON.stringify(configFor(theirs, "198.51.100.2", mine, "198.51.100.1"))}\n`);
+const ours = await openSide(configFor(mine, "198.51.100.1", theirs, "198.51.100.2"));
+const farStatus = async (): Promise<Side> => {
   far.stdin.write("tell\n");
-  return JSON.parse((await answers.next()).value ?? "");
+  return JSON.parse((await replies.next()).value ?? "");
 };
 const both = async (isConnected: boolean): Promise<number> => {
   const endMs = realClock.now() + 15_000;
   while (true) {
-    const side = await ask();
+    const side = await farStatus();
     if (!ours.inOrder || !side.inOrder) throw new Error("a frame was doubled, or overtaken");
     if (ours.isConnected === isConnected && side.isConnected === isConnected)
       return Math.max(ours.changedMs, side.changedMs);

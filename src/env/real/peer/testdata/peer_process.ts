@@ -10,13 +10,13 @@ import { createLog } from "../../log.ts";
 import { realRandom } from "../../random.ts";
 import { realPeerLink } from "../link.ts";
 
-const orders = z.object({
+const sideConfig = z.object({
   identity: z.object({ certificatePem: z.string(), privateKeyPem: z.string() }),
   address: z.string(),
   port: z.number(),
   other: z.object({ publicKey: z.string(), addresses: z.array(z.string()) }),
 });
-export type SideOrders = z.infer<typeof orders>;
+export type SideConfig = z.infer<typeof sideConfig>;
 
 export interface Side {
   isConnected: boolean;
@@ -28,7 +28,7 @@ export interface Side {
   readonly port: number;
 }
 
-export async function openSide({ identity, address, port, other }: SideOrders): Promise<Side> {
+export async function openSide({ identity, address, port, other }: SideConfig): Promise<Side> {
   const side = { isConnected: false, changedMs: 0, last: 0, inOrder: true };
   const change = (isConnected: boolean) => {
     side.isConnected = isConnected;
@@ -62,7 +62,7 @@ export async function openSide({ identity, address, port, other }: SideOrders): 
 
 if (import.meta.main) {
   const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
-  const side = await openSide(orders.parse(JSON.parse((await input.next()).value ?? "")));
+  const side = await openSide(sideConfig.parse(JSON.parse((await input.next()).value ?? "")));
   while (!(await input.next()).done) console.log(JSON.stringify(side));
   process.exit(0);
 }
