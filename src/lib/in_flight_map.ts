@@ -14,21 +14,21 @@ export class InFlightMap<Item> {
 
   /** `number` must not be in the map yet. */
   add(number: number, item: Item): void {
-    const place = this.#indexOf(number);
-    this.#numbers.splice(place, 0, number);
-    this.#items.splice(place, 0, item);
+    const index = this.#indexOf(number);
+    this.#numbers.splice(index, 0, number);
+    this.#items.splice(index, 0, item);
   }
 
   get(number: number): Item | undefined {
-    const place = this.#indexOf(number);
-    return this.#numbers[place] === number ? this.#items[place] : undefined;
+    const index = this.#indexOf(number);
+    return this.#numbers[index] === number ? this.#items[index] : undefined;
   }
 
   delete(number: number): void {
-    const place = this.#indexOf(number);
-    if (this.#numbers[place] !== number) return;
-    this.#numbers.splice(place, 1);
-    this.#items.splice(place, 1);
+    const index = this.#indexOf(number);
+    if (this.#numbers[index] !== number) return;
+    this.#numbers.splice(index, 1);
+    this.#items.splice(index, 1);
   }
 
   clear(): void {

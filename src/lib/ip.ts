@@ -134,25 +134,27 @@ export function strictCidrProblems(text: string): string[] {
 export function interfaceAddressProblems(text: string): string[] {
   const network = parseCidr(text);
   if (network === undefined) return ["must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)"];
-  const right = `${formatIp(network.address)}/${network.length}`;
-  return right === text ? [] : [`must be in canonical form (${JSON.stringify(right)})`];
+  const canonical = `${formatIp(network.address)}/${network.length}`;
+  return canonical === text ? [] : [`must be in canonical form (${JSON.stringify(canonical)})`];
 }
 
 /** The warnings for a CIDR that is accepted although it is not canonical. */
 export function cidrWarnings(text: string, path: string): string[] {
   const network = parseCidr(text);
   if (network === undefined) return [];
-  const right = formatCidr(network);
-  const said = `${path}: `;
+  const canonical = formatCidr(network);
+  const prefix = `${path}: `;
   if (network.value !== network.address.value) {
     const single = `${formatIp(network.address)}/${network.family === "IPv4" ? 32 : 128}`;
-    return [`${said}CIDR value "${text}" is ambiguous in this context (should be "${right}" or "${single}"?)`];
+    return [`${prefix}CIDR value "${text}" is ambiguous in this context (should be "${canonical}" or "${single}"?)`];
   }
   if (isMapped(network.address))
     return [
-      `${said}non-standard CIDR value "${text}" will be considered invalid in a future Kubernetes release: use "${right}"`,
+      `${prefix}non-standard CIDR value "${text}" will be considered invalid in a future Kubernetes release: use "${canonical}"`,
     ];
-  return right === text ? [] : [`${said}IPv6 CIDR value "${text}" should be in RFC 5952 canonical format ("${right}")`];
+  return canonical === text
+    ? []
+    : [`${prefix}IPv6 CIDR value "${text}" should be in RFC 5952 canonical format ("${canonical}")`];
 }
 
 export function cidrFamily(text: string): IpFamily | undefined {

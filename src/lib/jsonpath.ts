@@ -257,13 +257,13 @@ class Parser {
     const char = this.#text[this.#at] ?? "";
     if (char === '"' || char === "'") return { type: "value", value: this.#quoted() };
     if (char === "@" || char === "$" || char === ".") return { type: "path", ...this.#path() };
-    const word = /^[-\w.]+/.exec(this.#text.slice(this.#at))?.[0];
-    if (word === undefined) this.#fail("needs a value or a path");
-    this.#at += word.length;
-    if (word === "true" || word === "false") return { type: "value", value: word === "true" };
-    if (/^-?\d+$/.test(word)) return { type: "value", value: narrowInteger(BigInt(word)) };
-    if (!Number.isNaN(Number(word))) return { type: "value", value: Number(word) };
-    return this.#fail(`has ${word}, which is not a number: quote it`);
+    const literal = /^[-\w.]+/.exec(this.#text.slice(this.#at))?.[0];
+    if (literal === undefined) this.#fail("needs a value or a path");
+    this.#at += literal.length;
+    if (literal === "true" || literal === "false") return { type: "value", value: literal === "true" };
+    if (/^-?\d+$/.test(literal)) return { type: "value", value: narrowInteger(BigInt(literal)) };
+    if (!Number.isNaN(Number(literal))) return { type: "value", value: Number(literal) };
+    return this.#fail(`has ${literal}, which is not a number: quote it`);
   }
 }
 
@@ -302,7 +302,7 @@ function childrenOf(value: unknown): unknown[] {
 }
 
 /** "..*..*..*" matches each value many times. A printer column with such a path must not block the server. */
-const mostFound = 1_000_000;
+const maxMatches = 1_000_000;
 
 function walk(steps: readonly Step[], values: readonly unknown[], root: unknown, allowMissing: boolean): unknown[] {
   let found = [...values];
@@ -310,8 +310,8 @@ function walk(steps: readonly Step[], values: readonly unknown[], root: unknown,
   for (const step of steps) {
     const next: unknown[] = [];
     for (const value of found) {
-      for (const each of take(step, value, root, allowMissing || afterDescend)) next.push(each);
-      if (next.length > mostFound) throw new JsonPathError(`the path finds more than ${mostFound} values`);
+      for (const each of applyStep(step, value, root, allowMissing || afterDescend)) next.push(each);
+      if (next.length > maxMatches) throw new JsonPathError(`the path finds more than ${maxMatches} values`);
     }
     found = next;
     afterDescend = step.type === "descend";
@@ -319,7 +319,7 @@ function walk(steps: readonly Step[], values: readonly unknown[], root: unknown,
   return found;
 }
 
-function take(step: Step, value: unknown, root: unknown, allowMissing: boolean): unknown[] {
+function applyStep(step: Step, value: unknown, root: unknown, allowMissing: boolean): unknown[] {
   switch (step.type) {
     case "field":
       return step.names.flatMap((name) => {
@@ -356,11 +356,11 @@ function take(step: Step, value: unknown, root: unknown, allowMissing: boolean):
       return items;
     }
     case "filter":
-      return childrenOf(value).filter((item) => holds(step, item, root));
+      return childrenOf(value).filter((item) => matchesFilter(step, item, root));
   }
 }
 
-function holds(filter: Extract<Step, { type: "filter" }>, item: unknown, root: unknown): boolean {
+function matchesFilter(filter: Extract<Step, { type: "filter" }>, item: unknown, root: unknown): boolean {
   const evaluate = (operand: Operand): unknown[] =>
     operand.type === "value" ? [operand.value] : walk(operand.steps, [operand.root === "@" ? item : root], root, true);
   const left = evaluate(filter.left);

@@ -8,8 +8,8 @@ function archiveOf(entries: readonly (readonly [TarHeader, string])[]): Uint8Arr
   return new Uint8Array(Buffer.concat([...parts, tarEnd]));
 }
 
-async function* inPieces(whole: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
-  for (let at = 0; at < whole.length; at += size) yield whole.subarray(at, at + size);
+async function* inChunks(data: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
+  for (let at = 0; at < data.length; at += size) yield data.subarray(at, at + size);
 }
 
 const file = (path: string, text: string): readonly [TarHeader, string] => [
@@ -28,7 +28,7 @@ const entries = [
 
 test.each([1, 700, 1 << 20])("an archive round-trips when read in chunks of %d bytes", async (size) => {
   const read: unknown[] = [];
-  for await (const { content, ...header } of readTar(inPieces(archiveOf(entries), size))) {
+  for await (const { content, ...header } of readTar(inChunks(archiveOf(entries), size))) {
     const pieces: Uint8Array[] = [];
     for await (const piece of content) pieces.push(piece);
     read.push([
@@ -45,7 +45,7 @@ test.each([1, 700, 1 << 20])("an archive round-trips when read in chunks of %d b
 test("unread content is skipped", async () => {
   const paths: string[] = [];
   for await (const { path, content } of readTar(
-    inPieces(archiveOf([file("a", "x".repeat(2000)), file("b", "y")]), 300),
+    inChunks(archiveOf([file("a", "x".repeat(2000)), file("b", "y")]), 300),
   )) {
     paths.push(path);
     for await (const _ of content) break;
@@ -55,7 +55,7 @@ test("unread content is skipped", async () => {
 
 test("a truncated or invalid archive is an error", async () => {
   const read = async (archive: Uint8Array) => {
-    for await (const _ of readTar(inPieces(archive, 100)));
+    for await (const _ of readTar(inChunks(archive, 100)));
   };
   await expect(read(archiveOf([file("a", "x".repeat(2000))]).subarray(0, 1500))).rejects.toThrow("ends in the middle");
   await expect(read(bytes("no archive at all ".repeat(100)))).rejects.toThrow("not a tar archive");

@@ -55,7 +55,7 @@ export function tarHeader(entry: TarHeader): Uint8Array {
   const mode = entry.type === "symlink" ? 0o777 : entry.mode;
   const long: Uint8Array[] = [];
   /** Adds a GNU long-name entry, for a path or link target that does not fit in the header. */
-  const say = (kind: "L" | "K", text: string) => {
+  const addLongName = (kind: "L" | "K", text: string) => {
     const bytes = encoder.encode(`${text}\0`);
     long.push(
       headerBlock(kind, ["", "././@LongLink"], { mode: 0, size: bytes.length }),
@@ -68,9 +68,9 @@ export function tarHeader(entry: TarHeader): Uint8Array {
   const cut = length(path) <= 100 ? -1 : path.lastIndexOf("/", 155);
   const parts = [path.slice(0, Math.max(cut, 0)), path.slice(cut + 1)] as const;
   const fits = length(parts[0]) <= 155 && length(parts[1]) <= 100 && parts[1] !== "";
-  const name = fits ? parts : (["", say("L", path)] as const);
+  const name = fits ? parts : (["", addLongName("L", path)] as const);
   const { target = "" } = entry;
-  const shownTarget = length(target) <= 100 ? target : say("K", target);
+  const shownTarget = length(target) <= 100 ? target : addLongName("K", target);
   return joined([...long, headerBlock(type, name, { ...entry, mode, target: shownTarget })]);
 }
 
@@ -83,13 +83,13 @@ export function tarPadding(size: number): Uint8Array {
 export const tarEnd = new Uint8Array(2 * blockSize);
 
 function joined(parts: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(parts.reduce((total, { length }) => total + length, 0));
+  const result = new Uint8Array(parts.reduce((total, { length }) => total + length, 0));
   let at = 0;
   for (const part of parts) {
-    whole.set(part, at);
+    result.set(part, at);
     at += part.length;
   }
-  return whole;
+  return result;
 }
 
 export interface ReadEntry extends TarHeader {
@@ -164,13 +164,13 @@ export async function* readTar(
     const padding = tarPadding(size).length;
     if (flag === "L" || flag === "K" || flag === "x") {
       if (size > 1 << 20) throw new Error("a name in the archive is longer than 1 MiB");
-      const said = decoder.decode(await all(size)).replace(/\0+$/, "");
+      const extended = decoder.decode(await all(size)).replace(/\0+$/, "");
       await all(padding);
-      if (flag === "L") longPath = said;
-      else if (flag === "K") longTarget = said;
+      if (flag === "L") longPath = extended;
+      else if (flag === "K") longTarget = extended;
       else {
-        longPath = /^\d+ path=(.*)$/m.exec(said)?.[1] ?? longPath;
-        longTarget = /^\d+ linkpath=(.*)$/m.exec(said)?.[1] ?? longTarget;
+        longPath = /^\d+ path=(.*)$/m.exec(extended)?.[1] ?? longPath;
+        longTarget = /^\d+ linkpath=(.*)$/m.exec(extended)?.[1] ?? longTarget;
       }
       continue;
     }

@@ -50,17 +50,17 @@ class Writer {
   }
 
   /** Writes a value after its "key:" or "-". `indent` is the indentation of the enclosing mapping or list. */
-  node(value: unknown, indent: number, place: NodeContext): void {
-    const space = place === "document" ? "" : " ";
+  node(value: unknown, indent: number, context: NodeContext): void {
+    const space = context === "document" ? "" : " ";
     if (Array.isArray(value)) {
       if (value.length === 0) {
         this.#put(`${space}[]`);
         return;
       }
       // A list that is a mapping's value is not indented further than its key.
-      const inner = place === "item" ? indent + 2 : indent;
+      const inner = context === "item" ? indent + 2 : indent;
       value.forEach((item: unknown, at) => {
-        if (at === 0 && place === "item") this.#put(" ");
+        if (at === 0 && context === "item") this.#put(" ");
         else this.#line(inner);
         this.#put("-");
         this.node(item ?? null, inner, "item");
@@ -71,10 +71,10 @@ class Writer {
         this.#put(`${space}{}`);
         return;
       }
-      const inner = place === "document" ? indent : indent + 2;
+      const inner = context === "document" ? indent : indent + 2;
       if (this.#layout.sortsKeys) members.sort(([a], [b]) => naturalOrder(a, b));
       members.forEach(([key, member], at) => {
-        if (at === 0 && place === "item") this.#put(" ");
+        if (at === 0 && context === "item") this.#put(" ");
         else this.#line(inner);
         this.#key(key, inner);
         this.node(member, inner, "value");
@@ -214,7 +214,7 @@ function escaped(char: string): string {
 }
 
 /** YAML 1.1's booleans and null. */
-const words = /^(?:y|yes|on|n|no|off|true|false|null)$/i;
+const keywords = /^(?:y|yes|on|n|no|off|true|false|null)$/i;
 const sexagesimal = /^[-+]?\d[\d_]*(?::[0-5]?\d)+(?:\.[\d_]*)?$/;
 const time =
   /^\d{4}-(\d{1,2})-(\d{1,2})(?:[Tt]\d{1,2}:\d{1,2}:\d{1,2}(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)| \d{1,2}:\d{1,2}:\d{1,2}(?:\.\d+)?)?$/;
@@ -222,8 +222,8 @@ const time =
 /** Whether the unquoted text would be read as a number, a timestamp, a boolean or null. */
 function isOtherType(text: string): boolean {
   if (text === "" || text === "~") return true;
-  if (words.test(text) && [text.toLowerCase(), text.toUpperCase()].includes(text)) return true;
-  if (words.test(text) && text === text[0]?.toUpperCase() + text.slice(1).toLowerCase()) return true;
+  if (keywords.test(text) && [text.toLowerCase(), text.toUpperCase()].includes(text)) return true;
+  if (keywords.test(text) && text === text[0]?.toUpperCase() + text.slice(1).toLowerCase()) return true;
   if (/^[-+]?\.(?:inf|Inf|INF)$|^\.(?:nan|NaN|NAN)$/.test(text)) return true;
   if (!/^[-+.\d]/.test(text)) return false;
   return parseYamlNumber(text) !== undefined || sexagesimal.test(text) || time.test(text);

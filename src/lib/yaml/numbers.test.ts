@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import { kubernetesTags } from "./numbers.ts";
 
-const read = (word: string): unknown => parse(`a: ${word}`, { version: "1.1", customTags: kubernetesTags }).a;
+const read = (scalar: string): unknown => parse(`a: ${scalar}`, { version: "1.1", customTags: kubernetesTags }).a;
 
 test("numbers are parsed as kubectl parses them", () => {
   const numbers = {
@@ -15,14 +15,14 @@ test("numbers are parsed as kubectl parses them", () => {
     "1e3": 1000,
     "+.5": 0.5,
   };
-  for (const [word, value] of Object.entries(numbers)) expect([word, read(word)]).toEqual([word, value]);
+  for (const [scalar, value] of Object.entries(numbers)) expect([scalar, read(scalar)]).toEqual([scalar, value]);
   expect(read("9223372036854775807")).toBe(2n ** 63n - 1n);
   expect(read("!!int 5")).toBe(5);
   expect(read(".inf")).toBe(Number.POSITIVE_INFINITY);
 });
 
 test("dates, times and other scalars that only begin like numbers are strings", () => {
-  for (const word of [
+  for (const scalar of [
     ".",
     "..",
     "-.",
@@ -37,5 +37,5 @@ test("dates, times and other scalars that only begin like numbers are strings", 
     "2024-01-02",
     "2024-01-02T03:04:05Z",
   ])
-    expect(read(word)).toBe(word);
+    expect(read(scalar)).toBe(scalar);
 });
