@@ -61,7 +61,7 @@ const event = (reason: string, minutesAgo: number) => ({
   reason,
   message: "a.test has no DNS record",
 });
-const taken = { type: "AddressAssigned", status: "False", reason: "PortTaken", message: "port 80/TCP is taken" };
+const portTaken = { type: "AddressAssigned", status: "False", reason: "PortTaken", message: "port 80/TCP is taken" };
 const cronJob = {
   deployments: [],
   replicaSets: [],
@@ -189,7 +189,12 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
   ],
   ["a Service without ports", { services: [service({ ports: undefined })] }, "healthy"],
   ["an Ingress to a port that the Service lacks", { ingresses: [ingress({}, 81)] }, "down", "WrongPort"],
-  ["a taken port", { services: [service({ type: "LoadBalancer" }, { conditions: [taken] })] }, "down", "PortPending"],
+  [
+    "a taken port",
+    { services: [service({ type: "LoadBalancer" }, { conditions: [portTaken] })] },
+    "down",
+    "PortPending",
+  ],
   [
     "no certificate",
     { ingresses: withTls, events: [event("CertificateWaits", 1)], tlsSecrets: [] },
@@ -221,7 +226,7 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
   ],
   [
     "a taken node port",
-    { services: [service({}, { conditions: [{ ...taken, type: "PortsAvailable" }] })] },
+    { services: [service({}, { conditions: [{ ...portTaken, type: "PortsAvailable" }] })] },
     "degraded",
     "PortPending",
   ],

@@ -18,8 +18,8 @@ import {
   isReady,
   isRejected,
   isWithinGrace,
+  recentRestartMs,
   statusesOf,
-  watchfulMs,
 } from "./pod_view.ts";
 import type { Problem, Reachability } from "./reachability.ts";
 import { serviceProblems } from "./service_causes.ts";
@@ -62,13 +62,13 @@ export function appHealth(input: HealthInput): Health {
     isBatch || replicas === undefined
       ? Math.max(active.length, kind === "Pod" && input.pods.some(hasFailed) ? 1 : 0)
       : Math.max(0, replicas - finished);
-  const isMadeUpFor = (pod: Observed<Pod>) =>
+  const isSuperseded = (pod: Observed<Pod>) =>
     isBatch
       ? job !== undefined && job.failure === undefined && createdMs(pod) <= job.endedMs
-      : ready >= wanted && (wanted === 0 || nowMs - failedMs(pod) > watchfulMs);
-  const pods = input.pods.filter((pod) => !(hasFailed(pod) && isMadeUpFor(pod)));
-  const unwell = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
-  const failingPods = unwell.filter((pod) => !isStarting(pod, nowMs));
+      : ready >= wanted && (wanted === 0 || nowMs - failedMs(pod) > recentRestartMs);
+  const pods = input.pods.filter((pod) => !(hasFailed(pod) && isSuperseded(pod)));
+  const unhealthy = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
+  const failingPods = unhealthy.filter((pod) => !isStarting(pod, nowMs));
   const problems = reachabilityProblems({ ...input, pods });
   const unreachable = problems.map(({ cause }) => cause);
   const result = (state: HealthState, reason?: string): Health => ({
@@ -100,7 +100,7 @@ export function appHealth(input: HealthInput): Health {
   const awaitsPods =
     isWithinGrace(input.createdAt, nowMs) ||
     input.pods.some(({ metadata }) => isWithinGrace(metadata.deletionTimestamp, nowMs));
-  const hasPodProblem = cause !== undefined || (active.length < wanted && !awaitsPods && unwell.length === 0);
+  const hasPodProblem = cause !== undefined || (active.length < wanted && !awaitsPods && unhealthy.length === 0);
   // An operator's pod is one of several, and whether the others serve is unknown.
   const isPart = kind === "Pod" && input.pods.some(({ metadata }) => metadata.ownerReferences?.some(isController));
   const isRunning = ({ status }: Observed<Pod>) => status.containerStatuses?.every(({ state }) => state?.running);
@@ -111,7 +111,7 @@ export function appHealth(input: HealthInput): Health {
   if (hasPodProblem) return result("degraded", podsReason);
   const partial = problems.find(({ impact }) => impact === "degraded");
   if (partial !== undefined) return result("degraded", partial.cause.summary);
-  return result(ready < wanted || unwell.length > 0 || problems.length > 0 ? "starting" : "healthy");
+  return result(ready < wanted || unhealthy.length > 0 || problems.length > 0 ? "starting" : "healthy");
 }
 
 function reachabilityProblems(input: Reachability): Problem[] {

@@ -8,10 +8,10 @@ const deployment = (name: string, replicas: number, readyReplicas?: number) => (
   spec: { replicas, selector: { matchLabels: { app: name } } },
   status: { readyReplicas },
 });
-const job = (name: string, hour: number, type: "Failed" | "Complete", maker?: string) => ({
+const job = (name: string, hour: number, type: "Failed" | "Complete", owner?: string) => ({
   metadata: metadata(name, {
     creationTimestamp: at(hour),
-    ownerReferences: maker === undefined ? [] : [{ kind: "CronJob", name: maker, controller: true }],
+    ownerReferences: owner === undefined ? [] : [{ kind: "CronJob", name: owner, controller: true }],
   }),
   status: { conditions: [{ type, status: "True", message: "it failed too often" }] },
 });

@@ -19,7 +19,7 @@ export interface Applications {
   readonly pods: readonly Observed<Pod>[];
 }
 
-interface Running {
+interface WorkloadStatus {
   readonly word: string;
   readonly metadata: { readonly namespace?: string | undefined; readonly name: string };
   readonly labels: Readonly<Record<string, string>> | undefined;
@@ -29,7 +29,7 @@ interface Running {
 
 /** Reports each failing application once, rather than each of its pods, because pods come and go. */
 export function applicationFindings(all: Applications): Finding[] {
-  const running: Running[] = [
+  const workloads: WorkloadStatus[] = [
     ...all.deployments.map(({ metadata, spec, status }) => ({
       word: "deployment",
       metadata,
@@ -53,19 +53,19 @@ export function applicationFindings(all: Applications): Finding[] {
     })),
   ];
   return [
-    ...running.flatMap((one) => runningFindings(one, all.pods)),
+    ...workloads.flatMap((one) => workloadFindings(one, all.pods)),
     ...all.pods.flatMap(unmanagedPodFindings),
     ...jobFindings(all.jobs),
   ];
 }
 
-function runningFindings(
-  { word, metadata, labels, wanted, ready }: Running,
+function workloadFindings(
+  { word, metadata, labels, wanted, ready }: WorkloadStatus,
   pods: readonly Observed<Pod>[],
 ): Finding[] {
   if (ready >= wanted) return [];
   const { namespace = "default", name } = metadata;
-  const own = pods.filter((pod) => pod.metadata.namespace === namespace && carries(pod, labels));
+  const own = pods.filter((pod) => pod.metadata.namespace === namespace && hasLabels(pod, labels));
   if (ready + own.filter(hasFinished).length >= wanted) return [];
   const failing = own.find((pod) => !isReady(pod) && !isDone(pod));
   const why = failing === undefined ? "" : `: ${podSummary(failing).status}`;
@@ -83,7 +83,7 @@ function runningFindings(
   ];
 }
 
-function carries({ metadata }: Observed<Pod>, labels: Running["labels"]): boolean {
+function hasLabels({ metadata }: Observed<Pod>, labels: WorkloadStatus["labels"]): boolean {
   const wanted = Object.entries(labels ?? {});
   return wanted.length > 0 && wanted.every(([key, value]) => metadata.labels?.[key] === value);
 }
@@ -108,14 +108,14 @@ function unmanagedPodFindings(pod: Observed<Pod>): Finding[] {
 
 /** Only a CronJob's newest finished Job counts, because a successful run supersedes earlier failures. */
 function jobFindings(jobs: readonly Observed<Job>[]): Finding[] {
-  const byMaker = Map.groupBy(jobs, ({ metadata: { namespace, name, ownerReferences = [] } }) => {
-    const maker = ownerReferences.find(({ controller }) => controller === true)?.name;
-    return `${namespace}/${maker ?? name}`;
+  const byOwner = Map.groupBy(jobs, ({ metadata: { namespace, name, ownerReferences = [] } }) => {
+    const owner = ownerReferences.find(({ controller }) => controller === true)?.name;
+    return `${namespace}/${owner ?? name}`;
   });
-  return [...byMaker].flatMap(([about, made]): Finding[] => {
-    const ended = made.filter(({ status }) => status.conditions?.some((one) => isEnd(one)));
-    const madeMs = ({ metadata }: Observed<Job>) => timeMs(metadata.creationTimestamp) ?? 0;
-    const last = ended.sort((a, b) => madeMs(b) - madeMs(a))[0];
+  return [...byOwner].flatMap(([about, owned]): Finding[] => {
+    const ended = owned.filter(({ status }) => status.conditions?.some((one) => isFinished(one)));
+    const createdMs = ({ metadata }: Observed<Job>) => timeMs(metadata.creationTimestamp) ?? 0;
+    const last = ended.sort((a, b) => createdMs(b) - createdMs(a))[0];
     const failure = last?.status.conditions?.find(({ type, status }) => type === "Failed" && status === "True");
     if (last === undefined || failure === undefined) return [];
     const { namespace, name } = last.metadata;
@@ -133,5 +133,5 @@ function jobFindings(jobs: readonly Observed<Job>[]): Finding[] {
   });
 }
 
-const isEnd = ({ type, status }: { readonly type: string; readonly status: string }) =>
+const isFinished = ({ type, status }: { readonly type: string; readonly status: string }) =>
   status === "True" && (type === "Failed" || type === "Complete");

@@ -81,8 +81,8 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
   const appOf = ({ metadata }: { readonly metadata: Metadata }) => {
     const owner = controllerOf(metadata);
     if (owner === undefined || !(known.has(owner.uid) || workloadKinds.has(owner.kind))) return metadata.uid;
-    const above = owners.get(owner.uid);
-    return above !== undefined && known.has(above) ? above : owner.uid;
+    const grandparent = owners.get(owner.uid);
+    return grandparent !== undefined && known.has(grandparent) ? grandparent : owner.uid;
   };
   const [podsOf, partsOf, jobsOf] = [
     Map.groupBy(objects.pods, appOf),
@@ -133,7 +133,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
         status,
       };
     })
-    .sort((a, b) => inOrder(a.namespace, b.namespace) || inOrder(a.name, b.name));
+    .sort((a, b) => compareNames(a.namespace, b.namespace) || compareNames(a.name, b.name));
 }
 
 function workloadsOf(objects: ClusterObjects): Workload[] {
@@ -174,4 +174,4 @@ function workloadsOf(objects: ClusterObjects): Workload[] {
 }
 
 /** Names are ASCII, so no locale needs to be loaded. */
-const inOrder = (a: string, b: string) => Number(a > b) - Number(a < b);
+const compareNames = (a: string, b: string) => Number(a > b) - Number(a < b);

@@ -52,13 +52,13 @@ export async function probeTargetPorts(
     return (await Promise.all(ports.map(probe))).flat();
   };
   const check = async (service: Observed<Service>): Promise<PodPort[]> => {
-    const isNear = ({ metadata }: Named) => metadata.namespace === service.metadata.namespace;
+    const isInNamespace = ({ metadata }: Named) => metadata.namespace === service.metadata.namespace;
     const pod = pods.find(
-      (one) => isNear(one) && isReady(one) && !isDone(one) && selects(service, one.metadata.labels),
+      (one) => isInNamespace(one) && isReady(one) && !isDone(one) && selects(service, one.metadata.labels),
     );
     if (pod === undefined) return [];
     const declared = [...pod.spec.containers.flatMap(({ ports = [] }) => ports), ...imagePortsOf(pod)];
-    const targets = expectedPorts(service, ingresses.filter(isNear))
+    const targets = expectedPorts(service, ingresses.filter(isInNamespace))
       .filter(({ protocol = "TCP" }) => protocol === "TCP")
       .map(({ targetPort, port }) => targetPort ?? port)
       .flatMap((to) => (typeof to === "number" ? to : (declared.find(({ name }) => name === to)?.containerPort ?? [])));

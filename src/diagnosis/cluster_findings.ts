@@ -210,14 +210,14 @@ function clockFindings({ leases, nodes, nowMs }: ClusterSnapshot): Finding[] {
     const node = nodes.find((one) => one.metadata.name === name);
     const isReady = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
     if (renewed === undefined || isReady !== true) return [];
-    const off = renewed - nowMs;
-    if (off < aheadMs && off > -behindMs) return [];
+    const skewMs = renewed - nowMs;
+    if (skewMs < aheadMs && skewMs > -behindMs) return [];
     return [
       {
         id: "ClockOff",
         about: name,
         severity: "high",
-        finding: `the clock of ${name} is ${Math.round(Math.abs(off) / 1000)} s ${off > 0 ? "ahead of" : "behind"} this host's`,
+        finding: `the clock of ${name} is ${Math.round(Math.abs(skewMs) / 1000)} s ${skewMs > 0 ? "ahead of" : "behind"} this host's`,
         risk: "certificates and logins are rejected, and CronJobs run at the wrong time",
         command: "timedatectl set-ntp true   # on both hosts",
         autoFixable: false,
@@ -253,31 +253,31 @@ function backupFindings({ backups, servers }: ClusterSnapshot): Finding[] {
 }
 
 /** The number of failing pods that get their own finding. */
-const most = 5;
+const maxPodFindings = 5;
 
 function podFindings({ pods, failingPods = pods, nowMs }: ClusterSnapshot): Finding[] {
   const failing = failingPods.filter(
     (pod) => !isDone(pod) && isPodFailing(pod, nowMs) && !isYoung(pod.metadata, nowMs),
   );
-  const findings = failing.slice(0, most).map((pod): Finding => {
+  const findings = failing.slice(0, maxPodFindings).map((pod): Finding => {
     const { status, restarts } = podSummary(pod);
     const { namespace, name } = pod.metadata;
-    const how = status !== "Running" ? status : isReady(pod) ? "restarted recently" : "not ready";
+    const detail = status !== "Running" ? status : isReady(pod) ? "restarted recently" : "not ready";
     return {
       id: "PodFails",
       about: `${namespace}/${name}`,
       severity: "medium",
-      finding: `the pod ${namespace}/${name} is failing: ${how}${restarts > 0 ? `, ${restarts} restarts` : ""}`,
+      finding: `the pod ${namespace}/${name} is failing: ${detail}${restarts > 0 ? `, ${restarts} restarts` : ""}`,
       risk: "the app is down or degraded",
       command: command(["why", `pod/${name}`], namespace),
       autoFixable: false,
     };
   });
-  if (failing.length > most)
+  if (failing.length > maxPodFindings)
     findings.push({
       id: "PodsFail",
       severity: "medium",
-      finding: `${failing.length - most} more ${failing.length - most === 1 ? "pod is" : "pods are"} failing`,
+      finding: `${failing.length - maxPodFindings} more ${failing.length - maxPodFindings === 1 ? "pod is" : "pods are"} failing`,
       risk: "their apps are down or degraded",
       command: command(["status", "--watch"]),
       autoFixable: false,

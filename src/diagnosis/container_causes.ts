@@ -68,12 +68,12 @@ function rejected({ workload }: Observation, pod: Observed<Pod>): Cause {
     remedy: /^(OutOf|Evicted|NodeShutdown)/.test(reason)
       ? { text: "Check the node's state and capacity", command: command(["describe", `node/${pod.spec.nodeName}`]) }
       : workload === undefined
-        ? see(
+        ? podRemedy(
             pod,
             ["describe", `pod/${pod.metadata.name}`],
             "Re-create the pod without the rejected setting. To see it",
           )
-        : see(pod, ["edit", target(workload)], "Change the rejected setting"),
+        : podRemedy(pod, ["edit", target(workload)], "Change the rejected setting"),
   };
 }
 
@@ -91,7 +91,7 @@ function evicted({ status, spec }: Observed<Pod>): Cause {
 }
 
 /** Suggests a rollback if the previous revision had a different image. */
-function goBack({ workload }: Observation, differs: (image: string | undefined) => boolean, name: string) {
+function rollbackRemedy({ workload }: Observation, differs: (image: string | undefined) => boolean, name: string) {
   const before = workload?.revisions.at(-2)?.template.containers.find((one) => one.name === name)?.image;
   if (workload === undefined || before === undefined || !differs(before)) return undefined;
   return {
@@ -108,29 +108,29 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
     ({ involvedObject, reason, message: text = "" }) =>
       involvedObject.name === pod.metadata.name && reason === "Failed" && text.startsWith("Failed to pull"),
   );
-  const said = event?.message ?? message;
-  if (/no such host|dial tcp|i\/o timeout|connection refused|network is unreachable/i.test(said))
+  const pullError = event?.message ?? message;
+  if (/no such host|dial tcp|i\/o timeout|connection refused|network is unreachable/i.test(pullError))
     return {
       id: "RegistryAway",
       summary: `the image ${image} is not on the node, and its registry is unreachable`,
-      evidence: said,
+      evidence: pullError,
       remedy: {
         text: "Check the node's outbound network access. If you have the image, you can push it from here",
         command: command(["push", image ?? ""]),
       },
     };
-  const other = pullProblem(pod, image ?? "", said);
+  const other = pullProblem(pod, image ?? "", pullError);
   if (other !== undefined) return other;
-  const state = /unauthorized|denied|forbidden|authentication required|no basic auth/i.test(said)
+  const state = /unauthorized|denied|forbidden|authentication required|no basic auth/i.test(pullError)
     ? "does not exist, or requires registry credentials"
-    : /manifest unknown|not found/i.test(said)
+    : /manifest unknown|not found/i.test(pullError)
       ? "does not exist"
       : "cannot be pulled";
   return {
     id: "WrongImage",
     summary: `the image ${image} of the container ${name} ${state}`,
-    evidence: said,
-    remedy: goBack(observation, (before) => before !== image, name) ?? {
+    evidence: pullError,
+    remedy: rollbackRemedy(observation, (before) => before !== image, name) ?? {
       text: "Set an image that exists (replace NAME:TAG)",
       command: command(["set", "image", target(owner), `${name}=NAME:TAG`], owner.namespace),
     },
@@ -189,13 +189,13 @@ function cannotStart(observation: Observation, pod: Observed<Pod>, status: Statu
     id: "CannotStart",
     summary: `the node ${pod.spec.nodeName} cannot start the container ${status.name}`,
     evidence,
-    remedy: see(pod, ["describe", `pod/${pod.metadata.name}`], "Check the pod's settings and events"),
+    remedy: podRemedy(pod, ["describe", `pod/${pod.metadata.name}`], "Check the pod's settings and events"),
   };
 }
 
 function memoryCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
-  const ending = lastTermination(status);
-  if (ending?.reason !== "OOMKilled") return undefined;
+  const termination = lastTermination(status);
+  if (termination?.reason !== "OOMKilled") return undefined;
   const { workload } = observation;
   const container = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find(
     (one) => one.name === status.name,
@@ -216,7 +216,7 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Statu
   return {
     id: "OutOfMemory",
     summary: `the container ${status.name} exceeded its memory limit of ${limit}`,
-    evidence: `it was killed ${times(Math.max(1, status.restartCount))} (${terminationText(ending)})`,
+    evidence: `it was killed ${times(Math.max(1, status.restartCount))} (${terminationText(termination)})`,
     remedy: {
       text: "Double the memory limit",
       command: command(["set", "resources", target(workload ?? podSubject(pod)), ...raise], pod.metadata.namespace),
@@ -229,15 +229,15 @@ const times = (count: number) => (count === 1 ? "once" : `${count} times`);
 
 function fullDisk(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   if (!crashed(status)) return undefined;
-  const words = observation.lastLogLines.find((one) => one.pod === pod.metadata.name && one.container === status.name);
-  const line = words?.lines.findLast((text) => /no space left on device|ENOSPC|disk (is )?full/i.test(text));
+  const logs = observation.lastLogLines.find((one) => one.pod === pod.metadata.name && one.container === status.name);
+  const line = logs?.lines.findLast((text) => /no space left on device|ENOSPC|disk (is )?full/i.test(text));
   if (line === undefined) return undefined;
   const volume = volumeIn(line, pod, status.name);
   return {
     id: "DiskFull",
     summary: `the container ${status.name} has no space left ${volume === undefined ? "on its disk" : `in its volume ${volume.name}`}`,
     evidence: line.trim(),
-    remedy: roomFor(volume, pod, target(observation.workload ?? podSubject(pod))),
+    remedy: diskSpaceRemedy(volume, pod, target(observation.workload ?? podSubject(pod))),
   };
 }
 
@@ -254,12 +254,12 @@ function volumeIn(line: string, { spec }: Observed<Pod>, container: string): Vol
   return spec.volumes?.find(({ name }) => name === mount?.name);
 }
 
-function roomFor(volume: Volume | undefined, pod: Observed<Pod>, owner: string): Remedy {
+function diskSpaceRemedy(volume: Volume | undefined, pod: Observed<Pod>, owner: string): Remedy {
   const { emptyDir, persistentVolumeClaim: claim, hostPath } = volume ?? {};
   if (emptyDir?.sizeLimit !== undefined)
-    return see(pod, ["edit", owner], `Raise the volume's sizeLimit (now ${emptyDir.sizeLimit})`);
+    return podRemedy(pod, ["edit", owner], `Raise the volume's sizeLimit (now ${emptyDir.sizeLimit})`);
   if (claim !== undefined)
-    return see(
+    return podRemedy(
       pod,
       ["describe", "pvc", claim.claimName],
       "Find where the volume is stored, and check the free space there",
@@ -269,15 +269,15 @@ function roomFor(volume: Volume | undefined, pod: Observed<Pod>, owner: string):
 }
 
 function crashCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
-  const ending = lastTermination(status);
-  if (ending === undefined || !crashed(status)) {
+  const termination = lastTermination(status);
+  if (termination === undefined || !crashed(status)) {
     const { reason, message } = status.state?.waiting ?? {};
     if (reason !== "CreateContainerError" && reason !== "RunContainerError") return undefined;
     return {
       id: "Crash",
       summary: `the container ${status.name} cannot be started`,
       evidence: message,
-      remedy: see(pod, ["describe", `pod/${pod.metadata.name}`], "Check the pod's settings and events"),
+      remedy: podRemedy(pod, ["describe", `pod/${pod.metadata.name}`], "Check the pod's settings and events"),
     };
   }
   const { workload } = observation;
@@ -293,12 +293,12 @@ function crashCause(observation: Observation, pod: Observed<Pod>, status: Status
   const logs = ["logs", `pod/${pod.metadata.name}`, "-c", status.name, ...previous];
   return {
     id: "Crash",
-    summary: `the process in the container ${status.name} exited: ${terminationText(ending)}`,
-    evidence: ending.message,
-    remedy: undo ?? see(pod, logs, "Read the container's full log"),
+    summary: `the process in the container ${status.name} exited: ${terminationText(termination)}`,
+    evidence: termination.message,
+    remedy: undo ?? podRemedy(pod, logs, "Read the container's full log"),
   };
 }
 
-function see({ metadata }: Observed<Pod>, words: readonly string[], text: string): Remedy {
-  return { text, command: command(words, metadata.namespace) };
+function podRemedy({ metadata }: Observed<Pod>, args: readonly string[], text: string): Remedy {
+  return { text, command: command(args, metadata.namespace) };
 }

@@ -13,25 +13,25 @@ export function containerLines({ usage }: Observation, pod: Observed<Pod>): stri
   return statusesOf(pod).map((status) => {
     const limits = all.find(({ name }) => name === status.name)?.resources?.limits;
     const used = usage.find((one) => one.pod === pod.metadata.name && one.container === status.name);
-    const ending = status.ready ? undefined : lastTermination(status);
+    const termination = status.ready ? undefined : lastTermination(status);
     const parts = [
       status.ready
         ? "ready"
         : status.state?.running
           ? "running, not ready"
           : (status.state?.waiting?.reason ?? "terminated"),
-      ending === undefined ? undefined : terminationText(ending),
+      termination === undefined ? undefined : terminationText(termination),
       status.restartCount === 0 ? undefined : `${status.restartCount} restart${status.restartCount === 1 ? "" : "s"}`,
-      against("memory", used && `${wholeMebibytes(used.memoryBytes)}Mi`, limits?.memory, (text) => {
+      usageText("memory", used && `${wholeMebibytes(used.memoryBytes)}Mi`, limits?.memory, (text) => {
         return `${wholeMebibytes(integerValue(parseQuantity(text)))}Mi`;
       }),
-      against("cpu", used && `${used.cpuMilli}m`, limits?.cpu, (text) => `${milliValue(parseQuantity(text))}m`),
+      usageText("cpu", used && `${used.cpuMilli}m`, limits?.cpu, (text) => `${milliValue(parseQuantity(text))}m`),
     ];
     return `${status.name}: ${parts.filter((part) => part !== undefined).join("; ")}`;
   });
 }
 
-function against(
+function usageText(
   what: string,
   used: string | undefined,
   limit: string | undefined,

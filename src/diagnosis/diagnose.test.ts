@@ -43,7 +43,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
     parts: ["shop-7"],
     revisions: [],
   };
-  const told = events.map(([kind, name, reason, message]) => ({
+  const recorded = events.map(([kind, name, reason, message]) => ({
     metadata: { name: `${name}.1`, creationTimestamp: at(1) },
     involvedObject: { kind, name },
     reason,
@@ -56,7 +56,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
     workload,
     // The casts are safe, because the diagnosis reads no other fields.
     pods: [pod as unknown as Observed<Pod>],
-    events: told as unknown as readonly Observed<Event>[],
+    events: recorded as unknown as readonly Observed<Event>[],
     nodes: [node],
     services: [],
     claims: [],
@@ -71,15 +71,15 @@ function shop({ container, spec, status, containerStatus, events = [], observati
 }
 
 const waiting = (reason: string, message = "") => ({ state: { waiting: { reason, message } } });
-const crashing = (ending: object) => ({
+const crashing = (termination: object) => ({
   restartCount: 4,
-  lastState: { terminated: { exitCode: 1, finishedAt: at(1), ...ending } },
+  lastState: { terminated: { exitCode: 1, finishedAt: at(1), ...termination } },
   ...waiting("CrashLoopBackOff"),
 });
 const service = (selector: object, port: object) => ({
   services: [{ metadata: { name: "shop", namespace: "default" }, spec: { selector, ports: [port] } }],
 });
-const unplaced = { spec: { nodeName: undefined } };
+const unscheduled = { spec: { nodeName: undefined } };
 
 /** Broken applications, each with its expected cause and the suggested command. */
 const broken: readonly (readonly [name: string, given: Given, id: string, command: string])[] = [
@@ -199,7 +199,7 @@ const broken: readonly (readonly [name: string, given: Given, id: string, comman
   [
     "a claim without a volume",
     {
-      ...unplaced,
+      ...unscheduled,
       spec: { nodeName: undefined, volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }] },
       status: { phase: "Pending", conditions: [{ type: "PodScheduled", status: "False" }], containerStatuses: [] },
       observation: {

@@ -27,16 +27,16 @@ export function diagnose(given: Observation): Diagnosis {
   const health = healthOf(given);
   const observation = { ...given, pods: health?.pods ?? given.pods };
   const { subject, workload, pods, lastLogLines, nowMs } = observation;
-  const waited = pods.filter((pod) => !isDone(pod));
-  const worst = health?.failingPods[0] ?? waited.find((pod) => isPodFailing(pod, nowMs));
-  const wanted = workload?.replicas ?? waited.length;
-  const ready = waited.filter(isReady).length;
+  const active = pods.filter((pod) => !isDone(pod));
+  const worst = health?.failingPods[0] ?? active.find((pod) => isPodFailing(pod, nowMs));
+  const wanted = workload?.replicas ?? active.length;
+  const ready = active.filter(isReady).length;
   const volumes = [...heldVolumeCauses(observation), ...volumeCauses(observation), ...replicaCauses(observation)];
   // A stuck pod does not harm a workload that has already replaced it.
   const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && ready > 0 && ready >= wanted;
   const stuck = isReplaced ? [] : stuckPodCauses(observation);
   // If the replacement exists and fails, its own problem comes first.
-  const isBlocking = waited.length < Math.max(1, wanted);
+  const isBlocking = active.length < Math.max(1, wanted);
   const isStranded = volumes.some(({ id }) => id !== "VolumeDirectoryMissing");
   const creation = creationCauses(observation);
   const found =
@@ -55,23 +55,23 @@ export function diagnose(given: Observation): Diagnosis {
           ...(creation.length > 0 ? [] : rolloutCauses(health?.rollout, workload)),
           ...(health?.unreachable ?? []),
         ];
-  const words = lastLogLines.filter(({ pod }) => pod === worst?.metadata.name);
-  const isWell = health === undefined ? ready >= wanted : !hasProblem(health.state) && health.state !== "starting";
-  const runsWell = found.length === 0 && worst === undefined && isWell;
+  const currentLogLines = lastLogLines.filter(({ pod }) => pod === worst?.metadata.name);
+  const isHealthy = health === undefined ? ready >= wanted : !hasProblem(health.state) && health.state !== "starting";
+  const hasNoProblem = found.length === 0 && worst === undefined && isHealthy;
   const ofSource = sourceCauses(observation.sources ?? [], workload ?? subject);
   return {
     subject: `${subject.word}/${subject.name}`,
     namespace: subject.namespace,
-    state: health === undefined ? nodeState(observation, ready, waited) : appState(health, subject.kind),
-    healthy: runsWell && ofSource.length === 0,
+    state: health === undefined ? nodeState(observation, ready, active) : appState(health, subject.kind),
+    healthy: hasNoProblem && ofSource.length === 0,
     health: health?.state,
-    causes: [...(runsWell || found.length > 0 ? found : [unknown(observation, worst, health)]), ...ofSource],
+    causes: [...(hasNoProblem || found.length > 0 ? found : [unknown(observation, worst, health)]), ...ofSource],
     timeline: timelineOf(given),
     containers:
-      worst === undefined || subject.kind === "Node" || isUnheard(observation, worst)
+      worst === undefined || subject.kind === "Node" || isOnUnreachableNode(observation, worst)
         ? []
         : [podLine(worst), ...containerLines(observation, worst)],
-    lastLogLines: subject.kind === "Node" ? [] : [...words, ...pastLogLines(observation, words)],
+    lastLogLines: subject.kind === "Node" ? [] : [...currentLogLines, ...pastLogLines(observation, currentLogLines)],
   };
 }
 
@@ -90,7 +90,7 @@ function appState({ state, ready, wanted }: Health, kind: string): string {
 }
 
 /** Whether the pod's node is unreachable, in which case the pod's status is stale. */
-function isUnheard({ nodes }: Observation, { spec }: Observed<Pod>): boolean {
+function isOnUnreachableNode({ nodes }: Observation, { spec }: Observed<Pod>): boolean {
   const node = nodes.find(({ metadata }) => metadata.name === spec.nodeName);
   return node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "Unknown") === true;
 }

@@ -12,8 +12,10 @@ type Concerned = Pick<Observation, "subject" | "workload" | "pods" | "claims">;
  * Matches the suffixes that controllers append to their own name: random characters for ReplicaSets and pods, and
  * numbers for a StatefulSet's pods and a CronJob's Jobs.
  */
-const drawn = "[bcdf-hj-np-tv-xz24-9]";
-const behindName = new RegExp(`^(-${drawn}{5,10})?-${drawn}{5}$|^-${drawn}{8,10}$|^-\\d+(-${drawn}{5})?$`);
+const suffixChar = "[bcdf-hj-np-tv-xz24-9]";
+const generatedSuffix = new RegExp(
+  `^(-${suffixChar}{5,10})?-${suffixChar}{5}$|^-${suffixChar}{8,10}$|^-\\d+(-${suffixChar}{5})?$`,
+);
 
 /** Returns a test for whether a name belongs to the subject, or to one of its current or former dependents. */
 export function concerns({ subject, workload, pods, claims }: Concerned): (name: string) => boolean {
@@ -23,17 +25,18 @@ export function concerns({ subject, workload, pods, claims }: Concerned): (name:
     ...pods.map(({ metadata }) => metadata.name),
     ...claims.map(({ metadata }) => metadata.name),
   ]);
-  const maker = subject.kind === "Pod" || subject.kind === "Node" ? undefined : (workload ?? subject).name;
+  const ownerName = subject.kind === "Pod" || subject.kind === "Node" ? undefined : (workload ?? subject).name;
   return (name) =>
-    names.has(name) || (maker !== undefined && name.startsWith(maker) && behindName.test(name.slice(maker.length)));
+    names.has(name) ||
+    (ownerName !== undefined && name.startsWith(ownerName) && generatedSuffix.test(name.slice(ownerName.length)));
 }
 
 export const isCrash = ({ reason }: Observed<Event>) => reason === crashReason;
 
-const mostWords = 2;
+const maxPastLogs = 2;
 
 /** The last log lines of past crashes, newest first, except for containers that are already reported. */
-export function pastLogLines(observation: Observation, told: readonly LastLogLines[]): LastLogLines[] {
+export function pastLogLines(observation: Observation, reported: readonly LastLogLines[]): LastLogLines[] {
   const isOwn = concerns(observation);
   return observation.past
     .filter((event) => isCrash(event) && isOwn(event.involvedObject.name ?? ""))
@@ -42,10 +45,10 @@ export function pastLogLines(observation: Observation, told: readonly LastLogLin
       const lines = event.metadata.annotations?.[lastLinesAnnotation];
       const pod = event.involvedObject.name ?? "";
       const container = /\{(.*)\}/.exec(event.involvedObject.fieldPath ?? "")?.[1] ?? "";
-      const isTold = told.some((one) => one.pod === pod && one.container === container);
-      return lines === undefined || isTold
+      const isReported = reported.some((one) => one.pod === pod && one.container === container);
+      return lines === undefined || isReported
         ? []
         : [{ pod, container, lines: lines.split("\n"), endedMs: lastSeenMs(event) }];
     })
-    .slice(0, mostWords);
+    .slice(0, maxPastLogs);
 }

@@ -62,8 +62,8 @@ function strayServiceFindings(
     const { namespace, name, creationTimestamp } = service.metadata;
     const { selector = {}, type } = service.spec;
     if (used.has(service) || Object.keys(selector).length === 0 || isWithinGrace(creationTimestamp, nowMs)) return [];
-    const near = ingresses.filter(({ metadata }) => metadata.namespace === namespace);
-    if (type !== "LoadBalancer" && type !== "NodePort" && ingressesTo([service], near).length === 0) return [];
+    const sameNamespace = ingresses.filter(({ metadata }) => metadata.namespace === namespace);
+    if (type !== "LoadBalancer" && type !== "NodePort" && ingressesTo([service], sameNamespace).length === 0) return [];
     return [
       {
         id: "ServiceWithoutEndpoints",

@@ -64,7 +64,7 @@ function overlap(one: string, other: string): boolean {
   return a.value >> shift === b.value >> shift;
 }
 
-const share = (part: number, whole: number) => Math.round((100 * part) / whole);
+const percent = (part: number, total: number) => Math.round((100 * part) / total);
 
 function severityOf(free: number, high: number, medium: number): Severity | undefined {
   return free < high ? "high" : free < medium ? "medium" : undefined;
@@ -77,28 +77,28 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
     command: `wherry images prune   # then check: du ${counting} --max-depth=2 ${path} | sort -h | tail`,
     autoFixable: false,
   });
-  const room = severityOf(availableBytes / sizeBytes, 0.1, 0.2);
-  const files = inodes === 0 ? undefined : severityOf(freeInodes / inodes, 0.05, 0.1);
+  const spaceSeverity = severityOf(availableBytes / sizeBytes, 0.1, 0.2);
+  const inodeSeverity = inodes === 0 ? undefined : severityOf(freeInodes / inodes, 0.05, 0.1);
   const risk =
     "pods are evicted and images cannot be pulled; on a completely full disk, the cluster cannot store changes";
   return [
-    ...(room === undefined
+    ...(spaceSeverity === undefined
       ? []
       : [
           {
             id: "DiskFull",
-            severity: room,
-            finding: `the disk of ${path} is ${100 - share(availableBytes, sizeBytes)} % full: ${formatCapacity(availableBytes)} left`,
+            severity: spaceSeverity,
+            finding: `the disk of ${path} is ${100 - percent(availableBytes, sizeBytes)} % full: ${formatCapacity(availableBytes)} left`,
             risk,
             ...clear("-xh"),
           },
         ]),
-    ...(files === undefined
+    ...(inodeSeverity === undefined
       ? []
       : [
           {
             id: "NoInodes",
-            severity: files,
+            severity: inodeSeverity,
             finding: `the disk of ${path} has only ${freeInodes} free inodes`,
             risk,
             ...clear("-x --inodes"),
@@ -116,7 +116,7 @@ function memoryFindings({ memory }: HostDiagnostics): Finding[] {
       {
         id: "MemoryShort",
         severity,
-        finding: `memory is low: ${share(memory.availableBytes, memory.totalBytes)} % of ${formatCapacity(memory.totalBytes)} is available`,
+        finding: `memory is low: ${percent(memory.availableBytes, memory.totalBytes)} % of ${formatCapacity(memory.totalBytes)} is available`,
         risk: "the kernel's OOM killer terminates processes, starting with the largest",
         ...command,
       },
@@ -126,7 +126,7 @@ function memoryFindings({ memory }: HostDiagnostics): Finding[] {
     {
       id: "SwapFull",
       severity: "medium",
-      finding: `${share(memory.swapBytes - memory.freeSwapBytes, memory.swapBytes)} % of swap is in use`,
+      finding: `${percent(memory.swapBytes - memory.freeSwapBytes, memory.swapBytes)} % of swap is in use`,
       risk: "the host slows down, and then the kernel's OOM killer terminates processes",
       ...command,
     },
@@ -216,12 +216,12 @@ function hugePageFindings({ memory, units }: HostDiagnostics): Finding[] {
 /** Measured with `bun run bench idle`: an idle shim's PSS. */
 const shimBytes = 2.6e6;
 /** Below this, sharing saves too little to be worth an upgrade. */
-const leastContainers = 20;
+const minContainers = 20;
 
 function shimFindings({ docker }: HostDiagnostics): Finding[] {
   if ("problem" in docker || Number.parseInt(docker.version, 10) >= 24) return [];
   const { runningContainers: count = 0 } = docker;
-  if (count < leastContainers) return [];
+  if (count < minContainers) return [];
   // The eight shared shims are larger than single ones.
   const savedMb = Math.round(((count - 14) * shimBytes) / 1e7) * 10;
   return [

@@ -21,7 +21,7 @@ export function requestsCertificate({ metadata: { annotations = {} } }: Observed
 
 export function ingressProblems(input: Reachability): Problem[] {
   return (input.ingresses ?? []).flatMap((ingress) => [
-    ...refusal(input, ingress),
+    ...rejectedHosts(input, ingress),
     ...backendPorts(input, ingress),
     ...certificate(input, ingress),
   ]);
@@ -30,7 +30,7 @@ export function ingressProblems(input: Reachability): Problem[] {
 /**
  * Reads the leader's decision from events, because a namespace's users cannot see which other Ingress uses the host.
  */
-function refusal({ events = [], nowMs }: Reachability, { metadata, status }: Observed<Ingress>): Problem[] {
+function rejectedHosts({ events = [], nowMs }: Reachability, { metadata, status }: Observed<Ingress>): Problem[] {
   const { name, namespace, uid } = metadata;
   const [last] = events
     .filter(({ involvedObject }) => involvedObject.uid === uid)

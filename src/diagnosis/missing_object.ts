@@ -17,8 +17,8 @@ export function missingObject(observation: Observation, pod: Observed<Pod>, stat
   const waiting = status.state?.waiting;
   if (waiting === undefined) return undefined;
   const mount = eventsOf(observation, "Pod", pod.metadata.name, "FailedMount")[0]?.message;
-  const said = waiting.reason === "CreateContainerConfigError" ? waiting.message : mount;
-  const missing = said === undefined ? undefined : readMissing(said);
+  const message = waiting.reason === "CreateContainerConfigError" ? waiting.message : mount;
+  const missing = message === undefined ? undefined : readMissing(message);
   if (missing === undefined) return undefined;
   const { kind, name, key } = missing;
   const what = kind === "secret" ? "Secret" : "ConfigMap";
@@ -27,7 +27,7 @@ export function missingObject(observation: Observation, pod: Observed<Pod>, stat
     return {
       id: "MissingObject",
       summary: `the ${what} ${name} has no key ${key}, which the container ${status.name} needs`,
-      evidence: said,
+      evidence: message,
       remedy: { text: "Add the key", command: command(["edit", kind, name], namespace) },
     };
   const keys = wantedKeys(pod, missing);
@@ -36,7 +36,7 @@ export function missingObject(observation: Observation, pod: Observed<Pod>, stat
   return {
     id: "MissingObject",
     summary: `the ${what} ${name}, which the container ${status.name} needs, does not exist`,
-    evidence: said,
+    evidence: message,
     remedy: {
       text: `Create the ${what} (replace ${keys.length > 0 ? "VALUE" : "FILE"})`,
       command: command([...create, ...content], namespace),
@@ -45,9 +45,9 @@ export function missingObject(observation: Observation, pod: Observed<Pod>, stat
 }
 
 function readMissing(text: string): Missing | undefined {
-  const whole = /\b(secret|configmap)s? "([^"]+)" not found/i.exec(text);
-  const kindOf = (word: string | undefined) => (word?.toLowerCase() === "secret" ? "secret" : "configmap");
-  if (whole !== null) return { kind: kindOf(whole[1]), name: whole[2] ?? "", key: undefined };
+  const notFound = /\b(secret|configmap)s? "([^"]+)" not found/i.exec(text);
+  const kindOf = (kind: string | undefined) => (kind?.toLowerCase() === "secret" ? "secret" : "configmap");
+  if (notFound !== null) return { kind: kindOf(notFound[1]), name: notFound[2] ?? "", key: undefined };
   const key = /couldn't find key (\S+) in (Secret|ConfigMap) [^/\s]+\/(\S+)/i.exec(text);
   if (key !== null) return { kind: kindOf(key[2]), name: key[3] ?? "", key: key[1] };
   return undefined;

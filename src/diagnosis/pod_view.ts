@@ -50,16 +50,18 @@ export function lastTermination({ state, lastState }: Status): Termination | und
 
 /** True if the container exited with an error or is in a crash loop. */
 export function crashed(status: Status): boolean {
-  const ending = lastTermination(status);
-  return ending !== undefined && (ending.exitCode !== 0 || status.state?.waiting?.reason === "CrashLoopBackOff");
+  const termination = lastTermination(status);
+  return (
+    termination !== undefined && (termination.exitCode !== 0 || status.state?.waiting?.reason === "CrashLoopBackOff")
+  );
 }
 
 /** For this long after a restart, a container counts as failing even if it is ready. */
-export const watchfulMs = 10 * 60_000;
+export const recentRestartMs = 10 * 60_000;
 
 export function isContainerFailing(status: Status, nowMs: number): boolean {
   const endedMs = timeMs(status.lastState?.terminated?.finishedAt);
-  const restarted = status.restartCount > 0 && endedMs !== undefined && nowMs - endedMs < watchfulMs;
+  const restarted = status.restartCount > 0 && endedMs !== undefined && nowMs - endedMs < recentRestartMs;
   return restarted || !(status.ready || status.state?.terminated?.exitCode === 0);
 }
 

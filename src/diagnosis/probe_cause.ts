@@ -19,29 +19,29 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
   const unhealthy = eventsOf(observation, "Pod", pod.metadata.name, "Unhealthy").find(
     ({ involvedObject }) => involvedObject.fieldPath === undefined || involvedObject.fieldPath.includes(field),
   );
-  const [, which, answer = ""] = /^(Liveness|Readiness|Startup) probe (?:failed|errored)[^:]*: ([\s\S]*)$/.exec(
+  const [, probeType, output = ""] = /^(Liveness|Readiness|Startup) probe (?:failed|errored)[^:]*: ([\s\S]*)$/.exec(
     unhealthy?.message ?? "",
   ) ?? [undefined, undefined];
-  if (which !== "Liveness" && which !== "Readiness" && which !== "Startup") return undefined;
+  if (probeType !== "Liveness" && probeType !== "Readiness" && probeType !== "Startup") return undefined;
   // Probes also fail if the container exited by itself, but they are not the cause then.
   const ended = status.state?.terminated ?? status.lastState?.terminated;
   const killed = eventsOf(observation, "Pod", pod.metadata.name, "Killing").some(({ message = "" }) =>
     message.includes("probe"),
   );
   if (ended !== undefined && !killed && status.state?.running === undefined) return undefined;
-  const probe = container[probes[which]];
+  const probe = container[probes[probeType]];
   if (probe === undefined) return undefined;
-  const { wrongPort, text } = portOf(container, probe, answer);
+  const { wrongPort, text } = portOf(container, probe, output);
   const owner = observation.workload ?? { word: "pod", name: pod.metadata.name };
   return {
     id: wrongPort === undefined ? "FailingProbe" : "WrongPort",
     summary:
       wrongPort === undefined
-        ? `the ${which.toLowerCase()} probe of the container ${status.name}${text} is failing`
-        : `the ${which.toLowerCase()} probe of the container ${status.name} uses port ${wrongPort}, but nothing is listening on that port`,
-    evidence: answer.trim(),
+        ? `the ${probeType.toLowerCase()} probe of the container ${status.name}${text} is failing`
+        : `the ${probeType.toLowerCase()} probe of the container ${status.name} uses port ${wrongPort}, but nothing is listening on that port`,
+    evidence: output.trim(),
     remedy: {
-      text: `Change ${probes[which]} to match what the app serves, or allow the app more time`,
+      text: `Change ${probes[probeType]} to match what the app serves, or allow the app more time`,
       command: command(["edit", target(owner)], pod.metadata.namespace),
     },
   };
@@ -53,15 +53,15 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
 function portOf(
   { ports = [] }: DeepReadonly<Container>,
   probe: NonNullable<DeepReadonly<Container>["livenessProbe"]>,
-  answer: string,
+  output: string,
 ): { readonly wrongPort: number | undefined; readonly text: string } {
   const port = probe.httpGet?.port ?? probe.tcpSocket?.port ?? probe.grpc?.port;
-  const refused = /connection refused/.test(answer);
+  const refused = /connection refused/.test(output);
   const others = ports.length > 0 && ports.every(({ containerPort }) => containerPort !== port);
   const command = probe.exec?.command?.join(" ").slice(0, 80);
-  const asked = probe.httpGet === undefined ? command : `GET ${probe.httpGet.path || "/"} on port ${port}`;
+  const action = probe.httpGet === undefined ? command : `GET ${probe.httpGet.path || "/"} on port ${port}`;
   return {
     wrongPort: typeof port === "number" && refused && others ? port : undefined,
-    text: asked === undefined ? "" : ` (${asked})`,
+    text: action === undefined ? "" : ` (${action})`,
   };
 }

@@ -8,14 +8,14 @@ import { eventsOf, isDone, isReady } from "./pod_view.ts";
 export function creationCauses(observation: Observation): Cause[] {
   const { workload, pods } = observation;
   if (workload === undefined) return [];
-  const there = pods.filter((pod) => !isDone(pod)).length;
-  if (there >= (workload.replicas ?? 1)) return [];
-  const refusal = workload.parts
+  const existing = pods.filter((pod) => !isDone(pod)).length;
+  if (existing >= (workload.replicas ?? 1)) return [];
+  const rejection = workload.parts
     .concat(workload.name)
     .flatMap((name) => observation.events.filter((event) => event.involvedObject.name === name))
     .find(({ reason }) => reason === "FailedCreate");
-  if (refusal === undefined) return [];
-  const message = refusal.message ?? "";
+  if (rejection === undefined) return [];
+  const message = rejection.message ?? "";
   const quota = /exceeded quota: ([\w.-]+), requested: (.+), used: (.+), limited: (.+)$/.exec(message);
   if (quota !== null) {
     const [, name = "", requested = "", used = "", limited = ""] = quota;
@@ -69,12 +69,12 @@ export function schedulingCauses(observation: Observation): Cause[] {
   if (scheduled?.status !== "False") return [];
   const message = scheduled.message ?? "";
   const { workload, subject, nodes } = observation;
-  const closed = nodes.find(({ spec }) => spec.unschedulable === true)?.metadata.name;
+  const cordoned = nodes.find(({ spec }) => spec.unschedulable === true)?.metadata.name;
   const lacking = /Insufficient (cpu|memory)/.exec(message)?.[1];
   const owner = workload ?? subject;
   const remedy =
-    closed !== undefined && /unschedulable/.test(message)
-      ? { text: `Allow scheduling on ${closed} again`, command: command(["uncordon", closed]) }
+    cordoned !== undefined && /unschedulable/.test(message)
+      ? { text: `Allow scheduling on ${cordoned} again`, command: command(["uncordon", cordoned]) }
       : lacking !== undefined
         ? {
             text: "Check the nodes' free capacity, and lower the pods' resource requests",

@@ -46,20 +46,22 @@ const hasAddress = ({ status }: Observed<Service>) => (status?.loadBalancer?.ing
 function pendingPort({ nowMs, pods, services, ingresses = [] }: Reachability, service: Observed<Service>): Problem[] {
   if (service.spec.type !== "LoadBalancer" || hasAddress(service)) return [];
   const { name, namespace, creationTimestamp } = service.metadata;
-  const refusal = service.status?.conditions?.find((one) => one.type === "AddressAssigned" && one.status === "False");
+  const unassigned = service.status?.conditions?.find(
+    (one) => one.type === "AddressAssigned" && one.status === "False",
+  );
   // With externalTrafficPolicy Local, this is only a consequence of having no ready pod.
-  if (refusal?.reason === "NoNode" && !pods.some(isReady)) return [];
+  if (unassigned?.reason === "NoNode" && !pods.some(isReady)) return [];
   const isOnlyEntry = ingresses.length === 0 && !services.some(hasAddress);
   const isNew = isWithinGrace(creationTimestamp, nowMs);
   const ports = (service.spec.ports ?? []).map(({ port }) => port).join(", ");
   return [
     {
-      impact: refusal === undefined ? (isNew ? "starting" : "degraded") : isOnlyEntry ? "down" : "degraded",
+      impact: unassigned === undefined ? (isNew ? "starting" : "degraded") : isOnlyEntry ? "down" : "degraded",
       cause: {
         id: "PortPending",
-        summary: `the Service ${name} is not published on port ${ports}: ${refusal?.message ?? "it has no external address"}`,
+        summary: `the Service ${name} is not published on port ${ports}: ${unassigned?.message ?? "it has no external address"}`,
         remedy:
-          refusal?.reason === "PortTaken"
+          unassigned?.reason === "PortTaken"
             ? { text: "Free the port, or choose another one", command: command(["edit", "service", name], namespace) }
             : { text: "Check the Service's events", command: command(["describe", "service", name], namespace) },
       },
@@ -117,16 +119,16 @@ function selection({ pods, workload }: Reachability, service: Observed<Service>)
 
 function wrongPorts({ pods, closedPorts = [], ingresses = [] }: Reachability, service: Observed<Service>) {
   const { name, namespace } = service.metadata;
-  const behind = pods.filter((pod) => selects(service, pod.metadata.labels) && isReady(pod) && !isDone(pod));
-  if (behind.length === 0) return [];
+  const backends = pods.filter((pod) => selects(service, pod.metadata.labels) && isReady(pod) && !isDone(pod));
+  if (backends.length === 0) return [];
   const declared = [
-    ...behind
+    ...backends
       .flatMap(({ spec }) => [...spec.containers, ...(spec.initContainers ?? [])])
       .flatMap(({ ports = [] }) => ports),
-    ...behind.flatMap(imagePortsOf),
+    ...backends.flatMap(imagePortsOf),
   ];
   const isClosed = (port: number) =>
-    closedPorts.some((closed) => closed.port === port && behind.some(({ metadata }) => metadata.name === closed.pod));
+    closedPorts.some((closed) => closed.port === port && backends.some(({ metadata }) => metadata.name === closed.pod));
   return expectedPorts(service, ingresses).flatMap((port) => {
     const to = port.targetPort ?? port.port;
     const number = typeof to === "string" ? declared.find((one) => one.name === to)?.containerPort : to;

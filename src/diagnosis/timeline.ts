@@ -9,7 +9,7 @@ import type { Observation } from "./observation.ts";
 import { lastSeenMs, statusesOf } from "./pod_view.ts";
 
 /** Event reasons left out of the timeline, because they report normal progress or repeat another step or the cause. */
-const quiet = new Set([
+const omittedReasons = new Set([
   "BackOff",
   "Created",
   "NodeNotReady",
@@ -31,9 +31,9 @@ const quiet = new Set([
 export function timelineOf(observation: Observation): Step[] {
   const steps = [
     ...changes(observation),
-    ...(observation.subject.kind === "Node" ? [] : observation.pods.flatMap(endings)),
+    ...(observation.subject.kind === "Node" ? [] : observation.pods.flatMap(terminationSteps)),
     ...nodeSteps(observation),
-    ...told(observation),
+    ...eventSteps(observation),
   ];
   const merged = new Map<string, Step>();
   for (const step of steps) {
@@ -84,16 +84,16 @@ function changeText(
   return `revision ${number} changed ${what}`;
 }
 
-function endings(pod: Observation["pods"][number]): Step[] {
+function terminationSteps(pod: Observation["pods"][number]): Step[] {
   return statusesOf(pod).flatMap(({ name, state, lastState, restartCount }) => {
     const now = state?.terminated;
-    const ending = now ?? lastState?.terminated;
-    const atMs = timeMs(ending?.finishedAt);
-    if (ending === undefined || atMs === undefined) return [];
+    const termination = now ?? lastState?.terminated;
+    const atMs = timeMs(termination?.finishedAt);
+    if (termination === undefined || atMs === undefined) return [];
     // A successful exit without restarts is normal, as for an init container.
-    if (ending.exitCode === 0 && restartCount === 0) return [];
+    if (termination.exitCode === 0 && restartCount === 0) return [];
     const count = Math.max(1, restartCount + (now !== undefined && lastState?.terminated !== undefined ? 1 : 0));
-    return [{ atMs, text: `the container ${name} exited: ${terminationText(ending)}`, count }];
+    return [{ atMs, text: `the container ${name} exited: ${terminationText(termination)}`, count }];
   });
 }
 
@@ -112,13 +112,13 @@ function nodeSteps({ nodes, pods, subject }: Observation): Step[] {
 }
 
 /** Steps from events about the subject, its dependents and its claims. Uses the event history if there is one. */
-function told(observation: Observation): Step[] {
+function eventSteps(observation: Observation): Step[] {
   const { events, past, pods } = observation;
   const isOwn = concerns(observation);
   // Existing pods report their last terminations in their status, so skip the duplicate events.
-  const ended = new Set(pods.flatMap((pod) => endings(pod).map(({ text }) => `${pod.metadata.name} ${text}`)));
+  const ended = new Set(pods.flatMap((pod) => terminationSteps(pod).map(({ text }) => `${pod.metadata.name} ${text}`)));
   return (past.length === 0 ? events : past)
-    .filter(({ involvedObject, reason }) => isOwn(involvedObject.name ?? "") && !quiet.has(reason ?? ""))
+    .filter(({ involvedObject, reason }) => isOwn(involvedObject.name ?? "") && !omittedReasons.has(reason ?? ""))
     .filter(({ message = "" }) => !/^Error: (ErrImagePull|ImagePullBackOff)/.test(message))
     .filter(({ involvedObject, message = "" }) => !ended.has(`${involvedObject.name} ${inCurrentWording(message)}`))
     .map((event) => ({
@@ -132,7 +132,7 @@ function told(observation: Observation): Step[] {
 const inCurrentWording = (message: string) =>
   message.replace(" ended: ", " exited: ").replace(/(?<=exit code 143), .*/, ", it received SIGTERM");
 
-const longest = 160;
+const maxTextLength = 160;
 
 function shortened(message: string): string {
   const text = message
@@ -141,5 +141,5 @@ function shortened(message: string): string {
     .replaceAll(/\s+/g, " ")
     // Mask container IDs, which are noise and would prevent repeated steps from being merged.
     .replaceAll(/\b[0-9a-f]{32,}\b/g, "...");
-  return text.length > longest ? `${text.slice(0, longest - 3)}...` : text;
+  return text.length > maxTextLength ? `${text.slice(0, maxTextLength - 3)}...` : text;
 }

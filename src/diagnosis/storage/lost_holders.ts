@@ -69,13 +69,13 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
     const best = complete ?? newest("ownAgeMs");
     if (best === undefined) {
       const remove = holderNode === undefined ? "" : `run "${command(["delete", "node", holder])}", and then `;
-      const areAllAsked = others.every((node) => reportOf(node) !== undefined);
-      const check = areAllAsked
+      const haveAllReported = others.every((node) => reportOf(node) !== undefined);
+      const check = haveAllReported
         ? ""
         : `"${command(["volume", "copies", name], namespace)}" shows which nodes have a copy. `;
       const hasLostStandby =
         standby !== undefined && !others.includes(standby) && copyAgeMs(record, nowMs) !== undefined;
-      const none = areAllAsked ? "no reachable node has a complete copy" : "it has no standby with a complete copy";
+      const none = haveAllReported ? "no reachable node has a complete copy" : "it has no standby with a complete copy";
       return problem(
         hasLostStandby ? `its standby ${standby} is unavailable too` : none,
         `${check}Bring back a node that has the data if you can. Otherwise ${remove}restore the last backup`,

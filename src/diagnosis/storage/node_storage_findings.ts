@@ -25,7 +25,7 @@ export interface NodeStorage {
   readonly kept: readonly { readonly volume: string; readonly snapshot: string }[];
 }
 
-const leastFreeShare = 0.1;
+const minFreeShare = 0.1;
 
 export function nodeStorageFindings(
   input: ProtectionInput & { readonly nodeStorage?: readonly NodeStorage[] },
@@ -69,7 +69,7 @@ function poolFindings({ node, poolSpace, poolProblem }: NodeStorage): Finding[] 
         command: `mount -a; journalctl -u wherry -n 30   # on ${node}`,
       },
     ];
-  const isLow = poolSpace !== undefined && poolSpace.freeBytes < leastFreeShare * poolSpace.totalBytes;
+  const isLow = poolSpace !== undefined && poolSpace.freeBytes < minFreeShare * poolSpace.totalBytes;
   const cause = isLow
     ? `${formatBytes(poolSpace.freeBytes)} of ${formatBytes(poolSpace.totalBytes)} is free`
     : poolProblem?.message;
