@@ -1,8 +1,8 @@
 import { Buffer } from "node:buffer";
 
-/** A key's bytes as a string with one character a byte: strings compare as their bytes do, and faster. */
+/** Converts a key to a Latin-1 string, one character per byte. Such strings sort like the bytes, and compare faster. */
 export function keyText(bytes: Uint8Array): string {
-  // Works on any Uint8Array, without making a view.
+  // Calling Buffer's method directly works on any Uint8Array and avoids allocating a view.
   return Buffer.prototype.latin1Slice.call(bytes, 0, bytes.length);
 }
 
@@ -16,7 +16,10 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return Buffer.compare(a, b);
 }
 
-/** A buffer that grows, for the store's binary formats: numbers little-endian or LEB128, bytes with their length. */
+/**
+ * A growable buffer for the store's binary formats. Numbers are little-endian or LEB128. Byte strings are
+ * length-prefixed.
+ */
 export class ByteWriter {
   #bytes: Uint8Array;
   #view: DataView;
@@ -76,7 +79,7 @@ export class ByteWriter {
     this.raw(bytes);
   }
 
-  /** As `bytes`, of a text with one character a byte. */
+  /** Like `bytes`, for a Latin-1 string. */
   text(text: string): void {
     this.varint(text.length);
     this.#reserve(text.length);
@@ -84,7 +87,7 @@ export class ByteWriter {
     this.length += text.length;
   }
 
-  /** `count` bytes of `value`. */
+  /** Writes `value` `count` times. */
   fill(value: number, count: number): void {
     this.#reserve(count);
     this.#bytes.fill(value, this.length, this.length + count);
@@ -109,11 +112,13 @@ export class ByteWriter {
   }
 }
 
-/** Numbers of 64 bits pass through here: a DataView on the bytes themselves would cost more than all the rest of a small message. */
+/**
+ * Scratch space for fixed-width integers. Creating a DataView per reader would cost more than decoding a small message.
+ */
 const scratch = new Uint8Array(8);
 const scratchView = new DataView(scratch.buffer);
 
-/** Reads what ByteWriter wrote. Running over the end throws RangeError: the caller knows which file it was. */
+/** Reads what ByteWriter wrote. Reading past the end throws RangeError, to which the caller can add the file name. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   at: number;
@@ -167,20 +172,20 @@ export class ByteReader {
     return value;
   }
 
-  /** As many as the number before them says, which may be any: room is made only for what is there. */
+  /** Reads a count, then that many items. The count is untrusted, so the array is not preallocated. */
   list<T>(read: () => T): T[] {
     const items: T[] = [];
     for (let left = this.varint(); left > 0; left--) items.push(read());
     return items;
   }
 
-  /** A copy, so that the whole buffer is not kept alive by one part of it. */
+  /** Returns a copy, so that the result does not keep the entire buffer alive. */
   bytes(): Uint8Array {
     const from = this.#skip();
     return this.#bytes.slice(from, this.at);
   }
 
-  /** As `bytes`, one character a byte. */
+  /** Like `bytes`, but returns a Latin-1 string. */
   text(): string {
     const from = this.#skip();
     return Buffer.prototype.latin1Slice.call(this.#bytes, from, this.at);

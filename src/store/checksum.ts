@@ -1,6 +1,6 @@
 import { crc32 as native } from "node:zlib";
 
-/** CRC-32 (IEEE 802.3), continued from `seed`. Native on Bun and Deno: gigabytes a second. */
+/** CRC-32 (IEEE 802.3), continued from `seed`. Bun and Deno implement it natively, at gigabytes per second. */
 export function crc32(bytes: Uint8Array, seed = 0): number {
   return native(bytes, seed);
 }

@@ -1,23 +1,27 @@
 import type { Alarm } from "./mvcc/alarms.ts";
 import type { Store } from "./store.ts";
 
-/** A member of the cluster that holds the store. Replicated: every member knows all of them. */
+/** A member of the store's Raft cluster. The member list is replicated to every member. */
 export interface Member {
-  /** Unique for ever; a machine that lost its log comes back under another one. */
+  /** Never reused. A host that lost its log rejoins with a new ID. */
   readonly id: bigint;
   /** The node's name; empty until the member has started. */
   readonly name: string;
-  /** "192.0.2.7:2380": where it listens for its peers; a hint, for a peer is known by its key. */
+  /**
+   * Where the member listens for peers, such as "192.0.2.7:2380". Only a hint, because a peer is identified by its key.
+   */
   readonly peerAddresses: readonly string[];
-  /** "https://192.0.2.7:6443": its API, first. "etcd://192.0.2.7:2379": its port for etcd's clients, if it has one. */
+  /** The API URL ("https://192.0.2.7:6443"), then the etcd client port if there is one ("etcd://192.0.2.7:2379"). */
   readonly clientUrls: readonly string[];
-  /** SHA-256 of the subject public key info, base64: who proves to hold the key is this member, wherever it is. */
+  /**
+   * Base64 SHA-256 of the subject public key info. A peer that holds the private key is this member, at any address.
+   */
   readonly publicKey: string;
   /** A learner receives everything and has no vote; a witness votes and holds no data. */
   readonly role: "voter" | "learner" | "witness";
 }
 
-/** What a member says of itself. */
+/** The fields that a member reports about itself. */
 export type MemberDetails = Pick<Member, "name" | "peerAddresses" | "clientUrls">;
 
 /** The URL of a server's API. A witness has none, even if an earlier release has stored one for it. */
@@ -25,82 +29,82 @@ export function apiUrlOf({ role, clientUrls: [url] }: Member): string | undefine
   return role !== "witness" && url?.startsWith("https://") ? url : undefined;
 }
 
-/** Of the URL of a member's port for etcd's clients, which speak TLS there. */
+/** The URL scheme of a member's etcd client port, which uses TLS. */
 export const etcdScheme = "etcd:";
 
 export interface MemberConnection {
   readonly id: bigint;
   readonly connected: boolean;
-  /** Of the other end. */
+  /** The remote address. */
   readonly address: string | undefined;
   readonly roundTripMs: number | undefined;
   /** Set if it rejects this member because another process with this member's key is connected to it. */
   readonly hasOurKey?: true;
-  /** Where a second process with its key was last rejected, and how long ago. */
+  /** The address from which a second process with this peer's key was last rejected, and how long ago. */
   readonly clone?: { readonly address: string; readonly agoMs: number };
-  /** Of one that is not connected: for how long. `wasThere`: false when this member has not met it since it started. */
+  /** How long the peer has been disconnected. `wasThere` is false if it has not connected since this member started. */
   readonly missing?: { readonly forMs: number; readonly wasThere: boolean } | undefined;
 }
 
-/** A place among the members that the others have made for this one. */
+/** The ID that the cluster has assigned to a joining member, and the member list at that time. */
 export interface MemberSlot {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly members: readonly Member[];
 }
 
-/** What `memberAdd` needs; the leader chooses the id. */
+/** The input of `memberAdd`. The leader chooses the ID. */
 export type NewMember = Omit<Member, "id" | "role"> & { readonly role: "learner" | "witness" };
 
 /**
- * A Store that is itself the cluster: what etcd's Cluster and Maintenance services offer. Each change of members is one step
- * (§4.1); it resolves when it is committed and applied here. Any member takes the call and passes it on to the leader.
- * Rejected with Unavailable the outcome is unknown: look at `members()`.
+ * A Store that also offers the operations of etcd's Cluster and Maintenance services. Each membership change is a
+ * single step (Raft thesis §4.1), and resolves when it is committed and applied locally. Any member accepts the call
+ * and forwards it to the leader. After an Unavailable error the outcome is unknown: check `members()`.
  */
 export interface ClusterStore extends Store {
-  /** As this member has applied them. */
+  /** The member list as applied on this member. */
   members(): readonly Member[];
   /**
-   * This member is none any more: it has read so, or most of the others do not admit it, which may pass while they all start. One whose place
-   * another has taken with its key was replaced, not removed.
+   * Whether this member has applied its own removal, or most other voters reject its connections. The second condition
+   * can be temporary while they start. A member whose key has a new ID was replaced, not removed.
    */
   wasRemoved(): boolean;
-  /** It has read so itself: there is nothing to wait for. */
+  /** Whether this member has applied its own removal. Unlike `wasRemoved`, this is final. */
   hasReadOfRemoval(): boolean;
-  /** How this member reaches the others, now. */
+  /** The current state of the connection to each other member. */
   connections(): readonly MemberConnection[];
-  /** Whose disks are full, as they say: by member the directory that wants room. */
+  /** The members that report a full disk, each with the directory that needs space. */
   fullDisks(): ReadonlyMap<bigint, string>;
-  /** While there is no leader: who is missing, since when, and what to do. */
+  /** Explains why there is no leader: which members are unreachable, for how long, and what to do. */
   noLeaderReason(): string;
   /**
-   * Who asks with the key of a member has no data (any more), or it would not ask: that member goes in the same step, since it may
-   * have promised what it has forgotten. So joining can be tried again.
+   * Adds a member. An existing member with the same key is removed in the same step: a member only joins again if it
+   * has no data, so it may have forgotten votes and acknowledgements. This also makes a join safe to retry.
    */
   memberAdd(member: NewMember): Promise<Member>;
-  /** A learner that has caught up gets a vote. Refused with InvalidArgument when it lags or is none. */
+  /** Promotes a learner to a voter. Fails with InvalidArgument if the member lags or is not a learner. */
   memberPromote(id: bigint): Promise<void>;
-  /** Refused with InvalidArgument for the last voter, and when the rest could not commit. */
+  /** Fails with InvalidArgument for the last voter, or if the remaining members could not form a quorum. */
   memberRemove(id: bigint): Promise<void>;
-  /** Replaces what a member says of itself. */
+  /** Updates a member's name, peer addresses or client URLs. */
   memberUpdate(id: bigint, change: Partial<MemberDetails>): Promise<void>;
   /** Sends a request to a witness's `onCall`, and resolves to its response. */
   callWitness(id: bigint, request: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
-  /** Resolves when `to` leads. */
+  /** Transfers leadership, and resolves when `to` is the leader. */
   moveLeader(to: bigint): Promise<void>;
   /**
-   * CRC-32 of all versions up to `revision` (0: the newest) that compaction has left: equal on all members that have
-   * applied the same.
+   * CRC-32 of all uncompacted versions up to `revision` (0 means the latest). It is equal on all members that have
+   * applied the same entries.
    */
   hashKv(revision: number): Promise<StateHash>;
-  /** Those that stand, in the order in which they were raised, as this member has applied them. A full disk of one member is none. */
+  /** The active alarms as applied on this member, oldest first. A full disk on one member is not an alarm. */
   alarms(): readonly Alarm[];
   /**
-   * Any member takes the call; one that does not stand is cleared too. What is still wrong is raised again: NOSPACE at once, CORRUPT when
-   * the members' states are compared the next time.
+   * Any member accepts the call, and clearing an inactive alarm succeeds. If the cause remains, the alarm is raised
+   * again: NOSPACE immediately, CORRUPT at the next corruption check.
    */
   clearAlarm(alarm: Alarm): Promise<void>;
-  /** The whole state at one revision as a snapshot file with its checksums (snapshot.ts): what `restore` takes. */
+  /** Streams the full state at one revision in the checksummed snapshot format (snapshot.ts), for a later restore. */
   backup(): AsyncIterable<Uint8Array>;
 }
 

@@ -50,48 +50,52 @@ export interface EmbeddedStoreOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** Absolute; made when it is not there. Nothing else may write to it. */
+  /** An absolute path, created if it does not exist. Nothing else may write to it. */
   readonly directory: string;
-  /** Size of one segment of the log; two are on the disk at least. Default 4 MiB. */
+  /** The size of a WAL segment. At least two exist on disk. Default 4 MiB. */
   readonly segmentBytes?: number;
-  /** A snapshot is made when the log has grown by this much, or by twice the last snapshot's size. Default 8 MiB. */
+  /** The minimum growth of the log between two snapshots. Large states raise it (snapshotter.ts). Default 8 MiB. */
   readonly snapshotBytes?: number;
-  /** The most that one request may take in the log. Default 1.5 MiB, as etcd. */
+  /** The maximum encoded size of a request. Default 1.5 MiB, as in etcd. */
   readonly maxRequestBytes?: number;
-  /** Puts are refused with NoSpace while keys and values take more memory than this. Default 1 GiB. */
+  /** Puts fail with NoSpace while keys and values use more memory than this. Default 1 GiB. */
   readonly quotaBytes?: number;
-  /** What history is kept. Default: five minutes, at most about 10 000 revisions. "off": all, until `compact`. */
+  /**
+   * How much history to retain. Default: five minutes, up to about 10,000 revisions. "off" retains everything until
+   * `compact` is called.
+   */
   readonly compaction?: CompactionPolicy | "off";
-  /** The leader compares the members' states at most this often, in the wake of changes. Default 10 minutes. */
+  /** The minimum interval between corruption checks, which run only after writes. Default 10 minutes. */
   readonly compareStatesMs?: number;
   /**
-   * How long a request waits for a leader and a quorum before it is refused with Unavailable. Default 10 000. It does not wait once there has been no
-   * leader for longer than an election takes.
+   * How long a request waits for a leader and a quorum before it fails with Unavailable. Default 10 s. Requests fail
+   * immediately once there has been no leader for longer than an election takes.
    */
   readonly requestTimeoutMs?: number;
   /**
-   * How reads are made linearisable. "quorum" (the default) asks the others each time, and trusts no clock. "lease" answers at once while this
-   * member leads and a quorum has answered within the last second; see DESIGN.md for what it asks of clocks.
+   * How reads are made linearizable. "quorum" (the default) consults the other members each time and trusts no clock.
+   * With "lease", the leader responds immediately if it has heard from a quorum within the last second. DESIGN.md lists
+   * the assumptions about clocks.
    */
   readonly reads?: "quorum" | "lease";
-  /** Which kinds of entries this program understands; another one in tests only. */
+  /** Overrides the entry kinds that this release supports. For tests only. */
   readonly versions?: EntryVersions;
-  /** Absent: a store of one member, who talks to nobody. */
+  /** If absent, the store has a single member and uses no network. */
   readonly cluster?: ClusterOptions;
-  /** For an empty directory: who made room for this member. Absent: it founds a cluster of its own. */
+  /** The slot with which an empty directory joins an existing cluster. If absent, a new cluster is bootstrapped. */
   readonly slot?: MemberSlot;
   /**
-   * "snapshot": a store that is damaged, and was alone, is made anew from its newest whole snapshot and what is whole of its log
-   * (recovery.ts). Absent: damage is refused.
+   * With "snapshot", a corrupt single-member store is rebuilt from its newest intact snapshot and the intact part of
+   * its log (recovery.ts). If absent, a corrupt store fails to open.
    */
   readonly recover?: "snapshot" | undefined;
-  /** The store has stopped for good (a failed write or sync of the log). The process should end and be started anew. */
+  /** Called when the store stops permanently, such as after a failed WAL write or sync. The process should restart. */
   readonly onFailure?: (error: Error) => void;
 }
 
 /**
- * Opens the store in `directory`, makes it when there is none, and resolves when it can be read and written: with several members
- * when a quorum is there. Rejects with StoreError Corrupt, which names the file and the byte, when what is there cannot be trusted.
+ * Opens or creates the store in `directory`. Resolves when the store can serve reads and writes, which requires a
+ * quorum. If the files cannot be trusted, rejects with a Corrupt StoreError that names the file and offset.
  */
 export async function openEmbeddedStore(options: EmbeddedStoreOptions): Promise<ClusterStore> {
   const store = await startEmbeddedStore(options);
@@ -99,7 +103,7 @@ export async function openEmbeddedStore(options: EmbeddedStoreOptions): Promise<
   return store;
 }
 
-/** As `openEmbeddedStore`, without waiting for a quorum: `ready` does. */
+/** Like `openEmbeddedStore`, but does not wait for a quorum. Await `ready` for that. */
 export async function startEmbeddedStore(
   options: EmbeddedStoreOptions,
 ): Promise<ClusterStore & { readonly ready: Promise<void> }> {
@@ -148,7 +152,8 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
     if (options.slot !== undefined) await writeMembersFile(disk, directory, options.slot);
     snapshot = await makeFirstSnapshot(options);
   } else {
-    // A kill may have come between its new name and the sync of the folder; segments that it stands for go next.
+    // The previous process may have been killed between renaming the snapshot and syncing the directory. The rename
+    // must be durable before the segments that the snapshot covers are deleted.
     await disk.syncDirectory(directory);
   }
   if (!hasLog && snapshot.state.index > foundingIndex) {
@@ -168,19 +173,19 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
     identity: () => ({ clusterId, memberId }),
     snapshot: snapshot.state,
   });
-  // Who this member is, its log says: the snapshot may be a peer's.
+  // The member ID comes from the log and is not compared, because the snapshot may have been received from a peer.
   if (contents.clusterId !== clusterId) {
     await contents.wal.close();
     throw new StoreError("Corrupt", `The log in ${walDirectory} and the snapshot belong to different clusters`);
   }
-  // A member that has joined, and was stopped before it had the state, knows the others by what it was told.
+  // A joining member that stopped before it received a snapshot knows its peers only from the list it got when joining.
   const told = options.slot ?? (await readMembersFile(disk, directory));
   return EmbeddedStore.start(options, snapshot, contents, told?.members ?? []);
 }
 
 /**
- * What a founded cluster begins with is not in its log, so that who joins must have a snapshot: it stands for entry 1 of term 1. A
- * member that joins begins with nothing, and learns from that who the members are.
+ * The initial snapshot of a new cluster takes the place of entry 1 in term 1. The log therefore never holds the initial
+ * state, and a joining member always needs a snapshot, from which it learns the membership.
  */
 const foundingIndex = 1;
 
@@ -210,7 +215,7 @@ async function makeFirstSnapshot(options: EmbeddedStoreOptions): Promise<LoadedS
   return { state, versions: [], bytes, digest: "" };
 }
 
-/** The face of a member to its clients: checks requests, and answers them from the replica's state. */
+/** The client-facing side of a member. Validates requests and serves them from the replica's state. */
 class EmbeddedStore implements ClusterStore {
   ready: Promise<void> = Promise.resolve();
   readonly #options: EmbeddedStoreOptions;
@@ -405,12 +410,12 @@ class EmbeddedStore implements ClusterStore {
     const members = this.members();
     const ownKey = this.#options.cluster?.publicKey;
     const isOwn = ({ id, publicKey }: Member) => id === this.#replica.memberId || publicKey === ownKey;
-    // Before it has caught up, who joins lacks itself too.
+    // A joining member is also missing from its own list until it has caught up.
     return this.#isCaughtUp && members.length > 0 && !members.some(isOwn);
   }
 
   wasRemoved(): boolean {
-    // Who was away then, or is let go by the others' word, has not read it.
+    // A member that was offline, or was disconnected before it applied the removal, only sees its peers reject it.
     return this.hasReadOfRemoval() || this.#replica.peers?.isShutOut === true;
   }
 
@@ -456,9 +461,9 @@ class EmbeddedStore implements ClusterStore {
     return this.#replica.onLeadership(listener);
   }
 
-  // As the leader
+  // Leader-only requests
 
-  /** What only the leader can say: its clock counts for leases, and it knows how far the others are. */
+  /** Handles requests that need the leader, because its clock times the leases and it knows each member's progress. */
   async #handleLeaderRequest(publicKey: string, call: LeaderRequest): Promise<PeerResponse> {
     const { state } = this.#replica;
     switch (call.type) {
@@ -482,8 +487,8 @@ class EmbeddedStore implements ClusterStore {
   }
 
   /**
-   * Whether there was no other leader after the call: only then this member's clock is the one that counts. A barrier alone does not say
-   * so, for another leader may have answered it.
+   * Confirms that no other leader was elected before this call, so that this member's clock is authoritative for
+   * leases. A read barrier alone does not prove that, because another leader may have served it.
    */
   async #stillLeads(): Promise<boolean> {
     const { raft } = this.#replica;
@@ -544,7 +549,7 @@ class EmbeddedStore implements ClusterStore {
     };
   }
 
-  /** The leader measures, and the log says what follows: so all members refuse the same. */
+  /** The leader checks the quota and raises the alarm through the log, so that all members reject the same writes. */
   #watchQuota(): void {
     const { state, memberId, isLeader } = this.#replica;
     const quotaBytes = this.#options.quotaBytes ?? 1024 * 1024 * 1024;

@@ -17,9 +17,9 @@ export interface Store {
   txn(request: TxnRequest): Promise<TxnResponse>;
   /** Delivers changes from `startRevision` on (default: the next one) until cancelled. */
   watch(request: WatchRequest, listener: WatchListener): Watch;
-  /** Forgets versions that were superseded at or before `revision`. */
+  /** Discards the versions that were superseded at or before `revision`. */
   compact(revision: number): Promise<void>;
-  /** `id` 0 or absent: the store chooses one. */
+  /** If `id` is 0 or absent, the store chooses one. */
   leaseGrant(ttlSeconds: number, id?: bigint): Promise<{ readonly id: bigint; readonly ttlSeconds: number }>;
   /** Deletes the lease and every key attached to it, in one revision. */
   leaseRevoke(id: bigint): Promise<void>;
@@ -27,47 +27,45 @@ export interface Store {
   leaseTimeToLive(
     id: bigint,
   ): Promise<{ readonly grantedSeconds: number; readonly remainingSeconds: number; readonly keys: Uint8Array[] }>;
-  /** Ids of the leases that exist, ascending. */
+  /** The IDs of all leases, in ascending order. */
   leaseList(): Promise<bigint[]>;
   /**
-   * Calls back at once and at each change: the term while this member leads and has applied what came before, else undefined.
-   * Returns what ends that.
+   * Calls `listener` immediately and on each change. It gets the term while this member is the leader and has applied
+   * all earlier entries, and undefined otherwise. Returns a function that unsubscribes.
    */
   onLeadership(listener: (term: number | undefined) => void): () => void;
   status(): StoreStatus;
-  /** Stops; what was acknowledged stays. Pending requests are rejected with Unavailable. */
+  /** Stops the store. Acknowledged writes are kept, and pending requests are rejected with Unavailable. */
   close(): Promise<void>;
 }
 
 export interface KeyValue {
   readonly key: Uint8Array;
-  /** The key, one character a byte, where the store has it at hand: to look something up by, without making its bytes first. */
+  /** The key as a Latin-1 string, if the store has it in that form. Using it for lookups avoids allocating `key`. */
   readonly name?: string;
   readonly value: Uint8Array;
   readonly createRevision: number;
   readonly modRevision: number;
-  /** 1 at creation; grows with each change until the key is deleted. */
+  /** 1 at creation, and incremented by each change until the key is deleted. */
   readonly version: number;
   /** 0n: no lease. */
   readonly lease: bigint;
 }
 
-/**
- * The keys from `key` (inclusive) to `end` (exclusive). `end` absent: the one key. `end` = [0]: every key from `key` on.
- */
+/** The keys in [key, end). Without `end`, only `key`. If `end` is [0], every key from `key` on. */
 export interface KeyRange {
   readonly key: Uint8Array;
   readonly end?: Uint8Array;
 }
 
 export interface RangeRequest extends KeyRange {
-  /** 0 or absent: the newest. A compacted one is refused with Compacted, one ahead of the store with FutureRevision. */
+  /** 0 or absent means the latest. A compacted revision fails with Compacted, and a future one with FutureRevision. */
   readonly revision?: number;
   /** 0 or absent: no limit. */
   readonly limit?: number;
   readonly keysOnly?: boolean;
   readonly countOnly?: boolean;
-  /** True: answer from this member's state without asking the quorum. */
+  /** Read this member's local state, which may be stale, without consulting a quorum. */
   readonly serializable?: boolean;
   readonly sort?: { readonly by: "key" | "version" | "create" | "mod" | "value"; readonly order: "ascend" | "descend" };
   readonly minModRevision?: number;
@@ -77,10 +75,10 @@ export interface RangeRequest extends KeyRange {
 }
 
 export interface RangeResponse {
-  /** The store's revision when it answered. */
+  /** The store's revision at the time of the response. */
   readonly revision: number;
   readonly kvs: readonly KeyValue[];
-  /** Keys in the range, whatever the limit. */
+  /** The number of keys in the range, ignoring the limit. */
   readonly count: number;
   readonly more: boolean;
 }
@@ -99,19 +97,19 @@ export type Operation =
       readonly value: Uint8Array;
       readonly lease?: bigint;
       readonly previous?: boolean;
-      /** Keep the present value or lease; the key must exist. */
+      /** Keep the current value or lease. The key must exist. */
       readonly ignoreValue?: boolean;
       readonly ignoreLease?: boolean;
     }
   | ({ readonly type: "deleteRange"; readonly previous?: boolean } & KeyRange)
   | { readonly type: "txn"; readonly request: TxnRequest };
 
-/** All of `compare` hold: `success` is carried out, else `failure`. A key may be put at most once in a branch. */
+/** Runs `success` if all comparisons hold, and `failure` otherwise. A branch may put a key at most once. */
 export interface TxnRequest {
   readonly compare: readonly Compare[];
   readonly success: readonly Operation[];
   readonly failure: readonly Operation[];
-  /** Refused with Unavailable unless this is the leader's present term: what a deposed leader writes is void. */
+  /** Fences out deposed leaders: the transaction fails with Unavailable unless this is the leader's current term. */
   readonly term?: number;
 }
 
@@ -143,14 +141,14 @@ export interface WatchEvent {
 export interface WatchListener {
   /** Called synchronously, in revision order; must not throw and must return quickly. */
   events(revision: number, events: readonly WatchEvent[]): void;
-  /** Everything of the range up to and including `revision` was delivered: the answer to `requestProgress`. */
+  /** The response to `requestProgress`: all events up to and including `revision` have been delivered. */
   progress?(revision: number): void;
-  /** The watch is over: Compacted (start again from `compactRevision`) or the store closed. */
+  /** The watch has ended, because its revision was compacted (see `compactRevision`) or the store was closed. */
   ended(reason: StoreError): void;
 }
 
 export interface Watch {
-  /** Asks for a call of the listener's `progress`, once this watch has been told of all that the store has now. */
+  /** Requests a call to the listener's `progress` once the watch has caught up with the current revision. */
   requestProgress(): void;
   cancel(): void;
 }
@@ -159,22 +157,22 @@ export interface StoreStatus {
   readonly revision: number;
   readonly compactRevision: number;
   readonly term: number;
-  /** This member holds the lead: controllers and scheduler may run here. */
+  /** Whether this member is the leader, which runs the controllers and the scheduler. */
   readonly isLeader: boolean;
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** 0n: none is known. */
+  /** 0n if no leader is known. */
   readonly leaderId: bigint;
   readonly appliedIndex: number;
   readonly commitIndex: number;
-  /** Bytes of keys and values held, and bytes of log and snapshots on the disk. */
+  /** The size of the keys and values. `bytesOnDisk` is the size of the log and snapshots. */
   readonly bytesInUse: number;
   readonly bytesOnDisk: number;
-  /** Set while writes are refused: "NOSPACE" (disk or quota full) or "CORRUPT". */
+  /** Set while writes are rejected: "NOSPACE" (disk full or quota exceeded) or "CORRUPT". */
   readonly alarm?: "NOSPACE" | "CORRUPT";
 }
 
-/** Their places are numbers in what members say to each other: new ones go to the end. */
+/** Peer messages encode these by index, so add new codes at the end. */
 export const storeErrorCodes = [
   "Compacted",
   "FutureRevision",
@@ -194,7 +192,7 @@ export type StoreErrorCode = (typeof storeErrorCodes)[number];
 export class StoreError extends Error {
   override readonly name = "StoreError";
   readonly code: StoreErrorCode;
-  /** Set for Compacted: the oldest revision that can still be read, and that a watch can start from (as etcd). */
+  /** Set for Compacted: the oldest revision that can still be read or watched from, as in etcd. */
   readonly compactRevision: number | undefined;
 
   constructor(code: StoreErrorCode, message: string, options?: { cause?: unknown; compactRevision?: number }) {

@@ -8,16 +8,16 @@ import { StoreError } from "../store.ts";
 import { registerKey } from "../witness/register.ts";
 import type { RenameGuard } from "./peer_discovery.ts";
 
-/** How far behind a learner may be when it gets its vote, in entries. */
+/** The maximum number of entries by which a learner may lag when it is promoted. */
 const mayLagEntries = 1000;
-/** Somewhat more than an election time-out: a witness is asked once in that time. */
+/** Slightly more than an election timeout, because a witness is contacted only once per timeout. */
 const responseTimeoutMs = 2000;
 
 export interface MemberChangesOptions {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly random: Random;
-  /** There is a place for a witness without a process. */
+  /** Whether a register is configured for a witness without a process. */
   readonly hasRegister: boolean;
   readonly guardRename?: RenameGuard | undefined;
 }
@@ -25,7 +25,7 @@ export interface MemberChangesOptions {
 /** A witness serves no clients. */
 const urlsOf = ({ role }: Member, urls: readonly string[]) => (role === "witness" ? [] : urls);
 
-/** How the members change: on whose wish, by which proposals, and what the leader allows. `ClusterStore` has the promises. */
+/** Proposes membership changes, and validates them on the leader. `ClusterStore` documents the guarantees. */
 export class MemberChanges {
   readonly #options: MemberChangesOptions;
   readonly #replica: Replica;
@@ -42,7 +42,7 @@ export class MemberChanges {
         "InvalidArgument",
         "Cannot add a register-backed witness: this member has no register configured",
       );
-    // Before anything is promised: a port that is taken is told to who asks.
+    // Listen first, so that a port conflict is reported to the caller before the membership changes.
     await this.#replica.openPeers();
     await this.#replica.readBarrier();
     const { members } = this.#replica.state;
@@ -52,7 +52,7 @@ export class MemberChanges {
     try {
       await this.#replica.propose({ type: "memberAdd", member: added });
     } catch (error) {
-      // Somebody else has added it meanwhile.
+      // A concurrent request may have added the same key.
       const same = members.byPublicKey(member.publicKey);
       if (same === undefined) throw error;
       return this.#addAgain(same, member);
@@ -65,8 +65,8 @@ export class MemberChanges {
   }
 
   /**
-   * In two steps, for the old one may still be there: of its majorities and those of the new one some share nobody. Should the second step not
-   * come about, who asked asks again.
+   * Replaces a witness in two steps, because the old one may still be running, and some old and new majorities do not
+   * overlap. If the second step fails, the caller retries.
    */
   async #changeWitness(old: Member, member: NewMember): Promise<Member> {
     if (member.role !== "witness")
@@ -109,8 +109,8 @@ export class MemberChanges {
   }
 
   /**
-   * A leader that is new, or has just woken, has not heard from everybody yet, and refuses what it would allow a moment later: that is waited for,
-   * while it `mayChange`.
+   * Proposes a change, and retries a rejection briefly while `mayChange` returns true. A leader that is new or was
+   * stalled has not heard from every member yet, and rejects changes that it would allow a moment later.
    */
   async #proposeOnceHeard(command: Command, mayChange: () => boolean): Promise<void> {
     const { clock } = this.#options;
@@ -149,16 +149,16 @@ export class MemberChanges {
     if (name !== known.name) await guardRename({ ...moved, name }, () => write({ ...moved, name }));
   }
 
-  // As the leader
+  // Leader-only requests
 
-  /** What another member asks of its leader. */
+  /** Handles a membership request from another member. */
   async carryOut(
     publicKey: string,
     call: Extract<LeaderRequest, { readonly type: "leave" | "rejoin" | "update" }>,
   ): Promise<PeerResponse> {
     switch (call.type) {
       case "leave":
-        // It asks again when the leader that has let it go could not say so any more.
+        // The request may be a retry, if the previous leader removed the member but could not respond.
         if (this.#replica.state.members.get(call.id) !== undefined) await this.#remove(call.id);
         return { type: "done" };
       case "rejoin":
@@ -168,14 +168,17 @@ export class MemberChanges {
     }
   }
 
-  /** A member without its data must not vote under its old number: it may have promised what it has forgotten. */
+  /**
+   * Gives a member that lost its data a new ID, because it may have forgotten votes and acknowledgements under the old
+   * one.
+   */
   async #readdMember(publicKey: string, member: Member): Promise<PeerResponse> {
     const { members } = this.#replica.state;
     const old = members.byPublicKey(publicKey);
     if (old === undefined)
       throw new StoreError("InvalidArgument", "There is no member with this key: join with a token");
     const role = old.role === "witness" ? "witness" : "learner";
-    // It keeps its name. If it wants another, it asks for that afterwards.
+    // The name is kept. Renaming takes a separate update.
     const details = { name: old.name, peerAddresses: member.peerAddresses, clientUrls: urlsOf(old, member.clientUrls) };
     const { id: memberId } = await this.#replace(old, { ...details, publicKey, role });
     return { type: "place", clusterId: this.#replica.clusterId, memberId, members: members.list() };
@@ -188,7 +191,10 @@ export class MemberChanges {
     return { type: "done" };
   }
 
-  /** May it be proposed, as the leader sees the others now? Throws InvalidArgument, or Unavailable to who had better wait. */
+  /**
+   * Checks on the leader that a change is safe to propose. Throws InvalidArgument, or Unavailable if the caller should
+   * wait and retry.
+   */
   check(command: Command): void {
     const { raft, state } = this.#replica;
     const lagOf = (id: bigint): number | undefined => {
@@ -202,7 +208,7 @@ export class MemberChanges {
           "InvalidArgument",
           `Cannot promote member ${state.members.nameOf(command.id)}: it is not a learner`,
         );
-      // With its vote counted and not given, those that are left may be no quorum.
+      // An unresponsive voter would raise the quorum size without helping to reach it.
       if (!raft.answers(command.id))
         throw new StoreError(
           "InvalidArgument",
@@ -215,19 +221,19 @@ export class MemberChanges {
         );
     } else if (command.type === "memberRemove" || command.type === "memberReplace") {
       const role = state.members.get(command.id)?.role;
-      // There is none: that is said when it is applied.
+      // Removing a learner is always safe. An unknown member is reported when the entry is applied.
       if (role === undefined || role === "learner") return;
       const rest = state.members.list().filter(({ id, role }) => id !== command.id && role !== "learner");
-      // The last one: what is wrong with that is said when it is applied.
+      // Removing the last voter is rejected when the entry is applied.
       if (rest.length === 0) return;
       const alive = rest.filter(({ id }) => raft.answers(id));
       if (alive.length < Math.floor(rest.length / 2) + 1)
         throw new StoreError(
-          // Who asks for its place again waits.
+          // A rejoining member retries on Unavailable.
           command.type === "memberReplace" ? "Unavailable" : "InvalidArgument",
           `Cannot remove member ${state.members.nameOf(command.id)}: only ${alive.length} of the ${rest.length} remaining members can be reached, which is not a quorum. Start the others first`,
         );
-      // With a witness it may be alone in having the data: writes would wait until another one has it.
+      // With a witness, this may be the only up-to-date member. Removing it would block writes until another caught up.
       const heirs = rest.filter(({ role }) => role === "voter");
       if (heirs.length > 0 && heirs.every(({ id }) => (lagOf(id) ?? 0) > mayLagEntries))
         throw new StoreError(

@@ -4,21 +4,21 @@ import type { Member } from "../cluster.ts";
 import { StoreError } from "../store.ts";
 import { idText } from "./members_file.ts";
 
-/** What a command does to the members. All but the last change who votes, one step at a time (§4.1). */
+/** A membership command. All but `memberUpdate` change the Raft configuration by a single step (Raft thesis §4.1). */
 export type MemberChange =
   | { readonly type: "memberAdd"; readonly member: Member }
   | { readonly type: "memberPromote"; readonly id: bigint }
   | { readonly type: "memberRemove"; readonly id: bigint }
-  /** A member has lost its data: it goes, and comes back as a learner under another number, in one step. */
+  /** Removes a member that lost its data, and re-adds it under a new ID in the same step, as a learner or witness. */
   | { readonly type: "memberReplace"; readonly id: bigint; readonly member: Member }
   | { readonly type: "memberUpdate"; readonly member: Omit<Member, "role"> };
 
 const roles = ["voter", "learner", "witness"] as const;
 
-/** The members as the log says: a function of its entries, and so the same on each of them at the same index. */
+/** The replicated member list. It is derived only from the log, so all members have the same list at the same index. */
 export class Members {
   #members = new Map<bigint, Member>();
-  /** Grows with each change. */
+  /** A counter that increases with each change. */
   changes = 0;
 
   restore(members: readonly Member[]): void {
@@ -26,7 +26,7 @@ export class Members {
     this.#members = new Map(members.map((member) => [member.id, member]));
   }
 
-  /** By id, ascending. */
+  /** Sorted by ID. */
   list(): Member[] {
     return [...this.#members.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   }
@@ -35,7 +35,7 @@ export class Members {
     return this.#members.get(id);
   }
 
-  /** For who reads it. */
+  /** The member's name for messages, or its ID if it has none. */
   nameOf(id: bigint): string {
     return this.#members.get(id)?.name || idText(id);
   }
@@ -57,7 +57,7 @@ export class Members {
     };
   }
 
-  /** As they are once `changes` are applied too. */
+  /** Returns a copy with `changes` applied. Invalid changes are skipped. */
   after(changes: readonly MemberChange[]): Members {
     const members = new Members();
     members.restore(this.list());
@@ -71,7 +71,7 @@ export class Members {
     return members;
   }
 
-  /** Throws InvalidArgument, and changes nothing, for what makes no sense by the time that it is applied. */
+  /** Throws InvalidArgument and changes nothing if the change is invalid for the current members. */
   apply(change: MemberChange): void {
     this.changes++;
     switch (change.type) {
@@ -121,7 +121,7 @@ export class Members {
     }
   }
 
-  /** Of two it is one too many; beside a single member with data it would only be one more that must not fail. */
+  /** Allows only one witness, and none beside a single data member, where it would only be another point of failure. */
   #checkWitness(): void {
     const having = (role: Member["role"]) => this.list().filter((member) => member.role === role).length;
     if (having("witness") > 0)
@@ -141,7 +141,7 @@ export class Members {
   }
 }
 
-/** A member of data that was written before members had names and keys. */
+/** A placeholder for a member in data that was written before members had names and keys. */
 export function unknownMember(id: bigint): Member {
   return { id, name: "", peerAddresses: [], clientUrls: [], publicKey: "", role: "voter" };
 }

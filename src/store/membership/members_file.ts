@@ -3,13 +3,13 @@ import { type Disk, DiskError } from "../../env/disk.ts";
 import type { Member } from "../cluster.ts";
 import { StoreError } from "../store.ts";
 
-/** Beside snapshot and log: who the others are, for a member that can read neither. A hint, never what counts. */
+/** The contents of members.json: the peers to contact if the snapshot and log are unreadable. Only a hint. */
 export interface KnownMembers {
   readonly clusterId: bigint;
   readonly members: readonly Member[];
 }
 
-/** Of a cluster or a member, as text: hexadecimal. */
+/** A cluster or member ID in hexadecimal. */
 export const IdText = z.string().regex(/^[0-9a-f]{1,16}$/);
 
 /** A member in JSON. */
@@ -54,7 +54,7 @@ export async function writeMembersFile(
   await disk.writeFileAtomic(pathOf(directory), new TextEncoder().encode(`${JSON.stringify(file, null, 2)}\n`));
 }
 
-/** undefined: there is none, or it says nothing that can be read. */
+/** Returns undefined if the file is missing or unreadable. */
 export async function readMembersFile(disk: Disk, directory: string): Promise<KnownMembers | undefined> {
   try {
     const text = new TextDecoder().decode(await disk.readFile(pathOf(directory)));
@@ -75,7 +75,7 @@ export class RejoinRequiredError extends StoreError {
 
 const markPath = (directory: string) => `${directory}/place-lost`;
 
-/** The others know this member by another number now: at its next start it has to ask for its place again. */
+/** Records that this member's ID is no longer valid, so that it rejoins at the next start. */
 export function markRejoinRequired(disk: Disk, directory: string): Promise<void> {
   return disk.writeFileAtomic(markPath(directory), new Uint8Array(0));
 }
@@ -84,7 +84,7 @@ export function isRejoinRequired(disk: Disk, directory: string): Promise<boolean
   return disk.exists(markPath(directory));
 }
 
-/** It has a place again. */
+/** Removes the marker after the member has rejoined. */
 export async function clearRejoinRequired(disk: Disk, directory: string): Promise<void> {
   if (!(await isRejoinRequired(disk, directory))) return;
   await disk.remove(markPath(directory));

@@ -9,17 +9,17 @@ import { StoreError } from "../store.ts";
 import type { WitnessRegisters } from "../witness/register.ts";
 import { writeMembersFile } from "./members_file.ts";
 
-/** What a member says of itself, and how it speaks with the others. */
+/** A member's identity and its peer network settings. */
 export interface ClusterOptions {
   readonly link: PeerLink;
   readonly listen: { readonly address: string; readonly port: number } | undefined;
   readonly identity: KeyPair;
-  /** Of `identity`: SHA-256 of the subject public key info, base64. */
+  /** The base64 SHA-256 of the subject public key info of `identity`. */
   readonly publicKey: string;
   readonly self: MemberDetails;
-  /** For a witness without a process (`registerMember`): the same place on all members with data. */
+  /** Storage for a witness without a process (`registerMember`). All data members must use the same registers. */
   readonly witness?: WitnessRegisters;
-  /** Absent: a member may take any name. */
+  /** If absent, a member may take any name. */
   readonly guardRename?: RenameGuard;
 }
 
@@ -34,31 +34,34 @@ export interface PeerDiscoveryOptions {
   readonly clusterId: bigint;
   readonly cluster: ClusterOptions | undefined;
   readonly inbox: PeerInbox;
-  /** As this member has applied them, and up to which entry. */
+  /** The member list as applied on this member, and the applied index. */
   readonly state: () => { readonly members: readonly Member[]; readonly index: number };
   readonly isStopped: () => boolean;
-  /** It can be spoken with them from now on. */
+  /** Called when the peer network is open. */
   readonly opened: () => void;
 }
 
-/** How long a port that is taken is waited for. */
+/** The delay before another attempt to listen, such as after a port conflict. */
 const openAgainMs = 1000;
-/** How long a member that was removed may still be spoken to. */
+/** How long a removed member stays connected. */
 const farewellMs = 1000;
 
-/** Whom a member knows: from when on it listens to them, what it tells them of each other, and what it notes for a bad day. */
+/**
+ * Tracks which peers this member accepts. It opens the peer network, sends the member list to peers, and saves the list
+ * for use after data loss.
+ */
 export class PeerDiscovery {
   readonly #options: PeerDiscoveryOptions;
   #peers: Peers | undefined;
   #opening: Promise<Peers> | undefined;
-  /** Who they were said to be, until the state says so itself. */
+  /** The member list from joining or from members.json. Used until the state has caught up. */
   #told: readonly Member[] = [];
-  /** What another member has said that they are, as of a later entry than this one has applied. */
+  /** The newest member list received from a peer. Used while its index is ahead of the applied index. */
   #heard: { readonly members: readonly Member[]; readonly index: number } = { members: [], index: 0 };
   #isCaughtUp = false;
-  /** The one that is told who the members are; also for a moment after it was removed. */
+  /** The witness to which member lists are sent. Kept briefly after its removal. */
   #witness: Member | undefined;
-  /** The state's members before its last change; and those that were removed a moment ago. */
+  /** The member list before the last change. `#leaving` holds the members that were just removed. */
   #before: readonly Member[] = [];
   #leaving: readonly Member[] = [];
   #noting: Promise<void> = Promise.resolve();
@@ -67,7 +70,7 @@ export class PeerDiscovery {
     this.#options = options;
   }
 
-  /** undefined: this member speaks with nobody yet. */
+  /** Undefined until the peer network is open. */
   get peers(): Peers | undefined {
     return this.#peers;
   }
@@ -76,12 +79,12 @@ export class PeerDiscovery {
     return this.#opening !== undefined;
   }
 
-  /** What is known of them when the state does not say. */
+  /** Sets the member list to use until the state has caught up. */
   wereSaid(members: readonly Member[]): void {
     this.#told = members;
   }
 
-  /** A store of one member listens to nobody. Rejects when the port is taken. */
+  /** Opens the peer network, which a single-member store does not need. Rejects if the port is in use. */
   async open(): Promise<void> {
     const { cluster, clock, log, clusterId, inbox, isStopped, opened } = this.#options;
     if (cluster === undefined)
@@ -106,7 +109,10 @@ export class PeerDiscovery {
     opened();
   }
 
-  /** The log says that there are others, and the snapshot before it did not: a start cannot be refused any more. */
+  /**
+   * Retries `open` until it succeeds. Used when the log adds peers after startup, when it is too late to fail the
+   * start.
+   */
   async openLater(): Promise<void> {
     const { cluster, clock, log, isStopped } = this.#options;
     while (cluster !== undefined && this.#peers === undefined && !isStopped()) {
@@ -119,7 +125,7 @@ export class PeerDiscovery {
     }
   }
 
-  /** Who the state says they are; and, while it is old, who they were said to be, which must not hide what the state says. */
+  /** The applied members, plus those known only from hints. The applied state wins if an ID or key appears in both. */
   #known(): readonly Member[] {
     const { members, index } = this.#options.state();
     const heard = this.#heard.index > index ? this.#heard.members : [];
@@ -129,7 +135,7 @@ export class PeerDiscovery {
     return [...members, ...others.filter(({ id, publicKey }) => !ids.has(id) && !keys.has(publicKey))];
   }
 
-  /** The state is no older than what was acknowledged before the start: from now on it alone says who the members are. */
+  /** Called once the state includes everything acknowledged before startup. The initial hints are then dropped. */
   caughtUp(): void {
     this.#isCaughtUp = true;
     this.#told = [];
@@ -139,7 +145,7 @@ export class PeerDiscovery {
     this.#note();
   }
 
-  /** The state's members are others now, or say other things of themselves. */
+  /** Called after the applied member list has changed. */
   changed(): void {
     this.#bidFarewell();
     this.notifyWitness();
@@ -149,9 +155,10 @@ export class PeerDiscovery {
   }
 
   /**
-   * A member that was away may not know who leads now, and would not let it in: it hears of the newcomers from those that it knows, also when
-   * they have just started themselves. The index says which word is newer. Not a witness: it may have forgotten what it heard last, and take an
-   * old list for its removal (`notifyWitness`).
+   * Sends the member list to a peer. A peer that was offline may not know the current leader and would reject it, so it
+   * learns of new members from those that it knows, even if they have just started. The index shows which list is
+   * newer. Witnesses are skipped, because a witness may have forgotten its last index and would mistake an old list for
+   * its removal (see `notifyWitness`).
    */
   tell(id: bigint): void {
     const role = this.#known().find((member) => member.id === id)?.role;
@@ -159,14 +166,14 @@ export class PeerDiscovery {
     this.#peers?.sendFrame(id, { kind: "members", ...this.#options.state() });
   }
 
-  /** The other side of `tell`. */
+  /** Handles a member list from a peer. */
   heard(members: readonly Member[], index: number): void {
     if (index <= Math.max(this.#heard.index, this.#options.state().index)) return;
     this.#heard = { members, index };
     this.#peers?.setMembers(this.#known());
   }
 
-  /** Who is removed may have asked for it itself, and is told that it was done. */
+  /** Keeps removed members connected briefly, so that a member that requested its own removal gets the response. */
   #bidFarewell(): void {
     const { clock, isStopped, state } = this.#options;
     const { members } = state();
@@ -180,7 +187,10 @@ export class PeerDiscovery {
     });
   }
 
-  /** It reads no log, and must know whom to let in and where to call. One that was removed hears of it before it is let go. */
+  /**
+   * Sends the member list to the witness, which has no log to learn its peers from. A removed witness is notified
+   * before it is disconnected.
+   */
   notifyWitness(): void {
     if (!this.#isCaughtUp || this.#peers === undefined) return;
     const { members, index } = this.#options.state();
@@ -195,13 +205,13 @@ export class PeerDiscovery {
     });
   }
 
-  /** Not in the way of anything: a hint for a start with damaged files. */
+  /** Saves the member list in the background, as a hint for a start with corrupt files. */
   #note(): void {
     const { members } = this.#options.state();
     if (this.#isCaughtUp) void this.#write(members);
   }
 
-  /** For a member that will have to ask for its place: all of whom it knows, also what the state does not say yet. */
+  /** Saves all known members, including hints, before this member stops in order to rejoin. */
   noteKnown(): Promise<void> {
     return this.#write(this.#known());
   }
@@ -215,7 +225,7 @@ export class PeerDiscovery {
     return this.#noting;
   }
 
-  /** What was noted is on the disk. */
+  /** Resolves when pending writes of the member list have finished. */
   noted(): Promise<void> {
     return this.#noting;
   }

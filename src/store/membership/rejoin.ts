@@ -10,9 +10,9 @@ const callLimitMs = 5000;
 const tryAgainMs = 500;
 
 /**
- * For a member whose data is damaged: asks the others, who know its key, for a place under a new number. It must not go on under the old
- * one, for it may have promised what it has forgotten. Waits until there is a leader to grant it; throws InvalidArgument when
- * the others do not know it any more.
+ * Requests a new ID from the other members, which recognize this member by its key. A member with damaged data must not
+ * keep its old ID, because it may have forgotten votes and acknowledgements. Waits until a leader grants the request.
+ * Throws InvalidArgument if the key no longer belongs to a member.
  */
 export async function requestMemberSlot(
   known: KnownMembers,

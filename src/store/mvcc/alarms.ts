@@ -1,22 +1,25 @@
 import { StoreError } from "../store.ts";
 
-/** In the place of a member: the states differ, and nobody can tell whose is wrong. */
+/** The member ID in a CORRUPT alarm if the hashes differ but the faulty member is unknown. */
 export const anyMember = 0n;
 
-/** NOSPACE: the quota is used up, nothing may be added. CORRUPT: members differ, nothing may be changed at all. */
+/**
+ * NOSPACE: the quota is exceeded, so no data may be added. CORRUPT: members' data differs, so transactions may not
+ * write.
+ */
 export const alarmKinds = ["NOSPACE", "CORRUPT"] as const;
 
 export interface Alarm {
   readonly alarm: (typeof alarmKinds)[number];
-  /** NOSPACE: who raised it. CORRUPT: whose state is wrong, or `anyMember`. */
+  /** For NOSPACE, the member that raised it. For CORRUPT, the faulty member or `anyMember`. */
   readonly member: bigint;
 }
 
 export type AlarmChange = Alarm & { readonly type: "alarm"; readonly raised: boolean };
 
 /**
- * The alarms that are raised: replicated, so that what is refused while one stands is a function of the log, and the same on every
- * member whatever its own memory or settings. Who raises and clears one is the leader's affair (`quotaChange`), or a client's.
+ * The active alarms. They are replicated, so all members reject the same writes regardless of their own memory use or
+ * settings. The leader raises and clears alarms (`quotaChanges`), and clients can clear them.
  */
 export class Alarms {
   #raised: Alarm[] = [];
@@ -25,7 +28,7 @@ export class Alarms {
     this.#raised = [...alarms];
   }
 
-  /** In the order in which they were raised. */
+  /** Oldest first. */
   list(): readonly Alarm[] {
     return [...this.#raised];
   }
@@ -43,14 +46,17 @@ export class Alarms {
     if (raised) this.#raised.push({ alarm, member });
   }
 
-  /** Whose state was wrong is no member any more, or begins anew; should others still differ, the next comparison says so. */
+  /**
+   * Clears the CORRUPT alarms that a removed or replaced member may have caused. The next check finds any other
+   * mismatch.
+   */
   memberGone(id: bigint): void {
     this.#raised = this.#raised.filter(
       ({ alarm, member }) => alarm !== "CORRUPT" || (member !== id && member !== anyMember),
     );
   }
 
-  /** Throws what a request is refused with. With NOSPACE deletions, compactions and ends of leases go on. */
+  /** Throws if an alarm forbids the request. NOSPACE still allows deletions, compactions and lease revocations. */
   check(adds: boolean): void {
     const wrong = this.#raised.find(({ alarm }) => alarm === "CORRUPT");
     if (wrong !== undefined) throw new StoreError("Corrupt", whatToDo(wrong.member));
@@ -70,13 +76,10 @@ function whatToDo(member: bigint): string {
     : `The members' data is inconsistent, and the data of member ${id} is wrong. All writes are rejected. Remove that member (wherry member remove ${id}), ${again}`;
 }
 
-/** Cleared only below this share of the quota, so that a store at its brim does not raise and clear at every write. */
+/** NOSPACE clears only below this fraction of the quota, so that the alarm does not flap near the limit. */
 const clearedBelow = 0.95;
 
-/**
- * What the leader puts forward about the quota, asked after each apply: the alarm to raise, or those to clear. Nothing while all is
- * as it should be.
- */
+/** Returns the NOSPACE alarm changes that the leader should propose, if any. Called after each apply. */
 export function quotaChanges(
   alarms: Alarms,
   usage: { readonly bytesInUse: number; readonly quotaBytes: number; readonly member: bigint },

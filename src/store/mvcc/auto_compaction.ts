@@ -1,32 +1,32 @@
 import type { Clock } from "../../env/clock.ts";
 
 export interface CompactionPolicy {
-  /** History older than this is forgotten; 0: age does not matter. */
+  /** Older history is compacted. 0 means no age limit. */
   readonly maxAgeMs: number;
-  /** No more than about this many revisions of history are kept; 0: their number does not matter. */
+  /** The approximate maximum number of revisions to retain. 0 means no limit. */
   readonly maxRevisions: number;
 }
 
-/** Five minutes, as Kubernetes' API server compacts etcd. */
+/** Five minutes, like the Kubernetes API server's compaction of etcd. */
 export const defaultCompaction: CompactionPolicy = { maxAgeMs: 300_000, maxRevisions: 10_000 };
 
-/** Less than a hundredth of `maxRevisions` waits for so many times `maxAgeMs` since the last compaction. */
+/**
+ * Compacting less than 1% of `maxRevisions` waits until this multiple of `maxAgeMs` has passed since the last
+ * compaction.
+ */
 const smallBacklogAgeFactor = 12;
 
-/**
- * Says when history may go. It has no timer: it is asked when something was written anyway, so that an idle store writes
- * nothing.
- */
+/** Decides when to compact. It has no timer and is consulted after writes, so that an idle store writes nothing. */
 export class AutoCompaction {
   readonly #clock: Clock;
   readonly #policy: CompactionPolicy;
-  /** Which revision was the newest when, about ten marks to `maxAgeMs`. */
+  /** Samples of the current revision over time, about ten per `maxAgeMs`. */
   readonly #marks: { readonly atMs: number; readonly revision: number }[] = [];
 
-  /** When it last said that something is to be done. */
+  /** When `due` last returned a revision. */
   #dueAtMs = Number.NEGATIVE_INFINITY;
 
-  /** The last time that it was asked: nothing was written since. */
+  /** The time and revision of the previous call. Nothing was written between that call and the current one. */
   #last: { readonly atMs: number; readonly revision: number } | undefined;
 
   constructor(clock: Clock, policy: CompactionPolicy) {
@@ -34,11 +34,11 @@ export class AutoCompaction {
     this.#policy = policy;
   }
 
-  /** The revision to compact to; undefined: nothing is to be done. */
+  /** Returns the revision to compact to, or undefined if no compaction is due. */
   due(revision: number, compactRevision: number): number | undefined {
     const { maxAgeMs, maxRevisions } = this.#policy;
     let target = 0;
-    // In steps of a tenth, so that a busy store does not compact at every write.
+    // Allow 10% of slack, so that a busy store does not compact after every write.
     if (maxRevisions > 0 && revision - compactRevision > maxRevisions * 1.1) target = revision - maxRevisions;
     if (maxAgeMs > 0) {
       const now = this.#clock.monotonicMs();
@@ -53,7 +53,7 @@ export class AutoCompaction {
     }
     if (target <= compactRevision || target > revision) return undefined;
     const now = this.#clock.monotonicMs();
-    // A record and a sync to forget a few revisions would be most of what an idle cluster writes.
+    // Postpone small compactions, which would otherwise be most of what an idle cluster writes.
     if (target - compactRevision < maxRevisions / 100 && now - this.#dueAtMs < maxAgeMs * smallBacklogAgeFactor)
       return undefined;
     this.#dueAtMs = now;

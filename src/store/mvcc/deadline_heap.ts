@@ -6,7 +6,7 @@ export class DeadlineHeap<T> {
     return this.#items.length;
   }
 
-  /** When the earliest is due; infinity: there is none. */
+  /** The earliest deadline, or Infinity if the heap is empty. */
   get nextMs(): number {
     return this.#items[0]?.atMs ?? Number.POSITIVE_INFINITY;
   }
@@ -26,7 +26,7 @@ export class DeadlineHeap<T> {
     items[at] = entry;
   }
 
-  /** Takes out the earliest, if it is due. */
+  /** Removes and returns the earliest item if it is due. */
   take(nowMs: number): T | undefined {
     const items = this.#items;
     const first = items[0];

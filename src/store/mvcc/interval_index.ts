@@ -26,8 +26,8 @@ function isBefore(a: Interval, b: Interval): boolean {
 }
 
 /**
- * Intervals, each pair of bounds once, that can be asked which of them hold a name: in logarithmic time, and what the answer
- * itself takes. A treap: its balance comes from numbers that only look random, so that a run can be repeated.
+ * An interval tree that finds the k intervals containing a key in O(log n + k). It is a treap whose priorities come
+ * from a fixed seed, so runs are reproducible.
  */
 export class IntervalIndex<T extends Interval> {
   #root: Node<T> | undefined;
@@ -48,7 +48,7 @@ export class IntervalIndex<T extends Interval> {
     return seed >>> 0;
   }
 
-  /** The caller has seen to it that no other item has the same bounds. */
+  /** The caller must ensure that no other item has the same bounds. */
   add(item: T): void {
     const node: Node<T> = {
       item,
@@ -72,7 +72,7 @@ export class IntervalIndex<T extends Interval> {
     return refresh(at);
   }
 
-  /** What is before `bound`, and the rest. */
+  /** Splits a subtree into the intervals before `bound` and the rest. */
   #split(at: Node<T> | undefined, bound: Interval): [Node<T> | undefined, Node<T> | undefined] {
     if (at === undefined) return [undefined, undefined];
     if (isBefore(at.item, bound)) {
@@ -111,7 +111,7 @@ export class IntervalIndex<T extends Interval> {
     return refresh(right);
   }
 
-  /** Adds to `into` what holds `name`, in the order of bounds. */
+  /** Appends the intervals that contain `name` to `into`, in sorted order. */
   holding(name: string, into: T[]): void {
     collect(this.#root, name, into);
   }

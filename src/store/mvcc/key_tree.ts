@@ -1,6 +1,6 @@
 /** The maximum number of keys in a tree node. */
 const order = 64;
-/** A node with fewer joins a neighbour when the two together hold no more than `comfortable`. */
+/** A node with fewer keys is merged with a sibling if the result has at most `targetFill` keys. */
 const sparse = 16;
 const comfortable = 48;
 
@@ -13,16 +13,16 @@ interface Leaf<V> {
 }
 
 interface Branch<V> {
-  /** `names[i]` bounds what is in `children[i]` from below; the first one bounds nothing. */
+  /** `names[i]` is the lower bound of `children[i]`. `names[0]` is unused. */
   readonly names: string[];
   readonly children: Node<V>[];
-  /** The sum of the children's. */
+  /** The number of live values in this subtree. */
   live: number;
 }
 
 type Node<V> = Leaf<V> | Branch<V>;
 
-/** Where the first name that is not below `name` is. */
+/** The index of the first name that is not less than `name`. */
 function lowerBound(names: readonly string[], name: string): number {
   let low = 0;
   let high = names.length;
@@ -34,7 +34,7 @@ function lowerBound(names: readonly string[], name: string): number {
   return low;
 }
 
-/** Which child may hold `name`. */
+/** The index of the child that may contain `name`. */
 function slotOf(names: readonly string[], name: string): number {
   let low = 1;
   let high = names.length;
@@ -52,14 +52,14 @@ function present<T>(value: T | undefined): T {
 }
 
 /**
- * A B+ tree from names to values that also knows, in logarithmic time, how many live values a range has. A change is two
- * steps, so that the tree is descended once: `locate` finds the position, and `setLocated` or `remove` uses it.
+ * A B+ tree from names to values that can count the live values in a range in logarithmic time. A change takes two
+ * calls, so that the tree is descended only once: `locate` finds the position, and `setLocated` or `remove` uses it.
  */
 export class KeyTree<V> {
   readonly #isLive: (value: V) => boolean;
   #root: Node<V> = { names: [], values: [], live: 0, children: undefined };
   #size = 0;
-  // Where `locate` has led to.
+  // The position that `locate` found.
   #leaf: Leaf<V> | undefined;
   #at = 0;
   #found = false;
@@ -71,7 +71,7 @@ export class KeyTree<V> {
     this.#isLive = isLive;
   }
 
-  /** Fills an empty tree; the names are in order. */
+  /** Bulk-loads an empty tree. The names must be sorted. */
   fill(names: readonly string[], values: readonly V[]): void {
     let nodes: Node<V>[] = [];
     let lowest: string[] = [];
@@ -106,7 +106,7 @@ export class KeyTree<V> {
     return live;
   }
 
-  /** Names that have a value, live or not. */
+  /** The number of names, including those whose value is not live. */
   get size(): number {
     return this.#size;
   }
@@ -122,7 +122,7 @@ export class KeyTree<V> {
     return node.names[at] === name ? node.values[at] : undefined;
   }
 
-  /** As `get`; besides, the next `setLocated` or `remove` is about this name. */
+  /** Like `get`, but also remembers the position for the next `setLocated` or `remove`. */
   locate(name: string): V | undefined {
     let node = this.#root;
     let depth = 0;
@@ -140,7 +140,7 @@ export class KeyTree<V> {
     return this.#found ? node.values[this.#at] : undefined;
   }
 
-  /** Gives `name`, which was located last, a value. */
+  /** Sets the value of `name`, which must be the name last passed to `locate`. */
   setLocated(name: string, value: V): void {
     const leaf = present(this.#leaf);
     const before = this.#found ? leaf.values[this.#at] : undefined;
@@ -157,7 +157,7 @@ export class KeyTree<V> {
     this.#leaf = undefined;
   }
 
-  /** Takes out the name that was located last, if it is there. */
+  /** Removes the name last passed to `locate`, if it exists. */
   remove(): void {
     const leaf = present(this.#leaf);
     if (!this.#found) return;
@@ -174,7 +174,7 @@ export class KeyTree<V> {
     for (let depth = 0; depth < this.#depth; depth++) present(this.#path[depth]).live += change;
   }
 
-  /** `append`: names come in order, so the left part may stay full. */
+  /** `append` means that names are being inserted in order, so the left node can stay almost full. */
   #splitLeaf(leaf: Leaf<V>, append: boolean): void {
     const middle = append ? order - 2 : order >> 1;
     const names = leaf.names.splice(middle);
@@ -184,7 +184,7 @@ export class KeyTree<V> {
     this.#insertNode(leaf, right, append);
   }
 
-  /** Puts `right` beside `left`, level by level, as far up as nodes are full. */
+  /** Inserts `right` after `left`, and splits ancestors that overflow. */
   #insertNode(left: Node<V>, right: Node<V>, append: boolean): void {
     let before = left;
     let added = right;
@@ -206,7 +206,7 @@ export class KeyTree<V> {
     this.#root = { names: ["", lowest], children: [before, added], live: before.live + added.live };
   }
 
-  /** A node that has become sparse joins a neighbour of the same parent; an empty one goes. */
+  /** Merges sparse nodes with a sibling and removes empty nodes, from the leaf upwards. */
   #shrink(leaf: Leaf<V>): void {
     let node: Node<V> = leaf;
     for (let depth = this.#depth - 1; depth >= 0 && node.names.length < sparse; depth--) {
@@ -233,12 +233,12 @@ export class KeyTree<V> {
     branch.children.splice(slot, 1);
   }
 
-  /** Visits the names from `low` on and before `high`, in order, until `visit` answers false. No change meanwhile. */
+  /** Visits the names in [low, high) in order until `visit` returns false. The tree must not change during the scan. */
   scan(low: string, high: string, visit: (value: V, name: string) => boolean | undefined): void {
     if (low < high) scanNode(this.#root, low, high, visit);
   }
 
-  /** How many live values there are from `low` on and before `high`. */
+  /** Counts the live values in [low, high). */
   countLive(low: string, high: string): number {
     return low < high ? this.#liveBelow(high) - this.#liveBelow(low) : 0;
   }
@@ -263,7 +263,7 @@ function sumLive(nodes: readonly { readonly live: number }[]): number {
   return live;
 }
 
-/** Everything of `right` goes behind what `left` has. `bound`: the name that bounds `right` from below. */
+/** Appends the contents of `right` to `left`. `bound` is the lower bound of `right`. */
 function join<V>(left: Node<V>, right: Node<V>, bound: string): void {
   if (left.children === undefined && right.children === undefined) {
     left.names.push(...right.names);

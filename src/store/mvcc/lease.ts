@@ -7,42 +7,45 @@ interface Lease {
   readonly id: bigint;
   readonly ttlSeconds: number;
   readonly keys: Set<string>;
-  /** What was left at the last checkpoint; 0: all of it. Part of the replicated state. */
+  /** The remaining time at the last checkpoint, or 0 for the full TTL. Part of the replicated state. */
   remainingSeconds: number;
-  /** On this member's monotonic clock, and only while it leads. */
+  /** On this member's monotonic clock. Valid only while this member is the leader. */
   expiresAtMs: number;
-  /** When the rest is to be noted in the log. */
+  /** When the next checkpoint of the remaining time is due. */
   checkpointAtMs: number;
-  /** When it is looked at next: it stands in the heap once, and no later than it must. */
+  /** When the lease is next checked. Heap entries for other times are stale. */
   looksAtMs: number;
   revoking: boolean;
-  /** A rest was put forward to be noted; settled, the log may have it or not. */
+  /** Set once a checkpoint has been proposed. Even after it settles, the checkpoint may or may not be in the log. */
   noting: Promise<void> | undefined;
-  /** It was kept alive, and the log is about to learn that the rest holds no more. */
+  /** Set while a proposal to clear the checkpoint is in flight after a keep-alive. */
   resetting: Promise<void> | undefined;
 }
 
-/** What the leases ask the store to put into the log. Rejections are tried again later. */
+/** The proposals that lease timers make. Failed proposals are retried later. */
 export interface LeaseProposals {
   revoke(id: bigint): Promise<void>;
   checkpoint(leases: readonly { readonly id: bigint; readonly remainingSeconds: number }[]): Promise<void>;
 }
 
-/** A lease that has at least this long to live is noted once half of it is over: rarely, so that idle means no writes. */
+/**
+ * A lease with at least this much time left is checkpointed at the halfway point. The threshold is high so that an idle
+ * store rarely writes.
+ */
 const checkpointFromSeconds = 600;
 const retryMs = 1000;
 /**
- * The leases are looked at this often at most, and then so many at most: about 1000 revocations a second as etcd, so that ten thousand
- * leases that end at once (their holders were all cut off) do not keep everyone else waiting.
+ * Together, these limit revocations to about 1,000 per second, as in etcd. Otherwise thousands of leases that expire at
+ * once, such as after a partition, would delay all other requests.
  */
 const lookEveryMs = 50;
 const revocationsAtOnce = 50;
 const checkpointsAtOnce = 1000;
 
 /**
- * Leases. Which exist, and which keys they hold, is replicated state: `grant`, `revoke`, `checkpoint`, `move` and
- * `restore` are called by apply alone. When one is over is the leader's affair, by its monotonic clock: it proposes the revocation.
- * A new leader gives every lease its whole time, or what the last checkpoint left of it.
+ * The leases and their keys are replicated state, so only the state machine calls `grant`, `revoke`, `checkpoint`,
+ * `move` and `restore`. The leader times the leases on its monotonic clock and proposes their revocation. A new leader
+ * gives each lease its full TTL, or the time remaining at its last checkpoint.
  */
 export class Leases implements LeaseLookup {
   readonly #clock: Clock;
@@ -86,7 +89,7 @@ export class Leases implements LeaseLookup {
     if (this.#leading) this.#start(lease, this.#clock.monotonicMs());
   }
 
-  /** Puts a snapshot's leases in place of what is there. */
+  /** Replaces all leases with those of a snapshot. */
   restore(
     leases: readonly { readonly id: bigint; readonly ttlSeconds: number; readonly remainingSeconds: number }[],
   ): void {
@@ -115,14 +118,14 @@ export class Leases implements LeaseLookup {
     return lease;
   }
 
-  /** This member leads now, and keeps the time. */
+  /** Starts timing the leases when this member becomes the leader. */
   lead(): void {
     this.#leading = true;
     const now = this.#clock.monotonicMs();
     for (const lease of this.#leases.values()) this.#start(lease, now);
   }
 
-  /** It leads no more, or stops. */
+  /** Stops the timers when this member loses leadership or shuts down. */
   rest(): void {
     this.#leading = false;
     this.#due.clear();
@@ -147,7 +150,10 @@ export class Leases implements LeaseLookup {
     this.#lookAt(lease, Math.min(lease.expiresAtMs, lease.checkpointAtMs));
   }
 
-  /** A lease that is kept alive is not moved in the heap: it is looked at when it would have ended, and put back. */
+  /**
+   * Schedules a check unless an earlier one is pending. A keep-alive therefore does not touch the heap: the lease is
+   * checked at its old deadline and rescheduled then.
+   */
   #lookAt(lease: Lease, atMs: number): void {
     if (!this.#leading || atMs >= lease.looksAtMs) return;
     lease.looksAtMs = atMs;
@@ -161,7 +167,7 @@ export class Leases implements LeaseLookup {
     this.#timer?.cancel();
     this.#wakesAtMs = atMs;
     const delayMs = Math.max(0, atMs - this.#clock.monotonicMs());
-    // Timers of the runtime do not reach further than 2^31 ms.
+    // The runtime's timers are limited to 2^31 - 1 ms.
     this.#timer = this.#clock.schedule(Math.min(delayMs, 0x7fff_ffff), () => this.#look());
   }
 
@@ -177,7 +183,7 @@ export class Leases implements LeaseLookup {
       const lease = this.#due.take(now);
       if (lease === undefined) break;
       if (this.#leases.get(lease.id) !== lease) continue;
-      // An earlier place was taken since; that one counts.
+      // This heap entry is stale, because the lease has been rescheduled.
       if (lease.looksAtMs > now) continue;
       lease.looksAtMs = Number.POSITIVE_INFINITY;
       if (lease.expiresAtMs <= now) {
@@ -200,15 +206,15 @@ export class Leases implements LeaseLookup {
   #expire(lease: Lease): void {
     lease.revoking = true;
     this.#proposals.revoke(lease.id).catch(() => {
-      // The disk may be full, or the lead lost: as long as the lease is there, try again.
+      // The disk may be full, or leadership may have been lost. Retry while the lease exists.
       lease.revoking = false;
       if (this.#leases.get(lease.id) === lease) this.#lookAt(lease, this.#clock.monotonicMs() + retryMs);
     });
   }
 
   /**
-   * Asked of the leader: the lease has all of its time again. Resolves once that is so whoever leads next: at once when the log knows of no
-   * rest, for then a new leader gives it all of its time; else when the log says that the rest holds no more.
+   * Restarts the TTL on the leader, and resolves once the renewal would survive a leader change. Without a checkpoint
+   * that is immediate, because a new leader grants the full TTL. Otherwise it waits until the checkpoint is cleared.
    */
   async keepAlive(id: bigint): Promise<number> {
     const lease = this.#get(id);
@@ -225,7 +231,7 @@ export class Leases implements LeaseLookup {
     return lease.ttlSeconds;
   }
 
-  /** After the rest that may be on its way, never before it. */
+  /** Clears the checkpoint. Waits for any checkpoint in flight, which must reach the log first. */
   async #reset(lease: Lease): Promise<void> {
     const { noting } = lease;
     await noting;

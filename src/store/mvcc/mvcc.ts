@@ -4,17 +4,17 @@ import { KeyTree } from "./key_tree.ts";
 
 const noBytes = new Uint8Array(0);
 
-/** One version of a key. Never changes, but for `previous`, which compaction cuts. Readers get it as it is: no copies. */
+/** One version of a key. Immutable except for `previous`, which compaction clears, so readers get it without a copy. */
 export class Version implements KeyValue {
-  /** The key, one character a byte; versions of a key share it. */
+  /** The key as a Latin-1 string, shared by all of its versions. */
   readonly name: string;
   readonly value: Uint8Array;
   readonly createRevision: number;
   readonly modRevision: number;
-  /** 0: the key was deleted. */
+  /** 0 marks a deletion (a tombstone). */
   readonly version: number;
   readonly lease: bigint;
-  /** Place among the changes of its revision. */
+  /** The position among the changes of its revision (etcd's sub revision). */
   readonly sub: number;
   previous: Version | undefined;
 
@@ -38,7 +38,7 @@ export class Version implements KeyValue {
     this.previous = previous;
   }
 
-  /** Made anew at each call: kept beside the name it would be a sixth of the memory of a small object. */
+  /** Computed on each call, because storing it would take a sixth of a small object's memory. */
   get key(): Uint8Array {
     return keyBytes(this.name);
   }
@@ -48,13 +48,13 @@ export class Version implements KeyValue {
   }
 }
 
-/** Bounds in text form; `high` undefined: the one key `low`. */
+/** A key range as Latin-1 strings. If `high` is undefined, it contains only the key `low`. */
 export interface Span {
   readonly low: string;
   readonly high: string | undefined;
 }
 
-/** Above every key: keys have no character over 0xFF. */
+/** Sorts after every key, because keys have no character above 0xFF. */
 const aboveAll = "\u{ffff}";
 
 export function spanOf(range: KeyRange): Span {
@@ -68,62 +68,65 @@ export function spanContains(span: Span, name: string): boolean {
   return span.high === undefined ? name === span.low : name >= span.low && name < span.high;
 }
 
-/** About what a version costs besides its bytes; for the quota only. */
+/** The approximate memory overhead of a version, in bytes. Used only for the quota. */
 const versionOverhead = 96;
 const sizeOf = (version: Version) => version.name.length + version.value.length + versionOverhead;
 
-/** As many versions of history a compaction looks at in one go; the rest waits for `cut`. About 2 ms. */
+/** The number of versions that a compaction processes immediately (about 2 ms). Later calls of `cut` do the rest. */
 const cutAtOnce = 5000;
-/** As many keys a frozen state takes out of the tree at a time. */
+/** The number of keys that a frozen view reads from the tree at a time. */
 const frozenChunk = 256;
 
-/** The state as of one moment, whatever is changed afterwards. */
+/** A point-in-time view of the state, unaffected by later changes. */
 export interface Frozen {
   readonly revision: number;
   readonly compactRevision: number;
-  /** In the order of keys; some of them newer than `revision`: `chainOf` finds what counts. May be read over many turns. */
+  /**
+   * Each key's newest version, in key order. Some may be newer than `revision`, so use `chainOf` to select the visible
+   * versions. The iteration may span many event-loop ticks.
+   */
   heads(): Iterable<Version>;
-  /** Compaction waits with forgetting until this is called. */
+  /** Compaction frees no memory until this is called. */
   release(): void;
 }
 
 /**
- * The keys' versions, in memory. `#heads` has the newest version of every key that has one, linked to the older ones;
- * `#history` has the versions of revisions from the compaction on, in the order in which they were made. What a reader sees
- * is a function of the operations alone, so that members with equal logs are equal here.
+ * The in-memory multi-version key space. `#heads` holds each key's newest version, which links to the older ones.
+ * `#history` holds all versions since the compaction revision, in creation order. Reads depend only on the applied
+ * operations, so members with equal logs return equal results.
  *
- * A compaction counts at once: reads before it are refused. The memory comes back a bit later, in pieces (`cut`).
+ * A compaction rejects reads of older revisions immediately, but frees memory incrementally (`cut`).
  */
 export class Mvcc {
   readonly #heads = new KeyTree<Version>((version) => version.version > 0);
-  /** The first `#historyStart` places are empty. */
+  /** The first `#historyStart` slots are empty. */
   #history: (Version | undefined)[] = [];
   #historyStart = 0;
-  /** The next place in the history that a compaction looks at. */
+  /** The next history index that compaction will process. */
   #cutAt = 0;
-  /** A fresh store is at revision 1, as etcd's. */
+  /** A new store starts at revision 1, as in etcd. */
   revision = 1;
   compactRevision = 0;
-  /** Bytes of keys and values, history included, with about what they cost besides. */
+  /** The size of all keys and values, including history and estimated overhead. */
   bytesInUse = 0;
-  /** Changes of the revision that is being made. */
+  /** The changes of the transaction in progress. */
   #changes: Version[] = [];
-  /** Frozen states walk `previous` links: until they are released, compaction waits with cutting. */
+  /** The number of frozen views. They follow `previous` links, so compaction frees nothing until all are released. */
   #readers = 0;
   #cutPending = false;
 
-  /** The newest version of a key as of now (a revision under way included); undefined: there is none. */
+  /** The key's current version, including uncommitted changes. Undefined if the key does not exist. */
   newest(name: string): Version | undefined {
     const head = this.#heads.get(name);
     return head === undefined || head.deleted ? undefined : head;
   }
 
-  /** The revision that a read inside a transaction sees: one more once it has changed something. */
+  /** The revision that a read inside a transaction sees. It is one higher once the transaction has made a change. */
   get pendingRevision(): number {
     return this.#changes.length > 0 ? this.revision + 1 : this.revision;
   }
 
-  /** Throws FutureRevision or Compacted when the state as of `revision` is not there. */
+  /** Throws FutureRevision or Compacted if `revision` cannot be read. */
   checkRevision(revision: number): void {
     if (revision > this.revision)
       throw new StoreError(
@@ -153,7 +156,7 @@ export class Mvcc {
     const span = spanOf(request);
     const newest = at >= current;
     if (request.countOnly) return { revision: current, kvs: [], count: this.#count(span, at, newest), more: false };
-    // Only in key order may the walk end with what was asked for.
+    // The scan can stop at the limit only if the result is unfiltered and in key order.
     const keep = limit > 0 && byKey && !filtered ? limit : Number.POSITIVE_INFINITY;
     let found: Version[] = [];
     let complete = true;
@@ -172,7 +175,7 @@ export class Mvcc {
     return { revision: current, kvs: request.keysOnly ? found.map(withoutValue) : found, count, more };
   }
 
-  /** How many keys a span has: of the newest ones the tree knows it, of older ones they are counted. */
+  /** Counts the keys in a span. The tree has counts for the current revision, but older revisions need a scan. */
   #count(span: Span, at: number, newest: boolean): number {
     if (newest && span.high !== undefined) return this.#heads.countLive(span.low, span.high);
     let count = 0;
@@ -183,7 +186,7 @@ export class Mvcc {
     return count;
   }
 
-  /** Every key in the span that has versions, its newest first, deleted ones too, until `visit` answers false. */
+  /** Visits the newest version of each key in the span, including tombstones, until `visit` returns false. */
   walk(span: Span, visit: (head: Version) => boolean): void {
     if (span.high === undefined) {
       const head = this.#heads.get(span.low);
@@ -191,7 +194,7 @@ export class Mvcc {
     } else this.#heads.scan(span.low, span.high, visit);
   }
 
-  /** Returns what the key was before; undefined: it was not. */
+  /** Returns the previous version, or undefined if the key did not exist. */
   put(name: string, value: Uint8Array, lease: bigint): Version | undefined {
     const head = this.#heads.locate(name);
     const before = head === undefined || head.deleted ? undefined : head;
@@ -212,7 +215,7 @@ export class Mvcc {
     return before;
   }
 
-  /** Deletes what is there in the span; returns it, in key order. */
+  /** Deletes the keys in the span, and returns their last versions in key order. */
   deleteRange(span: Span): Version[] {
     const gone: Version[] = [];
     this.walk(span, (head) => {
@@ -229,7 +232,7 @@ export class Mvcc {
     return gone;
   }
 
-  /** Ends a transaction: if it changed something, that is a revision now. Returns its changes, in order. */
+  /** Ends a transaction and returns its changes in order. If there are any, the revision increases. */
   commit(): readonly Version[] {
     const changes = this.#changes;
     if (changes.length === 0) return changes;
@@ -240,8 +243,8 @@ export class Mvcc {
   }
 
   /**
-   * Visits the changes of revisions from `revision` on, oldest first; after `visit` has answered false it goes on to the end of
-   * that revision. Returns the first revision that was not visited. The caller has checked that `revision` is not compacted.
+   * Visits the changes from `revision` on, oldest first. If `visit` returns false, stops at the end of that revision.
+   * Returns the first revision that was not visited. The caller must check that `revision` is not compacted.
    */
   changesFrom(revision: number, visit: (version: Version) => boolean): number {
     let at = this.#historyIndex(revision);
@@ -267,7 +270,7 @@ export class Mvcc {
     return low;
   }
 
-  /** Forgets what was superseded at or before `revision`. Reads at `revision` and later go on. */
+  /** Discards the versions that were superseded at or before `revision`. That revision and later ones stay readable. */
   compact(revision: number): void {
     if (revision <= this.compactRevision)
       throw new StoreError(
@@ -278,18 +281,18 @@ export class Mvcc {
     if (revision > this.revision)
       throw new StoreError("FutureRevision", `Cannot compact to ${revision}: the store is at ${this.revision}`);
     this.compactRevision = revision;
-    // Changes of the last compaction's revision stayed in the history; now they may go.
+    // The changes of the previous compaction revision were retained, and can now be freed.
     this.#cutAt = this.#historyStart;
     this.#cutPending = true;
     this.cut(cutAtOnce);
   }
 
-  /** Something that compaction has made unreadable is still held; `cut` frees it. */
+  /** Whether `cut` has compacted versions to free. */
   get hasGarbage(): boolean {
     return this.#cutPending && this.#readers === 0;
   }
 
-  /** Frees what compaction has made unreadable, looking at no more than `limit` versions. */
+  /** Frees compacted versions, processing at most `limit` of them. */
   cut(limit: number): void {
     if (!this.hasGarbage) return;
     const revision = this.compactRevision;
@@ -298,7 +301,7 @@ export class Mvcc {
       if (version === undefined || version.modRevision > revision) break;
       if (seen === limit) return;
       this.#forgetBefore(version, revision);
-      // Changes of the revision itself stay in the history: a watch may start there.
+      // Keep the changes of the compaction revision itself, because a watch may start there.
       if (version.modRevision < revision) {
         if (version.deleted && this.#heads.locate(version.name) === version) {
           this.#heads.remove();
@@ -317,7 +320,10 @@ export class Mvcc {
     }
   }
 
-  /** A key that was put and deleted in the compacted revision itself keeps both: a watch may start there. */
+  /**
+   * Unlinks older versions. A put and a delete within the compaction revision are both kept, because a watch may start
+   * there.
+   */
   #forgetBefore(version: Version, compactRevision: number): void {
     let kept = version;
     while (kept.modRevision === compactRevision && kept.previous?.modRevision === compactRevision) kept = kept.previous;
@@ -325,7 +331,7 @@ export class Mvcc {
     kept.previous = undefined;
   }
 
-  /** The state as of now, for a snapshot or a hash. */
+  /** Returns a point-in-time view for a snapshot or a hash. */
   freeze(): Frozen {
     this.#readers++;
     let released = false;
@@ -354,7 +360,7 @@ export class Mvcc {
     }
   }
 
-  /** Puts a snapshot's state in place. `versions` come key by key, each key's oldest first. */
+  /** Builds the state from a snapshot. `versions` must be sorted by key, then oldest first. */
   static restore(revision: number, compactRevision: number, versions: readonly Version[]): Mvcc {
     const mvcc = new Mvcc();
     mvcc.revision = revision;
@@ -375,15 +381,15 @@ export class Mvcc {
     return mvcc;
   }
 
-  /** Keys that are there now. */
+  /** The number of keys that currently exist. */
   get keyCount(): number {
     return this.#heads.live;
   }
 }
 
 /**
- * What counts of a key as of `revision` once history is compacted to `compactRevision`, oldest first: every version since, and
- * the one that was the newest then. A deletion stays while a watch can start at it.
+ * Returns a key's versions up to `revision` that survive a compaction to `compactRevision`, oldest first: the version
+ * that was current at the compaction, and all later ones. A tombstone survives while a watch can start at it.
  */
 export function chainOf(head: Version, revision: number, compactRevision: number): Version[] {
   let version: Version | undefined = head;
@@ -400,7 +406,7 @@ export function chainOf(head: Version, revision: number, compactRevision: number
   return chain.length > 1 ? chain.reverse() : chain;
 }
 
-/** The key's version as of a revision; undefined: it did not exist then. */
+/** The key's version at `revision`, or undefined if the key did not exist then. */
 export function versionAt(head: Version, revision: number): Version | undefined {
   let version: Version | undefined = head;
   while (version !== undefined && version.modRevision > revision) version = version.previous;

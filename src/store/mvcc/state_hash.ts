@@ -4,13 +4,13 @@ import type { StateHash } from "../cluster.ts";
 import type { StatePoint } from "../replication/corruption_check.ts";
 import { chainOf, type Frozen } from "./mvcc.ts";
 
-/** About what a version costs besides its bytes, in bytes. */
+/** The fixed cost of hashing a version, expressed in bytes of data. */
 const versionCost = 500;
 
 /**
- * The hash of every version up to `revision` that a compaction to `compactRevision` leaves, in the order of keys, each key's oldest
- * first. What a member has not yet freed, or never had because it began from a snapshot, plays no part. Gives way each time that it has
- * done work for about `bytesAtOnce`.
+ * Hashes every version up to `revision` that survives a compaction to `compactRevision`, sorted by key and then oldest
+ * first. The result does not depend on what a member has freed so far, or on whether it started from a snapshot. Yields
+ * after about `bytesAtOnce` of work.
  */
 export function* hashFrozen(
   frozen: Frozen,
@@ -31,7 +31,7 @@ export function* hashFrozen(
       writer.u64(version.lease);
       writer.varint(version.value.length);
       hash = crc32(writer.view(), hash);
-      // As it is: a large one need not be copied.
+      // Hash the value in place, to avoid copying large values.
       hash = crc32(version.value, hash);
       done += version.value.length + versionCost;
       if (done >= bytesAtOnce) {

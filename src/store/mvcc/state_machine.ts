@@ -13,35 +13,35 @@ import { hashFrozen } from "./state_hash.ts";
 import { applyTxn, hasPut } from "./txn.ts";
 import { WatchHub } from "./watch_hub.ts";
 
-/** What an entry did, for the client whose proposal it was. */
+/** The result of applying an entry, returned to the client that proposed it. */
 export type Outcome =
   | { readonly type: "txn"; readonly response: TxnResponse }
   | { readonly type: "done" }
   | { readonly type: "refused"; readonly error: StoreError };
 
-/** Whose state it is: what a snapshot says besides the state itself. */
+/** The metadata that a snapshot stores in addition to the state. */
 export interface SnapshotIdentity {
   readonly clusterId: bigint;
-  /** 0n: nobody's, a backup. */
+  /** 0n in a backup, which belongs to no member. */
   readonly memberId: bigint;
   readonly conf: ConfState;
 }
 
-/** The state as of one entry, whatever is applied afterwards. Compaction gives no memory back until `release`. */
+/** A view of the state at one log index. Compaction frees no memory until `release` is called. */
 export interface FrozenState {
   readonly state: SnapshotState;
   heads(): Iterable<Version>;
   release(): void;
 }
 
-/** So many versions a turn are freed after a compaction that had much to forget. About 2 ms. */
+/** The number of compacted versions freed per event-loop tick (about 2 ms). */
 const freedAtOnce = 5000;
-/** So many bytes a turn are hashed. About 2 ms at most. */
+/** The number of bytes hashed per event-loop tick (at most about 2 ms). */
 const hashedAtOnce = 1024 * 1024;
 
 /**
- * What the log's entries amount to: keys, leases, and the watchers that are told. `apply` is a function of the entry and the
- * state alone: no clock, no randomness, no setting of this member has a say in it.
+ * The replicated state machine: keys, leases, members and alarms, plus local watchers. `apply` is deterministic. It
+ * depends only on the entry and the state, not on clocks, randomness or this member's settings.
  */
 export class StateMachine {
   mvcc = new Mvcc();
@@ -55,7 +55,7 @@ export class StateMachine {
   readonly #onFreed: () => void;
   #freeing: Timer | undefined;
 
-  /** `onFreed`: a compaction has given memory back. */
+  /** `onFreed` is called after compaction has freed memory. */
   constructor(clock: Clock, proposals: LeaseProposals, onFreed: () => void = () => undefined) {
     this.#clock = clock;
     this.#onFreed = onFreed;
@@ -63,7 +63,7 @@ export class StateMachine {
     this.hub = new WatchHub(() => this.mvcc, clock);
   }
 
-  /** Puts a snapshot's state in place of what is there; `hub.resume` tells the watchers. */
+  /** Replaces the state with a snapshot's. Call `hub.resume` afterwards to notify watchers. */
   restore(state: SnapshotState, versions: readonly Version[]): void {
     this.mvcc = Mvcc.restore(state.revision, state.compactRevision, versions);
     this.leases.restore(state.leases);
@@ -77,7 +77,7 @@ export class StateMachine {
     this.appliedTerm = state.term;
   }
 
-  /** What a snapshot or a backup is made of. */
+  /** Returns a point-in-time view for a snapshot or a backup. */
   freeze(identity: SnapshotIdentity): FrozenState {
     const frozen = this.mvcc.freeze();
     const { revision, compactRevision } = frozen;
@@ -100,15 +100,15 @@ export class StateMachine {
     };
   }
 
-  /** ClusterStore.hashKv of this member's state. Others get their turn in between. */
+  /** Implements `ClusterStore.hashKv`, yielding to the event loop as it goes. */
   async hashKv(revision: number): Promise<StateHash> {
     const { compactRevision } = this.mvcc;
     return this.hashAt({ revision: revision > 0 ? revision : this.mvcc.revision, compactRevision });
   }
 
   /**
-   * The hash as it is after a compaction to `compactRevision`, which may still be to come. Throws FutureRevision or Compacted when the
-   * state is not there yet, or not any more. Rests for `pauseMs` after each turn.
+   * Hashes the state as if it were compacted to `compactRevision`. Throws FutureRevision or Compacted if this member
+   * does not have those revisions. Sleeps for `pauseMs` between slices.
    */
   async hashAt(point: StatePoint, pauseMs = 0): Promise<StateHash> {
     this.mvcc.checkRevision(point.revision);
@@ -127,7 +127,7 @@ export class StateMachine {
     }
   }
 
-  /** What a large compaction has made unreadable is freed bit by bit, so that nobody has to wait for it. */
+  /** Frees compacted versions in slices, so that a large compaction does not block requests. */
   #freeGarbage(): void {
     if (!this.mvcc.hasGarbage) return;
     this.#freeing ??= this.#clock.schedule(0, () => {
@@ -138,7 +138,7 @@ export class StateMachine {
     });
   }
 
-  /** Applies the next entry. undefined: nobody's proposal (a new leader's empty entry). */
+  /** Applies the next entry. Returns undefined for a new leader's empty entry. */
   apply(entry: Entry): { readonly session: bigint; readonly number: number; readonly outcome: Outcome } | undefined {
     if (entry.index !== this.appliedIndex + 1)
       throw new Error(`Cannot apply entry ${entry.index} after entry ${this.appliedIndex}`);
@@ -158,7 +158,7 @@ export class StateMachine {
     return { session, number, outcome };
   }
 
-  /** A transaction that changes nothing, answered without the log. */
+  /** Executes a read-only transaction, which bypasses the log. */
   readTxn(request: TxnRequest): TxnResponse {
     return applyTxn(this.mvcc, this.leases, request);
   }
@@ -178,7 +178,7 @@ export class StateMachine {
         this.leases.grant(command.id, command.ttlSeconds);
         return { type: "done" };
       case "leaseRevoke":
-        // A later leader may have kept the lease alive meanwhile.
+        // A later leader may have renewed the lease.
         checkTerm("A lease revocation", command.term, term);
         for (const name of this.leases.revoke(command.id)) this.mvcc.deleteRange({ low: name, high: undefined });
         return { type: "done" };
@@ -195,7 +195,7 @@ export class StateMachine {
         if (command.type === "memberRemove" || command.type === "memberReplace") this.alarms.memberGone(command.id);
         return { type: "done" };
       case "alarm":
-        // It was replaced while its state was looked at.
+        // Ignore an alarm for a member that was removed or replaced during the check.
         if (command.raised && command.alarm === "CORRUPT" && !this.#mayBeWrong(command.member)) return { type: "done" };
         this.alarms.apply(command);
         return { type: "done" };

@@ -9,19 +9,19 @@ import {
 } from "../store.ts";
 import { type Mvcc, type Span, spanContains, spanOf, type Version } from "./mvcc.ts";
 
-/** The leases, as far as a transaction needs to know them. */
+/** The lease operations that a transaction needs. */
 export interface LeaseLookup {
   has(id: bigint): boolean;
-  /** `name` belongs to `to` from now on, and no longer to `from`; 0n: to none. */
+  /** Moves the key `name` from one lease to another. 0n means no lease. */
   move(name: string, from: bigint, to: bigint): void;
 }
 
-/** The most comparisons and operations in a transaction, nested ones included; etcd's default is 128 of each in a branch. */
+/** The maximum total of comparisons and operations, including nested ones. etcd's default is 128 per branch. */
 const maxOperations = 2048;
 
 /**
- * Refuses what no state could make right: DuplicateKey, InvalidArgument. Done before a proposal, so that the log has only
- * well-formed transactions.
+ * Throws DuplicateKey or InvalidArgument for a transaction that is invalid in any state. Called before proposing, so
+ * that the log contains only well-formed transactions.
  */
 export function checkTxn(request: TxnRequest): void {
   let count = 0;
@@ -75,10 +75,10 @@ interface Touched {
 }
 
 /**
- * No key is put twice, or deleted and then put, on any path through a branch. The rules are etcd's: a branch's deletions come first,
- * then its nested transactions in their order, then its puts. So one nested transaction may delete what one before it puts. The
- * two branches of a nested transaction exclude each other, and may touch the same keys. (etcd overlooks a deletion
- * without an end, "every key from here on"; here it counts as any other.)
+ * Checks that no path through a branch puts a key twice, or deletes it and then puts it. As in etcd, a branch's
+ * deletions are checked first, then its nested transactions in order, then its puts. So a nested transaction may delete
+ * a key that an earlier one puts. The two branches of a nested transaction are exclusive, so they may touch the same
+ * keys. Unlike in etcd, open-ended deletions are checked too.
  */
 function checkDistinct(operations: readonly Operation[]): Touched {
   const deletes = operations.flatMap((operation) => (operation.type === "deleteRange" ? [spanOf(operation)] : []));
@@ -105,7 +105,7 @@ function checkDistinct(operations: readonly Operation[]): Touched {
   return { puts, deletes };
 }
 
-/** Whether it changes nothing on any path: such a transaction needs no entry in the log. */
+/** Whether the transaction writes on no path, and so needs no log entry. */
 export function isReadOnly(request: TxnRequest): boolean {
   return [request.success, request.failure].every((branch) =>
     branch.every(
@@ -114,23 +114,23 @@ export function isReadOnly(request: TxnRequest): boolean {
   );
 }
 
-/** Whether it may put something, on any path. */
+/** Whether any path contains a put. */
 export function hasPut(request: TxnRequest): boolean {
   return [request.success, request.failure].some((branch) =>
     branch.some((operation) => operation.type === "put" || (operation.type === "txn" && hasPut(operation.request))),
   );
 }
 
-/** Which branch was taken, for the transaction and for each nested one on the way. */
+/** The branch chosen for a transaction and for each nested transaction in that branch. */
 interface Path {
   readonly succeeded: boolean;
   readonly nested: readonly (Path | undefined)[];
 }
 
 /**
- * Carries out a transaction on `mvcc`, whose changes the caller commits. As etcd does: all comparisons, nested ones too, look at
- * the state before the transaction; then the chosen operations are checked; then they are done in order, each seeing what
- * those before it did. Throws StoreError with nothing changed.
+ * Executes a transaction on `mvcc`, which the caller then commits. As in etcd, all comparisons, including nested ones,
+ * see the state before the transaction. The chosen operations are then validated and run in order, and each sees the
+ * effects of the earlier ones. If it throws a StoreError, nothing has changed.
  */
 export function applyTxn(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest): TxnResponse {
   const path = choose(mvcc, request);
@@ -157,7 +157,7 @@ function holds(mvcc: Mvcc, compare: Compare): boolean {
     return all;
   });
   if (any) return all;
-  // A key that is not there has no value to compare with; its numbers are 0.
+  // For a missing key, value comparisons fail and all numeric fields are 0.
   return compare.target === "value" ? false : matches(compare, undefined);
 }
 
@@ -194,7 +194,7 @@ function matches(compare: Compare, version: Version | undefined): boolean {
   }
 }
 
-/** Puts first, then ranges: with both wrong, etcd tells of the puts. */
+/** Validates puts before ranges, because etcd reports the put's error if both are invalid. */
 function check(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: Path): void {
   checkChosen(request, path, (operation) => {
     if (operation.type === "put") checkPut(mvcc, leases, operation);

@@ -3,16 +3,15 @@ import { StoreError, type Watch, type WatchEvent, type WatchListener, type Watch
 import { type Mvcc, spanOf, type Version } from "./mvcc.ts";
 import { type Watcher, type WatcherGroup, WatcherIndex } from "./watcher_index.ts";
 
-/** Versions looked at and calls of listeners made before others get their turn. */
+/** The number of versions and listener calls processed before yielding to the event loop. */
 const workAtOnce = 20_000;
 
 /**
- * Tells watchers of changes: each change of the range once, in the order of revisions, all changes of a revision in one call.
- * Calls come from inside `publish`, from a microtask after `watch`, or, for who starts far in the past, from a timer; never from
- * inside `watch` itself.
+ * Delivers changes to watchers: each change once, in revision order, with all changes of a revision in one call.
+ * Listeners are called from `publish`, a microtask or a timer, but never synchronously from `watch`.
  *
- * A watcher is either `behind`, and then reads the history together with all others that are, or has joined the audience that
- * `publish` tells as it happens. A change costs a logarithm of the number of ranges, and a call for each watcher that it concerns.
+ * As in etcd, a watcher is either unsynced or synced. Unsynced watchers read the history together. Synced watchers are
+ * notified by `publish`. A change costs O(log ranges), plus one call per matching watcher.
  */
 export class WatchHub {
   readonly #mvcc: () => Mvcc;
@@ -81,7 +80,7 @@ export class WatchHub {
     let from = Number.POSITIVE_INFINITY;
     for (const watcher of [...this.#behind]) {
       if (watcher.next < mvcc.compactRevision) {
-        // Cancelled first: its listener may do anything, also start another watch.
+        // Cancel first, because the listener may re-enter the hub, such as to start another watch.
         this.#leave(watcher);
         watcher.listener.ended(
           new StoreError(
@@ -110,14 +109,14 @@ export class WatchHub {
     });
   }
 
-  /** It knows all that there is. */
+  /** Marks a watcher that has caught up as synced. */
   #join(watcher: Watcher): void {
     this.#behind.delete(watcher);
     this.#audience.add(watcher);
     this.#progress(watcher);
   }
 
-  /** Tells of revisions from `from` on, as many as is fit for one turn; returns the first one that is left. */
+  /** Delivers one tick's worth of history starting at `from`. Returns the first revision that was not delivered. */
   #sendHistory(mvcc: Mvcc, late: WatcherIndex, from: number): number {
     let work = 0;
     let batch: Version[] = [];
@@ -135,12 +134,12 @@ export class WatchHub {
     return next;
   }
 
-  /** A transaction was committed. */
+  /** Delivers the changes of a committed transaction. */
   publish(revision: number, changes: readonly Version[]): void {
     if (this.#audience.size > 0) publishTo(this.#audience, revision, changes, 0);
   }
 
-  /** The state has leapt ahead, to a snapshot: everyone is told of what lies between, or that it is compacted. */
+  /** Called after a snapshot was restored. Each watcher gets the changes that it skipped, or a Compacted error. */
   resume(): void {
     for (const watcher of this.#audience.watchers()) {
       this.#audience.remove(watcher);
@@ -187,7 +186,7 @@ function publishTo(
   return calls;
 }
 
-/** All watchers of a group share the lists of events: most want the same. */
+/** The watchers of a group share the event arrays, because most of them use the same options. */
 function deliver(group: WatcherGroup, revision: number, versions: readonly Version[], compactRevision: number): number {
   let plain: readonly WatchEvent[] | undefined;
   let withPrevious: readonly WatchEvent[] | undefined;
@@ -213,11 +212,13 @@ function deliver(group: WatcherGroup, revision: number, versions: readonly Versi
   return calls;
 }
 
-/** What was before is told where it can still be read, whether it was forgotten yet or not: all members tell the same. */
+/**
+ * Includes the previous value only if it is not compacted, even if it is still in memory, so that all members agree.
+ */
 function eventOf(version: Version, compactRevision: number): WatchEvent {
   const type = version.deleted ? "delete" : "put";
   let before = version.modRevision > compactRevision ? version.previous : undefined;
-  // Put and deleted in one revision: what counts is what was there before it.
+  // If the key changed twice in this revision, use the version from before the revision.
   while (before?.modRevision === version.modRevision) before = before.previous;
   return before === undefined || before.deleted ? { type, kv: version } : { type, kv: version, previous: before };
 }

@@ -6,13 +6,13 @@ export interface Watcher {
   readonly request: WatchRequest;
   readonly listener: WatchListener;
   readonly span: Span;
-  /** The next revision that it has not seen. */
+  /** The first revision that has not been delivered. */
   next: number;
   progressAsked: boolean;
   cancelled: boolean;
 }
 
-/** Watchers of the same range share the work of finding out what concerns them. */
+/** Watchers of the same range, grouped so that each change is matched once. */
 export interface WatcherGroup {
   readonly id: string;
   readonly low: string;
@@ -20,7 +20,7 @@ export interface WatcherGroup {
   readonly watchers: Set<Watcher>;
 }
 
-/** Watchers, found by the keys that they watch. */
+/** Watchers, indexed by the keys that they watch. */
 export class WatcherIndex {
   readonly #keys = new Map<string, WatcherGroup>();
   readonly #ranges = new Map<string, WatcherGroup>();
@@ -56,7 +56,7 @@ export class WatcherIndex {
     if (high !== undefined) this.#index.remove(group);
   }
 
-  /** The groups that a change of this key concerns. */
+  /** The groups whose range contains this key. */
   concerned(name: string): readonly WatcherGroup[] {
     const groups: WatcherGroup[] = [];
     const group = this.#keys.get(name);

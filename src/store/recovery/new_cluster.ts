@@ -13,8 +13,9 @@ export interface FoundingMember extends MemberDetails {
 }
 
 /**
- * Makes a store in `target`, an empty folder that becomes the store's own by being renamed. The cluster and its member get numbers that nobody
- * had: whoever was a member before is a stranger. History counts as compacted, and revisions go on beyond any that a client may have seen.
+ * Creates a store in the empty directory `target`, which the caller then renames into place. The cluster and its member
+ * get new IDs, so former members cannot talk to it. All history is marked as compacted, and the revision jumps past any
+ * that a client may have seen.
  */
 export async function createClusterFromState(
   options: RecoveryOptions,
@@ -40,19 +41,19 @@ export async function createClusterFromState(
   return { revision };
 }
 
-/** What goes on, and without whom. */
+/** The result of `forceNewCluster`. */
 export interface ForcedClusterResult {
-  /** Where the store is kept as it was. */
+  /** The directory to which the old store was moved. */
   readonly aside: string;
-  /** The members that are strangers now. */
+  /** The former members that are not part of the new cluster. */
   readonly left: readonly Member[];
-  /** The newest change that is here: what the others took after it is gone. */
+  /** The newest change on this member. Later writes that only the other members had are lost. */
   readonly newest: { readonly key: string; readonly revision: number; readonly value: Uint8Array } | undefined;
 }
 
 /**
- * For a member whose cluster has lost its majority for good: founds another cluster on all that this one has. Its store is kept beside the new one; a
- * power cut at any moment leaves the one or the other.
+ * Creates a single-member cluster from this member's data after quorum is permanently lost. The old store is kept next
+ * to the new one. A power failure at any point leaves one of the two in place.
  */
 export async function forceNewCluster(options: RecoveryOptions, founder: FoundingMember): Promise<ForcedClusterResult> {
   const { state, memberId, clusterId } = await readIntactData(options);
@@ -72,8 +73,8 @@ export async function forceNewCluster(options: RecoveryOptions, founder: Foundin
 }
 
 /**
- * The newest versions of a snapshot's keys as of `revision`, in order. Throws Compacted or FutureRevision when that is not in it. What hung
- * on a lease that has ended since is left out: it would have ended too.
+ * Returns each key's version at `revision`, in key order. Throws Compacted or FutureRevision if the snapshot lacks that
+ * revision. Keys whose lease has ended since then are omitted, because they would have been deleted with it.
  */
 export function headsAt({ state, versions }: LoadedSnapshot, revision: number): Version[] {
   const oldest = Math.max(1, state.compactRevision);

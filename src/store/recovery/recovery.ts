@@ -19,10 +19,10 @@ import { joinBatches, readSegments } from "../wal/recovery.ts";
 import { type Salvage, salvageLog } from "../wal/salvage.ts";
 import { Wal } from "../wal/wal.ts";
 
-/** Entries of the log that are gone. */
+/** A range of lost log entries. */
 export interface Loss {
   readonly from: number;
-  /** The last one that is known to have been; undefined: the log does not say. */
+  /** The last lost index, or undefined if the log does not show where it ended. */
   readonly through: number | undefined;
 }
 
@@ -31,7 +31,7 @@ export interface RecoveryOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** Of the store; what is damaged goes to DIRECTORY.damaged-N beside it. */
+  /** The store's directory. Damaged files are moved to DIRECTORY.damaged-N. */
   readonly directory: string;
   readonly segmentBytes?: number;
 }
@@ -39,27 +39,29 @@ export interface RecoveryOptions {
 export interface Recovery {
   /** Where the damaged files are now. */
   readonly damaged: string;
-  /** The last entry that the store has. */
+  /** The index of the last recovered entry. */
   readonly lastIndex: number;
   readonly revision: number;
-  /** undefined: nothing was lost. */
+  /** Undefined if nothing was lost. */
   readonly lost: Loss | undefined;
 }
 
 /**
- * After a loss revisions go on far beyond any that a client may have seen, and all history counts as compacted: a client that
- * knows a revision which is gone is told so, and lists anew.
+ * After data loss, the revision jumps by this much and all history is marked as compacted. A client that holds a lost
+ * revision then gets a Compacted error and relists.
  */
 export const revisionsSkipped = 100_000_000;
 
-/** The first snapshot stands for this entry at most, and may come before the log. */
+/** The highest index of an initial snapshot, which may exist before the log is created. */
 const foundingIndex = 1;
 
 const walDirectory = (directory: string) => `${directory}/wal`;
 export const recovering = (directory: string) => `${directory}.recovering`;
 const parentOf = (directory: string) => directory.slice(0, Math.max(1, directory.lastIndexOf("/")));
 
-/** Reads and checks everything in a store's directory, and changes nothing. Each text names a file, a byte and what to do. */
+/**
+ * Verifies a store's files without changing them. Returns one message per problem, with the file, offset and next step.
+ */
 export async function findDamage(disk: Disk, directory: string): Promise<string[]> {
   const damage: string[] = [];
   const checked = async <T>(read: () => Promise<T>): Promise<T | undefined> => {
@@ -86,7 +88,7 @@ export async function findDamage(disk: Disk, directory: string): Promise<string[
   return damage;
 }
 
-/** Moves a store's directory out of the way, durably, as it is. Returns where it is now. */
+/** Durably renames a store's directory to DIRECTORY.damaged-N, and returns that path. */
 async function setAside(disk: Disk, directory: string): Promise<string> {
   let number = 1;
   while (await disk.exists(`${directory}.damaged-${number}`)) number++;
@@ -97,11 +99,12 @@ async function setAside(disk: Disk, directory: string): Promise<string> {
 }
 
 /**
- * For a member that was alone and has nobody to fetch its data from: makes a store of the newest whole snapshot and of the longest
- * part of the log that follows it, puts it in place of the damaged one, which is kept beside it, and says what was lost. A power
- * cut at any moment leaves the one or the other: `completeRecovery` first, then this again if it is still damaged.
+ * Rebuilds a single-member store from its newest intact snapshot and the intact log entries that follow it, and reports
+ * what was lost. The damaged store is kept next to the new one. A power failure at any point leaves one of the two:
+ * call `completeRecovery`, then call this again if the store is still damaged.
  *
- * Throws InvalidArgument when the member was not alone: let it join the others again. Throws Corrupt when no snapshot is whole.
+ * Throws InvalidArgument if the cluster has other voters, because the member should rejoin them instead. Throws Corrupt
+ * if no snapshot is intact.
  */
 export async function recoverFromSnapshot(options: RecoveryOptions): Promise<Recovery> {
   const { disk, log, directory } = options;
@@ -133,14 +136,14 @@ export async function recoverFromSnapshot(options: RecoveryOptions): Promise<Rec
 }
 
 export interface IntactData {
-  /** Every entry of the log is applied that is there, whether or not it is known to be committed. */
+  /** The state with every readable entry applied, including those not known to be committed. */
   readonly state: StateMachine;
   readonly salvage: Salvage;
   readonly clusterId: bigint;
   readonly memberId: bigint;
 }
 
-/** The newest whole snapshot and what follows it in the log, as far as that is whole. Throws Corrupt when no snapshot is. */
+/** Reads the newest intact snapshot and the intact log entries after it. Throws Corrupt if no snapshot is intact. */
 export async function readIntactData({ disk, clock, directory }: RecoveryOptions): Promise<IntactData> {
   const snapshot = await newestWhole(disk, directory);
   const salvage =
@@ -153,7 +156,7 @@ export async function readIntactData({ disk, clock, directory }: RecoveryOptions
   return { state, salvage, clusterId, memberId: salvage.memberId ?? snapshot.state.memberId };
 }
 
-/** Makes a whole store in an empty folder: a snapshot, and a log that begins after it. */
+/** Writes a complete store into an empty directory: a snapshot, and a log that starts after it. */
 export async function fillStore(
   options: RecoveryOptions,
   target: string,
@@ -181,8 +184,8 @@ export async function fillStore(
 }
 
 /**
- * Makes a store by `fill` and puts it in the place of the damaged one, which is kept: returns where. A power cut at any moment leaves the
- * one or the other, never an empty directory, in which a member would found a cluster of its own.
+ * Builds a store with `fill` and swaps it in. Returns the directory to which the old store was moved. A power failure
+ * leaves the old or the new store, never an empty directory in which the member would bootstrap a new cluster.
  */
 export async function replaceStore(
   disk: Disk,
@@ -200,7 +203,7 @@ export async function replaceStore(
   return damaged;
 }
 
-/** To be called before a store is opened: a power cut may have come when only the last step was left. */
+/** Finishes a `replaceStore` that was interrupted before its final rename. Call this before opening a store. */
 export async function completeRecovery(disk: Disk, directory: string): Promise<void> {
   if ((await disk.exists(directory)) || !(await disk.exists(recovering(directory)))) return;
   await disk.rename(recovering(directory), directory);
@@ -208,11 +211,11 @@ export async function completeRecovery(disk: Disk, directory: string): Promise<v
 }
 
 /**
- * Whether there is a store already: then this member has joined before, or founded a cluster. A power cut may have left it without its
- * newest snapshot; one of which only a log is left asks the others by itself.
+ * Whether this member has already joined or bootstrapped a cluster. Any snapshot or log counts, because a power failure
+ * can leave the newest snapshot missing, and a member with only a log rejoins automatically.
  */
 export async function containsStore(disk: Disk, directory: string): Promise<boolean> {
-  // The power may have gone just before a store that was made anew got its name: this member has its place, and must not ask for another.
+  // A rebuilt store may still be waiting for its final rename. It already has a member ID and must not request another.
   await completeRecovery(disk, directory);
   for (const path of [snapshotPath(directory), previousSnapshotPath(directory)])
     if (await disk.exists(path)) return true;
@@ -224,7 +227,7 @@ async function hasLog(disk: Disk, directory: string): Promise<boolean> {
   return (await disk.exists(path)) && (await disk.list(path)).some((name) => name.endsWith(".wal"));
 }
 
-/** The log as a start reads it, where the snapshot alone is damaged. undefined: it is damaged too. */
+/** Reads the log as a normal start does. Returns undefined if the log is missing or damaged. */
 async function wholeLog(disk: Disk, path: string, snapshot: LoadedSnapshot): Promise<Salvage | undefined> {
   try {
     const { segments } = await readSegments(disk, path);
@@ -234,7 +237,7 @@ async function wholeLog(disk: Disk, path: string, snapshot: LoadedSnapshot): Pro
     const { clusterId, memberId } = header;
     return { clusterId, memberId, hardState, entries, lastSeen: 0, endIsBroken: false };
   } catch (error) {
-    // It is missing, or damaged: whatever is whole of it is found otherwise.
+    // The caller then salvages the intact part.
     if (error instanceof StoreError || error instanceof DiskError) return undefined;
     throw error;
   }

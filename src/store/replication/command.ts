@@ -4,18 +4,22 @@ import { type AlarmChange, alarmKinds } from "../mvcc/alarms.ts";
 import type { Compare, KeyRange, Operation, RangeRequest, TxnRequest } from "../store.ts";
 
 /**
- * What an entry of the log asks the state to do. `session` and `number` name the proposal, so that the member that made
- * it can tell its client; they play no part in what is done.
+ * A state machine command in a log entry. `session` and `number` identify the proposal so that the proposing member can
+ * respond to its client. They do not affect the result.
  *
- *   u8 format version, u8 kind, u64 session, varint number, then by kind
+ *   u8 format version, u8 kind, u64 session, varint number, then fields that depend on the kind
  */
 export type Command =
   | { readonly type: "txn"; readonly request: TxnRequest }
   | { readonly type: "compact"; readonly revision: number }
   | { readonly type: "leaseGrant"; readonly id: bigint; readonly ttlSeconds: number }
-  /** `term`: void in any other; it is over by the clock of that term's leader. Absent: a client asked for it. */
+  /**
+   * An expiry sets `term` and is valid only in that term, whose leader timed it. A client's revocation has no `term`.
+   */
   | { readonly type: "leaseRevoke"; readonly id: bigint; readonly term?: number }
-  /** What is left of leases' time by the clock of the leader of `term`, so that a restart does not give them all of it anew. */
+  /**
+   * Records leases' remaining time as measured by the leader of `term`, so that a restart does not reset their TTLs.
+   */
   | {
       readonly type: "leaseCheckpoint";
       readonly term: number;
@@ -30,12 +34,12 @@ export interface Proposal {
   readonly command: Command;
 }
 
-/** Of the form of an entry. A new kind goes to the end of the list, and needs no other form. */
+/** The version of the entry encoding. Appending a new kind to `kinds` does not change it. */
 export const commandVersion = 1;
-/** Grows with each version of the program that brings new kinds of entries. */
+/** Increases with each release that adds entry kinds. */
 export const commandsVersion = 1;
 export type CommandKind = Command["type"];
-/** The version that brought a kind: it is proposed once all members have at least that one (versions.ts). */
+/** The version that introduced each kind. A kind is proposed only when all members support it (versions.ts). */
 export const commandSince: Readonly<Record<CommandKind, number>> = {
   txn: 1,
   compact: 1,
@@ -112,7 +116,7 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
       writeMember(writer, command.member);
       break;
     case "memberUpdate":
-      // The role is not its to say: it stays as it is.
+      // The role is a placeholder, because an update never changes it.
       writeMember(writer, { ...command.member, role: "learner" });
       break;
     case "alarm":
@@ -124,7 +128,7 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
   return writer.take();
 }
 
-/** Throws RangeError for a form or a kind that a newer program has written. */
+/** Throws RangeError for a format or kind from a newer release. */
 export function kindOfProposal(bytes: Uint8Array): CommandKind {
   const [version, number] = [bytes[0], bytes[1]];
   if (version !== commandVersion)

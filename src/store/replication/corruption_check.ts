@@ -4,15 +4,15 @@ import type { Member, StateHash } from "../cluster.ts";
 import { idText } from "../membership/members_file.ts";
 import { type Alarm, type AlarmChange, anyMember } from "../mvcc/alarms.ts";
 
-/** Which state is hashed: every version up to `revision` that a compaction to `compactRevision` leaves. */
+/** Selects what is hashed: every version up to `revision` that survives a compaction to `compactRevision`. */
 export interface StatePoint {
   readonly revision: number;
   readonly compactRevision: number;
 }
 
 /**
- * Who is wrong, by the hashes of those that answered, of `members` that hold data. More than half of all that agree are right: the others
- * are named. Without such a majority nobody can tell: `anyMember`.
+ * Returns the members whose hash differs from the majority's. `members` counts all data members, including those that
+ * did not respond. If hashes differ and none has a majority, returns `anyMember`.
  */
 export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, members: number): bigint[] {
   const groups = new Map<number, bigint[]>();
@@ -22,7 +22,7 @@ export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, members
   return right === undefined ? [anyMember] : [...hashes.keys()].filter((id) => !right.includes(id));
 }
 
-/** What the leader puts forward after a comparison. An alarm goes when the member has answered, and all is well with it again. */
+/** The alarm changes to propose after a check. An alarm is cleared once its member reports a matching hash. */
 export function corruptAlarmChanges(
   standing: readonly Alarm[],
   hashes: ReadonlyMap<bigint, number>,
@@ -47,16 +47,16 @@ export function corruptAlarmChanges(
 export interface CorruptionCheckOptions {
   readonly clock: Clock;
   readonly log: Log;
-  /** At least this long from one comparison to the next. */
+  /** The minimum interval between checks. */
   readonly everyMs: number;
-  /** This member's. */
+  /** Hashes this member's state. */
   hash(point: StatePoint): Promise<StateHash>;
-  /** Another member's. */
+  /** Requests another member's hash. */
   ask(member: bigint, point: StatePoint): Promise<StateHash>;
   propose(change: AlarmChange): Promise<void>;
 }
 
-/** What the leader sees of the cluster as it asks whether a comparison is due. */
+/** The leader's view of the cluster, from which it decides whether a check is due. */
 export interface CorruptionCheckView {
   readonly memberId: bigint;
   readonly members: readonly Member[];
@@ -64,12 +64,12 @@ export interface CorruptionCheckView {
   readonly alarms: readonly Alarm[];
 }
 
-/** A comparison takes no more than this share of the time. */
+/** Checks take at most this fraction of the elapsed time. */
 const mostOfTheTime = 1 / 100;
 
 /**
- * The leader compares the members' states now and then: what is equal by construction must be equal in memory too. Only in the wake of
- * changes, or while they are known to differ: a store that nobody writes to says nothing.
+ * Periodically compares the members' state hashes on the leader, to detect memory or software faults. It runs only
+ * after writes or while a CORRUPT alarm is active, so an idle store sends nothing.
  */
 export class CorruptionCheck {
   readonly #options: CorruptionCheckOptions;
@@ -81,12 +81,12 @@ export class CorruptionCheck {
     this.#options = options;
   }
 
-  /** This member does not lead, or does not yet. */
+  /** Resets the schedule while this member is not the leader. */
   rest(): void {
     this.#nextMs = undefined;
   }
 
-  /** To be asked by the leader, as often as one likes: compares when it is time to. */
+  /** Starts a check if one is due. The leader may call this at any rate. */
   maintain(view: () => CorruptionCheckView): void {
     const { clock, everyMs, log } = this.#options;
     const now = clock.monotonicMs();
@@ -110,7 +110,7 @@ export class CorruptionCheck {
     const { memberId, point } = view();
     const holders = () => view().members.flatMap(({ id, role }) => (role === "witness" ? [] : [id]));
     const hashes = new Map<bigint, number>();
-    // All at once: each is to look at its state before it has compacted it further.
+    // Query in parallel, so that each member hashes its state before it compacts further.
     await Promise.all(
       holders().map(async (id) => {
         try {

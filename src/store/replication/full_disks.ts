@@ -1,11 +1,12 @@
 import type { ConfState, MemberId } from "../../raft/types.ts";
 import type { PeerFrame } from "./peer_message.ts";
 
-/** What a member says of its disk. "behind": there is no room for what the others write either. */
+/** A member's disk status. "behind" means that it cannot store replicated entries either. */
 type DiskWord = Extract<PeerFrame, { readonly kind: "disk" }>;
 
 /**
- * Whose disks are full, as the members tell each other: so each can say it by name, and refuses at once what too few of them could take.
+ * Tracks the full disks that members report to each other. Each member can then name them in errors, and reject writes
+ * immediately if too few members have space to commit.
  */
 export class FullDisks {
   readonly #self: MemberId;
@@ -17,7 +18,7 @@ export class FullDisks {
     this.#send = send;
   }
 
-  /** This member's own, again and again: the others hear what is new. True: it is. */
+  /** Records this member's status, and sends it to the others if it changed. Returns whether it changed. */
   tell(state: DiskWord["state"], directory: string, others: Iterable<MemberId>): boolean {
     if ((this.#words.get(this.#self)?.state ?? "room") === state) return false;
     const word: DiskWord = { kind: "disk", state, directory };
@@ -26,7 +27,7 @@ export class FullDisks {
     return true;
   }
 
-  /** There is a connection to a member, who may have missed the last word. */
+  /** Resends this member's status to a peer that has connected and may have missed it. */
   found(id: MemberId): void {
     const own = this.#words.get(this.#self);
     if (own !== undefined) this.#send(id, own);
@@ -37,17 +38,17 @@ export class FullDisks {
     else this.#words.set(from, word);
   }
 
-  /** It may have room when it is back. */
+  /** Forgets a disconnected member's status, because it may have space when it returns. */
   lost(id: MemberId): void {
     this.#words.delete(id);
   }
 
-  /** By member: the directory there that wants room. */
+  /** The members with a full disk, each with the directory that needs space. */
   list(): ReadonlyMap<MemberId, string> {
     return new Map([...this.#words].map(([id, { directory }]) => [id, directory]));
   }
 
-  /** Those whose lack of room keeps all the others from writing: the rest are no majority. Empty: writes go on. */
+  /** The voters with full disks if the rest are not a majority. Empty if writes can still commit. */
   stopping({ voters }: ConfState): readonly MemberId[] {
     const behind = voters.filter((id) => this.#words.get(id)?.state === "behind");
     return voters.length - behind.length > voters.length / 2 ? [] : behind;

@@ -5,42 +5,49 @@ import { readMember, writeMember } from "../membership/members.ts";
 import { StoreError, storeErrorCodes } from "../store.ts";
 
 /**
- * What members say to each other besides consensus. Calls go to the leader, but for `hashState`; an answer carries the call's number.
+ * A frame between members. Calls go to the leader, except `hashState` and `opaque`. A response carries its call's
+ * number.
  *
- *   frame: u8 format version, u8 kind, then by kind
+ *   frame: u8 format version, u8 kind, then fields that depend on the kind
  */
 export type PeerFrame =
   | { readonly kind: "raft"; readonly message: Message }
   /**
-   * To the leader of `term`: append these if you lead in it. So they are in the log under this term or never, and their member can tell
-   * what became of them. Only what was not taken is answered, and that is final for this offer.
+   * Proposals forwarded to the leader of `term`. They are appended in that term or never, so the sender can determine
+   * their outcome. Only a rejection gets a reply, and it is final for this offer.
    */
   | {
       readonly kind: "proposals";
       readonly term: number;
-      /** Of the member's run: the numbers of offers begin anew with each. */
+      /** Identifies the sender's process, because offer numbers restart with each process. */
       readonly session: bigint;
       readonly proposals: readonly ForwardedProposal[];
     }
-  /** `error` absent: it may be offered again. */
+  /** Without an `error`, the proposal may be offered again. */
   | {
       readonly kind: "proposalRefused";
       readonly number: number;
-      /** The one that it was sent for: by now it may have been given to another leader. */
+      /** The term of the rejected offer. The proposal may have been offered to another leader since. */
       readonly term: number;
       readonly error: StoreError | undefined;
-      /** The run that sent it, which may have ended since; undefined: the leader's program is older than this field. */
+      /**
+       * The session of the offer, whose process may have exited since. Undefined if the leader's release predates this
+       * field.
+       */
       readonly session: bigint | undefined;
     }
-  /** Which kinds of entries the sender understands (versions.ts); `asks`: and what about the receiver? */
+  /** The entry kinds that the sender supports (versions.ts). `asks` requests the receiver's version in return. */
   | { readonly kind: "version"; readonly version: number; readonly asks: boolean }
   | { readonly kind: "call"; readonly number: number; readonly call: PeerRequest }
-  /** To a witness, which reads no log: who the members are as of the entry `index`. */
+  /** The member list at log index `index`, for a witness or a member that may be behind. */
   | { readonly kind: "members"; readonly index: number; readonly members: readonly Member[] }
   | { readonly kind: "answer"; readonly number: number; readonly answer: PeerResponse }
-  /** Of the sender's disk: "full" when the next segment of its log has no room, "behind" when what the others write has none either. */
+  /**
+   * The sender's disk status. "full": there is no space for the next WAL segment. "behind": there is no space for
+   * replicated entries either.
+   */
   | { readonly kind: "disk"; readonly state: "room" | "full" | "behind"; readonly directory: string }
-  /** A snapshot is to be had: `length` bytes for the message that stands for it. */
+  /** Offers a snapshot file of `length` bytes. */
   | { readonly kind: "snapshotOffer"; readonly snapshot: SnapshotMeta; readonly term: number; readonly length: number }
   /** `checksum`: CRC-32 of the bytes, seeded with the low 32 bits of the offset. */
   | {
@@ -50,7 +57,10 @@ export type PeerFrame =
       readonly checksum: number;
       readonly bytes: Uint8Array;
     }
-  /** All before `offset` is here and durable; the next chunk is wanted from there. "refused": not wanted, or it was damaged. */
+  /**
+   * Everything before `offset` is durable on the receiver, which wants the next chunk from there. "refused" means that
+   * the snapshot is not needed or was corrupt.
+   */
   | {
       readonly kind: "snapshotProgress";
       readonly index: number;
@@ -59,9 +69,9 @@ export type PeerFrame =
     };
 
 export interface ForwardedProposal {
-  /** Of the offer: who offers the same again after a refusal gives it another one. */
+  /** The offer's number. A proposal that is offered again after a rejection gets a new one. */
   readonly number: number;
-  /** It changes the members. */
+  /** Whether it is a membership change. */
   readonly change: boolean;
   readonly data: Uint8Array;
 }
@@ -71,19 +81,19 @@ export type PeerRequest =
   | { readonly type: "opaque"; readonly bytes: Uint8Array }
   | { readonly type: "leaseKeepAlive" | "leaseTimeToLive"; readonly id: bigint }
   | { readonly type: "moveLeader"; readonly to: bigint }
-  /** By the member of that id: the others let it go, and it would not hear that from the log. */
+  /** A member requests its own removal. It needs a response because it would not receive the entry through the log. */
   | { readonly type: "leave"; readonly id: bigint }
-  /** To any member: what is the hash of your state? */
+  /** Requests any member's state hash. */
   | { readonly type: "hashState"; readonly revision: number; readonly compactRevision: number }
-  /** The caller, known by its key, has lost its data: it asks for a new place. */
+  /** The sender, identified by its key, has lost its data and requests a new ID. */
   | { readonly type: "rejoin"; readonly member: Member }
-  /** The caller, known by its key, says anew what it is called and where it listens. */
+  /** The sender, identified by its key, updates its name and addresses. */
   | { readonly type: "update"; readonly member: Member };
 
 export type PeerResponse =
   | { readonly type: "opaque"; readonly bytes: Uint8Array }
   | { readonly type: "done" }
-  /** Nothing was done: there is another leader, or none, or it is handing over. */
+  /** Nothing was done, because this member is not the leader or is transferring leadership. */
   | { readonly type: "notLeader" }
   | { readonly type: "error"; readonly error: StoreError }
   | {
@@ -151,7 +161,7 @@ const scratch = new ByteWriter(64 * 1024);
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** The bytes are a copy: they may wait in a queue. */
+/** Returns a copy, which is safe to queue. */
 export function encodeFrame(frame: PeerFrame): Uint8Array {
   const writer = scratch;
   writer.reset();
@@ -176,7 +186,7 @@ export function encodeFrame(frame: PeerFrame): Uint8Array {
       writer.varint(frame.term);
       writer.u8(frame.error === undefined ? 0 : 1);
       if (frame.error !== undefined) writeError(writer, frame.error);
-      // At the end, where an older program does not look.
+      // Written last, so that older releases ignore it.
       if (frame.session !== undefined) writer.u64(frame.session);
       break;
     case "version":
@@ -219,7 +229,7 @@ export function encodeFrame(frame: PeerFrame): Uint8Array {
   return writer.take();
 }
 
-/** Throws RangeError on what is no frame of this version. */
+/** Throws RangeError if the bytes are not a valid frame of this format version. */
 export function decodeFrame(bytes: Uint8Array): PeerFrame {
   const reader = new ByteReader(bytes);
   const version = reader.u8();
@@ -319,7 +329,7 @@ function readSnapshotMeta(reader: ByteReader): SnapshotMeta {
   return { index: reader.varint(), term: reader.varint(), conf: readConf(reader) };
 }
 
-/** Indexes follow from `first`. */
+/** Indexes are not written, because the reader derives them from the first one. */
 function writeEntries(writer: ByteWriter, entries: readonly Entry[]): void {
   writer.varint(entries.length);
   for (const { term, type, data } of entries) {

@@ -7,15 +7,15 @@ import { StoreError } from "../store.ts";
 import { RegisterWitness, registerKey, type WitnessRegisters } from "../witness/register.ts";
 import { decodeFrame, encodeFrame, type PeerFrame, type PeerRequest, type PeerResponse } from "./peer_message.ts";
 
-/** What the peers' frames are for. Every call is synchronous. */
+/** Receives frames and connection events from peers. Each method is called synchronously. */
 export interface PeerInbox {
   raft(message: Message): void;
   frame(from: bigint, frame: Exclude<PeerFrame, { readonly kind: "raft" | "call" | "answer" }>): void;
-  /** A call that this member is to carry out; `publicKey` says who asks, member or not any more. */
+  /** Handles a request. `publicKey` identifies the sender, which may no longer be a member. */
   call(publicKey: string, call: PeerRequest): Promise<PeerResponse>;
-  /** The last connection to a member has gone. */
+  /** The last connection to a member has closed. */
   lost(id: bigint): void;
-  /** There is a connection to a member (again). */
+  /** A member has connected or reconnected. */
   found(id: bigint): void;
 }
 
@@ -26,7 +26,7 @@ interface Waiting {
   readonly timer: Timer;
 }
 
-/** A witness answers, says where it is, and asks for a new number. It may also respond to a server's call. */
+/** A witness may only send Raft responses, update its address, request a new ID, and respond to a server's call. */
 const witnessReplies: readonly Message["type"][] = [
   "requestVoteResponse",
   "requestPreVoteResponse",
@@ -45,8 +45,8 @@ function isWitnessWord(frame: PeerFrame): boolean {
 const unreachable = (id: bigint) => new StoreError("Unavailable", `Member ${id} cannot be reached: try again`);
 
 /**
- * The other members, by id. Who a peer is, its key says; which member has which key, the log does. A member that has not read
- * the log yet goes by what it was told when it joined, and by who calls.
+ * The connections to the other members, by ID. A peer is identified by its key, and the log maps keys to members. Until
+ * a member has read the log, it uses the list that it got when joining and the IDs in incoming messages.
  */
 export class Peers {
   readonly #clock: Clock;
@@ -55,20 +55,20 @@ export class Peers {
   readonly #network: PeerNetwork;
   readonly #selfKey: string;
   readonly #register: RegisterWitness | undefined;
-  /** The number of the witness that lies on the register. */
+  /** The ID of the register-backed witness, if any. */
   #registerId: bigint | undefined;
   #isClosed = false;
   readonly #keys = new Map<bigint, string>();
   readonly #ids = new Map<string, bigint>();
-  /** The keys of those with a vote. */
+  /** The keys of the voting members. */
   #voters: ReadonlySet<string> = new Set();
-  /** The keys of witnesses: their machines hold no secret of the cluster, and so may neither write, lead nor read. */
+  /** The keys of witnesses. Their hosts hold no cluster secret, so they may not write, lead or read. */
   #witnesses: ReadonlySet<string> = new Set();
   readonly #waiting = new Map<number, Waiting>();
   #nextCall = 1;
-  /** By key, who is not connected: since when on the monotonic clock, and whether it was. */
+  /** The disconnected peers by key: since when (monotonic clock), and whether they were connected before. */
   readonly #missing = new Map<string, { readonly sinceMs: number; readonly wasThere: boolean }>();
-  /** How often each peer has connected. */
+  /** How many times each peer has connected. */
   readonly #connected = new Map<string, number>();
 
   static async open(options: {
@@ -117,7 +117,7 @@ export class Peers {
     return this.#network.port;
   }
 
-  /** These are the members now. */
+  /** Replaces the set of peers. */
   setMembers(members: readonly Member[]): void {
     this.#registerId = members.find(({ publicKey }) => publicKey === registerKey)?.id;
     const nobodys = ["", registerKey, this.#selfKey];
@@ -145,7 +145,7 @@ export class Peers {
     return this.sendFrame(message.to, { kind: "raft", message });
   }
 
-  /** False: it is not connected, or too much waits for it; the frame is dropped. */
+  /** Returns false and drops the frame if the peer is not connected or its send queue is full. */
   sendFrame(to: bigint, frame: PeerFrame): boolean {
     if (to === this.#registerId) return frame.kind === "raft" && this.#register?.send(frame.message) === true;
     const key = this.#keys.get(to);
@@ -166,7 +166,10 @@ export class Peers {
     return [...connections, { id: this.#registerId, connected, address: undefined, roundTripMs: undefined }];
   }
 
-  /** Most of those that vote are there and do not admit this one, nor does anybody else. A few may not have heard of it yet. */
+  /**
+   * Whether a majority of the other voters reject this member, and no peer accepts it. A minority is not enough,
+   * because those voters may not have learned of this member yet.
+   */
   get isShutOut(): boolean {
     const members = this.#network.status().filter(({ publicKey }) => this.#ids.has(publicKey));
     const refusing = members.filter(
@@ -177,7 +180,7 @@ export class Peers {
     );
   }
 
-  /** Rejects with Unavailable when there is no answer in time: what became of the call is unknown then. */
+  /** Rejects with Unavailable on a timeout, in which case the outcome is unknown. */
   call(to: bigint, call: PeerRequest, timeoutMs: number): Promise<PeerResponse> {
     const number = this.#nextCall++;
     const { promise, resolve, reject } = Promise.withResolvers<PeerResponse>();
@@ -219,7 +222,7 @@ export class Peers {
     if (frame.kind === "raft" && !this.#isItself(from, frame.message.from)) return;
     const id = this.#ids.get(from);
     if (id === undefined) return;
-    // A witness must not be able to end a call to another member.
+    // A witness must not be able to complete a call to another member.
     if (frame.kind === "answer" && this.#witnesses.has(from) && this.#waiting.get(frame.number)?.to !== id) return;
     if (frame.kind === "answer") this.#end(frame.number)?.resolve(frame.answer);
     else if (frame.kind !== "raft") this.#inbox.frame(id, frame);
@@ -227,8 +230,8 @@ export class Peers {
   }
 
   /**
-   * Each member speaks for itself. One that is known by its key may have got another number, of which this member has not read yet;
-   * but not one that is somebody else's.
+   * Checks that the sender may use this member ID. A known key may use an unknown ID, because the peer may have
+   * rejoined in an entry that is not applied here yet. It may not use another member's ID.
    */
   #isItself(key: string, id: bigint): boolean {
     const known = this.#keys.get(id);
@@ -242,8 +245,8 @@ export class Peers {
   }
 
   /**
-   * The answer goes back by the connection that the call came by, or not at all: the peer may have been started again meanwhile, and have made
-   * another call of the same number.
+   * Handles a call, and drops the response if the peer has reconnected meanwhile. The peer may have restarted and
+   * reused the call number.
    */
   async #dispatch(from: string, number: number, call: PeerRequest): Promise<void> {
     const connection = this.#connected.get(from);

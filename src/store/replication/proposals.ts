@@ -3,26 +3,27 @@ import type { Outcome } from "../mvcc/state_machine.ts";
 import { StoreError } from "../store.ts";
 import type { ForwardedProposal } from "./peer_message.ts";
 
-/** A command on its way into the log, and who waits for it. */
+/** A pending command, with the callbacks of the client that waits for it. */
 export interface Proposal {
   readonly number: number;
   readonly data: Uint8Array;
-  /** It changes the members. */
+  /** Whether it is a membership change. */
   readonly change: boolean;
-  /** On the monotonic clock: nobody waits any longer than that. */
+  /** When the proposal times out, on the monotonic clock. */
   readonly deadlineMs: number;
-  /** The term for which a leader has it, 0: nobody has. */
+  /** The term of the leader to which it was submitted, or 0 if it is not submitted. */
   term: number;
-  /** What it is called between this member and the leader that it was handed to: another name for each time. */
+  /** Identifies the latest offer to a leader. Each offer gets a new number. */
   offer?: number;
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: StoreError) => void;
 }
 
 /**
- * What became of the proposals of this run. A proposal is handed to the leader of one term, who may append it in that term only.
- * The log's terms never fall: once an entry of a later term is applied, a proposal that was not applied before is in no log that
- * counts, and may be handed out again. So a change of leader costs a client time, not certainty.
+ * Tracks the outcome of this process's proposals. A proposal is submitted to the leader of one term, which may append
+ * it only in that term. Terms in the log never decrease. So once an entry of a later term is applied, a proposal that
+ * has not been applied can no longer commit, and is safe to submit again. A leader change therefore delays a client but
+ * does not make the outcome uncertain.
  */
 export class Proposals {
   readonly #all = new InFlightMap<Proposal>();
@@ -44,7 +45,9 @@ export class Proposals {
     else this.#lowestTerm = Math.min(this.#lowestTerm, proposal.term);
   }
 
-  /** Those that nobody has, oldest first; each is `place`d or given back by `returned`. */
+  /**
+   * Takes the unsubmitted proposals, oldest first. The caller must report each one as submitted, returned or rejected.
+   */
   takeUnplaced(): Proposal[] {
     const taken = [...this.#unplaced].sort((a, b) => a.number - b.number);
     this.#unplaced.clear();
@@ -56,7 +59,7 @@ export class Proposals {
     this.#lowestTerm = Math.min(this.#lowestTerm, term);
   }
 
-  /** They are about to be handed to another member. */
+  /** Assigns new offer numbers to proposals that are about to be forwarded. */
   offered(proposals: readonly Proposal[]): ForwardedProposal[] {
     return proposals.map((proposal) => {
       proposal.offer = this.#nextOffer++;
@@ -64,7 +67,7 @@ export class Proposals {
     });
   }
 
-  /** Who was to have it in `term` does not: it certainly is in no log, unless it was given to somebody else since. */
+  /** Requeues a proposal that certainly did not commit in `term`. Does nothing if it has been resubmitted since. */
   returned(number: number, term = 0): void {
     const proposal = this.#all.get(number);
     if (proposal === undefined || proposal.term !== term) return;
@@ -72,12 +75,14 @@ export class Proposals {
     this.#unplaced.add(proposal);
   }
 
-  /** As `returned`, for good. */
+  /** Like `returned`, but fails the proposal instead of requeuing it. */
   refused(number: number, error: StoreError, term = 0): void {
     if (this.#all.get(number)?.term === term) this.#take(number)?.reject(error);
   }
 
-  /** The leader of `term` says that it has not taken this offer, and it never will. `error`: nor another one. */
+  /**
+   * Handles a final rejection of an offer by the leader of `term`. With an `error`, the proposal is not offered again.
+   */
   notTaken(offer: number, error: StoreError | undefined, term: number): void {
     const proposal = this.#all.list().find((one) => one.offer === offer);
     if (proposal === undefined) return;
@@ -85,7 +90,7 @@ export class Proposals {
     else this.refused(proposal.number, error, term);
   }
 
-  /** Those that the leader of `term` has, or has not got: they are sent again, as the same offers. */
+  /** The pending offers to the leader of `term`, for resending under the same numbers. */
   sentFor(term: number): ForwardedProposal[] {
     return this.#all
       .list()
@@ -97,7 +102,7 @@ export class Proposals {
     this.#take(number)?.resolve(outcome);
   }
 
-  /** An entry of `term` was applied. */
+  /** Called when an entry of `term` is applied. Requeues the pending proposals of earlier terms. */
   termApplied(term: number): void {
     if (term <= this.#lowestTerm) return;
     this.#lowestTerm = Number.POSITIVE_INFINITY;
@@ -108,7 +113,10 @@ export class Proposals {
     }
   }
 
-  /** A peer's snapshot has taken the place of entries up to `term`: what was in them is not to be told. */
+  /**
+   * Called when a peer's snapshot replaced the entries up to `term`. The outcome of proposals in those terms is
+   * unknown.
+   */
   skipped(term: number): void {
     for (const { number, term: placed } of this.#all.list())
       if (placed > 0 && placed <= term)
@@ -152,23 +160,23 @@ function asOffered({ offer = 0, change, data }: Proposal): ForwardedProposal {
   return { number: offer, change, data };
 }
 
-/** How many of each run's offers a leader remembers: far more than are on their way at a time. */
+/** How many offers a leader remembers per session. This is far more than can be in flight. */
 const rememberedOffers = 20_000;
 
-/** Why an offer was not taken; `error` absent: it may be taken as another one. */
+/** The rejection of an offer. Without an `error`, the proposal may be offered again under a new number. */
 export interface Rejection {
   readonly error: StoreError | undefined;
 }
 
 /**
- * What this leader has made of others' offers in its term. Each is decided once: one that comes a second time, over a new connection or from a
- * network that doubles what it carries, changes nothing. So its member can rely on a refusal.
+ * Remembers the leader's decision on each forwarded offer in the current term. An offer that is resent or duplicated by
+ * the network has no further effect, so its sender can rely on a rejection.
  */
 export class ProposalDeduplicator {
   #term = 0;
   readonly #offers = new Map<bigint, Map<number, Rejection | "taken">>();
 
-  /** "new": from now on it counts as taken. */
+  /** Returns the earlier decision, or "new" after recording the offer as taken. */
   take(session: bigint, term: number, offer: number): Rejection | "taken" | "new" {
     if (term !== this.#term) {
       this.#term = term;
@@ -190,7 +198,7 @@ export class ProposalDeduplicator {
     return "new";
   }
 
-  /** It was not taken after all, and is not in this term. */
+  /** Changes the decision on an offer to a rejection, which is final for this term. */
   refused(session: bigint, offer: number, refusal: Rejection): void {
     this.#offers.get(session)?.set(offer, refusal);
   }

@@ -8,21 +8,21 @@ interface Read {
   readonly promise: Promise<void>;
   readonly resolve: () => void;
   readonly reject: (error: StoreError) => void;
-  /** Raft was asked in this tick; undefined: it could not be. */
+  /** The tick at which the request was sent to Raft, or undefined if it has not been sent. */
   askedAt: number | undefined;
 }
 
-/** Questions of reads to raft (§6.4): one for all reads of a turn. A question or its answer may get lost: it is asked again. */
+/** Batches the reads of one event-loop tick into a ReadIndex request (Raft thesis §6.4), and retries lost requests. */
 export class Reads {
   readonly #ask: (context: number) => boolean;
-  /** What the reads of this turn wait for. */
+  /** The batch that new reads join. */
   #collecting: Read | undefined;
   readonly #asked = new InFlightMap<Read>();
-  /** The index is known and not applied yet. */
+  /** Reads whose index is known but not applied yet. */
   #confirmed: { readonly index: number; readonly read: Read }[] = [];
   #nextContext = 1;
 
-  /** `ask` puts the question to raft; false: there is no leader to answer it. */
+  /** `requestIndex` sends a ReadIndex request to Raft. It returns false if there is no leader. */
   constructor(ask: (context: number) => boolean) {
     this.#ask = ask;
   }
@@ -36,7 +36,7 @@ export class Reads {
     return this.#collecting.promise;
   }
 
-  /** Puts what was collected to raft. */
+  /** Sends the current batch to Raft. */
   flush(tick: number): void {
     const read = this.#collecting;
     if (read === undefined) return;
@@ -45,13 +45,13 @@ export class Reads {
     if (this.#ask(read.context)) read.askedAt = tick;
   }
 
-  /** There is a leader now: what could not be asked is asked. */
+  /** Sends the requests that were waiting for a leader. */
   leaderFound(tick: number): void {
     for (const read of this.#asked.list())
       if (read.askedAt === undefined && this.#ask(read.context)) read.askedAt = tick;
   }
 
-  /** Asks again what has had no answer for `retryTicks` ticks, and gives up what has waited too long. */
+  /** Retries requests that have had no response for `retryTicks` ticks, and fails those past their deadline. */
   tick(tick: number, retryTicks: number, nowMs: number): void {
     for (const read of this.#asked.list()) {
       if (read.deadlineMs <= nowMs) {

@@ -35,28 +35,31 @@ export interface ReplicaOptions {
   readonly snapshotBytes: number;
   readonly maxRequestBytes: number;
   readonly requestTimeoutMs: number;
-  /** What this program understands; another one in tests only. */
+  /** Overrides the entry kinds that this release supports. For tests only. */
   readonly versions: EntryVersions | undefined;
-  /** Absent: a store of one member, who talks to nobody. */
+  /** If undefined, the store has a single member and uses no network. */
   readonly cluster: ClusterOptions | undefined;
   readonly reads: "quorum" | "lease";
-  /** Carries out a call, because this member leads. */
+  /** Handles a request while this member is the leader. */
   readonly onCall: (publicKey: string, call: LeaderRequest) => Promise<PeerResponse>;
-  /** May this change of members be proposed, as the leader sees it now? Throws InvalidArgument. */
+  /** Validates a membership change on the leader before it is proposed. Throws a StoreError to reject it. */
   readonly checkChange: (command: Command) => void;
-  /** Something may have been applied. */
+  /** Called whenever entries may have been applied. */
   readonly onApplied: (leads: boolean) => void;
   readonly onFailure: ((error: Error) => void) | undefined;
 }
 
 type ForwardedProposals = Extract<PeerFrame, { readonly kind: "proposals" }>;
 
-/** What only the leader can answer. */
+/** The requests that only the leader can handle. */
 export type LeaderRequest = Exclude<PeerRequest, { readonly type: "hashState" | "opaque" }>;
 
-/** One tick of raft's clock. The leader speaks every 200 ms; who has heard nothing for 1.5 to 3 s stands for election. */
+/** The Raft tick. The leader sends heartbeats every 200 ms, and a follower campaigns after 1.5 to 3 s of silence. */
 const tickMs = 100;
-/** After so long without a tick the process was stopped, or the machine slept: whoever answered before that may be gone. */
+/**
+ * A gap this long between ticks means that the process or host was suspended, so earlier responses from peers are
+ * stale.
+ */
 const stalledMs = 5 * tickMs;
 const raftLimits = {
   electionTicks: 15,
@@ -69,34 +72,44 @@ const raftLimits = {
   maxAppliedEntries: 1000,
   maxAppliedBytes: 1024 * 1024,
 };
-/** How many applied entries stay in memory for members that lag, and how much data; who lacks more gets a snapshot. */
+/** The limits on applied entries retained in memory for lagging members. A member that lags further gets a snapshot. */
 const entriesForLaggards = 10_000;
 const bytesForLaggards = 64 * 1024 * 1024;
-/** What an entry takes in the log besides its data, at most. */
+/** The maximum size of an entry in the WAL, excluding its data. */
 export const entryOverhead = 32;
-/** So long a new leader may take to hear from all who are there. */
+/** How long a new leader may need to hear from every live member. */
 const heardOfAllMs = 500;
-/** A hand-over takes some milliseconds; what was lost on the way is said again after an election time-out. */
+/**
+ * The timeout for a leadership transfer. It normally takes milliseconds, but a lost message is resent only after an
+ * election timeout.
+ */
 const handOverMs = 5000;
-/** A proposal or a read that nobody could take is offered again every so many ticks. */
+/** The retry interval for reads that have had no response. */
 const askAgainTicks = 3;
-/** Between two turns of hashing the state for a comparison. */
+/** The pause between slices when hashing the state for a corruption check. */
 const hashPauseMs = 5;
-/** Far beyond what hashing the largest state takes. */
+/** Far longer than hashing the largest state takes. */
 const hashTimeoutMs = 10 * 60_000;
-/** A moment without room is not worth another leader: the log tries again twice a second. */
+/**
+ * How long the disk must be full before the leader steps down. A brief shortage may pass: the WAL retries every 500 ms.
+ */
 const fullForMs = 1000;
-/** Who takes the lead from a member without room may have none either, and give it back. */
+/**
+ * The minimum interval between transfers for a full disk, because the next leader may be full too and transfer back.
+ */
 const transferRetryMs = 30_000;
-/** Longer than any message is under way. */
+/** How long peers must address a different ID before this member rejoins. Longer than any message can be in flight. */
 const otherNumberTicks = 80;
-/** Without a leader for so long it is no mere change of leader, for which requests wait: a quorum is missing. */
+/**
+ * Requests wait during an election. After this long without a leader, quorum is assumed to be lost and they fail at
+ * once.
+ */
 const electionsEndMs = 5000;
 
 /**
- * The driver around consensus and state: one member of the store. A proposal goes: admission (is there room in the leader's log), raft,
- * log (one record and one fdatasync for all that came while the last one was under way), the others, commit, apply, answer.
- * DESIGN.md has the guarantees.
+ * One member of the store: drives Raft, the WAL and the state machine. A proposal passes through space admission, Raft,
+ * the WAL (with group commit), replication, commit and apply, and then the client gets its response. DESIGN.md lists
+ * the guarantees.
  */
 export class Replica {
   readonly clusterId: bigint;
@@ -109,20 +122,20 @@ export class Replica {
   readonly #proposals = new Proposals();
   readonly #forwarded = new ProposalDeduplicator();
   readonly #reads: Reads;
-  /** Only where leases count on it. */
+  /** Set only if lease reads are enabled. */
   readonly #time: TickMonitor | undefined;
   readonly #snapshots: SnapshotTransfer;
   readonly #versions: PeerVersions;
-  /** Names this run's proposals apart from those of other runs and members. */
+  /** Distinguishes this process's proposals from those of earlier processes and other members. */
   readonly #session: bigint;
   #nextNumber = 1;
-  /** Since the leader was last offered again what it may have missed. */
+  /** Whether a peer has reconnected since pending offers were last resent. */
   #hasReconnected = false;
   readonly #neighbours: PeerDiscovery;
-  /** The tick since which peers speak to another number than this member's, and never to its own. */
+  /** The tick since which peers have addressed this member only by a different ID. */
   #otherNumber: number | undefined;
   #isMarkingRejoin = false;
-  /** There was no room for the last entries that came: this member falls behind. */
+  /** Whether the last replicated entries were dropped for lack of space, so that this member is falling behind. */
   #isDiskFull = false;
   #hadSpaceMs: number;
   readonly #fullDisks: FullDisks;
@@ -138,7 +151,7 @@ export class Replica {
   readonly #ownSnapshots: Snapshotter;
   #wasLeader = false;
   #knownLeader: MemberId = noMember;
-  /** On the monotonic clock, while no leader is known. */
+  /** When the leader was lost, on the monotonic clock. */
   #leaderlessSinceMs: number;
   readonly #leadershipListeners = new Set<(term: number | undefined) => void>();
   #failure: StoreError | undefined;
@@ -183,7 +196,7 @@ export class Replica {
     this.raft = new Raft({
       id: this.memberId,
       conf,
-      // The founding snapshot stands for a term that no record of the log has.
+      // The initial snapshot has a term that is not recorded in the WAL.
       hardState: { ...hardState, term: Math.max(hardState.term, term) },
       snapshot: { index, term },
       entries: contents.entries,
@@ -244,7 +257,7 @@ export class Replica {
     });
   }
 
-  /** Begins to speak with the others, if there are any. `members`: what is known of them when the state does not say. */
+  /** Connects to the peers, if there are any. `members` is the member list to use until the state has caught up. */
   async start(members: readonly Member[]): Promise<void> {
     this.#neighbours.wereSaid(members);
     await this.#ownSnapshots.measurePrevious();
@@ -252,12 +265,12 @@ export class Replica {
     this.#pump();
   }
 
-  /** A store of one member listens to nobody. Rejects when the port is taken. */
+  /** Opens the peer network, which a single-member store does not need. Rejects if the port is in use. */
   openPeers(): Promise<void> {
     return this.#neighbours.open();
   }
 
-  /** The state is no older than what was acknowledged before the start. */
+  /** Called once the state includes everything acknowledged before startup. */
   caughtUp(): void {
     this.#neighbours.caughtUp();
   }
@@ -274,7 +287,7 @@ export class Replica {
     return this.stopped === undefined && this.raft.role === "leader";
   }
 
-  /** Log and snapshots. */
+  /** The size of the WAL and the snapshots. */
   get bytesOnDisk(): number {
     return this.wal.bytesOnDisk + this.#ownSnapshots.bytesOnDisk;
   }
@@ -288,10 +301,10 @@ export class Replica {
     if (stopped !== undefined) throw stopped;
   }
 
-  /** Who would only wait in vain is told so at once. Throws Unavailable; nothing was changed then. */
+  /** Throws Unavailable if there has been no leader for longer than an election takes, so that requests fail fast. */
   checkHasLeader(): void {
     this.checkAlive();
-    // One that has just been lost is known until `#noteLeader` has the time of that.
+    // `#leaderlessSinceMs` is stale until `#noteLeader` has seen the loss and cleared `#knownLeader`.
     if (this.raft.leader !== noMember || this.#knownLeader !== noMember || this.#isAlone) return;
     if (this.#options.clock.monotonicMs() - this.#leaderlessSinceMs >= electionsEndMs)
       throw new StoreError("Unavailable", this.noLeaderReason());
@@ -305,12 +318,14 @@ export class Replica {
     return `There has been no leader for ${roundedDuration(forMs)}, so writes and consistent reads fail: ${reached}`;
   }
 
-  /** What the others do is not to be seen here while there is no room for it. Throws Unavailable; nothing was changed then. */
+  /**
+   * Throws Unavailable if this follower has no space for new entries, because it could not apply the request's result.
+   */
   #checkSpace(): void {
     if (this.#isDiskFull && this.wal.isFull && this.raft.role !== "leader") throw this.#diskFullError();
   }
 
-  /** Who asks may do so by way of another member. */
+  /** Describes the full disk. It names the member, because the client may be connected to a different one. */
   #fullDisk(): string {
     const { directory } = this.#options;
     if (this.#isAlone) return `The disk of ${directory} is full`;
@@ -324,7 +339,7 @@ export class Replica {
     );
   }
 
-  /** By member: the directory there that wants room. */
+  /** The members with a full disk, each with the directory that needs space. */
   fullDisks(): ReadonlyMap<MemberId, string> {
     const { directory } = this.#options;
     return this.wal.isFull ? new Map([...this.#fullDisks.list(), [this.memberId, directory]]) : this.#fullDisks.list();
@@ -341,7 +356,7 @@ export class Replica {
     if (isNew) this.#rejectIfDiskFull();
   }
 
-  /** So many disks are full that nothing is committed any more. Throws Unavailable; nothing was changed then. */
+  /** Throws Unavailable if so many disks are full that nothing can commit. */
   #checkPeersSpace(): void {
     const full = this.#fullDisks.stopping(this.raft.conf);
     if (full.length === 0) return;
@@ -352,7 +367,7 @@ export class Replica {
     );
   }
 
-  /** What waits would wait in vain. */
+  /** Fails the pending proposals if full disks prevent them from committing. */
   #rejectIfDiskFull(): void {
     try {
       this.#checkPeersSpace();
@@ -362,7 +377,10 @@ export class Replica {
     }
   }
 
-  /** A leader without room refuses every write, though others may have room. */
+  /**
+   * Transfers leadership if the disk stays full, because a full leader rejects all writes even if the others have
+   * space.
+   */
   #stepDownIfDiskFull(nowMs: number): void {
     if (!this.wal.isFull) this.#hadSpaceMs = nowMs;
     if (this.raft.role !== "leader" || nowMs - this.#hadSpaceMs < fullForMs || nowMs < this.#mayTransferFromMs) return;
@@ -376,16 +394,19 @@ export class Replica {
     return voters.length === 1 && voters[0] === this.memberId && votersOutgoing.length + learners.length === 0;
   }
 
-  /** Calls back at once and at each change: the term while this member leads and has applied what came before. */
+  /**
+   * Calls `listener` immediately and on each change. It gets the term while this member is the leader and has applied
+   * all earlier entries.
+   */
   onLeadership(listener: (term: number | undefined) => void): () => void {
     this.#leadershipListeners.add(listener);
     listener(this.#wasLeader ? this.raft.term : undefined);
     return () => this.#leadershipListeners.delete(listener);
   }
 
-  // The way of a proposal
+  // Proposals
 
-  /** Resolves when the command is committed and applied here. Offers it again by itself as long as that is safe. */
+  /** Resolves when the command is committed and applied locally. Retries automatically while that is safe. */
   async propose(command: Command): Promise<Outcome> {
     this.checkHasLeader();
     this.#checkSpace();
@@ -409,12 +430,12 @@ export class Replica {
     return outcome;
   }
 
-  /** False: this member does not lead, or cannot take it now. Throws InvalidArgument for a change of members that must not be. */
+  /** Returns false if this member is not the leader or cannot append now. Throws for an invalid membership change. */
   #offerToRaft(data: Uint8Array, change: boolean): boolean {
     if (this.raft.role !== "leader") return false;
     this.#versions.check(data, this.state.members.list(), this.memberId);
     if (change) {
-      // It may be the first thing that is done after a stall.
+      // This may run after a stall, before the next tick has detected it.
       if (!this.#isAlone) this.#checkStall();
       this.#options.checkChange(decodeProposal(data).command);
     }
@@ -424,8 +445,8 @@ export class Replica {
   }
 
   /**
-   * What was on its way to the leader when their connection broke may have got lost: it takes each offer once. With the connection this member has lost
-   * sight of the leader, as a rule; so it waits until it hears of one.
+   * Resends pending offers after a reconnect, because they may have been lost. The leader ignores duplicates. A broken
+   * connection usually clears the known leader, so this waits until one is known again.
    */
   #offerAgain(): void {
     const { term, leader } = this.raft;
@@ -438,7 +459,7 @@ export class Replica {
     }
   }
 
-  /** Hands on what nobody has yet. */
+  /** Submits the queued proposals to Raft, or forwards them to the leader. */
   #submitProposals(): void {
     if (!this.#proposals.hasUnplaced) return;
     const waiting = this.#proposals.takeUnplaced();
@@ -475,8 +496,8 @@ export class Replica {
   }
 
   /**
-   * As the leader of `term`, or not at all. Who leads no more says nothing, for it may have taken them before: their member learns that from the
-   * first entry of a later term.
+   * Appends forwarded proposals if this member is still the leader of `term`. A former leader does not reply, because
+   * it may have appended them earlier. The sender learns the outcome from the first entry of a later term.
    */
   async #takeForwarded(from: MemberId, { term, session, proposals }: ForwardedProposals): Promise<void> {
     for (const { number, change, data } of proposals) {
@@ -491,7 +512,7 @@ export class Replica {
     this.planPump();
   }
 
-  /** Undefined: it is in the log. */
+  /** Returns undefined if the proposal was appended. */
   async #tryForwarded(term: number, change: boolean, data: Uint8Array): Promise<Rejection | undefined> {
     try {
       const cost = data.length + entryOverhead;
@@ -508,14 +529,17 @@ export class Replica {
     return this.raft.role === "leader" && this.raft.term === term && this.stopped === undefined;
   }
 
-  /** Resolves when the state is at least as new as everything acknowledged before the call (§6.4). Throws as `checkHasLeader` does. */
+  /**
+   * Resolves when the state includes everything acknowledged before the call (Raft thesis §6.4). Throws like
+   * `checkHasLeader`.
+   */
   readBarrier(): Promise<void> {
     this.checkHasLeader();
     this.#checkSpace();
     return this.awaitLeader();
   }
 
-  /** As `readBarrier`, for who has nothing better to do than to wait: refused only when the time of a request is over. */
+  /** Like `readBarrier`, but waits for the full request timeout instead of failing fast without a leader. */
   awaitLeader(): Promise<void> {
     const { stopped } = this;
     if (stopped !== undefined) return Promise.reject(stopped);
@@ -524,7 +548,7 @@ export class Replica {
     return barrier;
   }
 
-  // The pump
+  // The Ready loop
 
   planPump(): void {
     if (this.#pumpPlanned) return;
@@ -535,7 +559,7 @@ export class Replica {
     });
   }
 
-  /** Carries out what raft asks for, until it asks for nothing more. */
+  /** Handles Raft's Ready until no work remains. */
   #pump(): void {
     if (this.stopped !== undefined) return;
     if (this.raft.hasForgotten) {
@@ -551,7 +575,7 @@ export class Replica {
       this.#reads.flush(this.#ticks);
       while (this.#standAlone() || this.raft.hasReady(this.#applyLater === undefined)) {
         this.#handle(this.raft.ready(this.#applyLater === undefined));
-        // Who has much to catch up with gives everything else its turn in between.
+        // Yield to the event loop between batches when there is a large backlog to apply.
         if (this.raft.canApply)
           this.#applyLater ??= this.#options.clock.schedule(0, () => {
             this.#applyLater = undefined;
@@ -567,8 +591,8 @@ export class Replica {
   }
 
   /**
-   * A lone voter need not wait for its time, and must not, for nobody ticks for it: it stands as soon as it has applied what its log says of the
-   * members. True: it does so now.
+   * Makes a sole voter campaign as soon as it has applied its membership changes, because it has no ticker to trigger
+   * an election. Returns whether a campaign started.
    */
   #standAlone(): boolean {
     return this.#isAlone && this.raft.role === "follower" && this.raft.campaign();
@@ -579,7 +603,7 @@ export class Replica {
     for (const entry of ready.committedEntries) this.#apply(entry);
     const last = ready.committedEntries[ready.committedEntries.length - 1];
     if (last !== undefined) {
-      // Beyond the size of the state it is less to send that.
+      // Beyond about the size of the state, a snapshot is cheaper to send than the entries.
       const bytes = Math.min(bytesForLaggards, 2 * Math.max(this.#options.snapshotBytes, this.#ownSnapshots.lastBytes));
       if (this.#isAlone) this.raft.log.keepAtMost(0, 0);
       else this.raft.log.keepAtMost(entriesForLaggards, bytes);
@@ -626,7 +650,7 @@ export class Replica {
     this.#admission.wake();
   }
 
-  /** A peer's snapshot takes the place of state and log: the file first, then a log that begins anew after it. */
+  /** Replaces the state and log with a peer's snapshot: installs the file, then restarts the log after it. */
   async #install(ready: Ready): Promise<void> {
     const { snapshot, hardState } = ready;
     if (snapshot === undefined || hardState === undefined) throw new Error("A snapshot must come with a hard state");
@@ -662,7 +686,7 @@ export class Replica {
   // Peers
 
   #send(message: Message): void {
-    // What was being written may be a vote.
+    // A member that lost data must stay silent. Even a write that was in flight could release a vote.
     if (this.raft.hasForgotten) return;
     if (message.type === "installSnapshot") this.#snapshots.offer(message);
     else if (this.peers?.send(message) !== true) this.raft.reportUnreachable(message.to);
@@ -674,17 +698,17 @@ export class Replica {
       this.#otherNumber ??= this.#ticks;
       return;
     }
-    // An answer goes to whoever asked, also to one that is none of them any more.
+    // A response does not show that this ID is current, because peers also respond to former members.
     if (!message.type.endsWith("Response")) this.#otherNumber = undefined;
     if (message.type === "appendEntries") {
       let cost = 0;
       for (const { data } of message.entries) cost += data.length + entryOverhead;
-      // Without room for them they are as good as lost on the way: the leader sends them again.
+      // Drop entries for which there is no space. The leader resends them, as it does after packet loss.
       if (cost > 0) {
         const wasDiskFull = this.#isDiskFull;
         this.#isDiskFull = this.#admission.isFullFor(cost);
         if (this.#isDiskFull && !wasDiskFull) {
-          // They would wait for what does not come.
+          // Pending requests would wait for entries that this member cannot store.
           this.#reads.rejectAll(this.#diskFullError());
           this.#proposals.rejectAll(this.#diskFullError());
         }
@@ -692,7 +716,8 @@ export class Replica {
       }
     }
     if (message.type === "installSnapshot" || message.type === "propose") return;
-    // Who knows of no members has no vote yet; or its disk is of the time when it joined, and it has voted since.
+    // A member with no configuration must not vote. It has just joined, or its disk was rolled back to that point and
+    // it may have voted since.
     const isVote = message.type === "requestVote" || message.type === "requestPreVote";
     if (isVote && this.raft.conf.voters.length === 0) return;
     this.#checkTime();
@@ -736,7 +761,9 @@ export class Replica {
     return this.#options.onCall(publicKey, call);
   }
 
-  /** Of this member, which may be a bit behind; slowly, for nobody waits for it. */
+  /**
+   * Hashes this member's state, after waiting for it to reach the revision. Throttled, because no client is waiting.
+   */
   async hashState(point: StatePoint): Promise<StateHash> {
     const deadlineMs = this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
     while (this.state.mvcc.revision < point.revision && this.#options.clock.monotonicMs() < deadlineMs) {
@@ -746,7 +773,7 @@ export class Replica {
     return this.state.hashAt(point, hashPauseMs);
   }
 
-  /** Another member's. */
+  /** Requests another member's state hash. */
   async askForHash(member: MemberId, { revision, compactRevision }: StatePoint): Promise<StateHash> {
     const call = { type: "hashState", revision, compactRevision } as const;
     const answer = await this.peers?.call(member, call, hashTimeoutMs);
@@ -756,7 +783,10 @@ export class Replica {
     return answer;
   }
 
-  /** Asks the leader, which may be this member, until one answers or the time is over. */
+  /**
+   * Sends a request to the leader, which may be this member. Retries until there is a response or the request times
+   * out.
+   */
   async callLeader(call: LeaderRequest): Promise<PeerResponse> {
     this.checkHasLeader();
     const { clock, requestTimeoutMs } = this.#options;
@@ -785,7 +815,10 @@ export class Replica {
     return this.peers.call(leader, call, timeoutMs);
   }
 
-  /** Resolves when `to` leads; rejects with InvalidArgument when it cannot, with Unavailable when that does not come about. */
+  /**
+   * Resolves when `to` is the leader. Rejects with InvalidArgument if it is unresponsive or lags, and with Unavailable
+   * on a timeout.
+   */
   async transferLeadership(to: MemberId): Promise<void> {
     const { clock } = this.#options;
     const beganMs = clock.monotonicMs();
@@ -793,7 +826,7 @@ export class Replica {
       this.checkAlive();
       const tookMs = clock.monotonicMs() - beganMs;
       if (this.raft.role === "leader") {
-        // While the lead is being handed over nothing is written: only who can take it is worth that.
+        // Writes pause during a transfer, so start one only if the target is ready.
         if (this.raft.answers(to) && this.raft.progressOf(to)?.inSync) this.raft.transferLeadership(to);
         else if (tookMs >= heardOfAllMs)
           throw new StoreError(
@@ -809,8 +842,9 @@ export class Replica {
   }
 
   /**
-   * This member's data is no part of the cluster any more: the others speak to another number, and have for long, or it has forgotten what it promised
-   * under its own. The next start asks for a place; whom to ask is noted first, for the disk may know those of long ago.
+   * Stops this member because its ID is no longer valid: its peers address another ID, or its disk has lost
+   * acknowledged data. The next start requests a new ID. The member list is saved first, because the one on disk may be
+   * outdated.
    */
   #stopAndRejoin(why: string): void {
     this.#otherNumber = undefined;
@@ -854,7 +888,7 @@ export class Replica {
 
   // Time
 
-  /** A store of one member has no use for a clock: it neither speaks nor stands for election. */
+  /** Runs the ticker. A single-member store needs none, because it has no heartbeats or election timeouts. */
   #keepTime(): void {
     if (this.#ticker !== undefined || this.peers === undefined || this.#isAlone || this.stopped !== undefined) return;
     this.#ticker = this.#options.clock.schedule(tickMs, () => {
@@ -865,12 +899,12 @@ export class Replica {
     });
   }
 
-  /** Before raft may answer a read: a lease is of no use to who has slept over it (§6.4.1). */
+  /** Drops the leader lease if ticks have fallen behind real time. Must run before Raft can serve a read (§6.4.1). */
   #checkTime(): void {
     if (this.#time?.slipped() === true) this.raft.forgetLease();
   }
 
-  /** The monotonic clock does not count sleep, the wall clock does. */
+  /** Checks both clocks, because the monotonic clock stops while the host is suspended. */
   #checkStall(): void {
     const { clock } = this.#options;
     const passedMs = Math.max(clock.monotonicMs() - this.#tickedMs, clock.now() - this.#tickedWallMs);
@@ -909,7 +943,7 @@ export class Replica {
       return;
     }
     this.#reads.leaderFound(this.#ticks);
-    // What nobody could take can be taken now.
+    // Queued requests can now be submitted.
     if (this.#proposals.hasUnplaced || this.#reads.waiting) this.planPump();
   }
 
@@ -922,14 +956,14 @@ export class Replica {
     for (const listener of this.#leadershipListeners) listener(leads ? this.raft.term : undefined);
   }
 
-  // Housekeeping: only ever in the wake of a write
+  // Housekeeping, triggered only by writes
 
   #maintain(): void {
     this.#options.onApplied(this.#wasLeader);
     this.#ownSnapshots.maintain();
   }
 
-  // The end
+  // Shutdown
 
   async close(): Promise<void> {
     if (this.#closed) return;

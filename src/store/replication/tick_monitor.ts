@@ -1,11 +1,11 @@
 import type { Clock } from "../../env/clock.ts";
 
 /**
- * Whether raft's ticks have kept up with time, which leases are counted in (raft/DESIGN.md). They have not when the process was stopped,
- * or its event loop held up; when the machine was suspended, which the monotonic clock does not count and the wall clock does; and
- * when a clock was set back.
+ * Detects when Raft's ticks, in which leader leases are measured (raft/DESIGN.md), fall out of step with real time.
+ * That happens if the process is stopped, the event loop is blocked, the host is suspended (which only the wall clock
+ * shows), or a clock is set back.
  *
- * Between two moments with `n` ticks between them no more than `n + 2` ticks' time has passed, as long as `slipped` says no at the second.
+ * Guarantee: if `slipped` returns false, an interval of `n` ticks that ends now lasted at most `n + 2` tick periods.
  */
 export class TickMonitor {
   readonly #clock: Clock;
@@ -27,15 +27,18 @@ export class TickMonitor {
     this.#lastTickMs = this.#clock.monotonicMs();
   }
 
-  /** Asked before anything is believed of the time. True: time has passed that was not ticked; from now on it is counted anew. */
+  /**
+   * Call this before relying on a lease. Returns true if ticks and time have diverged, and then restarts the
+   * measurement.
+   */
   slipped(): boolean {
     const nowMs = this.#clock.monotonicMs();
     const elapsedMs = nowMs - this.#sinceMs;
-    // One tick's time is always on its way.
+    // Up to one tick period of this is normal: it is the current, unfinished tick.
     const lateMs = elapsedMs - this.#ticks * this.#tickMs;
     const jumpedMs = this.#clock.now() - this.#sinceWallMs - elapsedMs;
     if (lateMs > -this.#tickMs / 10 && lateMs <= 2 * this.#tickMs && Math.abs(jumpedMs) <= this.#tickMs) return false;
-    // Never as if less of the present tick had passed than has: what is sent now must not count as sent later.
+    // Restart from the beginning of the current tick, so that a message sent now is never treated as sent later.
     const sinceTickMs = Math.min(this.#tickMs, Math.max(0, nowMs - this.#lastTickMs));
     this.#ticks = 0;
     this.#sinceMs = nowMs - sinceTickMs;

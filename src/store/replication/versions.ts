@@ -5,18 +5,19 @@ import { StoreError } from "../store.ts";
 import { type CommandKind, commandSince, commandsVersion, kindOfProposal } from "./command.ts";
 import type { PeerFrame } from "./peer_message.ts";
 
-/** Which kinds of entries a program understands: those of its own version and of all before. */
+/** The entry kinds that a release supports: those of its own version and all earlier ones. */
 export interface EntryVersions {
   readonly version: number;
-  /** The first version that understands this kind. */
+  /** The first version that supports this kind. */
   since(kind: CommandKind): number;
 }
 
 export const ownVersions: EntryVersions = { version: commandsVersion, since: (kind) => commandSince[kind] };
 
 /**
- * What the other members' programs understand, as they have said since this one started: so servers can be updated one after the other.
- * A member that is away may come back as it was; a kind of entry that is newer waits for it.
+ * Tracks the versions that peers have reported since this member started, which allows rolling upgrades. A newer entry
+ * kind is not proposed until every data member has reported support, because an offline member may still run an old
+ * release.
  */
 export class PeerVersions {
   readonly #own: EntryVersions;
@@ -28,7 +29,7 @@ export class PeerVersions {
     this.#send = send;
   }
 
-  /** There is a connection to a member, who may have been updated meanwhile. */
+  /** Requests the version of a peer that has connected, because it may have been upgraded. */
   found(id: MemberId): void {
     this.#known.delete(id);
     this.#say(id, true);
@@ -43,7 +44,7 @@ export class PeerVersions {
     this.#send(to, { kind: "version", version: this.#own.version, asks });
   }
 
-  /** As the leader, before a proposal is appended. Throws Unavailable when a member with data would not understand it. */
+  /** Called on the leader before it appends a proposal. Throws Unavailable if a data member may not support it. */
   check(proposal: Uint8Array, members: readonly Member[], self: MemberId): void {
     let kind: CommandKind;
     try {
@@ -55,7 +56,7 @@ export class PeerVersions {
     if (since <= 1) return;
     for (const { id, name, role } of members) {
       if (id === self || role === "witness" || (this.#known.get(id) ?? 0) >= since) continue;
-      // Its word may have got lost.
+      // Ask again, in case the member's report was lost.
       this.#say(id, true);
       throw new StoreError(
         "Unavailable",

@@ -10,23 +10,25 @@ import { corruptionAdvice } from "../recovery/corruption_advice.ts";
 import { StoreError } from "../store.ts";
 
 /*
+ * The snapshot file format:
+ *
  *   0   8 x  "WHERRYSN"
  *   8   u32  format version
- *   12  u64  whose file it is; 0: nobody's, a backup
+ *   12  u64  member ID, or 0 in a backup
  *   20  u32  CRC-32 of bytes 0 to 20
- *   24  frames: u32 length, u32 CRC-32 of the length's bytes and the payload seeded with the frame's number, payload
+ *   24  frames: u32 length, u32 CRC-32 of the length and payload (seeded with the frame number), payload
  *
- * The first frame is the state but for the keys; then the versions, key by key, each key's oldest first; the last frame is the
- * number of versions and the SHA-256 of all frames before it. The file ends with the last frame.
+ * The first frame holds all state except the keys. The next frames hold the versions, sorted by key and then oldest
+ * first. The last frame holds the number of versions and the SHA-256 of all earlier frames, and ends the file.
  *
- * The frames are a function of the replicated state: members that make a snapshot at the same index make the same frames, so that
- * half a snapshot from one can be completed by another.
+ * The frames depend only on the replicated state, so snapshots of different members at the same index have identical
+ * frames.
  */
 export interface SnapshotState {
   readonly clusterId: bigint;
-  /** Whose file it is; 0n: a backup. */
+  /** The member that wrote the file, or 0n in a backup. */
   readonly memberId: bigint;
-  /** The last entry that is part of it. */
+  /** The last log entry that the snapshot includes. */
   readonly index: number;
   readonly term: number;
   readonly conf: ConfState;
@@ -37,18 +39,18 @@ export interface SnapshotState {
   readonly alarms: readonly Alarm[];
 }
 
-/** A snapshot that was read and checked. */
+/** A snapshot that has been read and verified. */
 export interface LoadedSnapshot {
   readonly state: SnapshotState;
-  /** Key by key, each key's oldest first. */
+  /** Sorted by key, then oldest first. */
   readonly versions: readonly Version[];
   /** Size of the file. */
   readonly bytes: number;
-  /** SHA-256 of the frames, hex: what names the content. Empty for version 1, which had none. */
+  /** The hex SHA-256 of the frames, which identifies the content. Empty for format version 1. */
   readonly digest: string;
 }
 
-/** Version 2: members, witnesses, alarms, a checked header, the digest. Version 1 is still read. */
+/** Version 2 added members, witnesses, alarms, the header checksum and the digest. Version 1 is still readable. */
 const formatVersion = 2;
 const oldestFormatVersion = 1;
 const magic = new Uint8Array([0x57, 0x48, 0x45, 0x52, 0x52, 0x59, 0x53, 0x4e]);
@@ -56,7 +58,7 @@ export const snapshotHeaderBytes = 24;
 const oldHeaderBytes = 12;
 const frameHeaderBytes = 8;
 const frameBytes = 128 * 1024;
-/** A frame is over `frameBytes` by one value at most; a longer one is damage, and must not fill the memory. */
+/** A frame exceeds `frameBytes` by at most one value. A larger length is corrupt and must not exhaust memory. */
 const maxFrameBytes = 16 * 1024 * 1024;
 const digestBytes = 32;
 
@@ -70,8 +72,8 @@ export function encodeSnapshotHeader(memberId: bigint): Uint8Array {
 }
 
 /**
- * The bytes of a snapshot, piece by piece, each about 128 KiB, so that whoever sends or writes them can give way in between.
- * `heads` are the keys' newest versions, in the order of keys.
+ * Encodes a snapshot in chunks of about 128 KiB, so that the consumer can yield between them. `heads` holds each key's
+ * newest version, in key order.
  */
 export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>): Generator<Uint8Array, void> {
   yield encodeSnapshotHeader(state.memberId);
@@ -100,7 +102,7 @@ export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>):
     for (const version of chainOf(head, state.revision, state.compactRevision)) {
       writeVersion(writer, version, first);
       count++;
-      // A frame begins with a key in full, so that each stands for itself.
+      // Each frame starts with a full key, so that it can be decoded independently.
       first = writer.length >= frameBytes;
       if (!first) continue;
       yield end();
@@ -115,21 +117,21 @@ export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>):
 }
 
 /**
- * Reads a snapshot as its bytes come, holding no more of them than a frame. Damage throws Corrupt with `path` and the byte.
- * `versions: "check"` keeps none of the versions: to see how far a file is whole.
+ * Decodes a snapshot incrementally, buffering about one frame. Corrupt input throws Corrupt with `path` and the offset.
+ * With `versions: "check"`, it only verifies the file and discards the versions.
  */
 export class SnapshotDecoder {
   readonly #path: string;
   readonly #keep: boolean;
   readonly #hash: Hash = createHash("sha256");
-  /** What has come and is not a whole frame yet. */
+  /** The bytes of an incomplete frame. */
   #rest: Uint8Array = new Uint8Array(0);
-  /** Where `#rest` begins. */
+  /** The file offset of `#rest`. */
   #offset = 0;
   #version = 0;
   #memberId = 0n;
   #frames = 0;
-  /** The last whole frame, undecided: the file's end would make it the trailer. */
+  /** The last complete frame. It is not decoded yet, because it is the trailer if the file ends here. */
   #last: Uint8Array | undefined;
   #state: SnapshotState | undefined;
   #count = 0;
@@ -140,12 +142,12 @@ export class SnapshotDecoder {
     this.#keep = options.versions === "keep";
   }
 
-  /** Up to here every frame is whole. */
+  /** The offset up to which all frames are intact. */
   get wholeBytes(): number {
     return this.#offset;
   }
 
-  /** What the first frame says; undefined: it has not come. */
+  /** The contents of the first frame, or undefined until it has been decoded. */
   get state(): SnapshotState | undefined {
     return this.#state;
   }
@@ -176,7 +178,7 @@ export class SnapshotDecoder {
       at += frame.length;
       this.#offset += frame.length;
     }
-    // A copy, so that a caller may use its buffer again.
+    // Copy, so that the caller can reuse its buffer.
     this.#rest = data.slice(at);
     this.#last = this.#last?.slice();
   }
@@ -203,7 +205,7 @@ export class SnapshotDecoder {
     return length;
   }
 
-  /** A frame that is not the last one. */
+  /** Decodes a frame other than the trailer. */
   #take(frame: Uint8Array): void {
     this.#hash.update(frame);
     const reader = new ByteReader(frame, frameHeaderBytes);
@@ -218,7 +220,7 @@ export class SnapshotDecoder {
     }
   }
 
-  /** All bytes have come. Throws Corrupt unless they are a whole snapshot. */
+  /** Call this at the end of the input. Throws Corrupt unless the snapshot is complete. */
   finish(): LoadedSnapshot {
     const frame = this.#last;
     const state = this.#state;

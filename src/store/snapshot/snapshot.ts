@@ -11,14 +11,14 @@ export function snapshotPath(directory: string): string {
   return `${directory}/snapshot`;
 }
 
-/** The one before, for the case that the newest one rots: the log is kept from here on. */
+/** The previous snapshot. It and the log after it are kept in case the newest snapshot becomes corrupt. */
 export function previousSnapshotPath(directory: string): string {
   return `${directory}/snapshot.previous`;
 }
 
 /**
- * Puts a new snapshot in the place of the one there is, which becomes the previous one; `heads` are the keys' newest versions, in
- * order. Returns its size.
+ * Writes a new snapshot, keeps the current one as the previous snapshot, and returns the size. `heads` holds each key's
+ * newest version, in key order.
  */
 export async function writeSnapshot(
   disk: Disk,
@@ -43,14 +43,14 @@ export async function writeSnapshot(
     throw error;
   }
   await file.close();
-  // Between the two the previous one is the newest: readSnapshot knows.
+  // A crash between the two renames leaves only the previous snapshot, which readSnapshot handles.
   if (await disk.exists(path)) await disk.rename(path, previousSnapshotPath(directory));
   await disk.rename(temporary, path);
   await disk.syncDirectory(directory);
   return offset;
 }
 
-/** Of the snapshot before the newest; 0: there is none. */
+/** The size of the previous snapshot, or 0 if there is none. */
 export async function previousSnapshotBytes(disk: Disk, directory: string): Promise<number> {
   const path = previousSnapshotPath(directory);
   if (!(await disk.exists(path))) return 0;
@@ -62,7 +62,7 @@ export async function previousSnapshotBytes(disk: Disk, directory: string): Prom
   }
 }
 
-/** The same bytes as a stream, for a backup. The state is frozen when the first are asked for, until the last or the end of the loop. */
+/** Streams a snapshot, for a backup. The state is frozen from the first read until the iteration ends. */
 export async function* streamSnapshot(
   freeze: () => { readonly state: SnapshotState; heads(): Iterable<Version>; release(): void },
 ): AsyncGenerator<Uint8Array, void> {
@@ -74,20 +74,23 @@ export async function* streamSnapshot(
   }
 }
 
-/** The newest one. undefined: there is none. Throws Corrupt, with file and offset, when a byte of it is wrong. */
+/**
+ * Reads the newest snapshot, or returns undefined if there is none. Throws Corrupt with the file and offset if it is
+ * damaged.
+ */
 export async function readSnapshot(disk: Disk, directory: string): Promise<LoadedSnapshot | undefined> {
   const path = snapshotPath(directory);
   const newest = await readSnapshotFile(disk, path);
   if (newest !== undefined) return newest;
   const previous = await readSnapshotFile(disk, previousSnapshotPath(directory));
   if (previous === undefined) return undefined;
-  // The power went when a new one was being put in place: the log has all that came after this one.
+  // A crash interrupted `writeSnapshot` between its renames. The log still has everything after the previous snapshot.
   await disk.rename(previousSnapshotPath(directory), path);
   await disk.syncDirectory(directory);
   return previous;
 }
 
-/** As `readSnapshot`, of any file. `versions: "check"` reads all of it and keeps no versions. */
+/** Reads the snapshot at `path`, if it exists. With `versions: "check"`, it only verifies the file. */
 export async function readSnapshotFile(
   disk: Disk,
   path: string,

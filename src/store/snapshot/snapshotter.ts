@@ -6,11 +6,13 @@ import type { StateMachine } from "../mvcc/state_machine.ts";
 import type { Wal } from "../wal/wal.ts";
 import { type LoadedSnapshot, previousSnapshotBytes, writeSnapshot } from "./snapshot.ts";
 
-/** The log grows by the size of the last snapshot, and by twice as much again up to this, before the next one is made. */
+/**
+ * A snapshot is due when the log has grown by the last snapshot's size plus twice that size. This caps the second term.
+ */
 const mayGrowBeyondSnapshot = 64 * 1024 * 1024;
-/** A state that is so many times smaller than it was makes a new snapshot worth its writing. */
+/** A new snapshot is worth writing once the state has shrunk by this factor. */
 const muchSmaller = 4;
-/** A snapshot that was only to save room and could not be made is not tried again before. */
+/** After a failed snapshot, one that would only free disk space is not attempted for this long. */
 const shrinkAgainMs = 60_000;
 
 export interface SnapshotterOptions {
@@ -18,33 +20,35 @@ export interface SnapshotterOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly directory: string;
-  /** The least that the log grows by between two. */
+  /** The minimum growth of the log between two snapshots. */
   readonly snapshotBytes: number;
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly state: StateMachine;
   readonly wal: Wal;
   readonly raft: Raft;
-  /** There is a new one. */
+  /** Called after a snapshot has been written. */
   readonly made: () => void;
 }
 
-/** When a member writes its state to a snapshot, so that the log behind it may go: only ever in the wake of a write. */
+/**
+ * Decides when to write a snapshot, so that older log segments can be deleted. Snapshots are triggered only by writes.
+ */
 export class Snapshotter {
   readonly #options: SnapshotterOptions;
-  /** Of the log since the last one. */
+  /** The log's growth since the last snapshot. */
   #logBytes: number;
   #lastBytes: number;
   #previousBytes = 0;
-  /** What the state took when the last one was made. */
+  /** The size of the state at the last snapshot. */
   #stateBytes: number;
   #mayShrinkFromMs = 0;
   #lastIndex: number;
   #inProgress: Promise<void> | undefined;
-  /** A peer's snapshot takes the place of this member's. */
+  /** True while a peer's snapshot is being installed. */
   #isInstalling = false;
 
-  /** `logBytes`: of the log after `last`. */
+  /** `logBytes` is the size of the log after the snapshot `last`. */
   constructor(options: SnapshotterOptions, last: LoadedSnapshot, logBytes: number) {
     this.#options = options;
     this.#logBytes = logBytes;
@@ -61,7 +65,7 @@ export class Snapshotter {
     return this.#lastBytes + this.#previousBytes;
   }
 
-  /** Of the last one. */
+  /** The size of the last snapshot. */
   get lastBytes(): number {
     return this.#lastBytes;
   }
@@ -70,18 +74,24 @@ export class Snapshotter {
     this.#logBytes += bytes;
   }
 
-  /** Makes one if it is time for that. */
+  /** Starts a snapshot if one is due. */
   maintain(): void {
-    // The log may begin later than the last snapshot ends, and somebody lacks what is between.
+    // Raft wants a snapshot if a follower needs entries that are in neither the in-memory log nor the last snapshot.
     if (this.#logBytes >= this.#threshold || this.#options.raft.snapshotWanted || this.#hasShrunk) this.begin();
   }
 
-  /** Not while a peer's is being put in its place: the older state would come after it, and the log not follow on that. */
+  /**
+   * Starts a snapshot, unless a peer's is being installed: the older state would overwrite it and leave a gap before
+   * the log.
+   */
   begin(): void {
     if (!this.#isInstalling) this.#inProgress ??= this.#make();
   }
 
-  /** Puts a peer's in the place of the last one; `install` resolves with it, or with nothing when the store has ended meanwhile. */
+  /**
+   * Replaces the last snapshot with a peer's. `install` resolves to that snapshot, or to undefined if the store has
+   * stopped.
+   */
   async replace(install: () => Promise<LoadedSnapshot | undefined>): Promise<void> {
     this.#isInstalling = true;
     try {
@@ -98,20 +108,20 @@ export class Snapshotter {
     }
   }
 
-  /** What is being written has ended. */
+  /** Resolves when no snapshot is being written. */
   async settled(): Promise<void> {
     await this.#inProgress;
   }
 
-  /** Three times the last snapshot's size while that is small: each snapshot is written for three times its size of log. */
+  /** The log growth that triggers a snapshot: three times the last snapshot's size, or less for large snapshots. */
   get #threshold(): number {
     const last = this.#lastBytes;
     return Math.max(this.#options.snapshotBytes, last + Math.min(2 * last, mayGrowBeyondSnapshot));
   }
 
   /**
-   * Most of what the last snapshot holds was deleted since, and compacted: a small one gives the disk its room back, and one more that of the
-   * snapshot before, which is always kept.
+   * Whether most of the data in a retained snapshot has been deleted and compacted. It takes two new snapshots to free
+   * the disk space, because the previous one is always kept.
    */
   get #hasShrunk(): boolean {
     const { clock, snapshotBytes, state } = this.#options;
@@ -137,10 +147,10 @@ export class Snapshotter {
       this.#previousBytes = this.#lastBytes;
       this.#lastBytes = bytes;
       this.#lastIndex = state.index;
-      // The snapshot before is kept too, and what came after it: should the new one rot, nothing is lost.
+      // Keep the log since the previous snapshot, so that nothing is lost if the new one becomes corrupt.
       await wal.release(before);
     } catch (error) {
-      // The old one is still there, and the log is complete: it is tried again when the log has grown a bit more.
+      // The old snapshot and the log are intact. Retry when the log has grown further.
       this.#logBytes += Math.floor(logBytes / 2);
       this.#stateBytes = bytesBefore;
       this.#mayShrinkFromMs = clock.monotonicMs() + shrinkAgainMs;

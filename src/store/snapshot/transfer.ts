@@ -13,14 +13,14 @@ type Progress = Extract<PeerFrame, { readonly kind: "snapshotProgress" }>;
 export interface SnapshotTransferOptions {
   readonly disk: Disk;
   readonly log: Log;
-  /** Where `snapshot` is. */
+  /** The directory that contains `snapshot`. */
   readonly directory: string;
   readonly send: (to: MemberId, frame: PeerFrame) => boolean;
-  /** A snapshot that was offered has arrived whole, or was given up. */
+  /** Called when an outgoing transfer has completed or failed. */
   readonly sent: (to: MemberId, delivered: boolean) => void;
-  /** This member's own snapshot was refused, and is damaged: a new one is needed. */
+  /** Called when this member's own snapshot turns out to be corrupt, so that a new one is written. */
   readonly rotten: () => void;
-  /** A peer's snapshot is here, durable and whole: this is raft's message for it. */
+  /** Called with the Raft message for a peer's snapshot once that snapshot is durable and verified. */
   readonly received: (message: Install) => void;
 }
 
@@ -28,11 +28,11 @@ interface Outgoing {
   readonly message: Install;
   readonly file: DiskFile;
   readonly length: number;
-  /** All before is on its way. */
+  /** The offset of the next chunk to send. */
   next: number;
-  /** Since the receiver was last heard of. */
+  /** Ticks since the receiver's last message. */
   silentTicks: number;
-  /** Where the receiver begins now, its next word says. */
+  /** Whether the offer was resent, so that the receiver's next message sets the offset. */
   offeredAgain: boolean;
 }
 
@@ -42,31 +42,32 @@ interface Incoming {
   readonly length: number;
   readonly path: string;
   readonly file: DiskFile;
-  /** All before is written. */
+  /** The number of bytes written. */
   offset: number;
 }
 
-/** Small, so that what raft has to say need not wait long behind it. */
+/** Chunks are small so that they do not delay Raft messages on the same connection. */
 const chunkBytes = 128 * 1024;
-/** How far the sender is ahead of the receiver. */
+/** The maximum number of unacknowledged bytes. */
 const windowBytes = 4 * chunkBytes;
 const resendTicks = 50;
 const incomingPrefix = "incoming-";
 
 /**
- * Snapshots between members (§5): offered, fetched in checksummed chunks in the receiver's time, read back whole before raft hears
- * of it. A transfer that was cut off goes on where it was, also after a restart: what is there says whose it is by its name, and a file
- * that does not prove right in the end is fetched anew.
+ * Transfers snapshots between members (Raft thesis §5). The sender offers a snapshot, and the receiver fetches it in
+ * checksummed chunks at its own pace and verifies the file before passing it to Raft. An interrupted transfer resumes,
+ * even after a restart, because the partial file's name identifies the snapshot. A file that fails verification is
+ * fetched again.
  */
 export class SnapshotTransfer {
   readonly #options: SnapshotTransferOptions;
   readonly #outgoing = new Map<MemberId, Outgoing>();
   #incoming: Incoming | undefined;
-  /** The whole one that raft was told of. */
+  /** The verified snapshot that was passed to Raft. */
   #arrived: { readonly path: string; readonly index: number; readonly loaded: LoadedSnapshot } | undefined;
-  /** One frame after the other: they write to a file. */
+  /** Serializes the handling of frames, because it involves file I/O. */
   #work: Promise<void> = Promise.resolve();
-  /** What failed last, until something has gone well: an evil that stays is told once. */
+  /** The last failure, so that a persistent failure is logged as a warning only once. */
   #loggedFailure = "";
   #closed = false;
 
@@ -74,7 +75,7 @@ export class SnapshotTransfer {
     this.#options = options;
   }
 
-  /** Sends this member's own snapshot, which `message` stands for. */
+  /** Starts sending this member's snapshot for an `installSnapshot` message. */
   offer(message: Install): void {
     void this.#inTurn(async () => {
       const { to } = message;
@@ -97,7 +98,7 @@ export class SnapshotTransfer {
     });
   }
 
-  /** Whatever goes wrong here (a full disk), the sender hears of it, and offers again. */
+  /** Handles an offer or a chunk. Any failure, such as a full disk, is reported to the sender, which offers again. */
   async #take(from: MemberId, self: MemberId, frame: Offer | Chunk): Promise<void> {
     try {
       if (frame.kind === "snapshotOffer") await this.#offered(from, self, frame);
@@ -109,11 +110,11 @@ export class SnapshotTransfer {
     }
   }
 
-  /** Time passes: what has not gone on for long is given up, for a frame may have got lost. */
+  /** Times out stalled transfers, because a frame may have been lost. */
   tick(): void {
     for (const [to, outgoing] of this.#outgoing) {
       if (++outgoing.silentTicks % resendTicks !== 0) continue;
-      // Once all was sent the other side reads it back, which takes its time; unless its word got lost, and then it says it again.
+      // The receiver needs time to verify a complete file. Repeat the offer meanwhile, in case its reply was lost.
       const mayWait = outgoing.next === outgoing.length && outgoing.silentTicks < 10 * resendTicks;
       if (mayWait && this.#sendOffer(outgoing.message, outgoing.length)) outgoing.offeredAgain = true;
       else void this.#inTurn(() => this.#failed(to));
@@ -135,7 +136,7 @@ export class SnapshotTransfer {
     return this.#work;
   }
 
-  /** The connection to a member has gone: what was on its way to it is offered again later. */
+  /** Fails the transfer to a disconnected member. Raft offers the snapshot again later. */
   lost(id: MemberId): void {
     if (this.#outgoing.has(id)) void this.#inTurn(() => this.#failed(id));
   }
@@ -152,7 +153,8 @@ export class SnapshotTransfer {
       this.#options.sent(from, state === "done");
       return;
     }
-    // The first word says where to begin; later the chunks on their way are those that it wants.
+    // The first reply to an offer sets the start offset. Later replies only acknowledge chunks, so do not rewind for
+    // them.
     outgoing.next = outgoing.offeredAgain ? offset : Math.max(offset, outgoing.next);
     outgoing.offeredAgain = false;
     while (outgoing.next < outgoing.length && outgoing.next - offset < windowBytes) {
@@ -164,7 +166,7 @@ export class SnapshotTransfer {
     }
   }
 
-  /** Sent again and again, what has rotted here would be refused for ever. */
+  /** Verifies the local snapshot after a rejection, because a corrupt file would be resent and rejected forever. */
   async #checkOwn(): Promise<void> {
     const { disk, directory, log, rotten } = this.#options;
     try {
@@ -229,7 +231,7 @@ export class SnapshotTransfer {
     try {
       await file.sync();
     } catch (error) {
-      // What is not on the disk counts as written from now on: a second sync would prove nothing.
+      // After a failed fsync, the kernel marks the pages clean, so a retry would prove nothing. Discard the file.
       await file.close();
       await disk.remove(path);
       throw error;
@@ -257,7 +259,7 @@ export class SnapshotTransfer {
     this.#options.send(message.from, { kind: "snapshotProgress", index, offset: 0, state: "done" });
   }
 
-  /** Puts the snapshot that raft has accepted in the place of this member's own, durably. */
+  /** Durably replaces this member's snapshot with the one that Raft has accepted. */
   async install(index: number): Promise<LoadedSnapshot> {
     const arrived = this.#arrived;
     if (arrived?.index !== index) throw new Error(`There is no snapshot up to ${index} to install`);

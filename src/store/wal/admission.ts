@@ -3,22 +3,22 @@ import type { Wal } from "./wal.ts";
 
 export interface AdmissionOptions {
   readonly wal: Wal;
-  /** Throws when the store has ended. */
+  /** Throws if the store has stopped. */
   readonly checkAlive: () => void;
-  /** What takes the room may have to be written first. */
+  /** Triggers a write of the admitted entries. */
   readonly write: () => void;
-  /** What is being written now. */
+  /** The WAL append in flight, if any. */
   readonly underWay: () => Promise<void> | undefined;
-  /** Whose disk is full, in words. */
+  /** Describes the full disk, for error messages. */
   readonly fullDisk: () => string;
 }
 
-/** Room in the log, for what is to be written: asked for before anything is proposed, so that a full disk refuses writes while nothing has been changed. */
+/** Reserves WAL space before a command is proposed, so that a full disk rejects a write before anything has changed. */
 export class Admission {
   readonly #options: AdmissionOptions;
   /** Bytes of proposals and entries that were admitted and are not yet in the log. */
   #outstandingBytes = 0;
-  /** Called when there may be room for what waits for admission. */
+  /** Wakes the callers that are waiting for space. */
   readonly #waiting: (() => void)[] = [];
 
   constructor(options: AdmissionOptions) {
@@ -29,35 +29,38 @@ export class Admission {
     return this.#options.wal.admits(this.#outstandingBytes + cost) === "yes";
   }
 
-  /** The disk has no room for it, and none is being made. */
+  /** Whether the disk has no space for `cost` bytes, and no new segment is being prepared. */
   isFullFor(cost: number): boolean {
     return this.#options.wal.admits(this.#outstandingBytes + cost) === "full";
   }
 
-  /** It is on its way to the log. */
+  /** Reserves space for an entry that has been proposed. */
   took(cost: number): void {
     this.#outstandingBytes += cost;
   }
 
-  /** It is in the log. */
+  /** Releases the reservation for entries that have been written. */
   wrote(bytes: number): void {
     this.#outstandingBytes = Math.max(0, this.#outstandingBytes - bytes);
   }
 
-  /** Nothing is on its way any more: what a new leader has taken out of the log is never written, and must not count for ever. */
+  /**
+   * Clears all reservations once nothing is pending. Entries that a new leader truncated are never written, so their
+   * reservations would otherwise leak.
+   */
   wroteAll(): void {
     this.#outstandingBytes = 0;
   }
 
-  /** Resolves when there is room for the caller, who uses it at once or not at all. */
+  /** Resolves when there is space for `cost` bytes. The caller must use the space immediately or not at all. */
   async makeSpace(cost: number): Promise<void> {
     await this.#admit(cost);
-    // It was counted as taken for the time between there and here; and the store may have ended since.
+    // The reservation only had to last across the await, during which the store may also have stopped.
     this.wrote(cost);
     this.#options.checkAlive();
   }
 
-  /** Resolves when there is room, which is counted as taken from then on. */
+  /** Waits for space and reserves it. */
   async #admit(cost: number): Promise<void> {
     const { wal, checkAlive, write, underWay, fullDisk } = this.#options;
     while (true) {
@@ -72,14 +75,14 @@ export class Admission {
           "NoSpace",
           `${fullDisk()}: nothing was changed. Writes resume automatically when disk space is freed`,
         );
-      // What takes the room may be this caller's own, from before in the same turn.
+      // The space may be held by entries that were proposed earlier in this tick and still have to be written.
       write();
       await new Promise<void>((resolve) => {
         this.#waiting.push(resolve);
-        // Room comes with the next segment, or when what is under way is in the log.
+        // Space becomes available when the next segment is ready, or when the append in flight completes.
         void wal.prepared().then(() => this.wake());
       });
-      // `prepared` may be over while the rest is still under way: let that go on first.
+      // `prepared` may resolve while an append is still in flight, so wait for that append too.
       const writing = underWay();
       if (writing !== undefined) await writing;
     }

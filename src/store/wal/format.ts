@@ -3,28 +3,28 @@ import { ByteReader, type ByteWriter, compareBytes } from "../bytes.ts";
 import { crc32 } from "../checksum.ts";
 
 /*
- * A segment is a file of fixed size, zero where nothing was written yet:
+ * A segment is a zero-filled file of fixed size:
  *
  *   0     header, 64 bytes, alone in the first 512
  *   512   records, each at a multiple of 32
  *
- * A record is one group commit: the hard state and the entries that one fdatasync made durable. The next one is written only
- * after that sync, so a damaged record with a whole one behind it is never the trace of a power cut.
+ * A record is one group commit: the hard state and the entries that one fdatasync made durable. The next record is
+ * written only after that sync, so a power failure cannot leave a damaged record followed by an intact one.
  *
  *   0   u32  length of the payload
- *   4   u8   mask: every byte of the payload is stored xor this
+ *   4   u8   mask, XORed with every byte of the payload
  *   5   3 x  0xA5
- *   8   u64  sequence number of the record, without gap over all segments
+ *   8   u64  sequence number, consecutive across all segments
  *   16  u32  CRC-32 of the payload, continued from the CRC of bytes 0 to 16
  *   20  8 x  0xA5
  *   28  u32  CRC-32 of bytes 0 to 28, seeded with the segment's salt and the offset
- *   32  payload, then 0xA5 up to a multiple of 32
+ *   32  payload, padded with 0xA5 to a multiple of 32
  *
- * Torn or rotten? A device writes 512-byte sectors whole or not at all, and the file was zero before. So in a torn record
- * some sector's share is all zero. The mask is chosen such that no sector's share of a whole record has fewer than two bytes
- * other than zero: one flipped bit cannot make a whole record look torn.
+ * Torn writes are distinguished from bit rot as follows. A device writes 512-byte sectors atomically, and the file
+ * starts out zeroed. So in a torn record, the part in some sector is all zeros. The mask is chosen so that an intact
+ * record has at least two non-zero bytes in every sector. One flipped bit therefore cannot make it look torn.
  */
-/** Version 2 knows batches that begin the log anew, and says how long the file is. */
+/** Version 2 added batches that restart the log, and the file size in the header. */
 export const formatVersion = 2;
 const oldestFormatVersion = 1;
 export const segmentHeaderBytes = 64;
@@ -41,7 +41,7 @@ export interface SegmentHeader {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly salt: number;
-  /** Of the whole file; 0: version 1 did not say. */
+  /** The size of the file, or 0 in format version 1. */
   readonly size: number;
 }
 
@@ -59,7 +59,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   return bytes;
 }
 
-/** A text says why it is not a header. */
+/** If the header is invalid, returns the reason as a string. */
 export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   if (bytes.length < segmentHeaderBytes) return `it has ${bytes.length} bytes, too few for a header`;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -77,7 +77,7 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   };
 }
 
-/** The salt as it stands there, whether the header is whole or not: a record that is whole proves that it is right. */
+/** Reads the salt without verifying the header. A record whose checksum matches proves that the salt is correct. */
 export function segmentSalt(bytes: Uint8Array): number {
   return bytes.length < 16 ? 0 : new DataView(bytes.buffer, bytes.byteOffset).getUint32(12, true);
 }
@@ -90,9 +90,9 @@ function headerChecksum(header: Uint8Array, salt: number, offset: number): numbe
   return crc32(header.subarray(0, 28), (salt ^ offset) >>> 0);
 }
 
-/** Whether every sector's share of a record has two bytes other than zero. */
+/** Whether the record has at least two non-zero bytes in every sector. */
 function survivesTearing(record: Uint8Array, offset: number): boolean {
-  // The first share holds the header, which has its own checksum and never is a single byte.
+  // Skip the first sector. It holds the header, which has its own checksum and many non-zero bytes.
   let at = sectorBytes - (offset % sectorBytes);
   while (at < record.length) {
     const end = Math.min(at + sectorBytes, record.length);
@@ -104,7 +104,7 @@ function survivesTearing(record: Uint8Array, offset: number): boolean {
   return true;
 }
 
-/** Turns `[32 bytes of room][payload]` in `writer` into a record for `offset`. */
+/** Turns `[32 reserved bytes][payload]` in `writer` into a record to be written at `offset`. */
 export function finishRecord(writer: ByteWriter, sequence: number, salt: number, offset: number): Uint8Array {
   const payloadLength = writer.length - recordHeaderBytes;
   writer.fill(filler, recordBytes(payloadLength) - writer.length);
@@ -115,7 +115,7 @@ export function finishRecord(writer: ByteWriter, sequence: number, salt: number,
   view.setUint32(0, payloadLength, true);
   view.setBigUint64(8, BigInt(sequence), true);
   let mask = 0;
-  // A share that is (nearly) constant is undone by at most one mask. Only a value made for it could use up all of them.
+  // Each nearly constant sector rules out at most one mask, so only a crafted value could rule out all of them.
   while (mask < 255 && !survivesTearing(record, offset)) {
     const next = mask + 1;
     for (let at = 0; at < payload.length; at++) payload[at] = (payload[at] ?? 0) ^ mask ^ next;
@@ -135,7 +135,7 @@ export interface RecordHeader {
   readonly seed: number;
 }
 
-/** undefined: these are not the bytes of a record's header at this place. */
+/** Returns undefined if there is no valid record header at this offset. */
 export function decodeRecordHeader(segment: Uint8Array, offset: number, salt: number): RecordHeader | undefined {
   const bytes = segment.subarray(offset, offset + recordHeaderBytes);
   if (bytes.length < recordHeaderBytes) return undefined;
@@ -150,7 +150,7 @@ export function decodeRecordHeader(segment: Uint8Array, offset: number, salt: nu
   };
 }
 
-/** The stored payload, unmasked; undefined: it is not what the header's checksum stands for. */
+/** Returns the unmasked payload, or undefined if it is truncated or its checksum does not match. */
 export function readPayload(segment: Uint8Array, offset: number, record: RecordHeader): Uint8Array | undefined {
   const from = offset + recordHeaderBytes;
   const stored = segment.subarray(from, from + record.payloadLength);
@@ -158,7 +158,7 @@ export function readPayload(segment: Uint8Array, offset: number, record: RecordH
   return record.mask === 0 ? stored : stored.map((byte) => byte ^ record.mask);
 }
 
-/** undefined: no whole record begins here. */
+/** Returns undefined if no intact record starts at this offset. */
 export function readIntactRecord(
   segment: Uint8Array,
   offset: number,
@@ -173,7 +173,7 @@ export function readIntactRecord(
 const zeros = new Uint8Array(64 * 1024);
 
 export function isZero(bytes: Uint8Array): boolean {
-  // By the runtime's memcmp: whole segments are looked at when a member starts.
+  // Use the runtime's memcmp, because startup checks entire segments.
   for (let at = 0; at < bytes.length; at += zeros.length) {
     const part = bytes.subarray(at, at + zeros.length);
     if (compareBytes(part, part.length === zeros.length ? zeros : zeros.subarray(0, part.length)) !== 0) return false;
@@ -181,7 +181,7 @@ export function isZero(bytes: Uint8Array): boolean {
   return true;
 }
 
-/** Whether a damaged record is what a power cut leaves: some sector's share was never written. */
+/** Whether a damaged record looks like a torn write: its part in some sector is all zeros. */
 export function isTorn(segment: Uint8Array, offset: number, length: number): boolean {
   let at = offset + sectorBytes - (offset % sectorBytes);
   while (at < offset + length) {
@@ -195,7 +195,9 @@ export function isTorn(segment: Uint8Array, offset: number, length: number): boo
 export interface Batch {
   readonly hardState: HardState;
   readonly entries: readonly Entry[];
-  /** A snapshot up to here was installed from a peer: what the log held before is void. Such a batch has no entries. */
+  /**
+   * A peer's snapshot was installed up to this index, so all earlier records are obsolete. Such a batch has no entries.
+   */
   readonly restartAfter?: number;
 }
 
@@ -214,7 +216,7 @@ export function encodeBatch(writer: ByteWriter, batch: Batch): void {
   }
 }
 
-/** Throws RangeError on what is no batch. */
+/** Throws RangeError if the payload is not a valid batch. */
 export function decodeBatch(payload: Uint8Array): Batch {
   const reader = new ByteReader(payload);
   const hardState = { term: reader.varint(), vote: reader.u64(), commit: reader.varint() };

@@ -22,11 +22,11 @@ export interface RecoveredSegment {
   readonly header: SegmentHeader;
   readonly size: number;
   readonly batches: readonly Batch[];
-  /** Where the last record begins; `end` when there is none. */
+  /** The offset of the last record, or `end` if there is none. */
   readonly lastRecord: number;
-  /** Where the next record goes. */
+  /** The offset for the next record. */
   readonly end: number;
-  /** undefined: it holds no record. */
+  /** Undefined if the segment has no records. */
   readonly lastSequence: number | undefined;
 }
 
@@ -34,7 +34,7 @@ export function segmentPath(directory: string, number: number): string {
   return `${directory}/${String(number).padStart(12, "0")}.wal`;
 }
 
-/** Damage that a power cut cannot explain. Nothing is changed on the disk. */
+/** The error for damage that a power failure cannot explain. */
 function corrupt(path: string, offset: number, what: string): StoreError {
   return new StoreError(
     "Corrupt",
@@ -42,7 +42,7 @@ function corrupt(path: string, offset: number, what: string): StoreError {
   );
 }
 
-/** The trace of a power cut in the last write, which nobody was told of. */
+/** An incomplete last write, left by a power failure. It was never acknowledged. */
 export interface TornTail {
   readonly path: string;
   readonly offset: number;
@@ -50,9 +50,9 @@ export interface TornTail {
 }
 
 /**
- * Reads and checks every segment, and changes nothing. A torn tail is told of; any other damage is refused with the file, the
- * offset and what to do. `leftovers` are files to remove once the rest is known to be complete: unfinished ones, and segments before a
- * gap, which were being removed when the power went.
+ * Reads and verifies every segment without changing anything. A torn tail is returned as `torn`. Any other damage
+ * throws Corrupt with the file, offset and next step. `leftovers` lists files to delete once the log is known to be
+ * complete: temporary files, and segments before a gap, whose deletion was interrupted.
  */
 export async function readSegments(
   disk: Disk,
@@ -75,7 +75,7 @@ export async function readSegments(
 
   const segments: RecoveredSegment[] = [];
   let sequence: number | undefined;
-  /** Where the log seemed to end; a record in a later segment proves that it did not. */
+  /** The apparent end of the log. A record in a later segment proves that it is not the real end. */
   let ended: { readonly path: string; readonly offset: number; readonly rest: Uint8Array } | undefined;
   for (const number of numbers.slice(Math.max(0, from))) {
     const path = segmentPath(directory, number);
@@ -100,7 +100,7 @@ export async function readSegments(
     else if (!isZero(rest)) throw corrupt(path, segment.end, "it should be empty");
     segments.push(segment);
   }
-  // The first segment is the only one that is ever there without a record in it or before it.
+  // Only a new log, which starts at segment 1, can have no records at all.
   const [oldest] = segments;
   if (oldest !== undefined && oldest.header.number > 1 && sequence === undefined)
     throw new StoreError(
@@ -118,9 +118,9 @@ function tornTail(ended: { path: string; offset: number; rest: Uint8Array } | un
 }
 
 /**
- * A torn record is zeroed, so that nothing of it can be taken for a part of a later one. Should that be cut short itself, by a kill or a
- * sync that fails, the zeros may be in the page cache only, and the record come back at the next power cut: so a file says that it is being
- * done, until it is durable, and the next start does it again.
+ * Zeroes a torn record, so that its remains cannot be mistaken for part of a later record. If this is interrupted by a
+ * kill or a failed sync, the zeros may be only in the page cache, and the record could reappear after the next power
+ * failure. So a marker file exists until the zeros are durable, and makes the next start repeat the operation.
  */
 export async function cutTail(
   disk: Disk,
@@ -181,7 +181,7 @@ function readSegment(
     lastRecord = at;
     at += length;
   }
-  // The record after an unfinished one is written only once that is finished: if there is one, this is no torn tail.
+  // A record is written only after the previous one is durable. So if a later record exists, this is not a torn tail.
   for (let later = at + recordAlignment; later < bytes.length; later += recordAlignment) {
     const record = bytes[later + 5] === 0xa5 ? decodeRecordHeader(bytes, later, header.salt) : undefined;
     if (record !== undefined && record.sequence > (sequence ?? -1) + 1)
@@ -192,9 +192,9 @@ function readSegment(
 }
 
 /**
- * Replays the records: a later entry of the same index replaces the earlier one and all after it (§3.5). A crash may have come
- * between a peer's snapshot and the batch that begins the log anew: where the log disagrees with the snapshot's last entry, all that
- * follows it is void too.
+ * Replays the records. An entry replaces any earlier entry at its index and all that follow (Raft thesis §3.5). A crash
+ * may have happened between installing a peer's snapshot and writing the batch that restarts the log. So if the log
+ * conflicts with the snapshot's last entry, the entries after it are discarded too.
  */
 export function joinBatches(
   segments: readonly RecoveredSegment[],

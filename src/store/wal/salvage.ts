@@ -12,17 +12,17 @@ import {
 } from "./format.ts";
 import { segmentPath } from "./recovery.ts";
 
-/** What a damaged log still has. */
+/** The data that can still be read from a damaged log. */
 export interface Salvage {
   readonly clusterId: bigint | undefined;
   readonly memberId: bigint | undefined;
-  /** The entries that follow the snapshot without a gap, up to the first damage that may have hidden others. */
+  /** The consecutive entries after the snapshot, up to the first damage that may have destroyed entries. */
   readonly entries: readonly Entry[];
-  /** The newest that any whole record says: a term that was seen must not be used again. */
+  /** The newest hard state in any intact record, so that no term is reused. */
   readonly hardState: HardState;
-  /** The highest entry in any whole record, or that one says to be committed; it may be one that is lost. */
+  /** The highest entry or commit index in any intact record. That entry itself may be lost. */
   readonly lastSeen: number;
-  /** Something was broken behind the last whole record: there may have been more, unseen. */
+  /** Whether there is damage after the last intact record, so that an unknown number of entries may be lost. */
   readonly endIsBroken: boolean;
 }
 
@@ -32,8 +32,8 @@ interface Found {
 }
 
 /**
- * Reads every record that is whole, wherever it stands, and changes nothing. Only for a member that was alone: it has no entries that
- * a later leader has voided.
+ * Reads every intact record, including those after damage, without changing anything. Only valid for a single-member
+ * store, in which no later leader can have overwritten entries.
  */
 export async function salvageLog(
   disk: Disk,
@@ -53,10 +53,10 @@ export async function salvageLog(
     }
     const found = wholeRecords(bytes, segmentSalt(bytes));
     records.push(...found.records);
-    // In an empty segment, the next one that was prepared, nothing can be lost.
+    // Ignore the preallocated empty segment, which cannot have lost anything.
     if (found.records.length > 0 || found.somethingElse) endIsBroken = found.somethingElse;
   }
-  // A log has a record as soon as the member has done anything.
+  // A member that has run always has at least one record, so all of them were lost.
   if (records.length === 0) endIsBroken = true;
   return { clusterId, memberId, endIsBroken, ...join(records, snapshot.index) };
 }
@@ -74,7 +74,7 @@ async function segmentNumbers(disk: Disk, directory: string): Promise<number[]> 
   });
 }
 
-/** `somethingElse`: behind the last whole record there is more than zeros. */
+/** `hasTrailingData` is true if there are non-zero bytes after the last intact record. */
 function wholeRecords(bytes: Uint8Array, salt: number): { records: Found[]; somethingElse: boolean } {
   const records: Found[] = [];
   let end = firstRecordOffset;
@@ -84,7 +84,7 @@ function wholeRecords(bytes: Uint8Array, salt: number): { records: Found[]; some
     try {
       if (record !== undefined) batch = decodeBatch(record.payload);
     } catch {
-      // A record that this program cannot read is as good as a broken one.
+      // Treat a record that this release cannot decode as corrupt.
     }
     if (record === undefined || batch === undefined) {
       at += recordAlignment;
@@ -110,7 +110,7 @@ function join(records: readonly Found[], snapshotIndex: number): Pick<Salvage, "
     lastSeen = Math.max(lastSeen, batch.hardState.commit, last?.index ?? 0);
     const follows = before === undefined || sequence === before + 1;
     before = sequence;
-    // What a gap has swallowed does not matter as long as the snapshot has it.
+    // A gap is harmless only if the snapshot covers the missing records.
     if (!follows && entries.length > 0) broken = true;
     if (broken || first === undefined) continue;
     if (first.index > snapshotIndex + entries.length + 1) {

@@ -1,13 +1,13 @@
 import type { Clock } from "../../env/clock.ts";
 
-/** The bounds of etcd's etcd_disk_wal_fsync_duration_seconds: 1 ms to 8.192 s, each twice the one before. */
+/** The buckets of etcd_disk_wal_fsync_duration_seconds: powers of two from 1 ms to 8.192 s. */
 const boundsMs = Array.from({ length: 14 }, (_, at) => 2 ** at);
-/** As many of the last syncs stand for "now". */
+/** The number of recent syncs used for quantiles. */
 const windowLength = 512;
 
 /**
- * What the syncs of the log cost: for metrics, and for a leader that should notice a slow disk. It counts; whoever holds it
- * decides.
+ * Measures the latency of WAL syncs, for metrics and for detecting a slow disk. It only records; callers act on the
+ * values.
  */
 export class SyncMeter {
   readonly #clock: Clock;
@@ -16,7 +16,7 @@ export class SyncMeter {
   readonly #counts: number[] = [...boundsMs, 0].map(() => 0);
   #startedMs: number | undefined;
   count = 0;
-  /** Of records, without the zeros of new segments. */
+  /** The bytes of records synced, excluding the zero-filling of new segments. */
   bytes = 0;
   totalMs = 0;
 
@@ -41,18 +41,18 @@ export class SyncMeter {
     this.#counts[at] = (this.#counts[at] ?? 0) + 1;
   }
 
-  /** For how long a sync has been going on; 0: none is. */
+  /** How long the current sync has been running, or 0 if there is none. */
   get inFlightMs(): number {
     return this.#startedMs === undefined ? 0 : this.#clock.monotonicMs() - this.#startedMs;
   }
 
-  /** Of the last 512 syncs; 0: there was none. `quantile` is 0 to 1. */
+  /** A quantile (0 to 1) of the last 512 sync durations, or 0 if there are none. */
   quantileMs(quantile: number): number {
     const sorted = [...this.#window].sort((a, b) => a - b);
     return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * quantile))] ?? 0;
   }
 
-  /** Cumulative, as a Prometheus histogram has them; the last one holds all. */
+  /** Cumulative counts, as in a Prometheus histogram. The last bucket is +Inf. */
   buckets(): { readonly uptoMs: number; readonly count: number }[] {
     let count = 0;
     return [...boundsMs, Number.POSITIVE_INFINITY].map((uptoMs, at) => {

@@ -26,11 +26,11 @@ export interface WalOptions {
   readonly directory: string;
   /** Size of a segment; a record must fit into half of one. */
   readonly segmentBytes: number;
-  /** Who writes here, when the log is new; a log that exists says so itself. */
+  /** The IDs for a new log. An existing log has them in its segment headers. */
   readonly identity: () => { readonly clusterId: bigint; readonly memberId: bigint };
-  /** What the loaded snapshot stands for; entries up to there are not needed. */
+  /** The position of the loaded snapshot. Entries up to it are not needed. */
   readonly snapshot: { readonly index: number; readonly term: number };
-  /** Counts the syncs; absent: the log makes its own. */
+  /** If absent, the WAL creates its own meter. */
   readonly syncs?: SyncMeter;
 }
 
@@ -39,7 +39,7 @@ export interface WalContents {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly hardState: HardState;
-  /** Entries after the snapshot, without gap. */
+  /** The consecutive entries after the snapshot. */
   readonly entries: readonly Entry[];
 }
 
@@ -47,24 +47,24 @@ interface Segment {
   readonly header: SegmentHeader;
   readonly file: DiskFile;
   readonly size: number;
-  /** The highest entry in it; 0 when it holds none. */
+  /** The highest entry index in the segment, or 0 if it has no entries. */
   lastIndex: number;
-  /** It holds a record that is durable. */
+  /** Whether it holds at least one durable record. */
   holdsRecords: boolean;
 }
 
-/** How long a write that found the disk full waits before it is tried again. */
+/** The retry interval for a write that failed because the disk was full. */
 const fullDiskRetryMs = 500;
-/** Kept free of client data, for what the member itself must be able to write (an election, a compaction). */
+/** Space that client data may not use, so that the member can always write its own records, such as a vote. */
 const reservedBytes = 4096;
 
 /**
- * The write-ahead log: one record a group commit, one fdatasync a record (formats in format.ts). The segment after the
- * current one is always prepared in advance, zeroed and durable, so that an append changes no metadata and a full disk is
- * noticed before a proposal is admitted (`admits`), not when half of it is on its way.
+ * The write-ahead log. Each group commit is one record and one fdatasync (see format.ts). The next segment is always
+ * allocated, zeroed and synced in advance. So an append changes no file metadata, and a full disk is detected before a
+ * proposal is admitted (`admits`) rather than in the middle of a write.
  *
- * A failed write is only tried again when the disk was full. A failed sync is never: `append` rejects, and so does every
- * later call, because nobody knows what of the written is on the medium.
+ * A failed write is retried only if the disk was full. A failed sync is never retried: that `append` and all later ones
+ * reject, because it is unknown which data reached the disk.
  */
 export class Wal {
   readonly syncs: SyncMeter;
@@ -106,7 +106,7 @@ export class Wal {
       const file = await options.disk.open(segmentPath(options.directory, header.number));
       segments.push({ header, file, size, lastIndex: lastIndexOf(batches), holdsRecords: batches.length > 0 });
     }
-    // The last segment that holds something is the current one; an empty one behind it is the spare.
+    // The current segment is the last one with records. An empty segment after it is the spare.
     let currentAt = 0;
     recovered.forEach((segment, at) => {
       if (segment.batches.length > 0) currentAt = at;
@@ -127,8 +127,8 @@ export class Wal {
       last?.end ?? firstRecordOffset,
       recovered.reduce((sequence, segment) => segment.lastSequence ?? sequence, 0),
     );
-    // What was read may so far be in the page cache only; from here on it counts as durable. The last record is written again,
-    // because the sync that it belongs to may have failed: then its pages count as clean, and another sync alone does nothing.
+    // The recovered data may be only in the page cache, so make it durable. Rewrite the last record first: if its sync
+    // failed, the kernel has marked its pages clean, and another sync alone would do nothing.
     if (last !== undefined) {
       const { lastRecord, end } = last;
       if (end > lastRecord) await current.file.write(lastRecord, await current.file.read(lastRecord, end - lastRecord));
@@ -158,7 +158,7 @@ export class Wal {
     this.#sequence = sequence;
   }
 
-  /** The disk had no room at the last try. */
+  /** Whether the last attempt to write or allocate failed for lack of space. */
   get isFull(): boolean {
     return this.#full;
   }
@@ -167,19 +167,19 @@ export class Wal {
     return this.#segments.reduce((sum, segment) => sum + segment.size, this.#spare?.size ?? 0);
   }
 
-  /** The most that one batch's entries may take, with their overhead. */
+  /** The maximum size of a batch's entries, including their overhead. */
   get maxBatchBytes(): number {
     return Math.floor((this.#options.segmentBytes - firstRecordOffset) / 2) - recordHeaderBytes - 128;
   }
 
-  /** The most that one entry may take, so that there can be room for it. */
+  /** The maximum size of an entry that can ever be admitted. */
   get maxEntryBytes(): number {
     return Math.min(this.maxBatchBytes, this.#options.segmentBytes - firstRecordOffset - reservedBytes);
   }
 
   /**
-   * Whether entries of together `bytes` (everything that is admitted and not yet appended) have room for sure. "wait": a segment is
-   * being prepared, ask again after `prepared()`.
+   * Whether there is guaranteed space for `bytes`, the total of all entries admitted but not yet appended. On "wait",
+   * call again after `prepared()`.
    */
   admits(bytes: number): "yes" | "wait" | "full" {
     const room =
@@ -192,12 +192,14 @@ export class Wal {
     return "full";
   }
 
-  /** Resolves when the segment that is being prepared is there, or when there is no room for it. */
+  /** Resolves when the preparation of the next segment has succeeded or failed. */
   async prepared(): Promise<void> {
     await this.#preparing;
   }
 
-  /** Resolves when the batch is durable. One call at a time. Rejects for good after a failed sync or when closed. */
+  /**
+   * Resolves when the batch is durable. Calls must not overlap. Always rejects after a failed sync or after closing.
+   */
   async append(batch: Batch): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
     this.#encode(batch);
@@ -226,7 +228,7 @@ export class Wal {
         return;
       } catch (error) {
         if (!(error instanceof DiskError && (error.code === "ENOSPC" || error.code === "EDQUOT"))) this.#fail(error);
-        // A file system that copies on write needs room even for blocks that were reserved. Nothing is lost by waiting.
+        // A copy-on-write filesystem needs free space even to overwrite allocated blocks. It is safe to wait and retry.
         this.#setFull(true, error);
         await this.#pause();
         if (this.#closed) throw new StoreError("Unavailable", "The log is closed");
@@ -317,8 +319,8 @@ export class Wal {
   }
 
   /**
-   * Removes segments that hold nothing but entries up to `index`. One with the last durable record stays, for that has term and
-   * vote: the current segment may have none yet.
+   * Deletes the segments that hold only entries up to `index`. The segment with the last durable record is kept,
+   * because that record has the term and vote, and the current segment may still be empty.
    */
   async release(index: number): Promise<void> {
     let removed = 0;
@@ -334,7 +336,7 @@ export class Wal {
     if (removed > 0) await this.#options.disk.syncDirectory(this.#options.directory);
   }
 
-  /** The caller has awaited its last `append`. */
+  /** The caller must have awaited its last `append`. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#retry?.cancel();
@@ -343,7 +345,7 @@ export class Wal {
     for (const { file } of files) await file.close();
   }
 
-  /** For a caller that gives up while an append waits for room: its wait ends with Unavailable. */
+  /** Makes an append that is waiting for disk space fail with Unavailable. Used at shutdown. */
   abandon(): void {
     this.#closed = true;
   }
@@ -355,7 +357,7 @@ function lastIndexOf(batches: readonly Batch[]): number {
   return last;
 }
 
-/** A segment gets its name only when it is complete and durable. */
+/** Creates a segment under a temporary name, and renames it once it is complete and durable. */
 async function createSegment(
   options: WalOptions,
   identity: { readonly clusterId: bigint; readonly memberId: bigint },

@@ -5,23 +5,24 @@ import { crc32 } from "../checksum.ts";
 import { StoreError } from "../store.ts";
 
 /*
- * The record lies twice in a file of its own, in two blocks, and is overwritten in place: nothing is allocated, renamed or grown, so
- * that an update is two small writes and one fdatasync.
+ * The file holds two copies of the record in separate blocks, which are overwritten in place. Nothing is allocated or
+ * renamed, so an update takes two small writes and one fdatasync.
  *
  *   0     u32  magic
  *   4     u8   format version
- *   5     u64  cluster
- *   13    u64  member: whose record this is
- *   21    u64  sequence number, one more with each update
+ *   5     u64  cluster ID
+ *   13    u64  member ID
+ *   21    u64  sequence number, incremented by each update
  *   29    u64  term
  *   37    u64  vote
  *   45    u64  mark: term
  *   53    u64  mark: index
  *   61    u32  CRC-32 of bytes 0 to 61
- *   4096  the same again
+ *   4096  the second copy
  *
- * A device writes 512-byte sectors whole or not at all (format.ts). So after a power cut each copy is the old one or the new one,
- * and what was acknowledged is in both: a copy that is broken is rot, and the other one counts. Both broken: the record is lost.
+ * A device writes 512-byte sectors atomically (wal/format.ts). So after a power failure each copy is either old or new,
+ * and both contain everything that was acknowledged. If one copy is corrupt, the other is used. If both are corrupt,
+ * the record is lost.
  */
 const magic = 0x5457_4857;
 const formatVersion = 1;
@@ -29,7 +30,7 @@ const copyBytes = 65;
 export const secondCopyOffset = 4096;
 const witnessFileBytes = 2 * secondCopyOffset;
 
-/** Who the record speaks for. */
+/** The witness to which a record belongs. */
 export interface WitnessIdentity {
   readonly clusterId: bigint;
   readonly memberId: bigint;
@@ -57,7 +58,7 @@ function encodeCopy({ clusterId, memberId, sequence, record }: Copy): Uint8Array
   return writer.take();
 }
 
-/** undefined: it is broken. */
+/** Returns undefined if the copy is corrupt. */
 function decodeCopy(bytes: Uint8Array): Copy | undefined {
   if (bytes.length < copyBytes) return undefined;
   const reader = new ByteReader(bytes);
@@ -84,12 +85,12 @@ function encodeBoth(copy: Copy): Uint8Array {
 }
 
 /**
- * The record on a disk that nobody else writes to, as a register. Once a write or a sync has failed nobody knows what is on the medium:
- * from then on every call rejects, until the file is opened anew.
+ * A register backed by a file that only this process writes. After a failed write or sync the contents on disk are
+ * unknown, so every call rejects until the file is reopened.
  */
 export class WitnessFile implements WitnessRegister<number> {
   readonly identity: WitnessIdentity;
-  /** One of the two copies was broken when it was opened, and has been written anew. */
+  /** Whether one copy was corrupt when the file was opened, and has been rewritten. */
   readonly repaired: boolean;
   readonly #file: DiskFile;
   #copy: Copy;
@@ -103,14 +104,14 @@ export class WitnessFile implements WitnessRegister<number> {
     this.identity = { clusterId: copy.clusterId, memberId: copy.memberId };
   }
 
-  /** An empty record for a new number, in place of what was there. */
+  /** Creates an empty record for a new member ID, replacing any existing record. */
   static async create(disk: Disk, directory: string, identity: WitnessIdentity): Promise<WitnessFile> {
     const copy: Copy = { ...identity, sequence: 0, record: emptyWitnessRecord };
     await disk.writeFileAtomic(witnessFilePath(directory), encodeBoth(copy));
     return WitnessFile.open(disk, directory);
   }
 
-  /** Rejects with Corrupt when there is no record that can be trusted: whoever had it must come back under another number. */
+  /** Rejects with Corrupt if there is no intact record. The witness must then rejoin with a new ID. */
   static async open(disk: Disk, directory: string): Promise<WitnessFile> {
     const path = witnessFilePath(directory);
     const lost = (why: string, cause?: unknown) =>
@@ -128,7 +129,7 @@ export class WitnessFile implements WitnessRegister<number> {
       const [newest] = copies.flatMap((copy) => copy ?? []).sort((a, b) => b.sequence - a.sequence);
       if (newest === undefined) throw lost("both copies are corrupt");
       const opened = new WitnessFile(file, newest, copies.includes(undefined));
-      // What the life before has written may not have been synced, and a copy may be missing.
+      // Rewrite the record, because the previous process may not have synced it, and one copy may be corrupt.
       await opened.#write(newest);
       return opened;
     } catch (error) {
@@ -137,7 +138,7 @@ export class WitnessFile implements WitnessRegister<number> {
     }
   }
 
-  /** The newest one that is durable. */
+  /** The newest durable record. */
   get record(): WitnessRecord {
     return this.#copy.record;
   }

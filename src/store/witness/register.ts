@@ -4,8 +4,8 @@ import type { MemberId, Message } from "../../raft/types.ts";
 import type { NewMember } from "../cluster.ts";
 
 /**
- * The place of witnesses that have no process: one register for each number that a witness had, empty until it is used first. Every
- * member with data reaches it, and takes the witness's part on it for itself.
+ * Runs a message against a witness that has no process, and returns the reply. Each witness ID has one register, which
+ * starts empty. Every data member accesses the register and executes the witness's logic itself.
  */
 export type WitnessRegisters = (message: Message) => Promise<Message | undefined>;
 
@@ -15,10 +15,10 @@ export function witnessRegisters<Version>(
   return (message) => stepWitnessOn(registerOf(message.to), message.to, message);
 }
 
-/** In place of a key: nobody can hold this one, so that nobody speaks in this witness's name over a link. */
+/** The placeholder public key of such a witness. No private key matches it, so no peer can impersonate the witness. */
 export const registerKey = "register";
 
-/** What `memberAdd` takes for it. */
+/** The `memberAdd` argument that adds a register-backed witness. */
 export const registerMember: NewMember = {
   name: "register",
   publicKey: registerKey,
@@ -27,16 +27,16 @@ export const registerMember: NewMember = {
   role: "witness",
 };
 
-/** A register that does not answer must not gather messages: each is sent again by who needs it. */
+/** Limits the messages that pile up on an unresponsive register. Raft resends dropped messages. */
 const maxInFlight = 16;
 
-/** A member's way to such a witness: what it is told is carried out on the register, and its answers come back here. */
+/** The transport to a register-backed witness. It runs each message against the register and passes on the reply. */
 export class RegisterWitness {
   readonly #registers: WitnessRegisters;
   readonly #log: Log;
   readonly #answered: (reply: Message) => void;
   #inFlight = 0;
-  /** As far as is known: it counts as there until it fails. */
+  /** True unless the last access failed. */
   isReached = true;
 
   constructor(options: {
@@ -49,7 +49,7 @@ export class RegisterWitness {
     this.#answered = options.answered;
   }
 
-  /** False: it was dropped. */
+  /** Returns false if the message was dropped. */
   send(message: Message): boolean {
     if (this.#inFlight >= maxInFlight) return false;
     this.#inFlight++;

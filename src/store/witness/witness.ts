@@ -23,30 +23,33 @@ export interface WitnessOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly log: Log;
-  /** Absolute; made when it is not there. Nothing else may write to it. */
+  /** An absolute path, created if it does not exist. Nothing else may write to it. */
   readonly directory: string;
   readonly cluster: ClusterOptions;
-  /** For an empty directory: the place that the others have made. */
+  /** The slot with which an empty directory joins the cluster. */
   readonly slot?: MemberSlot;
   /** Serves `ClusterStore.callWitness`. Only voting servers can call it. */
   readonly onCall?: (request: Uint8Array) => Promise<Uint8Array>;
-  /** The witness has stopped for good: the process should end and be started anew. */
+  /** Called when the witness stops permanently. The process should restart. */
   readonly onFailure?: (error: Error) => void;
 }
 
 export interface Witness {
   readonly memberId: bigint;
   readonly clusterId: bigint;
-  /** Where it listens; 0 when it only calls. */
+  /** The listening port, or 0 if the witness only makes outgoing connections. */
   readonly port: number;
-  /** What is durable of it. */
+  /** The witness's durable state. */
   readonly record: WitnessRecord;
-  /** As it was told. */
+  /** The member list that the witness last received. */
   members(): readonly Member[];
   connections(): readonly MemberConnection[];
-  /** Nobody lets it in any more (cluster.ts). One that hears of its removal while it runs stops, with `WitnessRemoved`. */
+  /**
+   * Whether the other members reject its connections (cluster.ts). A witness that is notified of its removal while
+   * running stops with `WitnessRemoved`.
+   */
   wasRemoved(): boolean;
-  /** Never: it reads no log, and a list of members that it is told may be an old one. */
+  /** Always false, because a witness has no log, and the member list that it received may be outdated. */
   hasReadOfRemoval(): boolean;
   close(): Promise<void>;
 }
@@ -55,21 +58,21 @@ export class WitnessRemoved extends Error {
   override readonly name = "WitnessRemoved";
 }
 
-/** What comes while a write is under way waits; more than this is lost, and sent again by those who need it. */
+/** The maximum number of messages queued during a write. Raft resends dropped messages. */
 const mostWaiting = 256;
 const callLimitMs = 2000;
 const tryAgainMs = 1000;
-/** Longer than any message is under way. */
+/** How long peers must address a different ID before the witness rejoins. Longer than any message can be in flight. */
 const otherNumberMs = 8000;
 
-/** Whether there is a witness in the directory: then it has joined before. */
+/** Whether the directory belongs to a witness that has already joined a cluster. */
 export async function containsWitness(disk: Disk, directory: string): Promise<boolean> {
   return (await readMembersFile(disk, directory)) !== undefined;
 }
 
 /**
- * Begins to answer in the name of a witness, or asks the others for a new number first, when its record is lost. Rejects with
- * InvalidArgument when there is neither a witness in the directory nor a place, and when the others do not know it any more.
+ * Starts a witness. If its record is lost, it first requests a new ID. Rejects with InvalidArgument if the directory
+ * has no witness and no slot is given, or if the cluster no longer knows its key.
  */
 export async function startWitness(options: WitnessOptions): Promise<Witness> {
   const { disk, directory, slot, log, cluster } = options;
@@ -99,7 +102,7 @@ async function openOwn(disk: Disk, directory: string, { clusterId }: KnownMember
   throw new StoreError("Corrupt", `The witness's record in ${directory} belongs to a different cluster`);
 }
 
-/** The record first: with the members' file the directory counts as a witness's. */
+/** Writes the record first, because the members file marks the directory as initialized. */
 async function initializeWitness(disk: Disk, directory: string, slot: MemberSlot): Promise<WitnessFile> {
   const file = await WitnessFile.create(disk, directory, slot);
   await writeMembersFile(disk, directory, slot);
@@ -107,7 +110,7 @@ async function initializeWitness(disk: Disk, directory: string, slot: MemberSlot
   return file;
 }
 
-/** A witness with a process and a disk of its own. */
+/** A witness that runs as a process and stores its record on disk. */
 class WitnessProcess implements Witness {
   readonly memberId: bigint;
   readonly clusterId: bigint;
@@ -116,14 +119,14 @@ class WitnessProcess implements Witness {
   readonly #ending = new AbortController();
   #peers: Peers | undefined;
   #members: readonly Member[];
-  /** The entry that `#members` is as of. */
+  /** The log index of `#members`. */
   #index = 0;
   #waiting: Message[] = [];
   #work: Promise<void> | undefined;
   #noting: Promise<void> = Promise.resolve();
-  /** Until the others know where it is now. */
+  /** Set while the witness is reporting a changed address or name. */
   #introducing: Promise<void> | undefined;
-  /** When peers began to speak to another number than this one, and never to its own. */
+  /** The time since which peers have addressed this witness only by a different ID. */
   #otherNumberMs: number | undefined;
   /** Whether the leader has rejected the name that this process was started with. */
   #isNameRejected = false;
@@ -211,7 +214,7 @@ class WitnessProcess implements Witness {
     this.#work ??= this.#answerAll();
   }
 
-  /** One write serves all that came while the last one was under way; no reply goes before the record that it speaks of is durable. */
+  /** Processes queued messages in batches with one write each. Replies are sent only after the record is durable. */
   async #answerAll(): Promise<void> {
     try {
       while (this.#waiting.length > 0 && !this.#isOver) {
@@ -235,7 +238,10 @@ class WitnessProcess implements Witness {
     }
   }
 
-  /** It was replaced, as when the answer to its question for a place came too late. */
+  /**
+   * Handles a message for a different ID. If those persist, the witness has been replaced, such as by a rejoin request
+   * whose response came too late.
+   */
   #toOtherNumber(): void {
     const { clock, disk, directory, log } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -261,7 +267,7 @@ class WitnessProcess implements Witness {
     const own = members.find(({ id }) => id === this.memberId);
     const { publicKey } = this.#options.cluster;
     if (own === undefined) {
-      // With its key under another number the list may be older than this one; `#toOtherNumber` settles that.
+      // If its key is listed under another ID, the list may predate this ID. `#onForeignId` handles a real replacement.
       if (!members.some((member) => member.publicKey === publicKey)) this.#removed();
       return;
     }
@@ -273,7 +279,7 @@ class WitnessProcess implements Witness {
     if (!this.#isKnownAsItIs()) this.#introducing ??= this.#introduce();
   }
 
-  /** A hint for the next start, which is told again. */
+  /** Saves the member list as a hint for the next start. */
   #note(): void {
     const { disk, directory, log } = this.#options;
     const known = { clusterId: this.clusterId, members: this.#members };
@@ -289,7 +295,7 @@ class WitnessProcess implements Witness {
     return (own.name === name || this.#isNameRejected) && own.peerAddresses.join() === peerAddresses.join();
   }
 
-  /** It has another address, or another name: the leader is told, whoever that is. */
+  /** Reports a changed address or name. Tries each connected member, because the witness does not know the leader. */
   async #introduce(): Promise<void> {
     const { clock, log, cluster } = this.#options;
     const member: Member = { ...cluster.self, id: this.memberId, publicKey: cluster.publicKey, role: "witness" };
@@ -312,7 +318,7 @@ class WitnessProcess implements Witness {
     this.#introducing = undefined;
   }
 
-  /** It goes on voting, because the cluster may depend on that. */
+  /** Handles a rejected rename. The witness continues to vote, because the cluster may depend on it. */
   #keepName(error: StoreError): void {
     const name = this.#members.find(({ id }) => id === this.memberId)?.name;
     if (!this.#isNameRejected)
@@ -324,7 +330,7 @@ class WitnessProcess implements Witness {
     this.#fail(new WitnessRemoved("This witness was removed from the cluster"));
   }
 
-  // The end
+  // Shutdown
 
   #fail(error: unknown): void {
     if (this.#isOver) return;

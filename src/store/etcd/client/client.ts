@@ -8,7 +8,7 @@ import { StoreError } from "../../store.ts";
 import type { responseHeader } from "../protocol/kv_messages.ts";
 import { failureOf, isTooLarge } from "./errors.ts";
 
-/** Ours among the keys; the API server lists only what is under /registry/. */
+/** Keys that Wherry uses internally. The API server does not see them, because it lists only /registry/. */
 export const ownKeys = {
   election: "/wherry/leader",
   fence: "/wherry/fence",
@@ -25,12 +25,12 @@ interface UnaryCall<Input, Response> {
 }
 
 export interface CallOptions {
-  /** For errors: "read the keys". */
+  /** The operation, for error messages: "read the keys". */
   readonly what: string;
-  /** It changes nothing, or the same when it is done twice. */
+  /** Whether the request is read-only or idempotent. */
   readonly repeatable: boolean;
   readonly timeoutMs?: number;
-  /** Failures that time does not mend. */
+  /** Identifies errors that a retry cannot fix. */
   readonly isHopeless?: (error: StoreError) => boolean;
 }
 
@@ -40,30 +40,30 @@ export interface EtcdClientOptions {
   readonly random: Random;
   readonly log: Log;
   readonly requestTimeoutMs: number;
-  /** The member that was asked is left for another one. */
+  /** Called when the client switches to another etcd member. */
   readonly onLeave: () => void;
   readonly hasSeveralEndpoints: boolean;
 }
 
 const firstWaitMs = 20;
 const longestWaitMs = 500;
-/** What can be asked again is asked of another member after this time. */
+/** A repeatable request moves to another member after this time. */
 const attemptMs = 3000;
-/** A member is not left more often than this. */
+/** The minimum interval between switches to another member. */
 const leaveEveryMs = 1000;
-/** So long etcd may be missed before that is said. */
+/** How long etcd must be unavailable before a warning is logged. */
 const outageWarningMs = 3000;
 
-/** Calls of etcd's methods: tried again within their time where that is safe, failures as StoreError. */
+/** Calls etcd's methods, retries them until their deadline where that is safe, and converts failures to StoreError. */
 export class EtcdClient {
-  /** The newest revision that etcd has told of. */
+  /** The highest revision seen in a response from etcd. */
   revision = 0;
   clusterId = 0n;
   memberId = 0n;
   readonly #options: EtcdClientOptions;
   readonly #ending = new AbortController();
   #leftAtMs = Number.NEGATIVE_INFINITY;
-  /** Since when no call was answered; undefined: the last one was, or none yet. */
+  /** When the current outage began. Undefined if there is no outage. */
   #missedSinceMs: number | undefined;
   #isMissed = false;
 
@@ -72,8 +72,8 @@ export class EtcdClient {
   }
 
   /**
-   * A request that etcd has surely not carried out is sent again until its time is over, and so is one that is repeatable. Rejected
-   * with Unavailable the outcome is unknown.
+   * Retries until the deadline if the request is repeatable or etcd certainly did not apply it. After an Unavailable
+   * error, the outcome is unknown.
    */
   async call<Input, Response extends { readonly header: Header | undefined }>(
     method: UnaryCall<Input, Response>,
@@ -95,7 +95,7 @@ export class EtcdClient {
     return response;
   }
 
-  /** Tries `work` until it succeeds, fails for good, or the time is over. */
+  /** Retries `work` until it succeeds, fails permanently or times out. */
   async again<T>(options: CallOptions, work: (leftMs: number) => Promise<T>): Promise<T> {
     const { clock, random, requestTimeoutMs, hasSeveralEndpoints } = this.#options;
     const attemptTimeoutMs = hasSeveralEndpoints && options.repeatable ? attemptMs : Number.POSITIVE_INFINITY;
@@ -113,7 +113,7 @@ export class EtcdClient {
         this.checkOpen();
         const { error, again, isLate, isUnreachable } = failureOf(cause, what);
         if (isLate || isUnreachable) this.leave();
-        // Why it could not be done says more than that the time was over.
+        // Keep an earlier error, because it is more informative than a timeout.
         if (failure === undefined || !isLate) failure = error;
         if (error.code === "Unavailable") this.#noteSilence(failure);
         else this.#noteAnswer();
@@ -132,18 +132,18 @@ export class EtcdClient {
     this.#missedSinceMs = undefined;
   }
 
-  /** Said once: the server answers hardly anything now, and this is why. */
+  /** Logs one warning per outage, to explain why most API requests are failing. */
   #noteSilence(error: StoreError): void {
     const { clock, log } = this.#options;
     const now = clock.monotonicMs();
     this.#missedSinceMs ??= now;
-    // Before it has ever answered, who opens the store says so.
+    // Until etcd's first response (cluster ID 0), the code that opens the store reports the wait.
     if (this.#isMissed || this.clusterId === 0n || now - this.#missedSinceMs < outageWarningMs) return;
     this.#isMissed = true;
     log.warn("etcd is not responding; requests wait for it and fail if they time out", { reason: error.message });
   }
 
-  /** The member that is asked does not answer, or has lost the others: perhaps another one is better. */
+  /** Switches to another member, because the current one does not respond or has lost quorum. */
   leave(): void {
     const { channel, clock, hasSeveralEndpoints, onLeave } = this.#options;
     const now = clock.monotonicMs();
@@ -167,17 +167,20 @@ export class EtcdClient {
     if (this.isClosed) throw closedError();
   }
 
-  /** Calls under way fail, with the channel. */
+  /** Closes the channel, which fails the calls in flight. */
   close(): void {
     this.#ending.abort();
     this.#options.channel.close();
   }
 }
 
-/** No server refuses a request of this size for it. */
+/** No server rejects a request of this size as too large. */
 const surelySmallBytes = 256 * 1024;
 
-/** A small request that failed by size: the answer is too large for us, so that the request was carried out. */
+/**
+ * Turns a size error on a small request into an unknown outcome. It was the response that was too large, so etcd may
+ * have applied the request.
+ */
 function inDoubt(error: unknown, requestBytes: number): unknown {
   if (!(error instanceof GrpcError) || error.code !== grpcCodes.resourceExhausted) return error;
   if (requestBytes > surelySmallBytes || !isTooLarge(error)) return error;

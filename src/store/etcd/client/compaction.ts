@@ -12,19 +12,20 @@ export interface EtcdCompactionOptions {
 }
 
 /**
- * The key that Kubernetes' API servers agree by: its version counts the rounds, its value is the revision that was compacted to. By
- * another name two of them, and we, would each cut the other's five minutes.
+ * The key with which Kubernetes API servers coordinate compaction. Its version counts the rounds, and its value is the
+ * last compacted revision. With a different key, Wherry and those servers would shorten each other's history.
  */
 const key = keyOf("compact_rev_key");
 
 /**
- * etcd does not forget by itself. Each round, where this server leads, history goes that was the newest a round ago: so what is
- * younger than `everyMs` stays. A round in which nothing was written changes nothing in etcd.
+ * Compacts etcd periodically while this server is the leader, because etcd does not compact by default. Each round
+ * compacts to the revision seen in the previous round, so at least `everyMs` of history remains. A round writes nothing
+ * if the revision has not changed.
  */
 export class EtcdCompaction {
   readonly #options: EtcdCompactionOptions;
   #timer: Timer | undefined;
-  /** Rounds that were counted in etcd, and etcd's revision then. Undefined: not looked at in this lead. */
+  /** The round count and etcd's revision at the previous round. Undefined if this leader has not read them yet. */
   #last: { readonly rounds: number; readonly revision: number } | undefined;
 
   constructor(options: EtcdCompactionOptions) {
@@ -51,7 +52,7 @@ export class EtcdCompaction {
     });
   }
 
-  /** One round. For tests; else the timer calls it. */
+  /** Runs one round. Normally called by the timer; public for tests. */
   async round(): Promise<void> {
     const { store, leads, log } = this.#options;
     if (!leads()) {
@@ -60,7 +61,7 @@ export class EtcdCompaction {
     }
     const last = this.#last;
     const present = await this.#look();
-    // In the first round of a lead the time is only noted, and so it is when another server was faster.
+    // Only record the revision if this is the leader's first round, or if another server has compacted meanwhile.
     if (last === undefined || present.rounds !== last.rounds) {
       this.#last = present;
       return;

@@ -7,25 +7,26 @@ export interface ElectionOptions {
   readonly store: Pick<Store, "txn" | "watch" | "leaseGrant" | "leaseKeepAlive" | "leaseRevoke">;
   readonly clock: Clock;
   readonly log: Log;
-  /** For people who look at the key: who leads. */
+  /** Stored as the key's value, so that an operator can see which server is the leader. */
   readonly name: string;
-  /** How long a leader that is gone is waited for. */
+  /** How long the other servers wait before they replace a failed leader. */
   readonly ttlSeconds: number;
 }
 
 const key = keyOf(ownKeys.election);
 const retryMs = 1000;
-/** A leader that cannot renew stops this long before another one may begin. */
+/** A leader that cannot renew its lease steps down this long before the lease can expire. */
 const marginMs = 1000;
 
 /**
- * Who leads among the servers that share an etcd: the one that made the election's key, as long as the key's lease lives. The key's
- * create revision is the term: it grows with each leader. Takes part from the first listener on.
+ * Leader election among the servers that share an etcd. The server that created the election key is the leader until
+ * the key's lease ends. The key's create revision is the term, so each leader has a higher term. This server starts
+ * campaigning when the first listener is added.
  */
 export class Election {
-  /** Of this server's lead; undefined: it does not lead. */
+  /** The current term if this server is the leader, otherwise undefined. */
   term: number | undefined;
-  /** The newest that is known, whoever led. */
+  /** The highest known term of any leader. */
   lastTerm = 0;
   readonly #options: ElectionOptions;
   readonly #listeners = new Set<(term: number | undefined) => void>();
@@ -44,7 +45,7 @@ export class Election {
     return () => this.#listeners.delete(own);
   }
 
-  /** Gives the lead up, so that another server need not wait for it. */
+  /** Resigns, so that the next leader does not have to wait for the lease to expire. */
   async close(): Promise<void> {
     this.#ending.abort();
     await this.#running;
@@ -83,7 +84,7 @@ export class Election {
     }
   }
 
-  /** Resolves when the lead has changed hands, or `lost` is aborted. */
+  /** Resolves when leadership changes or `lost` is aborted. */
   async #campaign(lease: bigint, lost: AbortSignal): Promise<void> {
     const { store, name } = this.#options;
     const answer = await store.txn({
@@ -99,13 +100,13 @@ export class Election {
         : undefined;
     if (holder === undefined || lost.aborted) return;
     this.lastTerm = Math.max(holder.createRevision, this.lastTerm);
-    // Ours also when an answer was lost and the key had been made.
+    // Compare leases, because an earlier attempt whose response was lost may have created the key.
     if (holder.lease === lease) this.#lead(holder.createRevision);
     await this.#vacancy(answer.revision + 1, lost);
     this.#lead(undefined);
   }
 
-  /** Resolves when somebody has changed the key since, or `lost` is aborted. */
+  /** Resolves when the key changes at or after `startRevision`, or `lost` is aborted. */
   #vacancy(startRevision: number, lost: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const done = () => {
@@ -120,7 +121,7 @@ export class Election {
   }
 }
 
-/** The compare that a write of `term` carries; it holds as long as the key of that term stands. */
+/** Wraps a transaction in a comparison that succeeds only while the election key of `term` exists. */
 export function whileTerm(request: TxnRequest, term: number): TxnRequest {
   const { compare, success, failure } = request;
   return {
@@ -137,7 +138,7 @@ export function staleTermError(term: number): StoreError {
   );
 }
 
-/** Keeps a lease alive. `lost` is aborted when it cannot be trusted any more, and when `signal` is. */
+/** Keeps a lease alive. `lost` is aborted when the lease may be about to expire, or when `signal` is aborted. */
 class HeldLease {
   readonly lost: AbortSignal;
   readonly #options: ElectionOptions;
@@ -158,7 +159,7 @@ class HeldLease {
     this.#ending.abort();
   }
 
-  /** etcd has begun the lease's time anew after `askedMs`. */
+  /** Moves the deadline. etcd restarted the TTL no earlier than `requestedAtMs`, when the request was sent. */
   #renewed(askedMs: number): void {
     const { clock, ttlSeconds } = this.#options;
     this.#deadline?.cancel();

@@ -1,28 +1,30 @@
 import { GrpcCallError, type GrpcCode, GrpcError, grpcCodes } from "../../../protocols/grpc/grpc.ts";
 import { StoreError, type StoreErrorCode } from "../../store.ts";
 
-/** What a failed call means to the one who made it. */
+/** The classification of a failed call. */
 export interface CallFailure {
   readonly error: StoreError;
   /**
-   * Whether to try it again: "always" when the server has surely not carried it out, "reads" when nobody knows, so that only what
-   * changes nothing may be repeated, "never" when the answer would be the same.
+   * Whether to retry:
+   * - "always": the server certainly did not apply the request.
+   * - "reads": the outcome is unknown, so only repeatable requests may be retried.
+   * - "never": the result would be the same.
    */
   readonly again: "always" | "reads" | "never";
-  /** There was no answer in time. */
+  /** The call timed out. */
   readonly isLate: boolean;
-  /** The member has lost the others, or is about to end. */
+  /** The member has lost quorum or is shutting down. */
   readonly isUnreachable: boolean;
 }
 
-/** etcd's own texts (api/v3rpc/rpctypes), of errors that a code alone does not tell apart. */
+/** Errors that the gRPC code alone does not identify, matched by etcd's text (api/v3rpc/rpctypes). */
 const byText: readonly (readonly [GrpcCode, string, StoreErrorCode])[] = [
   [grpcCodes.outOfRange, "required revision has been compacted", "Compacted"],
   [grpcCodes.outOfRange, "required revision is a future revision", "FutureRevision"],
   [grpcCodes.outOfRange, "too large lease TTL", "InvalidArgument"],
   [grpcCodes.resourceExhausted, "database space exceeded", "NoSpace"],
   [grpcCodes.resourceExhausted, "message larger than max", "TooLarge"],
-  // Where it is Wherry that serves etcd's API (grpc/message_reader.ts).
+  // The text that Wherry's own etcd server uses (grpc/message_reader.ts).
   [grpcCodes.resourceExhausted, "are allowed", "TooLarge"],
   [grpcCodes.invalidArgument, "request is too large", "TooLarge"],
   [grpcCodes.invalidArgument, "key not found", "KeyNotFound"],
@@ -31,7 +33,9 @@ const byText: readonly (readonly [GrpcCode, string, StoreErrorCode])[] = [
   [grpcCodes.failedPrecondition, "lease already exists", "LeaseExists"],
 ];
 
-/** Refused before it was put forward. "no leader" is not among them: a leader that was lost may have carried it out. */
+/**
+ * Errors for requests that were never proposed. "no leader" is not one, because the lost leader may have applied it.
+ */
 const notProposed = ["too many requests", "not leader", "not capable"];
 
 const away = /no leader|request timed out|server stopped|leader changed/;
@@ -54,7 +58,7 @@ export function failureOf(error: unknown, what: string): CallFailure {
     };
   const { code, message } = error;
   const fail = (storeCode: StoreErrorCode, again: CallFailure["again"]): CallFailure => ({
-    // All that the cause has to say is in the message: it would be said twice.
+    // Skip one level of the cause chain, because the message already includes that error's text.
     error: new StoreError(storeCode, `Cannot ${what}: ${message}`, { cause: error.cause }),
     again,
     isLate: code === grpcCodes.deadlineExceeded,

@@ -68,7 +68,7 @@ function operationMessage(operation: Operation): kv.RequestOpInput {
   }
 }
 
-/** Without its term. */
+/** Ignores `request.term`. */
 export function txnMessage(request: TxnRequest): kv.TxnRequestInput {
   return {
     compare: request.compare.map(compareMessage),
@@ -82,7 +82,7 @@ export function rangeResult(response: Decoded<typeof kv.rangeResponse>): RangeRe
   return { revision: header?.revision ?? 0, kvs, count, more };
 }
 
-/** `revision`: the whole transaction's; etcd gives nested ones none. */
+/** `revision` is that of the outermost transaction, because etcd reports none for nested transactions. */
 export function txnResult(response: kv.TxnResponse, revision: number): TxnResponse {
   const results = response.responses.map((answer): OperationResult => {
     const { responseRange, responsePut, responseDeleteRange, responseTxn } = answer;
@@ -97,7 +97,7 @@ export function txnResult(response: kv.TxnResponse, revision: number): TxnRespon
   return { revision, succeeded: response.succeeded, results };
 }
 
-/** Undefined: an event without a key, which etcd does not send. */
+/** Returns undefined for an event without a key, which etcd never sends. */
 export function watchEvent(event: Decoded<typeof kv.event>): WatchEvent | undefined {
   if (event.kv === undefined) return undefined;
   const kv: KeyValue = event.kv;

@@ -29,28 +29,30 @@ export interface EtcdStoreOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** Who this server is to the others that share the etcd. */
+  /** Identifies this server to the others that share the etcd. */
   readonly name: string;
-  /** 10000 unless told. */
+  /** Default 10 s. */
   readonly requestTimeoutMs?: number;
-  /** How long etcd may take to answer at the start. 30000 unless told. */
+  /** How long to wait for etcd at startup. Default 30 s. */
   readonly startTimeoutMs?: number;
-  /** A server that leads and dies is replaced after about this time. 10 unless told. */
+  /** A failed leader is replaced after about this time. Default 10. */
   readonly leaderTtlSeconds?: number;
-  /** History of this length is kept; where this server leads, it forgets what is older. Five minutes unless told. */
+  /**
+   * The compaction interval, which is also the minimum history retained. Only the leader compacts. Default 5 minutes.
+   */
   readonly compaction?: { readonly everyMs: number } | "off";
-  /** Status is asked of etcd this often. 15000 unless told. */
+  /** How often etcd's status is polled. Default 15 s. */
   readonly statusEveryMs?: number;
   /** For tests. */
   readonly openChannel?: (options: OpenChannelOptions) => GrpcChannel;
 }
 
-/** An etcd that takes longer at the start is worth a line of the log. */
+/** A warning is logged if etcd takes longer than this to respond at startup. */
 const slowStartWarningMs = 2000;
 
 /**
- * A Store that is an etcd v3 cluster of somebody else's. Resolves when etcd answers and has a quorum. Rejects with StoreError
- * Unavailable when it does not within `startTimeoutMs`, with InvalidArgument when it refuses us or is older than 3.4.
+ * Opens a Store backed by an external etcd v3 cluster. Resolves when etcd responds and has a quorum. Rejects with
+ * Unavailable after `startTimeoutMs`, or with InvalidArgument if etcd denies access or is older than 3.4.
  */
 export async function openEtcdStore(options: EtcdStoreOptions): Promise<Store> {
   const store = new EtcdStore(options);
@@ -88,7 +90,7 @@ class EtcdStore implements Store {
     this.#channel = (options.openChannel ?? openChannel)({
       endpoints,
       ...(tls && { tls }),
-      // etcd ends a stream whose member has lost the others, instead of being silent.
+      // Makes etcd close a stream when its member has no leader, instead of leaving the stream silent.
       streamHeaders: { hasleader: "true" },
       log,
       clock,
@@ -125,7 +127,7 @@ class EtcdStore implements Store {
   async start(): Promise<void> {
     const { clock, log, endpoints, startTimeoutMs = 30_000, compaction } = this.#options;
     const where = endpoints.join(", ");
-    // A certificate that is not trusted will not be later either.
+    // Retrying does not fix an untrusted certificate.
     const isHopeless = ({ message }: StoreError) => /certificate|unknown ca/i.test(message);
     const call = { what: `use the etcd at ${where}`, repeatable: true, timeoutMs: startTimeoutMs, isHopeless };
     const waiting = clock.schedule(slowStartWarningMs, () =>
@@ -137,7 +139,7 @@ class EtcdStore implements Store {
         "InvalidArgument",
         `The etcd at ${where} is version ${version}, but 3.4 or later is required`,
       );
-    // Linearisable: there is a quorum, and its revision is known.
+    // A linearizable read proves that there is a quorum, and returns the current revision.
     await this.#client.call(methods.range, { key: keyOf(ownKeys.election), countOnly: true }, call);
     await this.#measure();
     const { alarm } = this.#measured;
@@ -163,7 +165,7 @@ class EtcdStore implements Store {
 
   async txn(request: TxnRequest): Promise<TxnResponse> {
     const { term } = request;
-    // A key that is not there has 0 as its create revision.
+    // Term 0 would pass the comparison when there is no leader, because a missing key has create revision 0.
     if (term !== undefined && term <= 0) throw staleTermError(term);
     const sent = txnMessage(term === undefined ? request : whileTerm(request, term));
     const options = { what: "execute a transaction", repeatable: isReadOnly(request) };
@@ -184,7 +186,7 @@ class EtcdStore implements Store {
 
   watch(request: WatchRequest, listener: WatchListener): Watch {
     const { startRevision = 0 } = request;
-    // What this client has been told of is not "next".
+    // By default, start after the newest revision that this client has seen.
     const start = startRevision > 0 ? startRevision : this.#client.revision + 1;
     return this.#watches.watch({ ...request, startRevision: start }, listener);
   }
@@ -234,7 +236,7 @@ class EtcdStore implements Store {
   }
 
   async leaseList(): Promise<bigint[]> {
-    // A member answers from what it has: first it must have all that was acknowledged.
+    // etcd lists leases from the member's local state, so do a linearizable read first to make the member catch up.
     await this.range({ key: keyOf(ownKeys.election), countOnly: true });
     const answer = await this.#client.call(methods.leaseLeases, {}, { what: "list the leases", repeatable: true });
     return answer.leases.map(({ id }) => id).sort((a, b) => (a < b ? -1 : 1));
@@ -246,7 +248,10 @@ class EtcdStore implements Store {
 
   // Status
 
-  /** Of etcd's member that answers, at most `statusEveryMs` old but for the revision. `term` and `isLeader` are this server's lead. */
+  /**
+   * The status of the connected etcd member. All fields but the revision can be `statusEveryMs` old. `term` and
+   * `isLeader` describe this server's election (election.ts), not etcd's Raft state.
+   */
   status(): StoreStatus {
     const { revision, clusterId, memberId } = this.#client;
     const { alarm, ...measured } = this.#measured;
@@ -312,7 +317,7 @@ class EtcdStore implements Store {
     const { clock } = this.#options;
     this.#statusTimer?.cancel();
     this.#compaction?.close();
-    // An etcd that does not answer is not waited for: the lease ends by itself.
+    // Wait at most a second to resign. If etcd does not respond, the lease expires anyway.
     let timer: Timer | undefined;
     const late = new Promise<void>((resolve) => {
       timer = clock.schedule(1000, resolve);
@@ -328,13 +333,13 @@ function noLease(what: string): StoreError {
   return new StoreError("LeaseNotFound", `Cannot ${what}: it has expired or was revoked`);
 }
 
-/** "3.4.23", "3.5.0-rc.1" */
+/** Accepts etcd 3.4 and later. Versions look like "3.4.23" or "3.5.0-rc.1". */
 function isKnownVersion(version: string): boolean {
   const [major = 0, minor = 0] = version.split(".").map(Number);
   return major > 3 || (major === 3 && minor >= 4);
 }
 
-/** A stream of which one answer is wanted. */
+/** Sends one request on a streaming method and returns the first response. */
 function oneAnswer(
   channel: GrpcChannel,
   clock: Clock,

@@ -18,30 +18,30 @@ export interface WatchesOptions {
   readonly random: Random;
   readonly log: Log;
   readonly seen: (header: Decoded<typeof responseHeader>) => void;
-  /** The member has lost the others: another one is to be asked. */
+  /** Switches to another member, because the current one has lost quorum. */
   readonly leave: () => void;
-  /** Changes the fence key; returns the revision of that. */
+  /** Writes the fence key and returns the revision of that write. */
   readonly fence: () => Promise<number>;
 }
 
 interface Watcher {
   readonly request: WatchRequest;
   readonly listener: WatchListener;
-  /** Everything of the range before this revision was delivered. */
+  /** All events in the range before this revision have been delivered. */
   next: number;
-  /** What the server knows it as; a new one each time that it is told of the watch. */
+  /** The watch ID on the server. Each create request uses a new one. */
   id: number;
-  /** The server watches the fence too. */
+  /** Whether the range on the server is widened to include the fence key. */
   isWide: boolean;
-  /** It was told to a server before. */
+  /** Whether a create request has been sent for this watch before. */
   wasBegun: boolean;
-  /** The server has confirmed that id. */
+  /** Whether the server has confirmed the current ID. */
   isCreated: boolean;
-  /** Events of a revision of which more are to come. */
+  /** The events of a revision that continues in the next fragment. */
   held: WatchEvent[];
-  /** Asked for, and the fence not yet put. */
+  /** Progress was requested, and the fence has not been written yet. */
   wantsProgress: boolean;
-  /** Progress is told once `next` is beyond this. */
+  /** Progress is reported once `next` exceeds this revision. */
   progressAt: number;
   isOver: boolean;
 }
@@ -54,12 +54,13 @@ const firstWaitMs = 20;
 const longestWaitMs = 1000;
 
 /**
- * All watches over one stream. After the stream was lost each goes on behind the last revision that it was told of. Nothing is kept
- * but what one revision of a watch has brought so far: who listens is told at once, and the stream's flow control does the rest.
+ * Multiplexes all watches over one stream. If the stream breaks, each watch resumes after its last delivered revision.
+ * Listeners are called immediately, so only an incomplete revision is ever buffered, and the stream's flow control
+ * provides backpressure.
  *
- * Progress is not asked of etcd by WatchProgressRequest: until 3.4.25 and 3.5.8 that answer overtakes events (etcd #15220), and
- * later versions leave it out for a watch that has seen nothing yet (#17507). Instead a key of ours, the fence, is
- * changed, and the watch widened to see it: of one watch etcd tells in order of revisions, in every version.
+ * WatchProgressRequest is not used. Before etcd 3.4.25 and 3.5.8 its response can overtake events (etcd #15220), and
+ * later versions omit it for a watch that has had no events (#17507). Instead, the client writes a fence key and widens
+ * the watch to include that key. Every etcd version delivers the events of one watch in revision order.
  */
 export class EtcdWatches {
   readonly #options: WatchesOptions;
@@ -76,7 +77,6 @@ export class EtcdWatches {
     this.#options = options;
   }
 
-  /** `startRevision` must be set. */
   watch(request: WatchRequest & { readonly startRevision: number }, listener: WatchListener): Watch {
     const copy = { ...request, key: request.key.slice(), ...(request.end && { end: request.end.slice() }) };
     const watcher: Watcher = {
@@ -113,12 +113,12 @@ export class EtcdWatches {
     };
   }
 
-  /** All go on over another stream, perhaps another member's. */
+  /** Moves all watches to a new stream, which may go to another member. */
   renew(): void {
     this.#stream?.cancel();
   }
 
-  /** Each watch ends with Unavailable. */
+  /** Ends every watch with Unavailable. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -128,7 +128,7 @@ export class EtcdWatches {
     for (const watcher of [...this.#watchers]) this.#end(watcher, closedError());
   }
 
-  // The stream.
+  // The stream
 
   #open(): void {
     if (this.#isClosed || this.#stream !== undefined || this.#retry !== undefined || this.#watchers.size === 0) return;
@@ -168,14 +168,14 @@ export class EtcdWatches {
     const stream = this.#stream;
     if (stream === undefined || watcher.isOver) return;
     const { key, end, filter, previous } = watcher.request;
-    // etcd refuses what can never have an event.
+    // etcd rejects a watch on an empty range.
     if (isEmptyRange(watcher.request)) return;
     const range = watcher.isWide ? widened(watcher.request) : { key, rangeEnd: end };
     const filters = watcher.isWide
       ? []
       : [...(filter?.noPut ? (["NOPUT"] as const) : []), ...(filter?.noDelete ? (["NODELETE"] as const) : [])];
-    // Compacted to where a watch starts, etcd may have lost the deletions of that very revision without a word (#18089). From the
-    // one before it, it says that it is compacted.
+    // If etcd was compacted to exactly the start revision, it may silently drop that revision's deletions (#18089).
+    // Starting one revision earlier makes it report the compaction instead.
     const careful = watcher.wasBegun || previous === true;
     watcher.wasBegun = true;
     watcher.id = ++this.#lastId;
@@ -188,14 +188,15 @@ export class EtcdWatches {
       filters,
       prevKv: previous,
       watchId: watcher.id,
-      // So that a quiet watch need not begin where history is forgotten meanwhile; this one is in order.
+      // Advances a quiet watch, so that it does not resume at a compacted revision. These notifications arrive in
+      // order.
       progressNotify: true,
       fragment: true,
     };
     stream.send(methods.watch.request.encode({ createRequest }));
   }
 
-  /** The server forgets the watch; what it has sent already is not looked at. */
+  /** Cancels the watch on the server. Responses that are already in flight are ignored. */
   #forget(watcher: Watcher): void {
     if (!this.#byId.delete(watcher.id)) return;
     this.#stream?.send(methods.watch.request.encode({ cancelRequest: { watchId: watcher.id } }));
@@ -214,11 +215,12 @@ export class EtcdWatches {
     watcher.listener.ended(reason);
   }
 
-  // What comes.
+  // Responses
 
   #receive(response: Response): void {
     if (response.header !== undefined) this.#options.seen(response.header);
-    // What etcd refuses at once has no id in some versions; it answers in the order in which it was asked.
+    // Some etcd versions omit the ID when they reject a create request. Responses come in request order, so the
+    // rejection belongs to the oldest unconfirmed watch.
     const isRefused = response.created && response.canceled && !this.#byId.has(response.watchId);
     const watcher = isRefused
       ? [...this.#byId.values()].find(({ isCreated }) => !isCreated)
@@ -231,7 +233,7 @@ export class EtcdWatches {
     this.#waitMs = 0;
     if (response.created) watcher.isCreated = true;
     else if (response.events.length > 0) this.#events(watcher, response);
-    // Progress by itself: the watch has been told of all up to there.
+    // A periodic progress notification: all events up to this revision have been delivered.
     else if (!response.fragment && response.header !== undefined) this.#advance(watcher, response.header.revision + 1);
   }
 
@@ -243,7 +245,7 @@ export class EtcdWatches {
       this.#end(watcher, new StoreError("Compacted", message, { compactRevision }));
     } else if (/permission denied|invalid auth/i.test(cancelReason))
       this.#end(watcher, new StoreError("InvalidArgument", `etcd rejected the watch: ${cancelReason}`));
-    // The member has lost the others, or is about to end: perhaps another one answers.
+    // The member has lost quorum or is shutting down, so try another one.
     else {
       this.#options.leave();
       this.#stream?.cancel();
@@ -262,25 +264,25 @@ export class EtcdWatches {
       const revision = held[at]?.kv.modRevision ?? 0;
       let end = at + 1;
       while (held[end]?.kv.modRevision === revision) end++;
-      // The last revision of a fragment may go on in the next.
+      // The last revision in a fragment may continue in the next fragment.
       if (end === held.length && response.fragment) {
         watcher.held = at === 0 ? held : held.slice(at);
         return;
       }
       if (!this.#deliver(watcher, revision, at === 0 && end === held.length ? held : held.slice(at, end), response))
         return;
-      // It was told to the server anew from here on.
+      // The watch was re-created from this point, so the remaining events will be sent again.
       if (watcher.id !== response.watchId) return;
       at = end;
     }
   }
 
-  /** False: the watch is over. */
+  /** Returns false if the watch has ended. */
   #deliver(watcher: Watcher, revision: number, all: readonly WatchEvent[], response: Response): boolean {
     const { request, listener } = watcher;
     const events = watcher.isWide ? all.filter((event) => isWanted(request, event)) : all;
     if (request.previous && events.some((event) => lacksPrevious(event, all))) {
-      // Compaction has overtaken this watch: etcd sends the change, and has no longer what was there before.
+      // Compaction has overtaken this watch: etcd sent the change, but no longer has the previous value.
       const compactRevision = response.header?.revision ?? revision;
       const message = `Cannot deliver revision ${revision} with its previous values: etcd has compacted them`;
       this.#end(watcher, new StoreError("Compacted", message, { compactRevision }));
@@ -303,7 +305,7 @@ export class EtcdWatches {
     this.#create(watcher);
   }
 
-  // Progress.
+  // Progress
 
   #requestProgress(watcher: Watcher): void {
     if (watcher.isOver || watcher.wantsProgress) return;
@@ -357,7 +359,7 @@ function holds({ key, end }: WatchRequest, wanted: Uint8Array): boolean {
   return compareBytes(key, wanted) <= 0 && (isOpenEnd(end) || compareBytes(wanted, end) < 0);
 }
 
-/** The smallest range that holds the request's and the fence. */
+/** The smallest range that contains both the requested range and the fence key. */
 function widened({ key, end }: WatchRequest): { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } {
   const low = compareBytes(key, fenceKey) < 0 ? key : fenceKey;
   if (end !== undefined && isOpenEnd(end)) return { key: low, rangeEnd: end };
@@ -370,7 +372,7 @@ function isWanted(request: WatchRequest, event: WatchEvent): boolean {
   return holds(request, event.kv.key);
 }
 
-/** Of a key that the same revision has made nothing was there before. */
+/** Whether an event should have a previous value but has none. A key created in the same revision needs none. */
 function lacksPrevious({ type, kv, previous }: WatchEvent, all: readonly WatchEvent[]): boolean {
   if (previous !== undefined) return false;
   if (type === "put") return kv.createRevision !== kv.modRevision;

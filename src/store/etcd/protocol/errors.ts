@@ -51,7 +51,9 @@ export function etcdError(name: EtcdErrorName, cause?: unknown): GrpcError {
   return new GrpcError(code, text, cause === undefined ? undefined : { cause });
 }
 
-/** What the caller is told of `error`. `hasLeader`: whether this member knows one. */
+/**
+ * Converts `error` to the gRPC error that etcd would return. `hasLeader` reports whether this member knows a leader.
+ */
 export function toEtcdError(error: unknown, hasLeader: () => boolean): GrpcError {
   if (error instanceof GrpcError) return error;
   if (error instanceof MalformedMessage)

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { type Field, type FieldType, type Message, protoNameOf } from "../../../protocols/protobuf/schema.ts";
 
-/** A request that is not the message that it should be; the text says which member, and what it must be. */
+/** A JSON request that does not match its message type. The error message names the field and the expected value. */
 export class MalformedJson extends Error {
   override readonly name = "MalformedJson";
 }
@@ -13,7 +13,7 @@ function isMembers(value: unknown): value is Members {
   return typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
 }
 
-/** What is its default is left out; 64-bit numbers are strings, bytes base64, enums names. */
+/** Omits default values. Encodes 64-bit integers as strings, bytes as base64, and enums by name. */
 export function toJson(message: Message, value: unknown): Members {
   const members: Record<string, unknown> = {};
   if (!isMembers(value)) throw new TypeError(`Cannot write ${typeof value} as ${message.name}`);
@@ -43,7 +43,10 @@ function valueToJson(of: FieldType, value: unknown): unknown {
   return of.type === "int64" || of.type === "uint64" ? String(value) : value;
 }
 
-/** Takes names as in the .proto files and in lowerCamelCase, enums by name or number, 64-bit numbers with and without quotes. */
+/**
+ * Accepts field names as in the .proto files or in lowerCamelCase, enums by name or number, and 64-bit integers with or
+ * without quotes.
+ */
 export function fromJson(message: Message, json: unknown, path = ""): Members {
   if (!isMembers(json)) throw new MalformedJson(`${path || message.name} must be an object`);
   const value: Record<string, unknown> = {};
@@ -102,7 +105,7 @@ function valueFromJson(of: FieldType, json: unknown, path: string): unknown {
       const unsigned = of.type === "uint64";
       const value = integerFromJson(json, path, unsigned ? 0n : -(2n ** 63n), 2n ** (unsigned ? 64n : 63n) - 1n);
       if (of.big) return value;
-      // Revisions and counts: beyond this there are none.
+      // Clamping is safe, because real revisions and counts never get this large.
       const limit = BigInt(Number.MAX_SAFE_INTEGER);
       return Number(value > limit ? limit : value < -limit ? -limit : value);
     }

@@ -110,7 +110,7 @@ export const compare = message("Compare", {
   rangeEnd: bytes(64),
 });
 
-/** One member is set. A transaction may hold transactions: hence the types by hand. */
+/** Exactly one field is set. These types are written by hand because nested transactions make them recursive. */
 export interface RequestOp {
   readonly requestRange?: Decoded<typeof rangeRequest> | undefined;
   readonly requestPut?: Decoded<typeof putRequest> | undefined;

@@ -9,13 +9,13 @@ import * as recipe from "./concurrency_messages.ts";
 import * as kv from "./kv_messages.ts";
 
 export interface Method<Request extends Message = Message, Response extends Message = Message> {
-  /** "/etcdserverpb.KV/Range" */
+  /** Such as "/etcdserverpb.KV/Range". */
   readonly path: string;
   readonly request: Request;
   readonly response: Response;
   readonly requestStream: boolean;
   readonly responseStream: boolean;
-  /** Paths of the JSON gateway, all by POST. */
+  /** The method's paths in the JSON gateway. All use POST. */
   readonly http: readonly string[];
 }
 
@@ -138,7 +138,7 @@ export const methods = {
     cluster.defragmentResponse,
     "/v3/maintenance/defragment",
   ),
-  // The .proto gives Hash and HashKV one path; the gateway answers the latter.
+  // The .proto file gives Hash and HashKV the same HTTP path. The gateway serves HashKV there.
   hash: unary("/etcdserverpb.Maintenance/Hash", cluster.hashRequest, cluster.hashResponse),
   hashKv: unary(
     "/etcdserverpb.Maintenance/HashKV",

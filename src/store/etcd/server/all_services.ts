@@ -8,7 +8,7 @@ import { leaseService } from "./lease_service.ts";
 import { withRequireLeader } from "./require_leader.ts";
 import { watchService } from "./watch_service.ts";
 
-/** All of etcd's services on a store: what gRPC and the JSON gateway serve. */
+/** The handlers of all etcd services for a store, shared by the gRPC server and the JSON gateway. */
 export function etcdServices(store: ClusterStore, clock: Clock): GrpcMethods {
   const calls: GrpcMethods = new Map([
     ...kvService(store),

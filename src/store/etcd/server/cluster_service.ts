@@ -10,7 +10,7 @@ import { methods } from "../protocol/services.ts";
 import { type Handler, type ResponseStream, serverStreamHandler, unaryHandler } from "./handlers.ts";
 import { headerOf } from "./header.ts";
 
-/** The etcd whose ways the faces follow: clients choose by it what they may ask. */
+/** The etcd version that this server reports. Clients use it to decide which features are available. */
 export const etcdVersion = "3.4.31";
 
 export function clusterService(store: ClusterStore): Handler[] {
@@ -49,7 +49,7 @@ function maintenanceCalls(store: ClusterStore): Handler[] {
   return [
     unaryHandler(store, methods.status, () => statusOf(store)),
     unaryHandler(store, methods.alarm, ({ action, memberId, alarm }) => answerAlarm(store, action, memberId, alarm)),
-    // True: what was compacted is given back as it goes, and there is no more to do.
+    // A no-op, because compaction already frees the space.
     unaryHandler(store, methods.defragment, () => ({ header: headerOf(store) })),
     unaryHandler(store, methods.hash, async () => {
       const { hash, revision } = await store.hashKv(0);
@@ -143,13 +143,13 @@ async function answerAlarm(
   return { header: headerOf(store), alarms: standing };
 }
 
-/** What a client's snapshot must end with: etcdctl looks for a size of 512 n + 32. */
+/** etcdctl expects a snapshot's size to be a multiple of 512 bytes, plus a 32-byte hash. */
 const sectorBytes = 512;
 const pieceBytes = 64 * 1024;
 
 /**
- * Wherry's own backup, then zeros up to a whole sector, then the SHA-256 of all of that. How much is to come is not known, and
- * `remainingBytes` stays 0.
+ * Streams a Wherry backup, zero-padded to a full sector, then the SHA-256 of both. The total size is unknown, so
+ * `remainingBytes` is always 0.
  */
 async function sendBackup(
   store: ClusterStore,

@@ -13,12 +13,12 @@ import { type Handler, type ResponseStream, serverStreamHandler, unaryHandler } 
 import { headerOf } from "./header.ts";
 
 const noBytes = new Uint8Array(0);
-/** Of a lease that the client has not brought, as etcd. */
+/** The TTL of the lease that is granted if the client supplies none, as in etcd. */
 const ownLeaseSeconds = 60;
 
 /**
- * Who waits for a name has a key under it, with a lease; who has the oldest key has the name. As etcd's recipes do it, so that
- * clients who do it themselves (etcdctl lock, elect) and those who call these services wait for each other.
+ * Each waiter creates a leased key under the lock's name, and the oldest key holds the lock. etcd's client-side recipes
+ * (etcdctl lock, elect) do the same, so they interoperate with these services.
  */
 export function concurrencyService(store: ClusterStore): Handler[] {
   const notLeader = () => new GrpcError(grpcCodes.unknown, "election: not leader");
@@ -59,23 +59,23 @@ export function concurrencyService(store: ClusterStore): Handler[] {
   ];
 }
 
-/** Done only while the key is the one of that creation. */
+/** A transaction that runs `operation` only if the key still has this create revision. */
 function ifHeld(key: Uint8Array, createRevision: number, operation: Operation): TxnRequest {
   if (key.length === 0) throw etcdError("emptyKey");
   const compare = { key, target: "create", result: "=", operand: createRevision } as const;
   return { compare: [compare], success: [operation], failure: [] };
 }
 
-/** Everything under "NAME/". */
+/** The range of all keys under "NAME/". */
 function prefixOf(name: Uint8Array): Required<KeyRange> {
   const key = Buffer.concat([name, Buffer.from("/")]);
   const end = Buffer.from(key);
-  // The last byte is "/", which has a successor.
+  // Replace the final "/" (0x2f) with the next byte.
   end[end.length - 1] = 0x30;
   return { key, end };
 }
 
-/** Resolves when the name is held. When the caller goes away first, its place in the queue is given up. */
+/** Resolves when the lock is held. If the client cancels first, its key is removed from the queue. */
 async function acquire(
   store: ClusterStore,
   name: Uint8Array,
@@ -89,7 +89,7 @@ async function acquire(
   const prefix = prefixOf(name);
   const key = Buffer.concat([prefix.key, Buffer.from(lease.toString(16))]);
   const { own, isHeld } = await enqueue(store, prefix, key, lease, value);
-  // By a call before this one: whatever becomes of this one, that stays.
+  // An earlier call acquired the lock, so a failure of this call must not release it.
   if (isHeld) return own;
   try {
     await untilOldest(store, prefix, own, ending.signal);
@@ -103,7 +103,7 @@ async function acquire(
   }
 }
 
-/** `isHeld`: the name was this key's before. */
+/** Creates the waiter's key unless it exists. `isHeld` is true if the key already held the lock. */
 async function enqueue(
   store: ClusterStore,
   prefix: Required<KeyRange>,
@@ -119,7 +119,7 @@ async function enqueue(
   const [own, holder] = results.flatMap((result) => (result.type === "range" ? result.kvs : []));
   if (own === undefined) throw new Error("A key that was just written is missing");
   const isHeld = holder?.createRevision === own.createRevision;
-  // It waits already, and now with another value.
+  // The key was already queued with a different value, so update it.
   if (Buffer.compare(own.value, value) !== 0) await store.txn(ifHeld(key, own.createRevision, put));
   return { own, isHeld };
 }
@@ -145,14 +145,14 @@ async function untilOldest(
   throw new GrpcError(grpcCodes.cancelled, "context canceled");
 }
 
-/** Since `revision`, or when nobody knows: look again then. */
+/** Resolves when the key is deleted after `revision`. It may also resolve early, so the caller must check again. */
 function untilDeleted(store: ClusterStore, key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
   return nextChange(store, { key }, revision + 1, signal, { noPut: true });
 }
 
 /**
- * Resolves at the first change from `startRevision` on that `isIt`, when nobody waits, and when it cannot be told (compacted). Rejects when
- * the store ends.
+ * Resolves at the first change from `startRevision` on that `matches` accepts, when `signal` is aborted, or if the
+ * history is compacted. Rejects if the store stops.
  */
 function nextChange(
   store: ClusterStore,
@@ -194,7 +194,7 @@ async function oldest(store: ClusterStore, prefix: KeyRange) {
   return { kv: kvs[0], revision };
 }
 
-/** Every value that a leader gives itself, in order, and then those of its successor. */
+/** Streams each value that the leader proclaims, in order, then continues with the next leader. */
 async function observe(
   store: ClusterStore,
   name: Uint8Array,
@@ -212,7 +212,7 @@ async function observe(
   }
 }
 
-/** Resolves when the key is gone, and when that cannot be told any more. */
+/** Streams the key's values until the key is deleted, the history is compacted or the client falls too far behind. */
 async function tellWhileItStays(
   store: ClusterStore,
   key: Uint8Array,
@@ -233,13 +233,13 @@ async function tellWhileItStays(
   await sent;
 }
 
-/** Values that wait for a slow observer; with more, it is told the newest when it has caught up. */
+/** The maximum number of values queued for a slow observer. Beyond that, it skips to the newest value. */
 const mayBeUnsent = 1000;
 
-/** How soon a watcher of the health hears of a change. */
+/** How often a health watch polls for changes. */
 const lookAtHealthMs = 1000;
 
-/** Healthy: this member knows a leader, and the state is not known to be wrong. */
+/** A member is healthy if it knows a leader and there is no CORRUPT alarm. */
 export function healthService(store: ClusterStore, clock: Clock): Handler[] {
   const health = () => {
     const { leaderId, alarm } = store.status();

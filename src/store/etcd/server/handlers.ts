@@ -5,14 +5,14 @@ import { toEtcdError } from "../protocol/errors.ts";
 /** One entry of GrpcMethods. */
 export type Handler = readonly [path: string, method: UnaryMethod | StreamMethod];
 
-/** As `services.ts` has it; types of request and answer follow. */
+/** A method from `services.ts`, which determines the request and response types. */
 export interface CallOf<Request, Response> {
   readonly path: string;
   readonly request: { decode(bytes: Uint8Array): Request };
   readonly response: { encode(response: Response): Uint8Array };
 }
 
-/** A call of `store` with one request and one answer. What `handle` throws is told as etcd tells it. */
+/** Creates the handler for a unary method. Errors from `handle` are converted to etcd's errors. */
 export function unaryHandler<Request, Response>(
   store: ClusterStore,
   { path, request, response }: CallOf<Request, Response>,
@@ -31,15 +31,15 @@ export function unaryHandler<Request, Response>(
   return [path, method];
 }
 
-/** Where the answers to one request go. */
+/** The response side of a server-streaming call. */
 export interface ResponseStream<Response> {
-  /** Resolves when the client can take more. After the end, or when it went away, it does nothing. */
+  /** Resolves when the client can accept more. Does nothing once the call has ended or was cancelled. */
   send(response: Response): Promise<void>;
-  /** Aborted when nobody listens any more. */
+  /** Aborted when the client cancels the call. */
   readonly signal: AbortSignal;
 }
 
-/** A call with one request and many answers: it ends when `handle` does. */
+/** Creates the handler for a server-streaming method. The call ends when `handle` settles. */
 export function serverStreamHandler<Request, Response>(
   store: ClusterStore,
   { path, request, response }: CallOf<Request, Response>,

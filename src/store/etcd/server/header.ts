@@ -8,7 +8,7 @@ export interface Header {
   readonly raftTerm: number;
 }
 
-/** Of an answer as of `revision`; absent: the store's present one. */
+/** Builds a response header for `revision`, which defaults to the store's current revision. */
 export function headerOf(store: ClusterStore, revision?: number): Header {
   const status = store.status();
   return {

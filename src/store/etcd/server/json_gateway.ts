@@ -25,14 +25,16 @@ export interface JsonGatewayOptions {
   readonly log: Log;
 }
 
-/** Of one request in JSON: etcd's largest in base64, and some more. */
+/** The maximum size of a JSON request: etcd's limit after base64 encoding, plus a margin. */
 const maxRequestBytes = 3 * 1024 * 1024;
-/** So much more is read and thrown away once a request is refused: a connection that is cut takes the answer with it. */
+/**
+ * How much of a rejected request is read and discarded. Closing the connection at once could lose the error response.
+ */
 const mayBeUnreadBytes = 32 * 1024 * 1024;
-/** Beyond it a stream's owner is to wait. */
+/** A stream applies backpressure when this many bytes are buffered. */
 const highWaterBytes = 64 * 1024;
 
-/** grpc-gateway's (runtime/errors.go of version 1). */
+/** grpc-gateway v1's mapping from gRPC codes to HTTP statuses (runtime/errors.go). */
 const httpStatus: Readonly<Record<number, number>> = {
   [grpcCodes.ok]: 200,
   [grpcCodes.cancelled]: 408,
@@ -51,7 +53,7 @@ const httpStatus: Readonly<Record<number, number>> = {
 };
 const statusOf = (code: number) => httpStatus[code] ?? 500;
 
-/** By path; /v3beta is what older clients of the gateway say. */
+/** Maps HTTP paths to methods. Older clients use the /v3beta prefix. */
 function routesOf(calls: GrpcMethods): ReadonlyMap<string, Route> {
   const routes = new Map<string, Route>();
   for (const method of Object.values<Method>(methods)) {
@@ -76,7 +78,7 @@ export function jsonGateway({
   const routes = routesOf(calls);
   return (request, response) => {
     const path = (request.url ?? "/").split("?")[0] ?? "/";
-    // A client that goes away in the middle.
+    // The client may disconnect at any point.
     request.on("error", () => response.destroy());
     response.on("error", () => request.destroy());
     const route = routes.get(path);
@@ -90,7 +92,7 @@ export function jsonGateway({
   };
 }
 
-/** "3.4.0": what all members can do. */
+/** The version that all members support, such as "3.4.0". */
 const clusterVersion = `${etcdVersion.split(".").slice(0, 2).join(".")}.0`;
 
 function sendJson(response: ServerResponse, status: number, body: unknown): void {
@@ -104,7 +106,7 @@ function sendError(response: ServerResponse, { code, message }: GrpcError): void
   sendJson(response, statusOf(code), { error: message, message, code });
 }
 
-/** Healthy: no alarm, and a quorum answers. */
+/** Reports healthy if there is no alarm and a linearizable read succeeds. */
 async function answerHealth(store: ClusterStore, response: ServerResponse): Promise<void> {
   let healthy = store.alarms().length === 0;
   try {
@@ -115,7 +117,7 @@ async function answerHealth(store: ClusterStore, response: ServerResponse): Prom
   sendJson(response, healthy ? 200 : 503, { health: String(healthy) });
 }
 
-/** What a request is refused with that cannot be read. */
+/** Converts an error to a GrpcError. Malformed JSON becomes InvalidArgument. */
 function unreadable(error: unknown): GrpcError {
   if (error instanceof GrpcError) return error;
   if (error instanceof MalformedJson || error instanceof SyntaxError)
@@ -127,7 +129,7 @@ function encodeRequest({ request }: Method, text: string): Uint8Array {
   return request.encode(text.trim() === "" ? {} : fromJson(request, JSON.parse(text)));
 }
 
-/** Resolves with the whole body. Rejects when it is too large. */
+/** Reads the complete body. Rejects if it is too large. */
 function bodyOf(request: IncomingMessage): Promise<string> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
@@ -170,13 +172,13 @@ async function answerOnce(
   }
 }
 
-/** grpc-gateway passes on what is named so. */
+/** Like grpc-gateway, reads gRPC metadata from headers with the "grpc-metadata-" prefix. */
 function metadataOf(request: IncomingMessage, name: string): string | undefined {
   const value = request.headers[`grpc-metadata-${name}`];
   return Array.isArray(value) ? value[0] : value;
 }
 
-/** A call whose answers are lines of JSON: {"result": ...}, and {"error": ...} when it ends badly. */
+/** A streaming call over HTTP. Each response is a JSON line {"result": ...}, and a failure is {"error": ...}. */
 class StreamOverHttp implements ServerStream {
   readonly #method: Method;
   readonly #request: IncomingMessage;
@@ -214,7 +216,7 @@ class StreamOverHttp implements ServerStream {
     request.on("end", () =>
       attempt(() => {
         messages.end();
-        // Who asks for one thing may ask with nothing.
+        // If the method takes a single request, an empty body means an empty request.
         if (!asked && !method.requestStream) take("");
         receiver.halfClosed();
       }),
@@ -243,7 +245,7 @@ class StreamOverHttp implements ServerStream {
 
   drained(): Promise<void> {
     if (this.#over || this.#response.writableLength < highWaterBytes) return Promise.resolve();
-    // One for all who wait: listeners that are left behind would grow with the stream.
+    // All waiters share one promise, so that listeners do not accumulate on a long stream.
     this.#draining ??= new Promise((resolve) => {
       const done = () => {
         this.#response.off("drain", done).off("close", done);

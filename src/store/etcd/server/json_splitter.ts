@@ -3,7 +3,7 @@ import { MalformedJson } from "../protocol/json.ts";
 
 const [quote, backslash, open, close] = [0x22, 0x5c, 0x7b, 0x7d];
 
-/** Cuts a stream of JSON objects, one after the other with nothing but space between, into their texts. */
+/** Splits a stream of whitespace-separated JSON objects into the text of each object. */
 export class JsonSplitter {
   readonly #maxBytes: number;
   #chunks: Buffer[] = [];
@@ -16,7 +16,7 @@ export class JsonSplitter {
     this.#maxBytes = maxBytes;
   }
 
-  /** The objects that are whole now. Throws MalformedJson for one that is too large, and for what is no object. */
+  /** Returns the objects that this chunk completes. Throws MalformedJson for an oversized object or a non-object. */
   push(chunk: Buffer): string[] {
     const whole: string[] = [];
     let from = 0;
@@ -44,7 +44,7 @@ export class JsonSplitter {
     return whole;
   }
 
-  /** Throws MalformedJson when an object is not whole. */
+  /** Throws MalformedJson if the last object is incomplete. */
   end(): void {
     if (this.#depth > 0) throw new MalformedJson("the body ends in the middle of an object");
   }

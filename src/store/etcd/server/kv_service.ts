@@ -13,7 +13,7 @@ type RangeInput = Decoded<typeof messages.rangeRequest>;
 type PutInput = Decoded<typeof messages.putRequest>;
 type DeleteInput = Decoded<typeof messages.deleteRangeRequest>;
 
-/** Comparisons, and operations of a branch; of nested transactions what is left of it (etcd's default). */
+/** The maximum number of comparisons, or operations per branch (etcd's default). Nested transactions share it. */
 const maxOperations = 128;
 
 export function kvService(store: ClusterStore): Handler[] {
@@ -47,7 +47,7 @@ export function kvService(store: ClusterStore): Handler[] {
   ];
 }
 
-/** As etcd reads it: no end is the one key. */
+/** As in etcd, an empty range end selects a single key. */
 export function keyRangeOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
   if (key.length === 0) throw etcdError("emptyKey");
   return rangeEnd.length === 0 ? { key } : { key, end: rangeEnd };
@@ -72,7 +72,7 @@ function rangeOf(request: RangeInput): RangeRequest {
     maxCreateRevision,
   };
   if (sortOrder === "NONE" && sortTarget === "KEY") return asked;
-  // A target without an order is ascending.
+  // A sort target without an order sorts ascending.
   return {
     ...asked,
     sort: { by: sortTargets[sortTarget], order: sortOrder === "DESCEND" ? "descend" : "ascend" },
@@ -126,7 +126,7 @@ function operationOf(operation: messages.RequestOp, mayHave: number): Operation 
   if (requestPut !== undefined) return putOf(requestPut);
   if (requestDeleteRange !== undefined) return deleteOf(requestDeleteRange);
   if (requestTxn !== undefined) return { type: "txn", request: txnOf(requestTxn, mayHave) };
-  // etcd's word for an empty operation.
+  // etcd returns this error for an empty operation.
   throw etcdError("keyNotFound");
 }
 
@@ -135,8 +135,9 @@ function previousOf(result: OperationResult | undefined): KeyValue | undefined {
 }
 
 /**
- * Inside a transaction, headers have a revision alone, and those of transactions not even that (etcd). It is the one that the operation
- * saw: the transaction's own from its first change on, else the one before.
+ * Builds the responses inside a transaction. As in etcd, their headers have only a revision, and the header of a nested
+ * transaction is empty. The revision is the one that the operation saw: the previous revision until the first change,
+ * then the transaction's own.
  */
 class Responses {
   readonly #revision: number;

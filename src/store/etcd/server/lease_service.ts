@@ -8,12 +8,12 @@ import { methods } from "../protocol/services.ts";
 import { asEtcdError, type Handler, unaryHandler } from "./handlers.ts";
 import { headerOf } from "./header.ts";
 
-/** A shorter one would not outlive an election (etcd's, at its usual election timeout). */
+/** etcd's minimum with its default election timeout. A shorter lease would not survive an election. */
 const leastTtlSeconds = 2;
 const mostTtlSeconds = 9_000_000_000;
-/** Of one stream, unanswered. */
+/** The maximum number of pending keep-alives on one stream. */
 const mostKeepAlives = 10_000;
-/** Who asks, and never reads the answers, is let go. */
+/** A client that lets this many bytes of responses queue up is disconnected. */
 const mustNotWaitBytes = 1024 * 1024;
 
 export function leaseService(store: ClusterStore): Handler[] {
@@ -42,7 +42,7 @@ export function leaseService(store: ClusterStore): Handler[] {
   ];
 }
 
-/** Answers come in the order of the requests; that of a lease that is gone has no time left. */
+/** Responds in request order. The response for a missing lease has TTL 0. */
 function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
   const { request, response } = methods.leaseKeepAlive;
   let answered = Promise.resolve();
@@ -58,7 +58,7 @@ function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
       const { id } = request.decode(bytes);
       if (++waiting > mostKeepAlives || call.queuedBytes > mustNotWaitBytes) throw etcdError("tooManyRequests");
       const kept = unlessGone(store.leaseKeepAlive(id));
-      // It may fail before its turn comes.
+      // Avoid an unhandled rejection while earlier responses are still pending.
       kept.catch(() => undefined);
       answered = answered.then(() => answer(id, kept));
       answered.catch(end);

@@ -9,19 +9,20 @@ import type {
 } from "../../../protocols/grpc/grpc.ts";
 import { etcdError } from "../protocol/errors.ts";
 
-/** Clients that want no member which is cut off send it with the value "true" (etcd: `clientv3.WithRequireLeader`). */
+/** A client sets this header to "true" to avoid partitioned members (etcd's `clientv3.WithRequireLeader`). */
 const leaderHeader = "hasleader";
 /**
- * A member that has known no leader at so many looks in a row, one a second, ends such streams, as etcd does. It has the same timeout for a
- * new one, where etcd refuses it at once: a watch whose member was killed comes to another one in the very moment of the election, and etcd's
- * client takes that refusal for the end of the watch.
+ * As in etcd, such streams end after this many consecutive checks without a leader. New streams get the same grace
+ * period, although etcd rejects them at once. If a member is killed, its watches reconnect during the resulting
+ * election, and etcd's client would treat a rejection as the end of the watch.
  */
 const looks = 3;
 const lookEveryMs = 1000;
 
 /**
- * `methods`, but that who asks for a leader is refused with "etcdserver: no leader" while this member knows none, and its stream ended after a while:
- * a watch through a member that is cut off would be silent, and its client would not know that it should go to another one.
+ * Wraps `methods` so that calls that require a leader fail with "etcdserver: no leader" while there is none. Unary
+ * calls fail at once, and streams after a few seconds. Otherwise a watch on a partitioned member would stay silent, and
+ * its client would not switch to another member.
  */
 export function withRequireLeader(methods: GrpcMethods, hasLeader: () => boolean, clock: Clock): GrpcMethods {
   const streams = new LeaderStreams(hasLeader, clock);
@@ -41,7 +42,7 @@ function heedingUnary(method: UnaryMethod, hasLeader: () => boolean): UnaryMetho
   };
 }
 
-/** The streams that want a leader. Nobody looks while there are none. */
+/** The open streams that require a leader. The check timer runs only while there are any. */
 class LeaderStreams {
   readonly #hasLeader: () => boolean;
   readonly #clock: Clock;
@@ -83,7 +84,7 @@ class LeaderStreams {
   }
 }
 
-/** One of them, between the connection and its method. */
+/** A stream that requires a leader. It relays between the connection and the method's handler. */
 class LeaderStream implements ServerStream, StreamReceiver {
   isOver = false;
   readonly #call: ServerStream;

@@ -9,15 +9,15 @@ import { jsonGateway } from "./json_gateway.ts";
 
 export interface EtcdServerOptions {
   readonly store: ClusterStore;
-  /** Port 0: any free one. */
+  /** Port 0 picks a free port. */
   readonly listen: { readonly address: string; readonly port: number };
-  /** Clients must show a certificate of `clientCa`'s. Undefined: plain text, for tests. */
+  /** Clients must present a certificate signed by `clientCa`. Undefined disables TLS, for tests. */
   readonly tls: GrpcServerTls | undefined;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** etcd v3's services of a store over gRPC and as JSON, on one port, until `close`. Rejects when it cannot listen. */
+/** Serves the etcd v3 API over gRPC and JSON on one port. Rejects if it cannot listen. */
 export function startEtcdServer({ store, listen, tls, clock, log }: EtcdServerOptions): Promise<GrpcServer> {
   const calls = etcdServices(store, clock);
   const stopText = etcdError("stopped").message;

@@ -24,24 +24,24 @@ type CreateRequest = Decoded<typeof messages.watchCreateRequest>;
 export interface WatchServiceOptions {
   readonly store: ClusterStore;
   readonly clock: Clock;
-  /** A watch that wants it, and has no news, is told its revision this often. Default 10 minutes, as etcd. */
+  /** How often an idle watch with `progressNotify` is sent the current revision. Default 10 minutes, as in etcd. */
   readonly progressEveryMs?: number;
-  /** Answers that take fragments are cut at this size. Default 2 MiB, as etcd. */
+  /** The size at which responses are split, if the client accepts fragments. Default 2 MiB, as in etcd. */
   readonly fragmentBytes?: number;
 }
 
-/** Revisions that come together are told together, up to this size. */
+/** Consecutive revisions are batched into one response up to this size. */
 const answerBytes = 512 * 1024;
-/** No news are added to what waits for a client while it is more than this. */
+/** A watch with new events is paused while more than this is queued for the client. */
 const mayWaitBytes = 1024 * 1024;
-/** Who asks, and never reads the answers, is let go. */
+/** A client that keeps sending requests while this much is queued for it is disconnected. */
 const mustNotWaitBytes = 16 * 1024 * 1024;
 
 export function watchService(options: WatchServiceOptions): Handler[] {
   return [[methods.watch.path, { kind: "stream", open: (call) => new WatchStream(options, call) }]];
 }
 
-/** The changes of one revision as they go into an answer. */
+/** The events of one revision, and their encoding. */
 interface News {
   readonly revision: number;
   readonly events: readonly WatchEvent[];
@@ -53,13 +53,13 @@ interface ClientWatch {
   readonly request: WatchRequest;
   readonly fragment: boolean;
   readonly progressNotify: boolean;
-  /** The first revision that it has not been told. */
+  /** The first revision that has not been delivered. */
   next: number;
-  /** Undefined: it waits until the client has read. */
+  /** Undefined while the watch is paused for a slow client. */
   watch: Watch | undefined;
   news: News[];
   newsBytes: number;
-  /** Told of something since the last look. */
+  /** Whether the watch has had events since the last progress check. */
   busy: boolean;
   notify: boolean;
 }
@@ -70,7 +70,7 @@ class WatchStream implements StreamReceiver {
   readonly #call: ServerStream;
   readonly #watches = new Map<number, ClientWatch>();
   #nextId = 0;
-  /** Watches with news that are not sent yet. */
+  /** Watches with unsent events. */
   readonly #told = new Set<ClientWatch>();
   #flushPlanned = false;
   readonly #waiting = new Set<ClientWatch>();
@@ -96,7 +96,7 @@ class WatchStream implements StreamReceiver {
     }
   }
 
-  /** Answers go on. */
+  /** Responses continue after the client has closed its side. */
   halfClosed(): void {}
 
   cancelled(): void {
@@ -131,7 +131,7 @@ class WatchStream implements StreamReceiver {
     if (watch.progressNotify) this.#planLook();
   }
 
-  /** Why not, as etcd says it, or the id. */
+  /** Returns the new watch's ID, or etcd's reason for rejecting the requested ID. */
   #newId(wanted: number): number | string {
     if (wanted !== 0)
       return this.#watches.has(wanted) ? "mvcc: duplicate watch ID provided on the WatchStream" : wanted;
@@ -146,7 +146,7 @@ class WatchStream implements StreamReceiver {
     this.#answer({ watchId: id, canceled: true });
   }
 
-  /** Answered once, when every watch of the stream has been told all that there is now. */
+  /** Responds once, when every watch on the stream has caught up with the current revision. */
   #askForProgress(): void {
     if (this.#watches.size === 0) {
       this.#answer({ watchId: -1 });
@@ -156,7 +156,7 @@ class WatchStream implements StreamReceiver {
     for (const { watch } of this.#watches.values()) watch?.requestProgress();
   }
 
-  // What the store tells
+  // Events from the store
 
   #begin(watch: ClientWatch): void {
     watch.watch = this.#store.watch(
@@ -219,7 +219,7 @@ class WatchStream implements StreamReceiver {
     this.#answer({ watchId: watch.id, canceled: true, compactRevision: reason.compactRevision ?? 0 });
   }
 
-  // A client that does not read
+  // Slow clients
 
   #pause(watch: ClientWatch, revision: number): void {
     watch.next = revision;
@@ -234,7 +234,7 @@ class WatchStream implements StreamReceiver {
     });
   }
 
-  // Answers
+  // Responses
 
   #send(watch: ClientWatch): void {
     this.#told.delete(watch);
@@ -281,14 +281,14 @@ class WatchStream implements StreamReceiver {
     else this.#call.send(this.#head(answer, revision));
   }
 
-  // Ends
+  // Cleanup
 
   #drop(watch: ClientWatch): void {
     this.#watches.delete(watch.id);
     this.#told.delete(watch);
     this.#waiting.delete(watch);
     watch.watch?.cancel();
-    // Nobody waits for it any more.
+    // A pending progress request no longer waits for this watch.
     this.#hasProgress(watch, Number.POSITIVE_INFINITY);
   }
 
@@ -307,7 +307,7 @@ class WatchStream implements StreamReceiver {
     this.#waiting.clear();
   }
 
-  /** For watches that want to hear when there is nothing new. */
+  /** Schedules the periodic progress notifications for idle watches. */
   #planLook(): void {
     this.#timer ??= this.#options.clock.schedule(this.#options.progressEveryMs ?? 600_000, () => {
       this.#timer = undefined;
@@ -327,7 +327,7 @@ class WatchStream implements StreamReceiver {
   }
 }
 
-/** Undefined: nothing can be in it. No key is every key. */
+/** Returns undefined if the range is empty. An empty key is treated as the lowest key. */
 function watchedRange({ key, rangeEnd }: CreateRequest): KeyRange | undefined {
   const from = key.length === 0 ? new Uint8Array([0]) : key.slice();
   if (rangeEnd.length === 0) return { key: from };
@@ -336,7 +336,9 @@ function watchedRange({ key, rangeEnd }: CreateRequest): KeyRange | undefined {
   return { key: from, end: rangeEnd.slice() };
 }
 
-/** Messages that are put together one after the other are one message: these bytes go behind those of the rest of an answer. */
+/**
+ * Concatenated protobuf messages decode as one message, so these bytes can be appended to an encoded response header.
+ */
 function encodeEvents(events: readonly WatchEvent[]): Uint8Array {
   return methods.watch.response.encode({
     events: events.map(({ type, kv, previous }) => ({
@@ -347,7 +349,7 @@ function encodeEvents(events: readonly WatchEvent[]): Uint8Array {
   });
 }
 
-/** The store tells all watches of one kind the same list, one after the other: it is encoded once. */
+/** The store passes the same array to consecutive watches of the same kind, so caching the last one encodes it once. */
 let lastEvents: readonly WatchEvent[] = [];
 let lastEncoded: Uint8Array = new Uint8Array(0);
 
