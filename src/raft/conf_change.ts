@@ -1,24 +1,25 @@
 import { isJoint } from "./quorum.ts";
 import type { ConfState, MemberId } from "./types.ts";
 
-/** What becomes of one member. */
+/** A change to one member. */
 export interface ConfStep {
   readonly type: "addVoter" | "addLearner" | "addWitness" | "remove";
   readonly id: MemberId;
 }
 
 /**
- * How the membership changes, when an entry that says so is applied:
- * - simple: one member, at once; neighbouring memberships share a majority's member (§4.1);
- * - joint: several, by way of a time in which both the old and the new voters must agree (§4.3);
- * - leave: the end of that time. With `autoLeave` the leader proposes it by itself, as an entry of type confChange without data.
+ * A membership change, which takes effect when its entry is applied:
+ * - simple: changes one member directly. Majorities of consecutive configurations overlap (§4.1).
+ * - joint: changes several members through a joint configuration, which needs both the old and the new majority (§4.3).
+ * - leave: ends the joint configuration. With `autoLeave`, the leader proposes this itself as an empty confChange
+ *   entry.
  */
 export type ConfChange =
   | { readonly type: "simple"; readonly step: ConfStep }
   | { readonly type: "joint"; readonly steps: readonly ConfStep[]; readonly autoLeave: boolean }
   | { readonly type: "leave" };
 
-/** A change that makes no sense, or would be unsafe. Nothing happened. */
+/** An invalid or unsafe membership change. The configuration is unchanged. */
 export class ConfChangeError extends Error {}
 
 interface Draft {
@@ -27,14 +28,14 @@ interface Draft {
   witnesses: Set<MemberId>;
 }
 
-/** §4.1: one server comes or goes. */
+/** Adds or removes one server (§4.1). */
 function take(draft: Draft, { type, id }: ConfStep): void {
   const isWitness = draft.witnesses.has(id);
   if (isWitness && (type === "addVoter" || type === "addLearner"))
     throw new ConfChangeError(
       `Cannot make member ${id} a data member: it is a witness. Remove it, then add a member with a different ID`,
     );
-  // It has acknowledged more than a witness's empty record says.
+  // A data member has acknowledged entries that a witness's empty record would not reflect.
   if (type === "addWitness" && !isWitness && (draft.voters.has(id) || draft.learners.has(id)))
     throw new ConfChangeError(`Cannot make member ${id} a witness: it holds data. Add a witness with a different ID`);
   if (type === "remove" && !draft.voters.has(id) && !draft.learners.has(id))
@@ -47,7 +48,7 @@ function take(draft: Draft, { type, id }: ConfStep): void {
   else draft.witnesses.delete(id);
 }
 
-/** What may stand: somebody votes who has data, and no quorum consists of witnesses alone, so that commits outlive a crash (§3.7). */
+/** Requires a voter with data in every quorum, so that committed entries survive a crash (§3.7). */
 function check({ voters, witnesses }: Draft): void {
   if (voters.size === witnesses.size)
     throw new ConfChangeError("Cannot change membership: at least one voting member with data must remain");
@@ -58,8 +59,8 @@ function check({ voters, witnesses }: Draft): void {
 }
 
 /**
- * The membership after `change` (§4.1, §4.3). Throws ConfChangeError where it does not fit. A function of its arguments alone, so that every
- * member that applies the same entries has the same membership.
+ * Returns the membership after `change` (§4.1, §4.3), or throws ConfChangeError. It is a pure function, so members that
+ * apply the same entries have the same membership.
  */
 export function changeConf(conf: ConfState, change: ConfChange): ConfState {
   if (change.type === "leave") return leaveJoint(conf);
@@ -87,7 +88,7 @@ export function changeConf(conf: ConfState, change: ConfChange): ConfState {
   return {
     voters: [...draft.voters],
     votersOutgoing: [...outgoing],
-    // Who still votes in the old half cannot be a learner yet.
+    // A member that still votes in the outgoing configuration cannot be a learner yet.
     learners: [...draft.learners].filter((id) => !outgoing.has(id)),
     learnersNext: [...draft.learners].filter((id) => outgoing.has(id)),
     witnesses: [...new Set([...conf.witnesses, ...draft.witnesses])],
@@ -95,7 +96,7 @@ export function changeConf(conf: ConfState, change: ConfChange): ConfState {
   };
 }
 
-/** §4.3: from the joint configuration to the new one alone. */
+/** Moves from the joint configuration to the new one (§4.3). */
 export function leaveJoint(conf: ConfState): ConfState {
   if (!isJoint(conf)) throw new ConfChangeError("Cannot leave the joint configuration: no joint change is in progress");
   return {

@@ -1,25 +1,26 @@
 import type { Entry, SnapshotMeta } from "./types.ts";
 
-/** Stands in the place of an entry that was given up, so that its data is free at once. */
+/** A placeholder for a compacted entry, so that its data can be freed immediately. */
 const gone: Entry = { index: 0, term: 0, type: "normal", data: new Uint8Array(0) };
 
 /**
- * The replicated log (§3.3, §3.5) as this member holds it in memory: the entries after the last compaction. Indexes:
- * compacted <= applied <= min(commit, stable), and stable <= last. `stable` is what the driver has reported as durable.
+ * The in-memory part of the replicated log (§3.3, §3.5): the entries after the last compaction. Invariants: compacted
+ * <= applied <= min(commit, stable), and stable <= last. `stable` is the last index that the driver has reported as
+ * durable.
  */
 export class RaftLog {
-  /** Entries from `#compactedIndex + 1` on, after `#dropped` slots that are already given up. */
+  /** The entries from `#compactedIndex + 1` on, preceded by `#dropped` compacted slots. */
   #entries: Entry[] = [];
   #dropped = 0;
   #compactedIndex: number;
   #compactedTerm: number;
-  /** Of the data of the entries held. */
+  /** The total size of the entries' data. */
   #bytes = 0;
   stable: number;
   commit: number;
   applied: number;
 
-  /** §3.8: as the disk has it. What of it is committed is learned anew. */
+  /** Loads the log from disk (§3.8). The commit index starts at the snapshot. */
   constructor(snapshot: { readonly index: number; readonly term: number }, entries: readonly Entry[]) {
     this.#compactedIndex = snapshot.index;
     this.#compactedTerm = snapshot.term;
@@ -46,18 +47,18 @@ export class RaftLog {
     return this.term(this.lastIndex) ?? 0;
   }
 
-  /** undefined: compacted away (§5), or not there yet. */
+  /** Returns undefined if the entry is compacted (§5) or does not exist yet. */
   entry(index: number): Entry | undefined {
     if (index <= this.#compactedIndex) return undefined;
     return this.#entries[index - this.#compactedIndex - 1 + this.#dropped];
   }
 
-  /** undefined: compacted away, or not there yet. */
+  /** Returns undefined if the entry is compacted or does not exist yet. */
   term(index: number): number | undefined {
     return index === this.#compactedIndex ? this.#compactedTerm : this.entry(index)?.term;
   }
 
-  /** §3.3: whether a log with this end has all of the log that this one has, or is newer (§3.6.1). */
+  /** Whether a log that ends at this position is at least as up to date as this log (§3.6.1). */
   isUpToDate(lastIndex: number, lastTerm: number): boolean {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex);
   }
@@ -71,7 +72,10 @@ export class RaftLog {
     return this.#entries.slice(low + offset, high + offset + 1);
   }
 
-  /** A batch (§10.2.2): entries from `low` on, up to `last`, at least one if there is any, and no more than `maxBytes` of data. */
+  /**
+   * Returns a batch (§10.2.2) of entries from `low` to at most `last`. It has at most `maxBytes` of data, unless the
+   * first entry alone is larger.
+   */
   batch(low: number, maxBytes: number, last = this.lastIndex): { readonly entries: Entry[]; readonly bytes: number } {
     let bytes = 0;
     let high = low - 1;
@@ -85,14 +89,14 @@ export class RaftLog {
     return { entries: this.slice(low, high), bytes };
   }
 
-  /** What the data of the entries after `low`, up to `high`, amounts to: flow control counts in bytes (§10.2.2). */
+  /** The data size of the entries in (low, high], for flow control (§10.2.2). */
   bytesBetween(low: number, high: number): number {
     let bytes = 0;
     for (let index = low + 1; index <= high; index++) bytes += this.entry(index)?.data.length ?? 0;
     return bytes;
   }
 
-  /** Whether a change of members (§4.1) is among the entries after `low`, up to `high`. */
+  /** Whether the entries in (low, high] include a membership change (§4.1). */
   hasConfChange(low: number, high: number): boolean {
     for (let index = low + 1; index <= high; index++) if (this.entry(index)?.type === "confChange") return true;
     return false;
@@ -105,7 +109,7 @@ export class RaftLog {
     this.#bytes += entry.data.length;
   }
 
-  /** Drops every entry after `index`. Nothing committed may go (§3.6, State Machine Safety). */
+  /** Drops every entry after `index`. Committed entries must never be dropped (§3.6, State Machine Safety). */
   truncateAfter(index: number): void {
     if (index < this.commit) throw new Error(`Entries after ${index} are committed up to ${this.commit}`);
     this.#bytes -= this.bytesBetween(index, this.lastIndex);
@@ -113,7 +117,7 @@ export class RaftLog {
     this.stable = Math.min(this.stable, index);
   }
 
-  /** §5.1: gives up the entries up to `index`; they are applied, and a snapshot or nobody needs them. */
+  /** Discards the entries up to `index`, which must be applied (§5.1). */
   compactTo(index: number): void {
     if (index > this.applied) throw new Error(`Entry ${index} is not applied yet: ${this.applied} is`);
     const term = this.term(index);
@@ -129,7 +133,7 @@ export class RaftLog {
     }
   }
 
-  /** §5.1.2: gives up the oldest entries that are applied, until no more than so many are left, with no more data than that. */
+  /** Discards the oldest applied entries until the log is within both limits (§5.1.2). */
   keepAtMost(maxEntries: number, maxBytes: number): void {
     let index = this.#compactedIndex;
     for (let bytes = this.#bytes; index < this.applied; index++) {
@@ -139,7 +143,7 @@ export class RaftLog {
     if (index > this.#compactedIndex) this.compactTo(index);
   }
 
-  /** §5.1: the log starts anew after a snapshot that a leader has sent. */
+  /** Restarts the log after a snapshot from the leader (§5.1). */
   restore(snapshot: SnapshotMeta): void {
     this.#entries = [];
     this.#dropped = 0;

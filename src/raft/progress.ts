@@ -8,50 +8,50 @@ export class Progress {
   match = 0;
   next: number;
   state: "probe" | "replicate" | "snapshot" = "probe";
-  /** Probe: a message is out, and its answer or a heartbeat's is awaited. */
+  /** In probe state: a message is in flight, and sending waits for its response or a heartbeat response. */
   probeSent = false;
-  /** Replicate: a message without entries is due, to find out what became of those in flight. */
+  /** In replicate state: an empty append is due, to find out whether the messages in flight arrived. */
   nudge = false;
-  /** Snapshot: the index that it stands for. */
+  /** In snapshot state: the snapshot's index. */
   pendingSnapshot = 0;
-  /** The commit index that it was last told. */
+  /** The last commit index sent to the follower. */
   sentCommit = 0;
-  /** It was heard of since the last check of the quorum (§6.2). */
+  /** Whether the follower has been heard from since the last quorum check (§6.2). */
   recentActive = false;
-  /** The newest round when it last could not be reached: answers to earlier ones may have lain in a buffer since. */
+  /** The heartbeat round in which the follower was last unreachable. Responses up to this round may be stale. */
   doubtedRound = 0;
-  /** The newest round of heartbeats that it has answered (§6.4). */
+  /** The newest heartbeat round that the follower has acknowledged (§6.4). */
   answeredRound = 0;
-  /** It keeps up: it answers, and acknowledges what it is sent within an election time-out. Starts as the benefit of the doubt. */
+  /** Whether the follower responds and acknowledges entries within an election timeout. Assumed true at first. */
   inSync = true;
-  /** Ticks for which it has lacked entries and acknowledged none. */
+  /** How long the follower has been missing entries without acknowledging any. */
   stuckTicks = 0;
   readonly #limits: { readonly messages: number; readonly bytes: number };
-  /** What is in flight: last index and bytes of each message, oldest first. */
+  /** The last index and size of each message in flight, oldest first. */
   #inflight: { readonly lastIndex: number; readonly bytes: number }[] = [];
   #inflightBytes = 0;
-  /** The newest round of heartbeats when something was last sent. */
+  /** The heartbeat round at the time of the last send. */
   #sentRound = 0;
   #silentTicks = 0;
   #matchAtTick = 0;
-  /** Catching up goes in rounds (§4.2.1): up to what the leader had when the round began. */
+  /** The target of the current catch-up round (§4.2.1): the leader's last index when the round began. */
   #roundGoal = 0;
   #roundTicks = 0;
 
-  /** §3.5: `next` is the first entry that it may lack. `limits`: of what is in flight (§10.2.2). */
+  /** `next` is the first entry that the follower may lack (§3.5). `limits` bounds the data in flight (§10.2.2). */
   constructor(next: number, limits: { readonly messages: number; readonly bytes: number }) {
     this.next = next;
     this.#limits = limits;
   }
 
-  /** §10.2.2: no more is in flight than the limits allow. */
+  /** Whether flow control prevents sending more entries (§10.2.2). */
   get isPaused(): boolean {
     if (this.state === "snapshot") return true;
     if (this.state === "probe") return this.probeSent;
     return this.#inflight.length >= this.#limits.messages || this.#inflightBytes >= this.#limits.bytes;
   }
 
-  /** What was in flight is not counted on any more: messages may be lost and sent again (§10.2.2). */
+  /** Changes state and forgets the messages in flight, which are resent if necessary (§10.2.2). */
   #enter(state: Progress["state"]): void {
     this.state = state;
     this.probeSent = false;
@@ -61,35 +61,38 @@ export class Progress {
     this.#inflightBytes = 0;
   }
 
-  /** §3.5: where the logs agree has to be found out. */
+  /** Starts searching for the point at which the logs match (§3.5). */
   becomeProbe(): void {
-    // A snapshot that has arrived may be ahead of the match that was acknowledged.
+    // A delivered snapshot may be ahead of the acknowledged match index.
     const next = this.state === "snapshot" ? Math.max(this.match, this.pendingSnapshot) + 1 : this.match + 1;
     this.#enter("probe");
     this.next = next;
     this.sentCommit = 0;
   }
 
-  /** §3.8: it has started, and may lack what it acknowledged before. */
+  /** Forgets the acknowledgements of a follower that has restarted and may have lost data (§3.8). */
   reset(next: number): void {
     this.match = 0;
     this.becomeProbe();
     this.next = next;
   }
 
-  /** §10.2.2: where the logs agree is known, so that messages need not wait for answers. */
+  /** Starts pipelining, now that the match point is known (§10.2.2). */
   becomeReplicate(): void {
     this.#enter("replicate");
     this.next = this.match + 1;
   }
 
-  /** §5: entries before `index` are gone; until the snapshot is there nothing else is of use. */
+  /** Pauses replication until the snapshot at `index` is delivered, because the entries needed are compacted (§5). */
   becomeSnapshot(index: number): void {
     this.#enter("snapshot");
     this.pendingSnapshot = index;
   }
 
-  /** §10.2.2: the next index moves on without waiting for an answer. `round`: the newest one of heartbeats. */
+  /**
+   * Records a send, and advances `next` optimistically when pipelining (§10.2.2). `round` is the current heartbeat
+   * round.
+   */
   sent(lastIndex: number, count: number, bytes: number, round: number): void {
     this.nudge = false;
     this.#sentRound = round;
@@ -102,7 +105,7 @@ export class Progress {
     }
   }
 
-  /** §3.5: it has acknowledged up to `index`. True: that is news. */
+  /** Records an acknowledgement up to `index` (§3.5). Returns whether `match` advanced. */
   acknowledge(index: number): boolean {
     this.next = Math.max(this.next, index + 1);
     while (this.#inflight[0] !== undefined && this.#inflight[0].lastIndex <= index)
@@ -113,28 +116,34 @@ export class Progress {
     return true;
   }
 
-  /** It has said something within so many ticks. */
+  /**
+   * Whether the follower was heard from within `limit` ticks, and has acknowledged a heartbeat since it was last
+   * unreachable.
+   */
   answers(limit: number): boolean {
     return this.answeredRound > this.doubtedRound && this.#silentTicks < limit;
   }
 
-  /** It takes part (§6.2). */
+  /** Marks the follower as active (§6.2). */
   heard(): void {
     this.recentActive = true;
     this.#silentTicks = 0;
   }
 
-  /** §6.4: it has answered a heartbeat. What was sent before that has arrived by now, or is lost. */
+  /** Records a heartbeat response (§6.4). Messages sent before that heartbeat have arrived by now, or are lost. */
   answeredHeartbeat(round: number): void {
     this.heard();
     this.answeredRound = Math.max(this.answeredRound, round);
     if (round <= this.#sentRound) return;
     this.probeSent = false;
-    // Its answer tells where it stands; more entries it must not get (its disk may be stuck).
+    // Probe the follower's position without sending more entries, because its disk may be stuck.
     if (this.state === "replicate" && this.match < this.next - 1) this.nudge = true;
   }
 
-  /** §3.5: it refused what follows `rejected`; `hint` is where it may agree. False: an old answer, without meaning now. */
+  /**
+   * Handles a rejected append after index `rejected` (§3.5). `hint` is where the logs may match. Returns false if the
+   * response is stale.
+   */
   reject(rejected: number, hint: number): boolean {
     if (this.state === "snapshot") return false;
     if (this.state === "replicate") {
@@ -144,13 +153,13 @@ export class Progress {
     }
     if (this.next - 1 !== rejected) return false;
     this.sentCommit = 0;
-    // At 0 all logs agree: it wants none from the beginning, and so nothing but a snapshot is left.
+    // All logs match at index 0, so a rejection there means that the follower accepts only a snapshot.
     this.next = rejected === 0 ? 0 : Math.max(Math.min(rejected, hint + 1), this.match + 1);
     this.probeSent = false;
     return true;
   }
 
-  /** It has to show first that it keeps up, as a new server has (§4.2.1). */
+  /** Marks the follower as out of sync until it has caught up, like a new server (§4.2.1). */
   doubt(lastIndex: number): void {
     this.inSync = false;
     this.#roundGoal = lastIndex;
@@ -158,8 +167,8 @@ export class Progress {
   }
 
   /**
-   * A tick has passed. A member is out of sync when for `limit` ticks it said nothing, or lacked entries and acknowledged none; it is
-   * back once it has caught up in a round of at most `limit` ticks (§4.2.1).
+   * Updates `inSync`. A follower falls out of sync if for `limit` ticks it is silent, or is missing entries and
+   * acknowledges none. It is in sync again once it completes a catch-up round within `limit` ticks (§4.2.1).
    */
   tick(lastIndex: number, limit: number): void {
     this.#silentTicks++;

@@ -1,6 +1,6 @@
 import type { ConfState, MemberId } from "./types.ts";
 
-/** §4.3: whether two majorities are needed. */
+/** Whether this is a joint configuration, which needs two majorities (§4.3). */
 export function isJoint(conf: ConfState): boolean {
   return conf.votersOutgoing.length > 0;
 }
@@ -21,7 +21,10 @@ export function majority(voters: readonly MemberId[]): number {
   return Math.floor(voters.length / 2) + 1;
 }
 
-/** §3.5: the highest value that a majority reaches. Without allocation for up to three, as it is asked with every write. */
+/**
+ * The highest value that a majority has reached (§3.5). It runs on every write, so it avoids sorting for up to three
+ * voters.
+ */
 function reached(voters: readonly MemberId[], of: (id: MemberId) => number): number {
   const [a, b, c] = voters;
   if (a === undefined) return 0;
@@ -32,13 +35,13 @@ function reached(voters: readonly MemberId[], of: (id: MemberId) => number): num
   return Math.max(Math.min(x, y), Math.min(Math.max(x, y), z));
 }
 
-/** §3.5, §3.6.2: the highest value that a majority, in a joint configuration one of both halves (§4.3), is known to have reached. */
+/** The highest value that a quorum has reached (§3.5, §3.6.2). A joint configuration needs both majorities (§4.3). */
 export function quorumValue(conf: ConfState, of: (id: MemberId) => number): number {
   const incoming = reached(conf.voters, of);
   return isJoint(conf) ? Math.min(incoming, reached(conf.votersOutgoing, of)) : incoming;
 }
 
-/** §3.4, §4.3: what the votes so far amount to. `voteOf` is undefined for who has not answered. */
+/** Tallies the votes so far (§3.4, §4.3). `voteOf` returns undefined for a member that has not responded. */
 export function voteResult(conf: ConfState, voteOf: (id: MemberId) => boolean | undefined): "won" | "lost" | "pending" {
   let result: "won" | "pending" = "won";
   for (const voters of isJoint(conf) ? [conf.voters, conf.votersOutgoing] : [conf.voters]) {

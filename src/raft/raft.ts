@@ -57,7 +57,8 @@ const noMail: Mail = { toSelf: [], toOthers: [] };
 const noBatch: Batch = { low: 0, lastIndex: 0, entries: [], bytes: 0 };
 
 /**
- * One member's part in consensus: pure, and driven from outside (DESIGN.md). Sections refer to Ongaro's thesis.
+ * The Raft state machine of one member. It does no I/O and is driven by its caller (DESIGN.md). Section numbers refer
+ * to Ongaro's thesis.
  */
 export class Raft {
   readonly id: MemberId;
@@ -72,58 +73,64 @@ export class Raft {
   #leader: MemberId = noMember;
   /** Ticks since the start. */
   #now = 0;
-  /** The leader has said that it reads by lease. */
+  /** Whether the leader has announced that it uses lease reads. */
   #leaderLeases = false;
-  /** Ticks since a leader was last heard of: the lease that a voter honours (§4.2.3, §6.4.1), whatever the term is by now. */
+  /**
+   * Ticks since a leader was last heard from, in any term. This times the lease that a voter honours (§4.2.3, §6.4.1).
+   */
   #sinceLeader: number;
   #electionElapsed = 0;
   #heartbeatElapsed = 0;
   #electionTimeout = 0;
   #votes = new Map<MemberId, boolean>();
-  /** The leader whose silence made this member stand for election; nothing was heard of it since. */
+  /** The leader whose silence caused this member to campaign. Cleared when a message from it arrives. */
   #silentLeader: MemberId = noMember;
-  /** Up to here this term's leader has found the logs to agree, since the start (§3.5). */
+  /** The index up to which the log has been verified against this term's leader since startup (§3.5). */
   #agreed = 0;
-  /** Up to here this term's leader has said that this member holds its log, perhaps from before the start. */
+  /** The index that this term's leader says this member has acknowledged, possibly before a restart. */
   #saidToHold = 0;
   #hasForgotten = false;
   readonly #recovery: Recovery;
-  /** In this term it may have voted before the start, and have forgotten it. */
+  /** A term in which this member must not vote, because it may have voted before startup and lost the record. */
   #spentTerm = 0;
 
-  // A leader's
+  // Leader state
   #progress = new Map<MemberId, Progress>();
-  /** Entries, word of a commit, or room for more: something may have to be sent. */
+  /**
+   * Whether there may be something to send: new entries, a new commit index, or entries that flow control now allows.
+   */
   #replicateWanted = false;
-  /** Several members often lack the same entries: they share one array, which a transport need encode but once. */
+  /**
+   * The last batch sent. Followers that lack the same entries share this array, so the transport can encode it once.
+   */
   #lastBatch: Batch = noBatch;
-  /** The leader is handing over to this one and takes no proposals (§3.10). */
+  /** The target of a leadership transfer, during which proposals are rejected (§3.10). */
   #transferee: MemberId = noMember;
   #handOverSent = false;
-  /** No further change of members is taken before this entry is applied (§4.1). */
+  /** No further membership change is accepted until this entry is applied (§4.1). */
   #pendingConfIndex = 0;
   #uncommittedBytes = 0;
-  /** The data voters that keep up are no quorum: the witness must take part. */
+  /** Whether commits need the witness, because the in-sync data voters are not a quorum. */
   #witnessNeeded = false;
   #snapshotWanted = false;
   #latestSnapshot: SnapshotMeta | undefined;
 
   // Reads
-  /** The newest round of heartbeats. */
+  /** The current heartbeat round. */
   #round = 0;
   #roundWanted = false;
-  /** Rounds up to this one give no lease any more. */
+  /** Rounds up to this one no longer grant a lease. */
   #leaseFloor = 0;
-  /** Somebody was told to stand for election without regard to leases. */
+  /** Whether this leader has sent timeoutNow, which starts an election that ignores leases. */
   #leaseForfeited = false;
-  /** Those that wait for a quorum's word, oldest first. */
+  /** Reads that are waiting for a quorum to confirm leadership, oldest first. */
   #reads: PendingRead[] = [];
-  /** Those that wait for this leader's first commit. */
+  /** Reads that are waiting for this leader's first commit. */
   #earlyReads: { readonly from: MemberId; readonly context: number }[] = [];
   readonly #asked: ForwardedReads;
   #askWanted = false;
 
-  // What the next Readys will say.
+  // Output for the next Ready
   #hardStateDirty = false;
   #snapshotToInstall: SnapshotMeta | undefined;
   #messages: Message[] = [];
@@ -141,7 +148,7 @@ export class Raft {
     | undefined;
   #durableTerm: number;
 
-  /** A start or a restart: term, vote and log are those of the disk (§3.8). */
+  /** Starts with the term, vote and log from disk (§3.8). */
   constructor(config: RaftConfig) {
     this.id = config.id;
     this.#config = config;
@@ -154,7 +161,7 @@ export class Raft {
     this.#durableTerm = this.#term;
     this.log = new RaftLog(config.snapshot, config.entries);
     this.log.commit = Math.max(this.log.commit, Math.min(config.hardState.commit, this.log.lastIndex));
-    // Before a restart it may have confirmed a leader's lease a moment ago, unless it never heard of any.
+    // It may have confirmed a leader's lease just before the restart, unless it has never been in a term.
     this.#sinceLeader = this.#term === 0 ? config.electionTicks : 0;
     this.#asked = new ForwardedReads(config.random);
     this.#recovery = new Recovery(config.random, config.electionTicks, this.#term > 0);
@@ -182,44 +189,46 @@ export class Raft {
   }
 
   /**
-   * This member has acknowledged what its log does not have: the disk went back in time. What else it has promised nobody knows, so it hears and says
-   * nothing any more. It needs another id, and the others' data (§3.8).
+   * Whether this member's log lacks entries that it acknowledged, because its disk was rolled back. Other promises may
+   * be lost too, so it no longer sends or processes messages. It needs a new ID and the others' data (§3.8).
    */
   get hasForgotten(): boolean {
     return this.#hasForgotten;
   }
 
-  /** It has just started, and does not take part before the others have said what there is (§3.8). */
+  /** Whether this member is still waiting for the others' recovery responses before it participates (§3.8). */
   get isRecovering(): boolean {
     return !this.#recovery.isOver;
   }
 
-  /** A leader's view of another member, and of itself. */
+  /** The leader's view of a member, including itself. */
   progressOf(id: MemberId): Progress | undefined {
     return this.#progress.get(id);
   }
 
   /**
-   * A leader's: the member takes part, for it has answered within an election time-out (§6.2). That it is connected does not say so: it may have lost
-   * its data, and ask for another place.
+   * On the leader: whether the member has responded within an election timeout (§6.2). An open connection does not
+   * prove that, because the member may have lost its data and be requesting a new ID.
    */
   answers(id: MemberId): boolean {
     return id === this.id || this.#progress.get(id)?.answers(this.#config.electionTicks) === true;
   }
 
-  /** A leader's: commits wait for the witness, since too few of those with data keep up. */
+  /** On the leader: whether commits need the witness, because too few data members are in sync. */
   get witnessNeeded(): boolean {
     return this.#witnessNeeded;
   }
 
-  /** A member needs a snapshot, and the last one made is too old to go on from: make one, and call `snapshotMade`. */
+  /**
+   * Whether a follower needs a newer snapshot than the last one. The driver should write one and call `snapshotMade`.
+   */
   get snapshotWanted(): boolean {
     return this.#snapshotWanted;
   }
 
-  // What the driver does
+  // Driver interface
 
-  /** Time passes: one of `electionTicks` or `heartbeatTicks`. */
+  /** Advances the logical clock by one tick, the unit of `electionTicks` and `heartbeatTicks`. */
   tick(): void {
     if (this.#hasForgotten) return;
     this.#now++;
@@ -234,7 +243,8 @@ export class Raft {
       if (this.#now % this.#config.electionTicks === 1) this.#askOthers();
       this.#considerRecovery();
     }
-    // Who may not stand lets the time run on: it must not look as if it had just heard from a leader (§4.2.3).
+    // A member that cannot campaign does not reset its timer, which would look like recent contact with a leader
+    // (§4.2.3).
     if (this.#electionElapsed < this.#electionTimeout || !this.#mayLead(this.id) || !this.#recovery.isOver) return;
     this.#electionElapsed = 0;
     if (this.#leader !== noMember) this.#silentLeader = this.#leader;
@@ -251,7 +261,7 @@ export class Raft {
     this.#considerOwnDisk();
     if (this.#electionElapsed >= electionTicks) {
       this.#electionElapsed = 0;
-      // §3.10: the one that was to take over does not.
+      // Abort a leadership transfer that has timed out (§3.10).
       this.#transferee = noMember;
       this.#checkQuorum();
       if (this.#role !== "leader") return;
@@ -264,8 +274,8 @@ export class Raft {
   }
 
   /**
-   * A leader whose disk does nothing any more applies nothing and so answers nobody, while the others go on committing. Slow is not
-   * that: not one write has ended in two election time-outs. Then another one takes over (§3.10).
+   * Transfers leadership (§3.10) if none of the leader's writes has completed for two election timeouts. A leader with
+   * a hung disk applies nothing and serves no clients, even though the others can still commit.
    */
   #considerOwnDisk(): void {
     const self = this.#progress.get(this.id);
@@ -273,7 +283,7 @@ export class Raft {
     this.transferLeadership(this.#heir());
   }
 
-  /** Who could lead next (§3.10): it has data and a vote, keeps up, and has most. */
+  /** Picks the best transfer target (§3.10): the in-sync data voter with the longest log. */
   #heir(): MemberId {
     let heir: MemberId = noMember;
     for (const id of this.#conf.voters) {
@@ -285,8 +295,9 @@ export class Raft {
   }
 
   /**
-   * Stands for election, with a pre-vote unless it is the only voter (§3.4, §9.6). False: it may not, or not now: it leads, has no vote or
-   * no data, has members to apply first, or has heard from a leader within `electionTicks` (as it may have before a restart).
+   * Starts an election, with a pre-vote unless this is the only voter (§3.4, §9.6). Returns false if this member is the
+   * leader, is not a data voter, has a membership change to apply, or has heard from a leader within `electionTicks`
+   * (which is assumed after a restart).
    */
   campaign(): boolean {
     if (this.#role === "leader" || !this.#mayStand()) return false;
@@ -296,7 +307,9 @@ export class Raft {
     return true;
   }
 
-  /** §3.8; a change of members that is committed and not applied could mean that this one is none any more. */
+  /**
+   * Requires startup recovery to be complete (§3.8), and no unapplied membership change that may remove this member.
+   */
   #mayStand(): boolean {
     this.#considerRecovery();
     const { lastTerm, lastIndex } = this.log;
@@ -305,25 +318,24 @@ export class Raft {
   }
 
   /**
-   * Appends an entry when this member leads (§3.5), or sends it to the leader (a change of members it does not). "refused": there is
-   * no leader, it is handing over, too much is uncommitted, or another change of members is under way; nothing happened.
-   * "forwarded" promises nothing.
+   * Appends an entry on the leader (§3.5), or forwards it to the leader. Membership changes are never forwarded.
+   * "forwarded" guarantees nothing. "refused" means that nothing happened, because there is no leader, a transfer is in
+   * progress, too much is uncommitted, or another membership change is pending.
    *
-   * A change of members is `data` that the driver understands (conf_change.ts is made for it), or nothing at all: that is the
-   * leaving of a joint configuration (§4.3).
+   * The driver interprets the `data` of a membership change (see conf_change.ts). Empty data leaves a joint
+   * configuration (§4.3).
    */
   propose(data: Uint8Array, type: EntryType = "normal"): "appended" | "forwarded" | "refused" {
     if (this.#role === "leader") return this.#accept(type, data) ? "appended" : "refused";
-    // A change of members starts from those of the leader: what a follower believes may be out of date, and then it would be more than
-    // one step (§4.1).
+    // A follower's membership may be outdated, so a change based on it could be more than a single step (§4.1).
     if (this.#leader === noMember || type === "confChange") return "refused";
     this.#forwards.push({ type, data });
     return "forwarded";
   }
 
   /**
-   * Asks for an index at which a read is linearisable (§6.4). False: no leader is known. True: it is answered by a Ready as soon as
-   * there is a leader that can, however often leaders change; only a restart loses it.
+   * Requests an index at which a read is linearizable (§6.4). Returns false if no leader is known. Otherwise a later
+   * Ready has the result. The request survives leader changes, but not a restart.
    */
   readIndex(context: number): boolean {
     if (this.#role === "leader") this.#leaderRead(this.id, context);
@@ -336,8 +348,8 @@ export class Raft {
   }
 
   /**
-   * §6.4.1: time may have passed without ticks (the process was stopped, say). Reads ask a quorum again, and who has answered before that
-   * may be gone.
+   * Call this if time may have passed without ticks, such as when the process was stopped. It drops the lease (§6.4.1)
+   * and treats the followers' earlier responses as stale.
    */
   forgetLease(): void {
     this.#leaseFloor = this.#round;
@@ -345,8 +357,8 @@ export class Raft {
   }
 
   /**
-   * Hands the lead to `to`, once its log is complete (§3.10). Given up after an election time-out. False: this member does not lead, or
-   * `to` could not.
+   * Transfers leadership to `to` once its log is complete (§3.10), or aborts after an election timeout. Returns false
+   * if this member is not the leader or `to` is not eligible.
    */
   transferLeadership(to: MemberId): boolean {
     if (this.#role !== "leader" || to === this.id) return false;
@@ -359,15 +371,15 @@ export class Raft {
     return true;
   }
 
-  /** Hands the lead to whoever can take it best. False: nobody can. */
+  /** Transfers leadership to the best candidate. Returns false if there is none. */
   handOver(): boolean {
     return this.transferLeadership(this.#heir());
   }
 
-  /** A confChange entry was applied: these are the members now (§4.1, §4.3). */
+  /** Sets the membership after a confChange entry was applied (§4.1, §4.3). */
   applyConf(conf: ConfState): void {
-    // That it is committed is written, as it need not be of other entries: after a restart a member knows only what its disk says to be
-    // committed, and by members of before it may wait for one that is lost, though the others are enough now.
+    // Persist the commit index, which other entries do not require. Otherwise a restarted member would use the old
+    // configuration, and could wait for a lost member even though the others are now a quorum.
     if (textOf(conf) !== textOf(this.#conf)) this.#hardStateDirty = true;
     this.#conf = conf;
     if (this.#role !== "leader") return;
@@ -375,14 +387,15 @@ export class Raft {
     for (const id of members) {
       if (this.#progress.has(id)) continue;
       const progress = this.#newProgress(this.log.lastIndex + 1);
-      // It has not had the chance to be heard of, and begins with nothing.
+      // A new member counts as active because it has had no chance to respond, and as out of sync because it has no
+      // log.
       progress.recentActive = true;
       progress.doubt(this.log.lastIndex);
       this.#progress.set(id, progress);
     }
     for (const [id, progress] of this.#progress) {
       if (members.includes(id)) continue;
-      // It shall know that it is none any more, if that can be done now (§4.2.3).
+      // Try once to let the removed member learn of its removal (§4.2.3).
       if (id !== this.id) this.#replicate(id, progress);
       this.#progress.delete(id);
     }
@@ -397,7 +410,7 @@ export class Raft {
     this.#replicateWanted = true;
   }
 
-  /** §4.2.2: a leader that is no voter any more steps down once that is committed, which it is; another shall follow at once. */
+  /** Steps down once this leader's removal is committed (§4.2.2), and asks a successor to campaign immediately. */
   #abdicate(): void {
     for (const [id, progress] of this.#progress) if (id !== this.id) this.#replicate(id, progress);
     const heir = this.#heir();
@@ -405,7 +418,7 @@ export class Raft {
     this.#becomeFollower(this.#term, noMember);
   }
 
-  /** The driver has a durable snapshot that it can send; entries up to it may go (§5). */
+  /** Records a durable snapshot that the driver can send. Entries up to it may be compacted (§5). */
   snapshotMade(snapshot: SnapshotMeta): void {
     this.#latestSnapshot = snapshot;
     if (this.#snapshotWanted && this.#role === "leader") this.#replicateWanted = true;
@@ -413,9 +426,10 @@ export class Raft {
   }
 
   /**
-   * The connection to a leader was closed: its process has most likely ended, where one that stalls only falls silent. This member no longer
-   * stands by it (§4.2.3), and stands for election itself within a few ticks; if the leader is there after all, its next word settles it, and
-   * a pre-vote (§9.6) needs a quorum that has lost it too. Not when it reads by lease (§6.4.1): that is a matter of time.
+   * Reports that the connection to the leader has closed. Its process has probably exited, because a stalled leader
+   * only goes silent. This member stops supporting it (§4.2.3) and campaigns within a few ticks. That is safe if the
+   * leader is still alive: its next message restores it, and a pre-vote (§9.6) needs a quorum that has lost it too.
+   * Does nothing if the leader uses lease reads (§6.4.1), because the lease must expire first.
    */
   leaderGone(id: MemberId): void {
     if (this.#role !== "follower" || this.#leader !== id || this.#leaderLeases) return;
@@ -427,8 +441,8 @@ export class Raft {
   }
 
   /**
-   * There is a connection to `id` again: a leader asks at once whether it takes part (§6.4), rather than with the next round; who has just started
-   * asks what there is (§3.8).
+   * Reports that `id` has connected. A leader sends it a heartbeat immediately (§6.4), and a starting member sends it a
+   * recovery query (§3.8).
    */
   reportReachable(id: MemberId): void {
     if (!this.#recovery.isOver) this.#ask(id);
@@ -438,7 +452,7 @@ export class Raft {
     this.#sendHeartbeat(id, progress);
   }
 
-  /** The transport could not deliver to `id` lately: where the logs agree is to be found out again (§3.5). */
+  /** Reports that a message to `id` could not be delivered, so that the leader probes its log again (§3.5). */
   reportUnreachable(id: MemberId): void {
     const progress = this.#progress.get(id);
     if (progress === undefined) return;
@@ -447,19 +461,23 @@ export class Raft {
   }
 
   /**
-   * §5: the snapshot for `id` was delivered and stepped there, or not: this must come for each that a Ready asked to send, for until then `id` is
-   * sent nothing else. While a transport resumes a transfer (the same index, `progressOf(id).pendingSnapshot`), it reports nothing.
+   * Reports the outcome of a snapshot transfer (§5). `delivered` means that `id` has stepped the snapshot. The driver
+   * must report every snapshot that a Ready asked it to send, because `id` gets no entries until then. It reports
+   * nothing while it is resuming the same transfer (`progressOf(id).pendingSnapshot`).
    */
   reportSnapshot(id: MemberId, delivered: boolean): void {
     const progress = this.#progress.get(id);
     if (progress?.state !== "snapshot") return;
     if (!delivered) progress.pendingSnapshot = 0;
     progress.becomeProbe();
-    // The member's own answer comes next, or a heartbeat's: until then, do not send.
+    // Wait for the member's append or heartbeat response before sending more.
     progress.probeSent = true;
   }
 
-  /** §3.5, §3.8: something is to be written, sent or applied. `applies`: false when the driver is to apply nothing now; see `ready`. */
+  /**
+   * Whether there is something to write, send or apply (§3.5, §3.8). With `applies` false, entries to apply are
+   * ignored.
+   */
   hasReady(applies = true): boolean {
     if (this.#readStates.length > 0 || this.#messages.length > 0) return true;
     if (applies && this.canApply) return true;
@@ -468,12 +486,12 @@ export class Raft {
     return this.#leader !== noMember && (this.#askWanted || this.#forwards.length > 0);
   }
 
-  /** There is more to apply than the last Ready had. The driver may let others have their turn first. */
+  /** Whether committed entries remain to be applied. The driver may yield to other work first. */
   get canApply(): boolean {
     return this.#appliable > this.log.applied;
   }
 
-  /** While a snapshot is being installed its state is not there yet to apply to. */
+  /** Nothing can be applied while a snapshot is waiting to be installed. */
   get #appliable(): number {
     return this.#snapshotToInstall !== undefined ? this.log.applied : Math.min(this.log.commit, this.log.stable);
   }
@@ -483,8 +501,8 @@ export class Raft {
   }
 
   /**
-   * What is to be written (§3.8), sent and applied (§3.5). With a `hardState` something must be written, and `advance` be called when
-   * it is durable.
+   * Returns what to write (§3.8), send and apply (§3.5). If it has a `hardState`, the driver must write it and call
+   * `advance` once it is durable.
    */
   ready(applies = true): Ready {
     this.#gather();
@@ -508,7 +526,7 @@ export class Raft {
     return ready;
   }
 
-  /** What was asked for since the last Ready becomes as few messages as possible: a thousand proposals travel together (§10.2.2). */
+  /** Batches everything requested since the last Ready into as few messages as possible (§10.2.2). */
   #gather(): void {
     if (this.#role !== "leader") {
       this.#gatherRequests();
@@ -522,7 +540,7 @@ export class Raft {
     this.#handOver();
   }
 
-  /** §6.2: what only the leader can do is asked of it. */
+  /** Forwards reads and proposals to the leader (§6.2). */
   #gatherRequests(): void {
     if (this.#leader === noMember) return;
     if (this.#askWanted) {
@@ -544,12 +562,14 @@ export class Raft {
     if (entries.length > 0) this.#send(this.#leader, { type: "propose", entries });
   }
 
-  /** §3.8: term, vote and entries are on the disk before anybody is told; one write serves all that came meanwhile (§10.2.2). */
+  /**
+   * Starts a write of everything pending (§10.2.2). Messages that depend on it are sent only once it is durable (§3.8).
+   */
   #startAppend() {
     const snapshot = this.#snapshotToInstall;
     const { entries } = this.log.batch(this.log.stable + 1, this.#config.maxReadyBytes);
     const lastIndex = this.log.stable + entries.length;
-    // Acknowledgements may speak of entries that did not fit: then they go with the rest.
+    // If some entries did not fit, hold back the acknowledgements too, because they may cover those entries.
     const { toSelf, toOthers } = lastIndex === this.log.lastIndex ? this.#takeAfterAppend() : noMail;
     this.#appending = { term: this.#term, lastIndex, lastTerm: this.log.term(lastIndex) ?? 0, toSelf, snapshot };
     this.#hardStateDirty = false;
@@ -559,39 +579,39 @@ export class Raft {
     return { hardState, entries, snapshot, messages: toOthers };
   }
 
-  /** §3.8: what was held back until it is true. */
+  /** Takes the messages that were waiting for a write (§3.8). */
   #takeAfterAppend(): Mail {
     if (this.#messagesAfterAppend.length === 0) return noMail;
     const toSelf: Message[] = [];
     const toOthers: Message[] = [];
     for (const message of this.#messagesAfterAppend) {
-      // What was promised in a term that is over is of no use to anybody.
+      // Drop messages from earlier terms.
       if (message.term >= this.#term) (message.to === this.id ? toSelf : toOthers).push(message);
     }
     this.#messagesAfterAppend = [];
     return { toSelf, toOthers };
   }
 
-  /** Nothing is left to write: what waited for that may go (§3.8). */
+  /** Releases the messages that were waiting for a write, when nothing is left to write (§3.8). */
   #flushAfterAppend(): void {
     const { toSelf, toOthers } = this.#takeAfterAppend();
     for (const message of toSelf) this.step(message);
     for (const message of toOthers) this.#messages.push(message);
   }
 
-  /** What the last Ready with a hard state asked to write is durable now. */
+  /** Reports that the write of the last Ready with a hard state is durable. */
   advance(): void {
     const done = this.#appending;
     if (done === undefined) throw new Error("No write was in progress");
     this.#appending = undefined;
     this.#durableTerm = done.term;
-    // What was installed can be handed on.
+    // An installed snapshot can be sent to other members.
     if (done.snapshot !== undefined) this.#latestSnapshot = done.snapshot;
-    // If a new leader has replaced the entry meanwhile, the write has to be done again.
+    // If a new leader has replaced the entry meanwhile, it must be written again.
     if (this.log.term(done.lastIndex) === done.lastTerm) this.log.stable = Math.max(this.log.stable, done.lastIndex);
     for (const message of done.toSelf) this.step(message);
     if (this.#role !== "leader") return;
-    // §10.2.1: only now it counts itself.
+    // The leader counts its own copy only once it is durable (§10.2.1).
     if (this.#progress.get(this.id)?.acknowledge(this.log.stable) !== true) return;
     this.#maybeCommit();
     if (this.#witnessNeeded) this.#replicateWanted = true;
@@ -599,7 +619,7 @@ export class Raft {
 
   // Messages
 
-  /** A message has arrived (§3.3). Old, repeated, and reordered ones do no harm (§3.7). */
+  /** Processes a message (§3.3). Stale, duplicated and reordered messages are harmless (§3.7). */
   step(message: Message): void {
     if (this.#hasForgotten) return;
     if (message.from === this.#silentLeader) this.#silentLeader = noMember;
@@ -613,7 +633,7 @@ export class Raft {
     }
     if (!this.#recovery.isOver) {
       this.#recovery.hold(message, this.#now);
-      // Whom this member does not know as a voter may know more than those whom it does.
+      // Also query a sender that is not a known voter, because this member's configuration may be outdated.
       if (!this.#othersWithVote().includes(message.from)) this.#ask(message.from);
       return;
     }
@@ -666,24 +686,26 @@ export class Raft {
         return;
       }
       case "witnessAppend":
-        // For witness.ts: one that holds data is no witness.
+        // Only witnesses handle this (witness.ts).
         return;
     }
   }
 
   /**
-   * §4.2.3, §6.4.1: who leads, or has heard from a leader within the shortest election time-out, helps nobody to unseat it, in this
-   * term or a newer one, unless the leader itself asked for that.
+   * Leader stickiness (§4.2.3, §6.4.1). The leader, and a member that has heard from it within the minimum election
+   * timeout, ignore vote requests of any term. A leadership transfer is exempt.
    */
   #standsByLeader(message: Of<"requestVote"> | Of<"requestPreVote">): boolean {
     if (message.transfer) return false;
     return this.#role === "leader" || this.#sinceLeader < this.#config.electionTicks;
   }
 
-  /** §3.3: a newer term ends one's own. False: the message is to be ignored. */
+  /**
+   * Handles a message from a newer term, usually by becoming a follower (§3.3). Returns false to ignore the message.
+   */
   #meetNewerTerm(message: Message): boolean {
     if (message.type === "requestVote" && this.#standsByLeader(message)) return false;
-    // A pre-vote speaks of a term that nobody has entered (§9.6).
+    // A pre-vote carries a term that no member has entered yet (§9.6).
     if (message.type === "requestPreVote") return true;
     if (message.type === "requestPreVoteResponse" && !message.reject) return true;
     if (isRequest(message)) return true;
@@ -695,7 +717,7 @@ export class Raft {
 
   #answerOlderTerm(message: Message): void {
     if (message.type === "appendEntries" || message.type === "heartbeat" || message.type === "installSnapshot") {
-      // A leader that was cut off must hear of the newer term: pre-votes do not tell it (§9.6).
+      // A stale leader must learn of the newer term this way, because pre-votes do not advance its term (§9.6).
       this.#sendAfterAppend(message.from, {
         type: "appendEntriesResponse",
         reject: true,
@@ -708,7 +730,7 @@ export class Raft {
     }
   }
 
-  /** There is a leader of this term (§3.4). */
+  /** Records a message from this term's leader (§3.4). */
   #follow(leader: MemberId): void {
     if (this.#role === "leader") throw new Error(`Two leaders of term ${this.#term}: ${this.id} and ${leader}`);
     if (this.#role !== "follower") this.#becomeFollower(this.#term, leader);
@@ -720,25 +742,28 @@ export class Raft {
     this.#askAgain(0);
   }
 
-  // A start (recovery.ts)
+  // Startup recovery (recovery.ts)
 
-  /** §3.8, §4.3. */
+  /** The other voters, from both halves of a joint configuration (§4.3). */
   #othersWithVote(): MemberId[] {
     return votersOf(this.#conf).filter((id) => id !== this.id);
   }
 
-  /** §3.8. */
+  /** Sends the recovery query to the other voters (§3.8). */
   #askOthers(): void {
     for (const id of this.#othersWithVote()) this.#ask(id);
   }
 
-  /** §3.8: what has it heard of this member, and what does it have? */
+  /** Sends the recovery query (§3.8) unless the member has already responded. */
   #ask(id: MemberId): void {
     const { context } = this.#recovery;
     if (!this.#recovery.hasAnswered(id)) this.#send(id, { type: "recovery", context });
   }
 
-  /** §3.8. It says what is so, and promises nothing: so who has just started itself, or whose disk is slow, answers too. */
+  /**
+   * Responds to a recovery query (§3.8). The response promises nothing, so it is sent even during this member's own
+   * recovery, and does not wait for the disk.
+   */
   #answerRecovery({ from, context }: Of<"recovery">): void {
     const progress = this.#progress.get(from);
     progress?.heard();
@@ -759,14 +784,14 @@ export class Raft {
   }
 
   /**
-   * §3.5: each of two voters has all that was ever committed, so one that has forgotten something is given it again. It must be: without it nothing is
-   * committed, not even that another takes its place.
+   * Whether this member and `id` are the only voters. Each then has every committed entry (§3.5), so lost data is
+   * simply resent. Replacing the member is not an option, because that change could not commit without it.
    */
   #isPairWith(id: MemberId): boolean {
     return votersOf(this.#conf).length === 2 && isVoter(this.#conf, this.id) && isVoter(this.#conf, id);
   }
 
-  /** §3.8. */
+  /** Records a recovery response, or stops this member if the response proves that it lost data (§3.8). */
   #onRecoveryResponse(message: Of<"recoveryResponse">): void {
     if (this.#recovery.isOver || message.context !== this.#recovery.context) return;
     if (!message.pair && provesLostWrites(message, this)) {
@@ -774,14 +799,15 @@ export class Raft {
       return;
     }
     this.#recovery.heard(message, this.#now);
-    // Of what a witness has marked the leader may not know yet that it is committed (§6.4): nobody shall apply it before.
+    // Do not learn commits from a witness. The leader may not know yet that the marked entry is committed, so applying
+    // it could make the leader's reads stale (§6.4).
     if (votersOf(this.#conf).includes(message.from) && !this.#isWitness(message.from)) this.#learnCommit(message);
     this.#considerRecovery();
   }
 
-  /** §3.8: once it is known what the others know, this member takes part, and hears what was said to it meanwhile. */
+  /** Completes recovery once enough members have responded (§3.8), and processes the messages held meanwhile. */
   #considerRecovery(): void {
-    // Who the members are is not known before that is applied.
+    // The voters are unknown until committed membership changes are applied.
     if (this.#recovery.isOver || this.log.hasConfChange(this.log.applied, this.log.commit)) return;
     if (!this.#recovery.end(this.#othersWithVote(), this.#now)) return;
     if (this.#recovery.term > this.#term) this.#becomeFollower(this.#recovery.term, noMember);
@@ -791,7 +817,10 @@ export class Raft {
 
   // Elections
 
-  /** Both halves of a joint configuration may give the leader (§4.3); a witness has no data to lead with. */
+  /**
+   * The leader may come from either half of a joint configuration (§4.3). A witness cannot lead, because it has no
+   * data.
+   */
   #mayLead(id: MemberId): boolean {
     return isVoter(this.#conf, id) && !this.#isWitness(id);
   }
@@ -800,13 +829,13 @@ export class Raft {
     return this.#conf.witnesses.length > 0 && this.#conf.witnesses.includes(id);
   }
 
-  /** §3.4: at random between once and twice the shortest, so that votes are rarely split. */
+  /** Picks a random timeout between one and two times `electionTicks`, so that split votes are rare (§3.4). */
   #resetTimeout(): void {
     const { electionTicks, random } = this.#config;
     this.#electionTimeout = electionTicks + Math.floor(random() * electionTicks);
   }
 
-  /** §3.3: a term begins, or a role ends. A vote is for one term (§3.4). */
+  /** Resets the state for a new term or role (§3.3). A new term clears the vote (§3.4). */
   #reset(term: number): void {
     if (term !== this.#term) {
       this.#term = term;
@@ -833,7 +862,7 @@ export class Raft {
     this.#leaseForfeited = false;
     this.#leaseFloor = this.#round;
     this.#forwards = [];
-    // This member's own reads are put to whoever leads next.
+    // This member's own reads are sent to the next leader.
     for (const { from, context } of this.#reads.splice(0)) if (from === this.id) this.#asked.add(context);
     for (const { from, context } of this.#earlyReads.splice(0)) if (from === this.id) this.#asked.add(context);
     this.#askAgain(0);
@@ -846,11 +875,11 @@ export class Raft {
     this.#leader = leader;
   }
 
-  /** §3.4, §9.6. */
+  /** Starts a pre-vote (§9.6) or an election (§3.4). */
   #campaign(kind: Campaign): void {
     let term = this.#term + 1;
     if (kind === "preElection") {
-      // Neither term nor vote change: nobody is disturbed by a member that cannot win.
+      // The term and vote do not change, so a member that cannot win does not disrupt the cluster.
       this.#role = "preCandidate";
       this.#votes.clear();
       this.#leader = noMember;
@@ -871,12 +900,12 @@ export class Raft {
       if (to === this.id) continue;
       if (kind === "preElection")
         this.#messages.push({ type: "requestPreVote", from: this.id, to, term, ...log, transfer: false });
-      // After the write: entries that are not durable here must not win a vote.
+      // Send after the write, because entries that are not durable must not win a vote.
       else this.#sendAfterAppend(to, { type: "requestVote", ...log, transfer: kind === "transfer" });
     }
   }
 
-  /** §3.4, and §3.6.1: only a log that is up to date is voted for. */
+  /** Grants at most one vote per term (§3.4), and only to a candidate with an up-to-date log (§3.6.1). */
   #onVoteRequest(message: Of<"requestVote"> | Of<"requestPreVote">): void {
     const pre = message.type === "requestPreVote";
     const mayVote =
@@ -896,7 +925,8 @@ export class Raft {
       type: pre ? "requestPreVoteResponse" : "requestVoteResponse",
       from: this.id,
       to: message.from,
-      // Of a pre-vote its asker is still in the term before, and hears nothing from an older one: what is committed it shall hear.
+      // A pre-candidate ignores terms older than its own. Reject in at least that term, so that it learns the commit
+      // index.
       term: grant ? message.term : Math.max(this.#term, message.term - (pre ? 1 : 0)),
       reject: !grant,
       ...this.#commitPoint(),
@@ -909,14 +939,14 @@ export class Raft {
   }
 
   /**
-   * What another member knows to be committed is committed (§3.5, Log Matching). Without this, a pair of which one was removed could be
-   * stuck: it knows that it is no voter any more, and the other one, who does not, waits for its vote.
+   * Adopts another member's commit index if the logs match there (§3.5, Log Matching). Otherwise two members could get
+   * stuck after one is removed: the removed member knows that it cannot vote, while the other still waits for its vote.
    */
   #learnCommit({ commit, commitTerm }: { readonly commit: number; readonly commitTerm: number }): void {
     if (this.#role === "leader" || commit <= this.log.commit || this.log.term(commit) !== commitTerm) return;
     const before = this.log.commit;
     this.log.commit = commit;
-    // The members may change: ask again once that is applied.
+    // The membership may have changed, so campaign again after applying it.
     if (this.#role !== "follower" && this.log.hasConfChange(before, commit)) this.#becomeFollower(this.#term, noMember);
   }
 
@@ -924,7 +954,7 @@ export class Raft {
   #onVoteResponse(message: Of<"requestVoteResponse"> | Of<"requestPreVoteResponse">): void {
     const wanted = message.type === "requestVoteResponse" ? "candidate" : "preCandidate";
     if (this.#role !== wanted || this.#votes.has(message.from)) return;
-    // An answer to a pre-vote of an earlier term says nothing about this one.
+    // Ignore a granted pre-vote from an earlier term.
     if (message.type === "requestPreVoteResponse" && !message.reject && message.term !== this.#term + 1) return;
     this.#votes.set(message.from, !message.reject);
     const result = voteResult(this.#conf, (id) => this.#votes.get(id));
@@ -934,7 +964,7 @@ export class Raft {
     else if (result === "won") this.#becomeLeader();
   }
 
-  /** §3.4; the empty entry commits what earlier terms left (§3.6.2, §6.4). */
+  /** Takes over as leader (§3.4). Its empty entry commits the entries of earlier terms (§3.6.2, §6.4). */
   #becomeLeader(): void {
     this.#reset(this.#term);
     this.#role = "leader";
@@ -942,24 +972,25 @@ export class Raft {
     for (const id of membersOf(this.#conf)) this.#progress.set(id, this.#newProgress(this.log.lastIndex + 1));
     const self = this.#progress.get(this.id);
     if (self !== undefined) self.match = this.log.stable;
-    // Everybody but the one whose silence began this has the benefit of the doubt: the witness is not for a moment's delay.
+    // Assume that all members are in sync except the silent former leader, so that a brief delay does not involve the
+    // witness.
     this.#progress.get(this.#silentLeader)?.doubt(this.log.lastIndex + 1);
     this.#considerWitness();
     this.#greetWitness();
     this.#uncommittedBytes = this.log.bytesBetween(this.log.commit, this.log.lastIndex);
     this.#push("normal", nothing);
-    // There may be a change of members among the entries that are not applied; and none begins before this term's first commit.
+    // The unapplied entries may include a membership change, and none may start before this term's first commit.
     this.#pendingConfIndex = this.log.lastIndex;
     for (const context of this.#asked.takeAll()) this.#leaderRead(this.id, context);
   }
 
-  /** What is known of a follower's log when a term or its membership begins (§3.5). */
+  /** Creates a follower's progress at the start of a term, or when it joins (§3.5). */
   #newProgress(next: number): Progress {
     const { maxInflightMessages, maxInflightBytes } = this.#config;
     return new Progress(next, { messages: maxInflightMessages, bytes: maxInflightBytes });
   }
 
-  /** §6.2: a leader that does not hear from a quorum within an election time-out steps down. */
+  /** Steps down if the leader has not heard from a quorum within an election timeout (§6.2). */
   #checkQuorum(): void {
     const alive = voteResult(this.#conf, (id) => id === this.id || this.#progress.get(id)?.recentActive === true);
     for (const [id, progress] of this.#progress) if (id !== this.id) progress.recentActive = false;
@@ -968,22 +999,23 @@ export class Raft {
 
   // Replication
 
-  /** Whether a proposal is taken. */
+  /** Appends a proposal if it is allowed, and returns whether it did. */
   #accept(type: EntryType, data: Uint8Array): boolean {
     if (this.#transferee !== noMember) return false;
     const bytes = data.length;
-    // One proposal always goes, however large.
+    // A single proposal is always accepted, however large.
     if (bytes > 0 && this.#uncommittedBytes > 0 && this.#uncommittedBytes + bytes > this.#config.maxUncommittedBytes)
       return false;
     if (type === "confChange") {
-      // §4.1: one at a time. §4.3: a joint configuration is first left, which is what an entry without data means.
+      // Only one change may be pending (§4.1). In a joint configuration, only the empty entry that leaves it is allowed
+      // (§4.3).
       if (this.#pendingConfIndex > this.log.applied || isJoint(this.#conf) !== (bytes === 0)) return false;
     }
     this.#push(type, data);
     return true;
   }
 
-  /** §3.5: what is sent, and to whom, is seen to when the next Ready is made. */
+  /** Appends an entry (§3.5). The messages are built by the next `ready()`. */
   #push(type: EntryType, data: Uint8Array): void {
     const index = this.log.lastIndex + 1;
     this.log.push({ index, term: this.#term, type, data });
@@ -992,13 +1024,13 @@ export class Raft {
     this.#replicateWanted = true;
   }
 
-  /** §4.3: the leader ends what its driver has begun, as soon as that is applied. */
+  /** Whether the leader should propose leaving the joint configuration, which it does once that is applied (§4.3). */
   #leaveIsDue(): boolean {
     if (!this.#conf.autoLeave || !isJoint(this.#conf)) return false;
     return this.#transferee === noMember && this.#pendingConfIndex <= this.log.applied;
   }
 
-  /** Sends what a member lacks as far as that may be now: entries, or only word of the commit (§3.5). */
+  /** Sends a member the entries that flow control allows, or just the new commit index (§3.5). */
   #replicate(id: MemberId, progress: Progress): void {
     if (this.#isWitness(id)) {
       this.#sendMark(id, progress);
@@ -1011,7 +1043,7 @@ export class Raft {
     this.#send(id, { type: "heartbeat", commit, context: 0, lease: this.#leases });
   }
 
-  /** §3.5. True: it may be sent more at once (§10.2.2). */
+  /** Sends one append message (§3.5). Returns whether another may follow immediately (§10.2.2). */
   #sendAppend(to: MemberId, progress: Progress): boolean {
     const paused = progress.isPaused;
     if (paused && !progress.nudge) return false;
@@ -1030,7 +1062,7 @@ export class Raft {
     return progress.state === "replicate" && entries.length > 0;
   }
 
-  /** While one leads the log only grows (§3.4), so the ends tell whether a batch is still the same. */
+  /** A leader's log only grows (§3.4), so the cached batch is valid if the start and the last index are unchanged. */
   #batchFrom(low: number): Batch {
     const { lastIndex } = this.log;
     if (this.#lastBatch.low === low && this.#lastBatch.lastIndex === lastIndex) return this.#lastBatch;
@@ -1038,9 +1070,9 @@ export class Raft {
     return this.#lastBatch;
   }
 
-  /** §5, figure 5.3. */
+  /** Sends the latest snapshot, or requests a newer one from the driver (§5, figure 5.3). */
   #sendSnapshot(to: MemberId, progress: Progress): void {
-    // A member that is away is not worth a snapshot.
+    // Do not send a snapshot to an unreachable member.
     if (!progress.recentActive) return;
     const snapshot = this.#latestSnapshot;
     if (snapshot === undefined || snapshot.index === 0 || snapshot.index + 1 < this.log.firstIndex) {
@@ -1055,7 +1087,8 @@ export class Raft {
   #onAppend(message: Of<"appendEntries">): void {
     const { prevIndex, prevTerm, entries, from } = message;
     if (this.#conf.voters.length === 0) {
-      // Changes of members start from the members before them: who knows of none begins with a snapshot, which does.
+      // A member with no configuration needs a snapshot first, because each membership change builds on the previous
+      // one.
       this.#sendAfterAppend(from, {
         type: "appendEntriesResponse",
         reject: true,
@@ -1066,7 +1099,7 @@ export class Raft {
       return;
     }
     if (prevIndex < this.log.commit) {
-      // What is committed agrees.
+      // Committed entries always match.
       this.#acknowledge(from, this.log.commit);
       return;
     }
@@ -1075,7 +1108,7 @@ export class Raft {
         this.#forget();
         return;
       }
-      // The newest place where agreement is possible: skips a whole term at a time.
+      // Hint at the last index where the logs may match, skipping entire terms.
       let hint = Math.min(prevIndex, this.log.lastIndex);
       while (hint > this.log.commit && (this.log.term(hint) ?? 0) > prevTerm) hint--;
       this.#sendAfterAppend(from, {
@@ -1097,7 +1130,7 @@ export class Raft {
     this.#acknowledge(from, last);
   }
 
-  /** §3.5: only what is on the disk is acknowledged. Several answers that wait for the same write are one: the highest. */
+  /** Acknowledges entries once they are durable (§3.5). Acknowledgements that wait for the same write are merged. */
   #acknowledge(to: MemberId, index: number): void {
     this.#agreed = Math.max(this.#agreed, index);
     const before = this.#messagesAfterAppend[this.#messagesAfterAppend.length - 1];
@@ -1114,14 +1147,15 @@ export class Raft {
     this.#learnHeld(message);
     if (message.context === 0 || this.#hasForgotten) return;
     const answer: Body = { type: "heartbeatResponse", context: message.context };
-    // It promises the term and nothing else: if that is durable, a slow disk does not hold it up.
+    // The response promises only the term. If the term is durable, it need not wait for a slow disk.
     if (this.#durableTerm === this.#term) this.#send(message.from, answer);
     else this.#sendAfterAppend(message.from, answer);
   }
 
   /**
-   * The leader caps the commit at what this member has acknowledged to it in this term, and of that a log loses nothing while the term lasts (§3.5).
-   * Of a log as it was at the start that is believed only where an entry of this very term, or the leader's next message, shows that it is the same.
+   * Handles a heartbeat's commit index, which never exceeds what this member has acknowledged in this term. A log loses
+   * no such entries within the term (§3.5), so a shorter log proves data loss. Entries from before startup are
+   * committed only if an entry of this term, or an accepted append, shows that they match the leader's.
    */
   #learnHeld({ commit, from }: Of<"heartbeat">): void {
     if (!this.#recovery.isGivingAgain(from)) this.#saidToHold = Math.max(this.#saidToHold, commit);
@@ -1130,14 +1164,17 @@ export class Raft {
       this.log.commit = Math.max(this.log.commit, commit);
   }
 
-  /** What a server has promised must outlive its restarts (§3.8): one that has lost some of it says nothing, also not what waits to be sent. */
+  /** Silences a member that has lost persistent state (§3.8), and drops its queued messages. */
   #forget(): void {
     this.#hasForgotten = true;
     this.#messages = [];
     this.#messagesAfterAppend = [];
   }
 
-  /** §5, figure 5.3: a snapshot that is older than the log's commit is useless; one that the log agrees with only moves the commit. */
+  /**
+   * Handles a snapshot (§5, figure 5.3). It is ignored if already committed, and only advances the commit index if the
+   * log contains its last entry.
+   */
   #onSnapshot(message: Of<"installSnapshot">): void {
     const { snapshot, from } = message;
     if (snapshot.index <= this.log.commit) {
@@ -1155,7 +1192,7 @@ export class Raft {
     this.#acknowledge(from, snapshot.index);
   }
 
-  /** §3.5, and for a witness the same without a log. */
+  /** Handles an append response from a follower or a witness (§3.5). */
   #onAppendResponse(message: Of<"appendEntriesResponse">): void {
     const progress = this.#progress.get(message.from);
     if (progress === undefined) return;
@@ -1167,10 +1204,10 @@ export class Raft {
     this.#replicateWanted = true;
     if (message.reject) {
       if (this.#isWitness(message.from)) return;
-      // §3.5: skip our own entries of later terms than the follower's at the hint.
+      // Skip the leader's entries whose term is later than the follower's term at the hint (§3.5).
       let hint = Math.min(message.hintIndex, this.log.lastIndex);
       if (message.hintTerm > 0) while (hint > 0 && (this.log.term(hint) ?? 0) > message.hintTerm) hint--;
-      // An acknowledgement from before its start was still on its way.
+      // `match` came from an acknowledgement that the follower sent before it restarted.
       if (hint < progress.match && this.#isPairWith(message.from)) progress.reset(hint + 1);
       else progress.reject(message.index, hint);
       return;
@@ -1178,7 +1215,7 @@ export class Raft {
     const news = progress.acknowledge(message.index);
     if (this.#isWitness(message.from)) progress.probeSent = false;
     else if (progress.state === "probe" && (news || progress.match === message.index)) progress.becomeReplicate();
-    // Also when it got there by another way than the snapshot: the log goes on from where it is.
+    // The follower may also have caught up without the snapshot. Either way, replication resumes from its position.
     else if (progress.state === "snapshot" && progress.match + 1 >= this.log.firstIndex && news) {
       progress.becomeProbe();
       progress.becomeReplicate();
@@ -1186,7 +1223,7 @@ export class Raft {
     if (news) this.#maybeCommit();
   }
 
-  /** §3.6.2: by counting, only entries of the leader's own term are committed; earlier ones with them. */
+  /** Commits by counting replicas only for entries of the current term. Earlier entries commit with them (§3.6.2). */
   #maybeCommit(): void {
     const index = quorumValue(this.#conf, (id) => this.#progress.get(id)?.match ?? 0);
     if (index <= this.log.commit || this.log.term(index) !== this.#term) return;
@@ -1199,18 +1236,20 @@ export class Raft {
 
   // The witness (witness.ts)
 
-  /** §3.5. */
+  /** Decides whether commits need the witness (§3.5). */
   #considerWitness(): void {
     const needed = needsWitness(this.#conf, (id) => this.#progress.get(id)?.inSync === true);
     if (needed && !this.#witnessNeeded) {
       this.#replicateWanted = true;
-      // Reads wait for it too.
+      // Pending reads now need its heartbeat response too.
       this.#roundWanted = true;
     }
     this.#witnessNeeded = needed;
   }
 
-  /** Once in an election time-out, so that it counts as there (§6.2) when it is needed. */
+  /**
+   * Sends an unused witness one heartbeat per election timeout, so that it counts as active when it is needed (§6.2).
+   */
   #greetWitness(): void {
     if (this.#witnessNeeded || this.#conf.witnesses.length === 0) return;
     this.#round = roundAfter(this.#round, this.#now);
@@ -1218,8 +1257,9 @@ export class Raft {
   }
 
   /**
-   * §3.5 without data. The mark is set only to what its acknowledgement then commits: an entry of this term (§3.6.2) that is durable on all
-   * others whom that takes. So whoever is left of them can be elected, even if the leader crashes before it hears the answer.
+   * Replicates to a witness, without data (§3.5). The mark is set only on an entry that the witness's acknowledgement
+   * then commits: an entry of this term (§3.6.2) that is durable on all other required members. Any of those members
+   * can therefore be elected, even if the leader crashes before the response arrives.
    */
   #sendMark(id: MemberId, progress: Progress): void {
     if (!this.#witnessNeeded || progress.probeSent) return;
@@ -1231,7 +1271,7 @@ export class Raft {
       confAfter: this.#config.confAfter,
     });
     if (index <= this.log.commit || index <= progress.match || this.log.term(index) !== this.#term) return;
-    // One at a time: what comes meanwhile goes with the next.
+    // Only one mark is in flight. The next one covers the entries that arrive meanwhile.
     progress.sent(index, 0, 0, this.#round);
     this.#send(id, { type: "witnessAppend", index });
   }
@@ -1248,7 +1288,7 @@ export class Raft {
     }
   }
 
-  /** With as much of the commit as the other is known to hold (§3.5). */
+  /** Sends a heartbeat, with the commit index capped at the follower's match index (§3.5). */
   #sendHeartbeat(to: MemberId, progress: Progress): void {
     const commit = Math.min(progress.match, this.log.commit);
     progress.sentCommit = Math.max(progress.sentCommit, commit);
@@ -1260,15 +1300,15 @@ export class Raft {
     const progress = this.#progress.get(message.from);
     if (progress === undefined) return;
     progress.answeredHeartbeat(message.context);
-    // The word that it should take over may have been lost.
+    // The timeoutNow message may have been lost.
     if (message.from === this.#transferee) this.#handOverSent = false;
     this.#replicateWanted = true;
     this.#confirmReads();
   }
 
-  /** §6.4: notes the commit index, and answers once a quorum has confirmed that this is still the leader. */
+  /** Records the commit index for a read, and responds once a quorum has confirmed leadership (§6.4). */
   #leaderRead(from: MemberId, context: number): void {
-    // A new leader does not know what is committed before it has committed in its own term.
+    // A new leader does not know the commit index until it has committed an entry in its own term.
     if (this.log.term(this.log.commit) !== this.#term) {
       this.#earlyReads.push({ from, context });
       return;
@@ -1282,14 +1322,14 @@ export class Raft {
     this.#roundWanted = true;
   }
 
-  /** The newest round that a quorum has answered (§6.4). */
+  /** The newest heartbeat round that a quorum has acknowledged (§6.4). */
   #confirmedRound(): number {
     return quorumValue(this.#conf, (id) =>
       id === this.id ? this.#round : (this.#progress.get(id)?.answeredRound ?? 0),
     );
   }
 
-  /** §6.4. */
+  /** Responds to the reads whose heartbeat round a quorum has acknowledged (§6.4). */
   #confirmReads(): void {
     if (this.#reads.length === 0) return;
     const alone = votersOf(this.#conf).length === 1;
@@ -1299,9 +1339,10 @@ export class Raft {
   }
 
   /**
-   * §6.4.1: nobody else can have been elected if, `electionTicks` less a margin ago, no quorum had been without a word from this leader:
-   * its members do not vote until that time is over (`#standsByLeader`). A witness has no clock and does not count. It ends
-   * for good when somebody is told to stand for election (§3.10), who will be voted for at once.
+   * Whether the leader holds a lease (§6.4.1): a quorum has acknowledged a heartbeat sent within `electionTicks` minus
+   * a margin. Those members do not vote until that time is over (`#standsByLeader`), so no other leader can exist. A
+   * witness has no clock and does not count. A transfer (§3.10) ends leases for this term, because its election
+   * bypasses that rule.
    */
   #holdsLease(): boolean {
     if (!this.#leases || this.#leaseForfeited || this.#transferee !== noMember) return false;
@@ -1312,13 +1353,13 @@ export class Raft {
     return round > this.#leaseFloor && this.#now - roundSentAt(round) < this.#leaseTicks;
   }
 
-  /** §6.4: to whoever asked. */
+  /** Responds to a local or forwarded read (§6.4). */
   #answerRead({ from, context, index }: PendingRead): void {
     if (from === this.id) this.#readStates.push({ index, context });
     else this.#send(from, { type: "readIndexResponse", context, index });
   }
 
-  /** Reads that were asked at least `retryTicks` ticks ago are asked again (§6.4). */
+  /** Retries the forwarded reads that were sent at least `retryTicks` ticks ago (§6.4). */
   #askAgain(retryTicks: number): void {
     this.#asked.askAgain(this.#now, retryTicks);
     if (this.#asked.isDue) this.#askWanted = true;
@@ -1326,7 +1367,7 @@ export class Raft {
 
   // Sending
 
-  /** §3.10. */
+  /** Sends timeoutNow once the transfer target has the complete log (§3.10). */
   #handOver(): void {
     if (this.#transferee === noMember || this.#handOverSent) return;
     if (this.#progress.get(this.#transferee)?.match !== this.log.lastIndex) return;
@@ -1339,13 +1380,13 @@ export class Raft {
     this.#messages.push({ ...body, from: this.id, to, term: this.#term });
   }
 
-  /** For what promises something about this member's disk. */
+  /** Sends a message after the next write, because it makes a promise about this member's disk. */
   #sendAfterAppend(to: MemberId, body: Body): void {
     this.#messagesAfterAppend.push({ ...body, from: this.id, to, term: this.#term });
   }
 }
 
-/** Requests that carry a term only for the record. */
+/** Forwarded client requests, whose term is ignored. */
 function isRequest(message: Message): boolean {
   return message.type === "propose" || message.type === "readIndex";
 }

@@ -1,15 +1,15 @@
 import type { MemberId } from "./types.ts";
 
-/** A read that waits for a quorum's word that its leader still leads (§6.4). */
+/** A read that is waiting for a quorum to confirm leadership (§6.4). */
 export interface PendingRead {
   readonly from: MemberId;
   readonly context: number;
   readonly index: number;
-  /** Any heartbeat of this round or a later one confirms it. */
+  /** Heartbeat responses from this round or a later one confirm it. */
   readonly round: number;
 }
 
-/** More rounds than this are not sent in one tick. */
+/** The maximum number of heartbeat rounds in one tick. */
 const roundsPerTick = 2 ** 20;
 
 /** The tick in which a round was sent. */
@@ -17,15 +17,14 @@ export function roundSentAt(round: number): number {
   return Math.floor(round / roundsPerTick);
 }
 
-/** Rounds of heartbeats are numbered upwards, such that each number tells the tick in which it was sent. */
+/** Returns the next heartbeat round number. The numbers increase, and encode the tick in which the round was sent. */
 export function roundAfter(last: number, now: number): number {
   return Math.max(last + 1, now * roundsPerTick);
 }
 
 /**
- * Reads that a member has asked its leader for (§6.4). They are asked anew when there is another leader, or when the answer does
- * not come: it or the question may be lost. Each has a number of its own that no earlier run of this member has used, so that
- * an answer from before a restart cannot pass for one of today.
+ * The reads that a member has forwarded to the leader (§6.4). They are resent after a leader change or a timeout.
+ * Request numbers start at a random value, so a response from before a restart cannot match a current read.
  */
 export class ForwardedReads {
   #reads: { readonly context: number; readonly number: number; askedAt: number | undefined }[] = [];
@@ -35,14 +34,14 @@ export class ForwardedReads {
     this.#next = Math.floor(random() * 2 ** 32) * 2 ** 20 + 1;
   }
 
-  /** §6.4. Again, if it was asked before. */
+  /** Queues a read, or requeues it if it was already sent (§6.4). */
   add(context: number): void {
     const before = this.#reads.find((read) => read.context === context);
     if (before !== undefined) before.askedAt = undefined;
     else this.#reads.push({ context, number: this.#next++, askedAt: undefined });
   }
 
-  /** The numbers that must be asked of the leader now (§6.4), and are taken as asked. */
+  /** Returns the request numbers to send to the leader now, and marks them as sent (§6.4). */
   due(now: number): number[] {
     const due = this.#reads.filter(({ askedAt }) => askedAt === undefined);
     for (const read of due) read.askedAt = now;
@@ -53,19 +52,19 @@ export class ForwardedReads {
     return this.#reads.some(({ askedAt }) => askedAt === undefined);
   }
 
-  /** All but those asked within the last `retryTicks` ticks are due again: questions and answers may be lost (§6.4). */
+  /** Requeues the reads sent at least `retryTicks` ticks ago, because messages may be lost (§6.4). */
   askAgain(now: number, retryTicks: number): void {
     for (const read of this.#reads)
       if (read.askedAt !== undefined && now - read.askedAt >= retryTicks) read.askedAt = undefined;
   }
 
-  /** The context of the read that this answers (§6.4). undefined: an old answer. */
+  /** Removes the read with this request number and returns its context (§6.4), or undefined for a stale response. */
   answered(number: number): number | undefined {
     const at = this.#reads.findIndex((read) => read.number === number);
     return at < 0 ? undefined : this.#reads.splice(at, 1)[0]?.context;
   }
 
-  /** This member leads now and answers them itself. */
+  /** Takes all reads when this member becomes the leader and can serve them itself. */
   takeAll(): number[] {
     return this.#reads.splice(0).map(({ context }) => context);
   }

@@ -1,22 +1,22 @@
 import type { RaftLog } from "./log.ts";
 import type { MemberId, Message } from "./types.ts";
 
-/** An entry's place, or the end of a log (§3.6.1). */
+/** A position in a log (§3.6.1). */
 interface LogPoint {
   readonly term: number;
   readonly index: number;
 }
 
 const nowhere: LogPoint = { term: 0, index: 0 };
-/** What comes meanwhile waits; more than this is lost, and sent again by those who need it. */
+/** The maximum number of messages held during recovery. Senders resend the ones that are dropped. */
 const mostHeld = 64;
 
-/** §3.6.1: whether a log that ends at `end` has what one has that ends at `point`. */
+/** Whether a log that ends at `end` is at least as up to date as one that ends at `point` (§3.6.1). */
 function reaches(end: LogPoint, point: LogPoint): boolean {
   return end.term > point.term || (end.term === point.term && end.index >= point.index);
 }
 
-/** §3.8: whether a member has stood for election, or acknowledged something, of which its disk knows nothing. */
+/** Whether a response proves that the member campaigned or acknowledged entries without its disk showing it (§3.8). */
 export function provesLostWrites(
   { term, vote, match, matchTerm }: Extract<Message, { readonly type: "recoveryResponse" }>,
   member: { readonly id: MemberId; readonly term: number; readonly log: RaftLog },
@@ -27,29 +27,34 @@ export function provesLostWrites(
   return match > member.log.lastIndex || (own !== undefined && matchTerm > 0 && own !== matchTerm);
 }
 
-/** What the others have told a member since its start of what there is, and of what it may have forgotten (§3.8; DESIGN.md, "Startup recovery"). */
+/**
+ * Collects the other members' responses after startup, which substitute for anything that this member's disk may have
+ * lost (§3.8; DESIGN.md, "Startup recovery").
+ */
 export class Recovery {
-  /** Of this run: an answer to the run before speaks of an earlier time. */
+  /** Identifies this startup, so that responses to an earlier one are ignored. */
   readonly context: number;
   readonly #electionTicks: number;
   readonly #answered = new Set<MemberId>();
   readonly #givingAgain = new Set<MemberId>();
   #firstWordAt: number | undefined;
   #overAt: number | undefined;
-  /** The newest term that anybody is in. */
+  /** The highest term that any member has reported. */
   term = 0;
   #committed = nowhere;
   #longest = nowhere;
   #held: Message[] = [];
 
-  /** `electionTicks`: who is there has answered by then. `hasPromised`: false for a member that never was in any term (§3.4). */
+  /**
+   * A live member responds within `electionTicks`. `hasPromised` is false for a member that is still in term 0 (§3.4).
+   */
   constructor(random: () => number, electionTicks: number, hasPromised: boolean) {
     this.context = hasPromised ? 1 + Math.floor(random() * 2 ** 48) : 0;
     this.#electionTicks = electionTicks;
     if (!hasPromised) this.#overAt = 0;
   }
 
-  /** It takes part: until then it neither votes, stands, acknowledges nor confirms anything. */
+  /** Whether recovery is complete. Until then, the member does not vote, campaign, acknowledge or confirm a leader. */
   get isOver(): boolean {
     return this.#overAt !== undefined;
   }
@@ -58,23 +63,26 @@ export class Recovery {
     return this.#answered.has(id);
   }
 
-  /** The other one of a pair: its word of what this member holds may be from before it heard of the start (§3.8). */
+  /**
+   * Whether `id` is the other member of a pair. Its heartbeats may count acknowledgements from before this restart
+   * (§3.8).
+   */
   isGivingAgain(id: MemberId): boolean {
     return this.#givingAgain.has(id);
   }
 
-  /** §3.8: for later, when it is known what this member may say to it. */
+  /** Holds a message until recovery is complete (§3.8). */
   hold(message: Message, now: number): void {
     this.#firstWordAt ??= now;
     if (this.#held.length < mostHeld) this.#held.push(message);
   }
 
-  /** What `hold` was given, once (§3.8). */
+  /** Removes and returns the held messages (§3.8). */
   takeHeld(): Message[] {
     return this.#held.splice(0);
   }
 
-  /** §3.8, with what a witness does for a log in place of one that is not whole (witness.ts). */
+  /** Records a response (§3.8). A witness reports its mark in place of a log (witness.ts). */
   heard(answer: Extract<Message, { readonly type: "recoveryResponse" }>, now: number): void {
     this.#firstWordAt ??= now;
     this.#answered.add(answer.from);
@@ -86,7 +94,10 @@ export class Recovery {
     if (reaches(end, this.#longest)) this.#longest = end;
   }
 
-  /** All have answered, or who has not by an election time-out after the first word of anybody is away (§3.8). True: it is over as of now. */
+  /**
+   * Completes recovery if all voters have responded, or an election timeout has passed since the first message from any
+   * member (§3.8). Returns true only from the call that completes it.
+   */
   end(others: readonly MemberId[], now: number): boolean {
     if (this.isOver) return false;
     const isLate = this.#firstWordAt !== undefined && now - this.#firstWordAt >= this.#electionTicks;
@@ -96,8 +107,9 @@ export class Recovery {
   }
 
   /**
-   * Whether a log with this end may win an election with this member's help (§3.6.1), whatever its own log has lost. What is committed every
-   * leader has, so that is asked for ever; the rest of the longest log may be on one disk only, and is waited for as long as elections take.
+   * Whether this member may support a candidate whose log ends here (§3.6.1), whatever its own log has lost. The
+   * reported commits are always required, because every valid leader has them. The tail of the longest reported log may
+   * exist on only one disk, so it is required only for four election timeouts.
    */
   allows(lastTerm: number, lastIndex: number, now: number): boolean {
     const end = { term: lastTerm, index: lastIndex };

@@ -3,7 +3,7 @@
  * thesis.
  */
 
-/** A member's number, unique for ever; never reused for a machine that lost its log. */
+/** A member's ID. It is never reused, even by the same host after it has lost its log. */
 export type MemberId = bigint;
 export const noMember: MemberId = 0n;
 
@@ -13,32 +13,32 @@ export interface Entry {
   readonly index: number;
   readonly term: number;
   readonly type: EntryType;
-  /** Opaque to consensus; empty for the entry that a new leader begins its term with. */
+  /** Opaque to Raft. Empty for the entry with which a new leader starts its term. */
   readonly data: Uint8Array;
 }
 
-/** What must survive a crash besides the entries (§3.4); `commit` may lag, it is only a head start. */
+/** The persistent state apart from the entries (§3.4). `commit` may lag behind the real commit index. */
 export interface HardState {
   readonly term: number;
   readonly vote: MemberId;
   readonly commit: number;
 }
 
-/** The membership (§4). `votersOutgoing` is not empty while a joint configuration is in force (§4.3). */
+/** The membership (§4). `votersOutgoing` is non-empty only in a joint configuration (§4.3). */
 export interface ConfState {
   readonly voters: readonly MemberId[];
   readonly votersOutgoing: readonly MemberId[];
-  /** They receive everything and have no vote (§4.2.1). */
+  /** Members that receive the log but do not vote (§4.2.1). */
   readonly learners: readonly MemberId[];
   /** Voters of the outgoing half that become learners when the joint configuration is left. */
   readonly learnersNext: readonly MemberId[];
-  /** Those of the voters, of either half, that hold no data (witness.ts). */
+  /** The voters, in either half, that hold no data (witness.ts). */
   readonly witnesses: readonly MemberId[];
-  /** The leader leaves the joint configuration by itself. */
+  /** Whether the leader leaves the joint configuration automatically. */
   readonly autoLeave: boolean;
 }
 
-/** Nobody: what a member that has not joined yet knows. */
+/** The empty configuration of a member that has not joined yet. */
 export const noConf: ConfState = {
   voters: [],
   votersOutgoing: [],
@@ -48,7 +48,7 @@ export const noConf: ConfState = {
   autoLeave: false,
 };
 
-/** Stands for every entry up to `index` (§5). The state itself is the store's affair: raft carries only this. */
+/** Describes a snapshot that covers all entries up to `index` (§5). The store transfers the state itself. */
 export interface SnapshotMeta {
   readonly index: number;
   readonly term: number;
@@ -57,7 +57,7 @@ export interface SnapshotMeta {
 
 export type Role = "follower" | "preCandidate" | "candidate" | "leader";
 
-/** A read may be answered from the state once `index` is applied (§6.4). */
+/** A read can be served once `index` is applied (§6.4). */
 export interface ReadState {
   readonly index: number;
   readonly context: number;
@@ -81,9 +81,9 @@ export type Message = Envelope &
     | {
         readonly type: "appendEntriesResponse";
         readonly reject: boolean;
-        /** Accepted: the last index that matches. Rejected: the prevIndex that was refused; 0: only a snapshot is of use. */
+        /** On success, the last matching index. On rejection, the rejected prevIndex, where 0 requests a snapshot. */
         readonly index: number;
-        /** Rejected: where the leader may look for agreement (§3.5, the hint by term). */
+        /** On rejection, the position from which the leader should search for a match (§3.5). */
         readonly hintIndex: number;
         readonly hintTerm: number;
       }
@@ -91,9 +91,9 @@ export type Message = Envelope &
         readonly type: "requestVote" | "requestPreVote";
         readonly lastIndex: number;
         readonly lastTerm: number;
-        /** A leader has asked for this election: the voter's lease does not stand against it (§3.10). */
+        /** The leader requested this election, so voters ignore their lease (§3.10). */
         readonly transfer: boolean;
-        /** What the sender knows to be committed: who was left behind by a change of members can learn of it so. */
+        /** The sender's commit index, from which a member can learn of a membership change that it missed. */
         readonly commit: number;
         readonly commitTerm: number;
       }
@@ -105,51 +105,59 @@ export type Message = Envelope &
       }
     | {
         readonly type: "heartbeat";
-        /** Never above what its sender knows this member to hold. */
+        /** Never above the receiver's match index. */
         readonly commit: number;
-        /** The number of its round (§6.4), which the answer repeats. 0: it only tells the commit index, and is not answered. */
+        /**
+         * The heartbeat round (§6.4), which the response echoes. 0 marks a commit notification, which gets no response.
+         */
         readonly context: number;
-        /** Its sender reads by lease (§6.4.1): who hears it stands by it for the whole time. */
+        /** The sender uses lease reads (§6.4.1), so the receiver must support it for the full election timeout. */
         readonly lease: boolean;
       }
     | { readonly type: "heartbeatResponse"; readonly context: number }
-    /** To a witness in place of appendEntries: the entry at `index` is of this very term. Answered by appendEntriesResponse. */
+    /**
+     * Replaces appendEntries for a witness. The entry at `index` is from the current term. The reply is an
+     * appendEntriesResponse.
+     */
     | { readonly type: "witnessAppend"; readonly index: number }
     | { readonly type: "installSnapshot"; readonly snapshot: SnapshotMeta }
     | { readonly type: "timeoutNow" }
     | { readonly type: "propose"; readonly entries: readonly { readonly type: EntryType; readonly data: Uint8Array }[] }
     | { readonly type: "readIndex"; readonly context: number }
     | { readonly type: "readIndexResponse"; readonly context: number; readonly index: number }
-    /** From a member that has just started: what do you know of me, and of the log (recovery.ts)? */
+    /** A starting member's query for the receiver's state (recovery.ts). */
     | { readonly type: "recovery"; readonly context: number }
     | {
         readonly type: "recoveryResponse";
         readonly context: number;
-        /** The sender's in its term; of a witness, `lastIndex` and `commit` are its mark. */
+        /** The sender's vote in its term. For a witness, `lastIndex` and `commit` are its mark. */
         readonly vote: MemberId;
         readonly lastIndex: number;
         readonly lastTerm: number;
         readonly commit: number;
         readonly commitTerm: number;
-        /** From the leader of the term: what the receiver has acknowledged to it; 0: nothing, or the sender does not lead. */
+        /**
+         * The index that the receiver has acknowledged to the sender. 0 if there is none, or the sender is not the
+         * leader.
+         */
         readonly match: number;
-        /** 0: no longer known. */
+        /** 0 if the term is no longer known. */
         readonly matchTerm: number;
-        /** These two are all that vote: what the receiver has forgotten it is given again. */
+        /** The sender and receiver are the only voters, so any data that the receiver has lost is resent. */
         readonly pair: boolean;
       }
   );
 
 /**
- * What the driver must do now. Order matters:
- * - `snapshot`, then `entries` and `hardState`, are made durable; then `messagesAfterAppend` are sent and `advance()` is
- *   called. While that is going on further Readys carry none of the three, so one write serves what arrived meanwhile.
- * - `messages` may be sent at once, in parallel with the write (§10.2.1): they promise nothing about this member's disk.
- * - `committedEntries` are durable here already and are applied in order, once, at once.
- * - `readStates` are answered when their index is applied.
+ * The work that the driver must do now. The order matters:
+ * - Make `snapshot`, then `entries` and `hardState`, durable. Then send `messagesAfterAppend` and call `advance()`.
+ *   Until then, further Readys contain none of these, so the next write covers everything that arrives meanwhile.
+ * - `messages` may be sent in parallel with the write (§10.2.1), because they promise nothing about this member's disk.
+ * - `committedEntries` are already durable. Apply them immediately, once and in order.
+ * - Respond to each of the `readStates` when its index is applied.
  */
 export interface Ready {
-  /** Given whenever something must be written: it is small, so that every write carries all that a restart needs. */
+  /** Set whenever something must be written. It is small, so every write includes it. */
   readonly hardState: HardState | undefined;
   readonly entries: readonly Entry[];
   readonly snapshot: SnapshotMeta | undefined;

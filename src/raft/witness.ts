@@ -1,8 +1,8 @@
 import { type MemberId, type Message, noMember } from "./types.ts";
 
 /**
- * All that a witness knows. `lastTerm` and `lastIndex` are its mark: the last entry that it has acknowledged. It holds no data, so the
- * mark is a promise about others: who wins its vote has that entry.
+ * A witness's entire state. `lastTerm` and `lastIndex` are its mark: the last entry that it has acknowledged. The
+ * witness holds no data, but it votes only for a candidate that has the marked entry.
  */
 export interface WitnessRecord {
   readonly term: number;
@@ -14,25 +14,25 @@ export interface WitnessRecord {
 export const emptyWitnessRecord: WitnessRecord = { term: 0, vote: noMember, lastTerm: 0, lastIndex: 0 };
 
 export interface WitnessStep {
-  /** The same object when nothing changed. Otherwise it is made durable before the reply is sent. */
+  /** The same object if nothing changed. Otherwise it must be durable before the reply is sent. */
   readonly record: WitnessRecord;
   readonly reply: Message | undefined;
 }
 
 /**
- * What the witness `id` makes of a message. Without clock or state of its own: whoever can read the record and replace it may take
- * this step in the witness's name (`WitnessRegister`).
+ * Processes a message as the witness `id`. This is a pure function, so any process that can read and replace the record
+ * can act as the witness (`WitnessRegister`).
  */
 export function stepWitness(id: MemberId, record: WitnessRecord, message: Message): WitnessStep {
   const envelope = { from: id, to: message.from };
   switch (message.type) {
     case "requestVote": {
-      // §3.4: one vote a term. §3.6.1: only for a log that has what was acknowledged here.
+      // Grant one vote per term (§3.4), and only to a log that reaches the mark (§3.6.1).
       const free = message.term > record.term || (message.term === record.term && isFreeFor(record, message.from));
       const grant = free && reachesMark(record, message);
       const voted = { ...record, term: message.term, vote: message.from };
       return {
-        // A refusal promises nothing, and so is not worth a write.
+        // A rejection promises nothing, so it needs no write.
         record: grant && !(record.term === voted.term && record.vote === voted.vote) ? voted : record,
         reply: {
           ...envelope,
@@ -45,7 +45,7 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
       };
     }
     case "requestPreVote": {
-      // §9.6: whether it would be voted for; nothing changes.
+      // Report whether the vote would be granted, without changing the record (§9.6).
       const free = message.term > record.term || (message.term === record.term && isFreeFor(record, message.from));
       const grant = free && reachesMark(record, message);
       return {
@@ -53,7 +53,7 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
         reply: {
           ...envelope,
           type: "requestPreVoteResponse",
-          // The asker is still in the term before.
+          // The pre-candidate is still in the previous term.
           term: grant ? message.term : Math.max(message.term - 1, record.term),
           reject: !grant,
           commit: 0,
@@ -63,11 +63,11 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
     }
     case "witnessAppend": {
       if (message.term < record.term) return { record, reply: outdated(id, record, message) };
-      // §3.5 as far as it goes without a log. Messages may be reordered: the mark never goes back.
+      // Replication without a log (§3.5). The mark never moves back, even if messages are reordered.
       const news = message.term > record.lastTerm || message.index > record.lastIndex;
       const next: WitnessRecord = {
         term: message.term,
-        // It helps nobody else to lead in this term.
+        // Record a vote for this leader, so that no other candidate gets one in this term.
         vote: message.term > record.term ? message.from : record.vote,
         lastTerm: message.term,
         lastIndex: news ? message.index : record.lastIndex,
@@ -86,7 +86,7 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
       };
     }
     case "heartbeat":
-      // §6.4: that it leads is confirmed by nobody having been promised a later term. Nothing is promised by that, so nothing is written.
+      // Confirm leadership unless the record has a later term (§6.4). This promises nothing, so it needs no write.
       if (message.term < record.term) return { record, reply: outdated(id, record, message) };
       if (message.context === 0) return { record, reply: undefined };
       return {
@@ -94,7 +94,7 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
         reply: { ...envelope, type: "heartbeatResponse", term: message.term, context: message.context },
       };
     case "recovery": {
-      // §3.8. The marked entry is committed: the witness's acknowledgement was the last that it lacked.
+      // Report the mark as committed (§3.8), because the witness's acknowledgement completed its quorum.
       const { term, vote, lastIndex, lastTerm } = record;
       const mark = { lastIndex, lastTerm, commit: lastIndex, commitTerm: lastTerm };
       const { context } = message;
@@ -127,7 +127,7 @@ function reachesMark(record: WitnessRecord, log: { readonly lastTerm: number; re
   return log.lastTerm > record.lastTerm || (log.lastTerm === record.lastTerm && log.lastIndex >= record.lastIndex);
 }
 
-/** Its term is over (§3.3). */
+/** The rejection of a message from an earlier term (§3.3). */
 function outdated(id: MemberId, record: WitnessRecord, message: Message): Message {
   return {
     from: id,
@@ -142,22 +142,23 @@ function outdated(id: MemberId, record: WitnessRecord, message: Message): Messag
 }
 
 /**
- * Where a witness's record lies: a file of a process of its own, or any place shared by the members that can compare and swap (an
- * object store's conditional write, a row, a key of another cluster). `Version` is that place's word for one state of the record.
+ * Storage for a witness's record: a witness process's file, or any shared storage with compare-and-swap, such as an
+ * object store, a database row or a key in another cluster. `Version` identifies one state of the record.
  */
 export interface WitnessRegister<Version> {
-  /** The newest record, linearisably: never one that was replaced before the call. An empty place is `emptyWitnessRecord`. */
+  /** A linearizable read of the record. An empty register returns `emptyWitnessRecord`. */
   read(): Promise<{ readonly record: WitnessRecord; readonly version: Version }>;
   /**
-   * Replaces the record if it is still `expected`, durably before it resolves with true. False: it was another one, and nothing
-   * happened. Rejects when the outcome is unknown.
+   * Replaces the record if its version is still `expected`, and resolves to true once that is durable. Resolves to
+   * false without a change if the version differs. Rejects if the outcome is unknown.
    */
   swap(expected: Version, record: WitnessRecord): Promise<boolean>;
 }
 
 /**
- * The witness's part on a register, by any number of executors at once. The reply goes out only after the record it speaks of was
- * there (§3.8): read or swapped in. Rejects as the register does; the message is then as good as lost, and may be tried again.
+ * Steps the witness on a register. Any number of members may do so concurrently. The reply is returned only after the
+ * record that it depends on has been read or stored (§3.8). If the register fails, this rejects, and the message can be
+ * treated as lost.
  */
 export async function stepWitnessOn<Version>(
   register: WitnessRegister<Version>,

@@ -4,8 +4,8 @@ import { majority, quorumValue, votersOf } from "./quorum.ts";
 import type { ConfState, Entry, MemberId } from "./types.ts";
 
 /**
- * The witness takes part in commits (§3.5) only while the voters with data that keep up are no quorum without it. Otherwise its mark
- * could be above what the other one has at the moment when the leader is lost, and two failures would stop what should survive one.
+ * The witness takes part in commits (§3.5) only while the in-sync data voters are not a quorum. Otherwise its mark
+ * could be ahead of the follower's log when the leader fails, and that single failure would stop the cluster.
  */
 export function needsWitness(conf: ConfState, keepsUp: (id: MemberId) => boolean): boolean {
   const lacks = (voters: readonly MemberId[]): boolean => {
@@ -19,16 +19,17 @@ export function needsWitness(conf: ConfState, keepsUp: (id: MemberId) => boolean
 export interface Marking {
   readonly conf: ConfState;
   readonly log: RaftLog;
-  /** The newest change of members. */
+  /** The index of the newest membership change. */
   readonly pendingConfIndex: number;
-  /** What a member has acknowledged. */
+  /** A member's acknowledged index. */
   readonly match: (id: MemberId) => number;
   readonly confAfter: (changes: readonly Entry[]) => ConfState;
 }
 
 /**
- * What is durable on all that a commit takes besides the witness (§3.5), and, where members change, on one with data who stays: of
- * majorities before and after, the member that they share (§4.1) may be the witness, and who leaves could take the only data along.
+ * The highest index that may be marked: it must be durable on all other members that a commit needs (§3.5). A
+ * membership change must also be on a data member that remains. Otherwise the witness could be the only member that the
+ * old and new majorities share (§4.1), and the departing member could take the only copy of the data with it.
  */
 export function markable({ conf: present, log, pendingConfIndex, match, confAfter }: Marking): number {
   let index = quorumValue(present, (id) => (present.witnesses.includes(id) ? Number.POSITIVE_INFINITY : match(id)));
