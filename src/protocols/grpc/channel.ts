@@ -35,23 +35,23 @@ const defaultKeepAliveMs = 10_000;
 const defaultMaxAnswerBytes = 256 << 20;
 /** The buffer budget for the partially received responses of all calls, in addition to the largest one. */
 const partialAnswerBytes = 256 << 20;
-/** An answer that claims to be as long is believed. */
+/** A response up to this declared size gets its full buffer up front. */
 const trustedAnswerBytes = 16 << 20;
 const streamWindowBytes = 4 << 20;
 const connectionWindowBytes = 16 << 20;
-/** Between rounds of attempts. */
+/** The backoff between rounds of connection attempts. */
 const firstWaitMs = 50;
 const longestWaitMs = 2000;
-/** Calls that wait for a connection, or for room on it. */
+/** The maximum number of calls waiting for a connection or a free stream. */
 const maxWaitingCalls = 65_536;
 const maxKnownBlocks = 256;
 
-/** Connects when the first call is made. Throws at an endpoint that is none. */
+/** Creates a channel, which connects on the first call. Throws if an endpoint is invalid. */
 export function openChannel(options: OpenChannelOptions): GrpcChannel {
   return new Channel(options);
 }
 
-/** What may go wrong with a call is told to `over`, once. */
+/** A call as the channel sees it. It is either started on a connection or failed. */
 interface Call {
   readonly isOver: boolean;
   begin(link: Link): void;
@@ -64,12 +64,12 @@ class Channel implements GrpcChannel {
   readonly budget: ByteBudget;
   readonly maxAnswerBytes: number;
   readonly #endpoints: readonly Endpoint[];
-  /** The connection that calls go over. */
+  /** The connection for new calls. */
   #link: Link | undefined;
-  /** All that stand, those too that take no more calls. */
+  /** All open connections, including those that are draining. */
   readonly #links = new Set<Link>();
   #waiting: Call[] = [];
-  /** The endpoint that is tried next. */
+  /** The index of the next endpoint to try. */
   #next = 0;
   #stopAttempt: (() => void) | undefined;
   #timer: Timer | undefined;
@@ -127,19 +127,19 @@ class Channel implements GrpcChannel {
     }
   }
 
-  /** The connection for one more call, if there is one. */
+  /** Returns the current connection, unless it no longer accepts streams. */
   #usable(): Link | undefined {
     if (this.#link?.http2.takesStreams === false) {
-      // The server leaves, or the numbers of streams are used up.
+      // The server sent GOAWAY, or the stream IDs are exhausted.
       this.#link.http2.leave("no more streams");
       this.#link = undefined;
     }
     return this.#link;
   }
 
-  // What a link tells.
+  // Events from connections
 
-  /** There may be room for what waits, or none on it ever again. */
+  /** Called when a connection may have free streams, or has stopped accepting streams. */
   changed(link: Link): void {
     if (this.#link === link && this.#waiting.length === 0 && link.http2.takesStreams) return;
     const current = this.#usable();
@@ -163,7 +163,7 @@ class Channel implements GrpcChannel {
     if (this.#waiting.length > 0) this.#seek();
   }
 
-  // Connecting.
+  // Connecting
 
   #seek(): void {
     if (this.#isClosed || this.#timer !== undefined || this.#stopAttempt !== undefined) return;
@@ -232,11 +232,11 @@ function unavailable(what: string, why: string | undefined): GrpcCallError {
   return new GrpcCallError(grpcCodes.unavailable, why === undefined ? what : `${what}: ${why}`, { sent: false });
 }
 
-/** A connection, and what its calls share. */
+/** A connection and the state that its calls share. */
 class Link implements Http2ConnectionOwner {
   readonly http2: Http2Connection;
   readonly channel: Channel;
-  /** Headers that were seen to say status 200 and gRPC, and trailers that were seen to say ok. */
+  /** The last header list that passed validation, and the last OK trailers. Repeats are recognized by identity. */
   knownHeaders: HeaderList | undefined;
   knownTrailers: HeaderList | undefined;
   readonly #endpoint: Endpoint;
@@ -297,7 +297,7 @@ class Link implements Http2ConnectionOwner {
     else this.#callbacks.refused(reason);
   }
 
-  /** The headers of a request, as a block. */
+  /** Returns a request's encoded header block, from a cache if possible. */
   block(path: string, timeoutMs: number | undefined, more?: Readonly<Record<string, string>>): Uint8Array {
     const key = `${path} ${more === undefined ? (timeoutMs ?? "") : "more"}`;
     const known = this.#blocks.get(key);
@@ -320,7 +320,7 @@ class Link implements Http2ConnectionOwner {
     return block;
   }
 
-  /** While calls are open, silence is looked into. */
+  /** Starts the keepalive timer, which pings a silent server while calls are open. */
   keepAlive(): void {
     if (this.#keepAlive !== undefined) return;
     this.http2.takeActivityFlag();
@@ -328,7 +328,7 @@ class Link implements Http2ConnectionOwner {
     this.#tick();
   }
 
-  /** Ticks are counted, not milliseconds: a stall of our own process is no silence of the server's. */
+  /** Counts ticks rather than elapsed time, so that a stall of this process is not mistaken for server silence. */
   #tick(): void {
     const { clock, keepAliveMs = defaultKeepAliveMs, keepAliveTimeoutMs = defaultKeepAliveMs } = this.channel.options;
     const tickMs = Math.min(keepAliveMs, keepAliveTimeoutMs);
@@ -348,7 +348,7 @@ class Link implements Http2ConnectionOwner {
   }
 }
 
-/** What comes back on a stream. */
+/** The base class of calls. It parses the response on a stream. */
 abstract class ResponseReader implements Call, StreamOwner {
   isOver = false;
   protected readonly channel: Channel;
@@ -365,7 +365,7 @@ abstract class ResponseReader implements Call, StreamOwner {
 
   abstract begin(link: Link): void;
   protected abstract message(message: Uint8Array): void;
-  /** The end of it. `settle` has been called. */
+  /** Called once when the call ends, after `settle`. */
   protected abstract over(error: GrpcError | undefined): void;
 
   headers(headers: HeaderList, isEnd: boolean): void {
@@ -422,7 +422,7 @@ abstract class ResponseReader implements Call, StreamOwner {
     if (!this.isOver) this.#end(error);
   }
 
-  /** The server is told that nobody waits any more. */
+  /** Fails the call and cancels its stream on the server. */
   protected abandon(error: GrpcError): void {
     if (this.isOver) return;
     const { link, stream } = this;
@@ -446,7 +446,7 @@ abstract class ResponseReader implements Call, StreamOwner {
     }
   }
 
-  /** The server has ended the stream, perhaps before we have. */
+  /** Handles the server's end of the stream, which may come before the client has finished sending. */
   #finish(error: GrpcError | undefined): void {
     if (error === undefined && this.#reader?.isWithin === true) {
       this.#broken("it ends in the middle of a message");
@@ -557,7 +557,7 @@ class UnaryCall extends ResponseReader implements Expiring {
 
 class StreamCall extends ResponseReader implements ClientStream {
   readonly #receiver: ClientReceiver;
-  /** What was sent before there was a connection. */
+  /** Messages queued before there was a connection. */
   #early: Uint8Array[] = [];
   #isHalfClosed = false;
 

@@ -32,7 +32,7 @@ export const grpcCodes = {
 
 export type GrpcCode = (typeof grpcCodes)[keyof typeof grpcCodes];
 
-/** How a call ended badly: at the server what it is to be answered with, at the client what it was answered with. */
+/** A failed call's status: the one to send on the server, or the one received on the client. */
 export class GrpcError extends Error {
   override readonly name = "GrpcError";
   readonly code: GrpcCode;
@@ -44,82 +44,90 @@ export class GrpcError extends Error {
 }
 
 /**
- * Request and answer are encoded messages without gRPC's five-byte prefix. Anything but a GrpcError becomes `unknown`.
+ * The request and response are encoded messages without gRPC's five-byte prefix. Any error other than a GrpcError
+ * becomes `unknown`.
  *
- * Messages that are received, here and below, belong to their receiver and never change, but may be views on a buffer that the
- * network filled with more (64 KB or so): copy what is kept for long. Messages that are sent may not change afterwards.
+ * Throughout this file, a received message belongs to the receiver and never changes. It may be a view of a larger
+ * network buffer (about 64 KB), so copy it to retain it for long. A sent message must not be modified afterwards.
  */
 export interface UnaryMethod {
   readonly kind: "unary";
-  /** `call` is of use only to what may wait for long (a lock), or heeds a header. */
+  /** `call` is needed only by handlers that block for long, such as a lock, or that read a header. */
   handle(request: Uint8Array, call: UnaryCall): Promise<Uint8Array> | Uint8Array;
 }
 
-/** What the client has sent before its messages. */
+/** The request's metadata. */
 export interface RequestHeaders {
-  /** Of one header, named in lower case; the first, where there are several. */
+  /** Returns the first value of a header. `name` must be lower case. */
   header(name: string): string | undefined;
 }
 
 export interface UnaryCall extends RequestHeaders {
-  /** The client went away, cancelled, or its time (grpc-timeout) is over: the answer reaches nobody. Called once at most. */
+  /** `listener` is called at most once, if the client disconnects or cancels, or the deadline (grpc-timeout) passes. */
   onCancel(listener: () => void): void;
 }
 
-/** Both directions of a call whose requests, or answers, or both are several. */
+/** A method with streaming requests, streaming responses or both. */
 export interface StreamMethod {
   readonly kind: "stream";
-  /** Called when the headers are there. What it throws ends the call. */
+  /** Called when the request headers arrive. Throwing ends the call. */
   open(call: ServerStream): StreamReceiver;
 }
 
-/** The server's side of a stream. After `end`, or once it was cancelled, all of these do nothing. */
+/** The server's side of a stream. After `end` or cancellation, its methods do nothing. */
 export interface ServerStream extends RequestHeaders {
-  /** Queues one message; false: much is waiting (the peer is slow), so wait for `drained` before more is sent. */
+  /** Queues a message. If it returns false, the client is slow: wait for `drained` before sending more. */
   send(message: Uint8Array): boolean;
-  /** Bytes that wait for the client. */
+  /** The number of bytes queued for the client. */
   readonly queuedBytes: number;
-  /** Resolves when little is waiting, also when the stream has ended meanwhile. */
+  /** Resolves when the queue is short again, or the stream has ended. */
   drained(): Promise<void>;
-  /** Ends the call: with status ok, or with what went wrong. Messages that were queued go first. */
+  /** Ends the call with status OK or with an error, after the queued messages. */
   end(error?: GrpcError): void;
 }
 
-/** What a stream's owner is told, synchronously and in order. What these throw ends the call; `cancelled` follows then too. */
+/**
+ * Receives a stream's events, synchronously and in order. If a method throws, the call ends and `cancelled` is called.
+ */
 export interface StreamReceiver {
   message(message: Uint8Array): void;
   /** The client has sent its last message. */
   halfClosed(): void;
-  /** The call is over otherwise than by `end`: the client went away, cancelled, its time is over, the server stops. Nothing follows. */
+  /**
+   * The call ended without `end`: the client disconnected or cancelled, the deadline passed, or the server is stopping.
+   * No further events follow.
+   */
   cancelled(): void;
 }
 
-/** By path. */
+/** Methods by path. */
 export type GrpcMethods = ReadonlyMap<string, UnaryMethod | StreamMethod>;
 
-/** What `serveGrpc` of server.ts is given. */
+/** The options of `serveGrpc` (server.ts). */
 export interface ServeGrpcOptions {
   /**
-   * Port 0: any free one. `path`: a Unix socket, which must not be there yet.
-   * `connections`: the caller listens, and passes each connection to `accept`.
+   * Port 0 picks a free port. `path` is a Unix socket, which must not exist yet. With `connections`, the caller listens
+   * and passes each connection to `accept`.
    */
   readonly listen:
     | { readonly address: string; readonly port: number }
     | { readonly path: string }
     | { connections(accept: (socket: Socket) => void): void };
-  /** PEM. Clients must show a certificate of `clientCa`'s; TLS 1.2 or later. Undefined: plain text, for tests. */
+  /**
+   * PEM. Requires TLS 1.2 or later and a client certificate signed by `clientCa`. Undefined disables TLS, for tests.
+   */
   readonly tls: GrpcServerTls | undefined;
   readonly methods: GrpcMethods;
   /**
-   * Serves HTTP/1.1 on the same port: chosen by ALPN or, where the client names no protocol, by its first bytes. What it throws
-   * ends the connection. Undefined: such clients are refused.
+   * Serves HTTP/1.1 on the same port. The protocol is chosen by ALPN, or else by the client's first bytes. Throwing
+   * closes the connection. If undefined, HTTP/1.1 clients are rejected.
    */
   readonly http1?: (request: IncomingMessage, response: ServerResponse) => void;
-  /** Larger requests are answered with `resourceExhausted`. 2 MiB unless told. */
+  /** Larger requests fail with `resourceExhausted`. Default 2 MiB. */
   readonly maxRequestBytes?: number;
-  /** Of one connection's calls; those too that were cancelled while their method runs on. 4096 unless told. */
+  /** The limit per connection, including cancelled calls whose handler is still running. Default 4096. */
   readonly maxConcurrentCalls?: number;
-  /** What streams are told that end because the server stops. "The server stops" unless told. */
+  /** The status message for streams that are ended by shutdown. Default "The server is shutting down". */
   readonly stopText?: string;
   readonly log: Log;
   readonly clock: Clock;
@@ -129,57 +137,62 @@ export interface GrpcServerTls {
   readonly certificate: string;
   readonly key: string;
   readonly clientCa: string;
-  /** Whether a client with a valid certificate may connect, by the certificate's common name. Default: all may. */
+  /** Whether a client with a valid certificate may connect, based on its common name. By default, all may. */
   readonly admits?: (commonName: string) => boolean;
 }
 
 export interface GrpcServer {
   /** 0 on a Unix socket. */
   readonly port: number;
-  /** For connections to come. It also closes the open connections of clients that `admits` now rejects. */
+  /**
+   * Sets the TLS configuration for new connections, and closes the connections of clients that `admits` now rejects.
+   */
   setTls(tls: GrpcServerTls): void;
   /**
-   * No new connections and calls; streams end with `unavailable` and their receivers are told `cancelled`; unary calls get
-   * `graceMs` (1000 unless told) to end. Resolves when no connection is left. Never rejects.
+   * Stops accepting connections and calls. Streams end with `unavailable`, and their receivers get `cancelled`. Unary
+   * calls get `graceMs` (default 1 s) to finish. Resolves when all connections are closed, and never rejects.
    */
   close(graceMs?: number): Promise<void>;
 }
 
-/** What `openChannel` of channel.ts is given. */
+/** The options of `openChannel` (channel.ts). */
 export interface OpenChannelOptions {
-  /** "https://host:port", "http://host:port" or "unix:///path" (of any length); tried in turn. At least one. */
+  /** One or more of "https://host:port", "http://host:port" or "unix:///path" (of any length), tried in order. */
   readonly endpoints: readonly string[];
-  /** PEM. For https; without `authority` the system's authorities count. `serverName` is expected instead of the host. */
+  /**
+   * PEM, for https. `authority` is the CA, which defaults to the system's CAs. `serverName` overrides the name to
+   * verify.
+   */
   readonly tls?: {
     readonly authority?: string;
     readonly certificate?: string;
     readonly key?: string;
     readonly serverName?: string;
   };
-  /** Sent when a stream is opened, beside gRPC's own. Names in lower case. */
+  /** Extra headers for streaming calls. Names must be lower case. */
   readonly streamHeaders?: Readonly<Record<string, string>>;
-  /** For TCP and TLS together, one endpoint. 5000 unless told. */
+  /** The timeout for TCP and TLS setup together, per endpoint. Default 5 s. */
   readonly connectTimeoutMs?: number;
-  /** Silence, with calls open, after which the server is asked for a sign of life. 10000 unless told. */
+  /** How long the server may be silent during calls before it is pinged. Default 10 s. */
   readonly keepAliveMs?: number;
-  /** Silence after that, with which the connection is given up. 10000 unless told. */
+  /** How long to wait after that ping before closing the connection. Default 10 s. */
   readonly keepAliveTimeoutMs?: number;
-  /** Larger answers end their call with `resourceExhausted`. 256 MiB unless told. */
+  /** Larger responses fail with `resourceExhausted`. Default 256 MiB. */
   readonly maxAnswerBytes?: number;
   readonly log: Log;
   readonly clock: Clock;
 }
 
-/** One connection to one of several servers, made when it is needed and again when it was lost. */
+/** A connection to one of several servers. It connects on demand and reconnects after a failure. */
 export interface GrpcChannel {
   /**
-   * Rejects with GrpcError: `unavailable` when the server cannot be reached or the connection ended, `deadlineExceeded` after
-   * `timeoutMs`; `sent` of the error says whether the server may have seen the request.
+   * Rejects with a GrpcError: `unavailable` if the server is unreachable or the connection closes, and
+   * `deadlineExceeded` after `timeoutMs`. The error's `sent` shows whether the server may have seen the request.
    */
   unary(path: string, request: Uint8Array, options?: { readonly timeoutMs?: number }): Promise<Uint8Array>;
   /** Opens a stream. `ended` is called exactly once, also when the server cannot be reached. */
   stream(path: string, receiver: ClientReceiver): ClientStream;
-  /** New calls go to another endpoint, where there are several; those under way stay where they are. */
+  /** Sends new calls to another endpoint, if there is one. Calls in flight stay on their connection. */
   leave(): void;
   /** Ends all calls with `unavailable`. */
   close(): void;
@@ -187,21 +200,24 @@ export interface GrpcChannel {
 
 export interface ClientReceiver {
   message(message: Uint8Array): void;
-  /** The server ended the call (undefined: status ok), or it was cut off. */
+  /** The call has ended or was interrupted. `error` is undefined for status OK. */
   ended(error: GrpcError | undefined): void;
 }
 
 export interface ClientStream {
   send(message: Uint8Array): void;
-  /** No more messages from here; answers go on. */
+  /** Stops sending. Responses can still arrive. */
   halfClose(): void;
   /** `ended` is called with `cancelled`. */
   cancel(): void;
 }
 
-/** The error of a call by a client. */
+/** A client's error for a failed call. */
 export class GrpcCallError extends GrpcError {
-  /** False: the server has surely not seen the request (never sent, or REFUSED_STREAM, or beyond GOAWAY's last stream). */
+  /**
+   * False if the server certainly did not process the request: it was never sent, got REFUSED_STREAM, or was beyond
+   * GOAWAY's last stream.
+   */
   readonly sent: boolean;
 
   constructor(code: GrpcCode, message: string, options: { readonly sent: boolean; cause?: unknown }) {

@@ -2,13 +2,13 @@ import { Buffer } from "node:buffer";
 import { readUint32 } from "../http2/frames.ts";
 import { GrpcError, grpcCodes } from "./grpc.ts";
 
-/** Messages over HTTP/2's DATA: a flag (compressed), u32 length, the message (PROTOCOL-HTTP2.md, "Length-Prefixed-Message"). */
+/** Each message has a prefix: a compression flag and a u32 length (PROTOCOL-HTTP2.md, "Length-Prefixed-Message"). */
 
 export const prefixBytes = 5;
 const firstBufferBytes = 4096;
 const growth = 4;
 
-/** Memory that messages which have come in part may take, of all calls together. */
+/** Limits the total memory of partially received messages across calls. */
 export class ByteBudget {
   readonly #limit: number;
   #used = 0;
@@ -28,12 +28,12 @@ export class ByteBudget {
   }
 }
 
-/** Whether those bytes are one whole message, not compressed: the common case, which needs no reader. */
+/** Whether the bytes are exactly one uncompressed message. That is the common case, and needs no MessageReader. */
 export function isOneMessage(bytes: Uint8Array, from: number, to: number): boolean {
   return to - from >= prefixBytes && bytes[from] === 0 && readUint32(bytes, from + 1) === to - from - prefixBytes;
 }
 
-/** Puts messages together. What a message takes grows with what has come of it, not with the length that it claims. */
+/** Reassembles messages. The buffer grows with the bytes received, not with the declared length. */
 export class MessageReader {
   readonly #maxMessageBytes: number;
   readonly #budget: ByteBudget;
@@ -44,19 +44,19 @@ export class MessageReader {
   #buffer: Uint8Array | undefined;
   #filled = 0;
 
-  /** `trustedBytes`: what a message that claims to be as long is given at once. */
+  /** `trustedBytes` is how much of the declared length may be allocated up front. */
   constructor(maxMessageBytes: number, budget: ByteBudget, trustedBytes = firstBufferBytes) {
     this.#maxMessageBytes = maxMessageBytes;
     this.#budget = budget;
     this.#trustedBytes = trustedBytes;
   }
 
-  /** Whether a message has begun and not ended. */
+  /** Whether a message is partially received. */
   get isWithin(): boolean {
     return this.#prefixFilled > 0;
   }
 
-  /** Calls `give` for each message that is whole now; it says whether more are wanted. Throws GrpcError. */
+  /** Calls `onMessage` for each complete message, until it returns false. Throws GrpcError. */
   read(bytes: Uint8Array, from: number, to: number, give: (message: Uint8Array) => boolean): void {
     let at = from;
     while (at < to || (this.#prefixFilled === prefixBytes && this.#length === 0)) {
@@ -67,7 +67,7 @@ export class MessageReader {
       }
       const taken = Math.min(this.#length - this.#filled, to - at);
       if (taken === this.#length) {
-        // Whole in these bytes.
+        // The complete message is in this chunk, so no copy is needed.
         this.#prefixFilled = 0;
         if (!give(bytes.subarray(at, at + taken))) return;
         at += taken;
@@ -82,7 +82,7 @@ export class MessageReader {
     }
   }
 
-  /** Forgets what has come of a message. */
+  /** Discards the partial message. */
   drop(): void {
     if (this.#buffer !== undefined) this.#budget.give(this.#buffer.length);
     this.#buffer = undefined;
@@ -116,7 +116,7 @@ export class MessageReader {
           grpcCodes.resourceExhausted,
           "Too many large messages are being received at once: try again",
         );
-      // All that is shown of it has been overwritten.
+      // Uninitialized memory is safe, because only bytes that have been written are exposed.
       const grown = Buffer.allocUnsafeSlow(size);
       if (old !== undefined) grown.set(old.subarray(0, this.#filled));
       this.#buffer = grown;

@@ -41,11 +41,11 @@ import {
 } from "./status.ts";
 import { Deadlines, type Expiring, parseTimeout } from "./timeouts.ts";
 
-/** etcd's limit is 1.5 MiB, and its client's is 2. */
+/** etcd's server limit is 1.5 MiB, and its client's is 2 MiB. */
 const defaultMaxRequestBytes = 2 << 20;
-/** For requests of all clients that have come in part. */
+/** The buffer budget for the partially received requests of all clients. */
 const partialRequestBytes = 128 << 20;
-/** Connections are looked after that often: those that were silent for three ticks are asked, for five ended. */
+/** The keepalive tick. A silent connection is pinged after three ticks and closed after five. */
 const tickMs = 10_000;
 const askAfterTicks = 3;
 const deadAfterTicks = 5;
@@ -58,7 +58,7 @@ export async function serveGrpc(options: ServeGrpcOptions): Promise<GrpcServer> 
   return server;
 }
 
-/** What all calls of a server share. */
+/** The state that all calls of a server share. */
 interface Shared {
   readonly options: ServeGrpcOptions;
   readonly methods: GrpcMethods;
@@ -136,15 +136,15 @@ class Server implements GrpcServer {
   }
 }
 
-/** What a request's headers say. */
+/** A request's parsed headers. */
 interface RequestHead {
   readonly path: string;
   readonly method: UnaryMethod | StreamMethod | undefined;
   readonly timeoutMs: number | undefined;
   readonly headers: HeaderList;
-  /** It cannot be called: this is the answer, or undefined for a reset. */
+  /** If there is no method to call: the error response, or undefined to reset the stream. */
   readonly refusal: Uint8Array | undefined;
-  /** No gRPC, but perhaps something that is served over HTTP/1.1: clients that understand the reset try it so (RFC 9113, 7). */
+  /** Not a gRPC request. It is reset with HTTP_1_1_REQUIRED, so that the client retries over HTTP/1.1 (RFC 9113, 7). */
   readonly isForHttp1?: boolean;
 }
 
@@ -209,7 +209,7 @@ class ServerConnection implements Http2ConnectionOwner {
     for (const call of [...this.calls]) call.stop();
   }
 
-  /** Ticks are counted, not milliseconds: a stall of our own process is no silence of the client's. */
+  /** Counts ticks rather than elapsed time, so that a stall of this process is not mistaken for client silence. */
   tick(): void {
     if (this.http2.takeActivityFlag()) {
       this.#quietTicks = 0;
@@ -263,7 +263,7 @@ class ServerConnection implements Http2ConnectionOwner {
 
 const noBytes = new Uint8Array();
 
-/** A call until it has been answered, or was cut off. */
+/** A call in progress on the server. */
 abstract class ServerCall implements StreamOwner, Expiring {
   deadlineMs = 0;
   protected readonly connection: ServerConnection;
@@ -297,7 +297,7 @@ abstract class ServerCall implements StreamOwner, Expiring {
 
   protected abstract message(message: Uint8Array): void;
   protected abstract halfClosed(): void;
-  /** Nobody waits for it any more. */
+  /** Called when the call ends before its handler has finished. */
   protected abstract cancelled(): void;
   protected abstract fail(error: GrpcError): void;
 
@@ -328,7 +328,7 @@ abstract class ServerCall implements StreamOwner, Expiring {
     }
   }
 
-  /** Trailers of a client's: gRPC has none. */
+  /** gRPC has no request trailers, so they only end the stream. */
   headers(_headers: HeaderList, isEnd: boolean): void {
     if (isEnd) this.data(noBytes, 0, 0, true);
   }
@@ -357,7 +357,7 @@ abstract class ServerCall implements StreamOwner, Expiring {
     this.fail(new GrpcError(grpcCodes.unknown, describeError(error)));
   }
 
-  /** Nothing is sent or told after this. */
+  /** Marks the call as ended. Nothing is sent or delivered afterwards. */
   protected settle(): void {
     this.isOver = true;
     this.#reader?.drop();
@@ -435,7 +435,7 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
     this.#listener?.();
   }
 
-  /** True: somebody still waits for what has come out. */
+  /** Records that the handler has finished. Returns whether the client still wants the result. */
   #hasStopped(): boolean {
     this.#isRunning = false;
     if (this.isOver) this.connection.http2.lingering--;
@@ -464,7 +464,7 @@ class StreamCall extends ServerCall implements ServerStream {
     }
   }
 
-  /** The server leaves. */
+  /** Ends the call because the server is shutting down. */
   stop(): void {
     if (this.isOver) return;
     const { stopText = "The server is shutting down" } = this.connection.shared.options;

@@ -10,12 +10,12 @@ import { connectUnix } from "./unix_socket.ts";
 
 /** The TCP and TLS sockets underneath gRPC connections. This file does real I/O. */
 
-/** Until TLS is done and the first bytes are there. */
+/** The time limit for the TLS handshake and the first bytes. */
 const greetingLimitMs = 10_000;
-/** Strangers may open connections, but not hold more than these; the oldest goes. */
+/** The maximum number of connections still in their handshake. Beyond it, the oldest is closed. */
 const maxStrangers = 1024;
 const maxConnections = 16_384;
-/** How long a connection may be silent before the kernel asks whether its peer is still there. */
+/** The idle time before the kernel sends TCP keepalive probes. */
 const kernelKeepAliveMs = 30_000;
 
 export interface ListenerOptions {
@@ -24,22 +24,22 @@ export interface ListenerOptions {
   readonly http1: ((request: IncomingMessage, response: ServerResponse) => void) | undefined;
   readonly log: Log;
   readonly clock: Clock;
-  /** 1024 unless told. */
+  /** Default 1024. */
   readonly maxStrangers?: number;
-  /** An HTTP/2 connection; its receiver is told what comes. */
+  /** Accepts an HTTP/2 connection, and returns the receiver for its input. */
   accept(bytes: ByteDuplex): ByteReceiver;
 }
 
-/** Listens, and finds out which protocol a connection speaks. */
+/** Accepts connections and detects the protocol of each. */
 export class Listener {
   readonly #options: ListenerOptions;
   readonly #server: Server;
   readonly #setContext: ((tls: GrpcServerTls) => void) | undefined;
   readonly #sockets = new Set<Socket>();
-  /** What has not said yet what it is, by `strangerKey`. */
+  /** Connections whose protocol is not known yet, by `handshakeKey`. */
   readonly #strangers = new Map<string | Socket, { readonly socket: Socket; readonly limit: Timer }>();
   readonly #http1 = createHttpServer();
-  /** HTTP/1.1's connections, and how many requests run on each. */
+  /** The HTTP/1.1 connections, with the number of requests in flight on each. */
   readonly #requests = new Map<Socket, number>();
   /** The common names of the clients' certificates. */
   readonly #clients = new WeakMap<Socket, string>();
@@ -106,7 +106,7 @@ export class Listener {
     for (const socket of this.#sockets) if (!this.#isAdmitted(socket)) socket.destroy();
   }
 
-  /** Takes no more connections, and ends those that nobody uses. */
+  /** Stops accepting connections, and closes those that are idle or still in their handshake. */
   stop(): void {
     this.#isClosing = true;
     this.#server.close();
@@ -133,7 +133,7 @@ export class Listener {
       return;
     }
     this.#sockets.add(socket);
-    // Without a listener, a reset by the peer would end the process.
+    // Without an error listener, a connection reset would crash the process.
     socket.on("error", () => socket.destroy());
     socket.once("close", () => {
       this.#sockets.delete(socket);
@@ -181,7 +181,7 @@ export class Listener {
     return this.#admits?.(this.#clients.get(socket) ?? "") ?? true;
   }
 
-  /** Without ALPN: HTTP/2's preface begins as no method does. */
+  /** Detects the protocol without ALPN. The HTTP/2 preface starts with "PRI", unlike any HTTP/1.1 method. */
   #sniff(socket: Socket): void {
     if (socket.destroyed) return;
     let first: Buffer = Buffer.alloc(0);
@@ -240,7 +240,10 @@ export class Listener {
   }
 }
 
-/** The socket under TLS is another object than that of TLS, but has the same other end; on a Unix socket that has no name. */
+/**
+ * Identifies a connection by its remote address, which the TLS socket shares with the TCP socket beneath it. A Unix
+ * socket has no remote address, so the object itself is the key.
+ */
 function strangerKey(socket: Socket): string | Socket {
   return socket.remotePort === undefined ? socket : `${socket.remoteAddress} ${socket.remotePort}`;
 }
@@ -249,17 +252,17 @@ function serverContext(tls: GrpcServerTls) {
   return { cert: tls.certificate, key: tls.key, ca: tls.clientCa, minVersion: "TLSv1.2" } as const;
 }
 
-/** Where a channel connects to. */
+/** A server address for a channel. */
 export interface Endpoint {
   readonly url: string;
   readonly isSecure: boolean;
-  /** Of requests, as HTTP has it. */
+  /** The `:authority` of requests. */
   readonly authority: string;
   readonly to: { readonly host: string; readonly port: number } | { readonly path: string };
 }
 
 export function parseEndpoint(url: string): Endpoint {
-  // gRPC's clients say "localhost" there.
+  // gRPC clients use "localhost" as the authority for a Unix socket.
   if (/^unix:\/\/\/./.test(url))
     return { url, isSecure: false, authority: "localhost", to: { path: url.slice("unix://".length) } };
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
@@ -290,8 +293,8 @@ function connect({ isSecure, to }: Endpoint, tls: OpenChannelOptions["tls"]): So
 }
 
 /**
- * Calls `connected` once TCP, and TLS if wanted, stand, or `failed`; neither after what it returns was called, which gives the
- * attempt up.
+ * Connects, with TLS if the endpoint uses it, and calls `connected` or `failed`. Returns a function that aborts the
+ * attempt, after which neither is called.
  */
 export function connectSocket(
   endpoint: Endpoint,
@@ -308,7 +311,7 @@ export function connectSocket(
   };
   const giveUp = () => {
     settle();
-    // Without a listener, a late error would end the process.
+    // Without an error listener, a late error would crash the process.
     socket.on("error", () => undefined);
     socket.destroy();
   };

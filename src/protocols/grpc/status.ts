@@ -23,12 +23,12 @@ export function errorTrailers(error: GrpcError): Uint8Array {
   return encodeHeaders(statusHeaders(error));
 }
 
-/** "Trailers-Only": an answer that is nothing but its end. */
+/** A "Trailers-Only" response, which has a status and no messages. */
 export function trailersOnlyResponse(error: GrpcError): Uint8Array {
   return encodeHeaders([[":status", "200"], ["content-type", contentType], ...statusHeaders(error)]);
 }
 
-/** Answers what is no gRPC. */
+/** The response to a request that is not gRPC. */
 export function httpErrorResponse(status: number): Uint8Array {
   return encodeHeaders([
     [":status", String(status)],
@@ -42,7 +42,7 @@ export function grpcCode(text: string): GrpcCode {
   return (/^\d{1,2}$/.test(text) ? codes[Number(text)] : undefined) ?? grpcCodes.unknown;
 }
 
-/** Of an answer without grpc-status (grpc/doc/http-grpc-status-mapping.md). */
+/** The code for a response without grpc-status (grpc/doc/http-grpc-status-mapping.md). */
 export function codeOfHttpStatus(status: string): GrpcCode {
   if (status === "400") return grpcCodes.internal;
   if (status === "401") return grpcCodes.unauthenticated;
@@ -52,7 +52,7 @@ export function codeOfHttpStatus(status: string): GrpcCode {
   return grpcCodes.unknown;
 }
 
-/** Of RST_STREAM (PROTOCOL-HTTP2.md, "HTTP2 Transport Mapping"). */
+/** The code for an RST_STREAM error (PROTOCOL-HTTP2.md, "HTTP2 Transport Mapping"). */
 export function codeOfReset(code: number): GrpcCode {
   if (code === errorCode.refusedStream) return grpcCodes.unavailable;
   if (code === errorCode.cancel) return grpcCodes.cancelled;

@@ -2,10 +2,10 @@ import { Buffer } from "node:buffer";
 
 /** The grpc-message header, which holds a call's status message (grpc/doc/PROTOCOL-HTTP2.md, "Responses"). */
 
-/** A message that is longer is cut: it must fit into a client's limit for headers. */
+/** Longer messages are truncated to fit clients' header size limits. */
 const maxMessageBytes = 4096;
 
-/** UTF-8; all but printable ASCII, and the percent sign, as %XX. */
+/** Percent-encodes the UTF-8 bytes, except for printable ASCII other than "%". */
 export function encodeMessage(message: string): string {
   if (message.length <= maxMessageBytes && /^[ -$&-~]*$/.test(message)) return message;
   let text = "";
@@ -19,7 +19,7 @@ export function encodeMessage(message: string): string {
   return text;
 }
 
-/** Never fails: what is no %XX stays as it is. */
+/** Never fails. Invalid escapes are left unchanged. */
 export function decodeMessage(text: string): string {
   if (!text.includes("%")) return text;
   const bytes: number[] = [];

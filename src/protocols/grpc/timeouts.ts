@@ -5,13 +5,13 @@ import type { Clock, Timer } from "../../env/clock.ts";
 /** Milliseconds of each unit of grpc-timeout (PROTOCOL-HTTP2.md, "Timeout"). */
 const units: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 0.001, n: 0.000001 };
 
-/** In milliseconds; undefined when it is none. */
+/** Returns milliseconds, or undefined if the value is invalid. */
 export function parseTimeout(text: string): number | undefined {
   if (!/^\d{1,8}[HMSmun]$/.test(text)) return undefined;
   return Number(text.slice(0, -1)) * (units[text.slice(-1)] ?? 0);
 }
 
-/** At most eight digits are allowed, so that long ones lose precision. */
+/** The header allows at most eight digits, so long timeouts lose precision. */
 export function formatTimeout(timeoutMs: number): string {
   const ms = Math.max(0, Math.ceil(timeoutMs));
   if (ms < 1e8) return `${ms}m`;
@@ -21,14 +21,14 @@ export function formatTimeout(timeoutMs: number): string {
 export interface Expiring {
   /** On the monotonic clock. */
   readonly deadlineMs: number;
-  /** Its time is over. It is watched no more. */
+  /** Called when the deadline has passed. The call is then no longer tracked. */
   expired(): void;
 }
 
-/** A timer is late by this much at most, so that many short time-outs do not cost a timer each. */
+/** Deadlines may fire this much too late, so that nearby deadlines can share a timer. */
 const granularityMs = 5;
 
-/** Deadlines of many calls, of which most are over long before: one timer, and no order among them. */
+/** Tracks many deadlines with one timer. They are not sorted, because most calls finish long before their deadline. */
 export class Deadlines {
   readonly #clock: Clock;
   readonly #watched = new Set<Expiring>();
@@ -48,7 +48,7 @@ export class Deadlines {
     this.#watched.delete(call);
   }
 
-  /** All are forgotten. */
+  /** Drops all deadlines. */
   close(): void {
     this.#watched.clear();
     this.#timer?.cancel();

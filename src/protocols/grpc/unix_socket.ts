@@ -5,7 +5,10 @@ import { basename, dirname } from "node:path";
 /** The kernel's limit for a socket path (sun_path), without the terminating zero. */
 const longestPathBytes = 107;
 
-/** Connects to a Unix socket whose path may be longer than the kernel takes: it is named by its folder, held open, then. */
+/**
+ * Connects to a Unix socket. A path that exceeds the kernel's limit is reached through /proc/self/fd, using an open
+ * descriptor of its directory.
+ */
 export function connectUnix(path: string): Socket {
   if (Buffer.byteLength(path) <= longestPathBytes) return connect({ path });
   let folder: number;

@@ -2,8 +2,8 @@
 const maxRemembered = 64;
 
 /**
- * Tells a server why a stream ID at or below the highest one has no stream, in bounded memory (RFC 9113, 5.1).
- * Frames on a stream that the server reset may have been in flight; on any other closed stream they are an error.
+ * Records, in bounded memory, why a stream ID at or below the highest one is closed (RFC 9113, 5.1). Frames on a stream
+ * that the server reset may have been in flight. On any other closed stream they are an error.
  */
 export class ClosedStreams {
   readonly #reset: number[] = [];

@@ -28,34 +28,37 @@ import {
 import { emptyTable, entryOverheadBytes, type HeaderList, type HeaderSink, HpackDecoder, HpackError } from "./hpack.ts";
 import { declaredLength, hasPseudoHeader } from "./request_head.ts";
 
-/** The transport under a connection. Its owner feeds `receive`, `drained` and `lost`. */
+/** The transport under a connection. Its owner calls the connection's `receive`, `drained` and `lost`. */
 export interface ByteDuplex {
-  /** Takes all of it; the bytes are its own from now on, or until it calls `taken`. */
+  /** Accepts all the bytes, and owns them until it calls `taken`, if that is given. */
   write(bytes: Uint8Array, taken?: () => void): void;
-  /** After what was written. The other direction may go on for a moment. */
+  /** Closes the write side after the queued data. Input may continue briefly. */
   end(): void;
-  /** Nothing is received until `resume`, or little. */
+  /** Stops input until `resume`. A little data may still arrive. */
   pause(): void;
   resume(): void;
-  /** Written, and not taken by the kernel yet. `drained` is called once it is little again. */
+  /** Bytes written but not yet accepted by the kernel. `drained` is called when this is low again. */
   readonly bufferedAmount: number;
 }
 
 export interface Http2Options {
   readonly role: "server" | "client";
-  /** Runs the callback once this turn of the event loop has done what it can: what was written meanwhile goes out together. */
+  /** Runs the callback at the end of this event-loop tick, so that the tick's output is written together. */
   defer(callback: () => void): void;
   monotonicMs(): number;
-  /** Of the streams that the peer may open (server). */
+  /** Server: the maximum number of concurrent streams. */
   readonly maxStreams?: number;
-  /** What a peer may send on a stream, and on all of them, before it hears that it was read. */
+  /** The flow-control windows for receiving: per stream, and for the connection. */
   readonly streamWindowBytes?: number;
   readonly connectionWindowBytes?: number;
-  /** What has come counts against the windows until its owner says by `hasRead` that it was taken. Else it counts as read at once. */
+  /**
+   * If true, received data counts against the windows until its owner calls `hasRead`. Otherwise it counts as read at
+   * once.
+   */
   readonly isPaced?: boolean;
-  /** While the transport holds this much, what is sent waits in its stream. */
+  /** While the transport buffers this much, outgoing data is queued in its stream. */
   readonly transportBytes?: number;
-  /** Of a request's or an answer's headers, as they come and decoded. */
+  /** The limit for a request's or response's headers, both encoded and decoded. */
   readonly maxHeaderListBytes?: number;
   /**
    * Server: with a clock, an upload that outlasts its response is discarded for `discardMs` before the stream is reset.
@@ -66,44 +69,49 @@ export interface Http2Options {
 
 export type { HeaderList };
 
-/** Stands for a list that is larger than is allowed. */
+/** A sentinel for a header list that exceeds the limit. */
 export const oversizedHeaders: HeaderList = [];
 
 export interface Http2ConnectionOwner {
-  /** The peer has opened a stream. `headers` is the same object as before when it has the same content as before. */
+  /**
+   * The peer has opened a stream. Repeated header blocks may yield the same `headers` object, so callers can cache by
+   * identity.
+   */
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner;
-  /** More streams may be opened than before, or no more at all. */
+  /** Called when more streams may be available, or the connection stops accepting streams. */
   changed(): void;
-  /** Nothing follows; all streams were told. `isFault`: the peer broke the protocol, or we did. */
+  /** The connection has closed, and all streams have been notified. `isFault` means a protocol or internal error. */
   ended(reason: string, isFault: boolean): void;
 }
 
-/** What a stream's owner is told, in order. */
+/** Receives a stream's events, in order. */
 export interface StreamOwner {
   headers(headers: HeaderList, isEnd: boolean): void;
-  /** A view, of part of a message perhaps. */
+  /** A view of the received bytes, which may be only part of a message. */
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void;
-  /** The stream is over before both sides have ended it. `wasSeen` false: the peer has surely not acted on it. Nothing follows. */
+  /** The stream was aborted. If `wasSeen` is false, the peer certainly did not process it. No further events follow. */
   closed(code: number, reason: string, wasSeen: boolean): void;
-  /** So much was waiting that the owner should have waited too; now it is little. */
+  /** Backpressure has ended, so the owner may send again. */
   writable(): void;
 }
 
-/** Headers of a request or answer unless told otherwise: of their block, and decoded (names, values, 32 bytes each). */
+/** The default header limit. The decoded size counts names, values and 32 bytes per field. */
 export const defaultHeaderListBytes = 16_384;
-/** Of a header block, beyond those that its bytes need. */
+/** The number of CONTINUATION frames allowed in a header block, beyond those that the size limit requires. */
 const maxContinuations = 31;
 const maxKnownBlocks = 4;
 const defaultMaxStreams = 4096;
 const streamWindowBytes = 1 << 20;
 const connectionWindowBytes = 8 << 20;
 const defaultTransportBytes = 512 << 10;
-/** While it holds this much, a server reads nothing more: it would have to answer. */
+/** A server stops reading while the transport buffers this much, because more requests would add more output. */
 const pauseBytes = 1 << 20;
-/** Waiting bytes of one stream, below which its owner is told `drained`, and above which it should wait. */
+/** A stream applies backpressure above `highWaterBytes` of queued data, and calls `writable` below `lowWaterBytes`. */
 const lowWaterBytes = 64 << 10;
 export const highWaterBytes = 256 << 10;
-/** Frames that cost us more than their sender: that many at once, and a second. Traffic of use earns more. */
+/**
+ * The rate limit for control and empty frames, which cost the receiver more than the sender. Useful traffic earns more.
+ */
 const nuisanceBurst = 4096;
 const nuisancesPerSecond = 500;
 /**
@@ -111,9 +119,9 @@ const nuisancesPerSecond = 500;
  * the stream limit.
  */
 const resetsPerSecond = 200;
-/** When this much waits in all streams together, every stream that has to queue data applies backpressure. */
+/** When this much is queued across all streams, every stream that has to queue data applies backpressure. */
 export const connectionHighWaterBytes = 1 << 20;
-/** Per SETTINGS frame, as in Go's server. An entry can cost a pass over all streams. */
+/** The maximum entries per SETTINGS frame, as in Go's server. An entry can cost a pass over all streams. */
 const maxSettings = 100;
 /**
  * curl 7.88 drops a response that arrives together with RST_STREAM. Browsers show an early response only after the
@@ -126,7 +134,10 @@ const pingPayload = Buffer.from("wherry\0\0", "latin1");
 const messagePrefixBytes = 5;
 const priorityBytes = 5;
 
-/** One stream (RFC 9113, 5.1). It is open until both sides have ended it or one has reset it; idle and closed ones have no object. */
+/**
+ * One stream (RFC 9113, 5.1). It is open until both sides end it or one resets it. Idle and closed streams have no
+ * object.
+ */
 export class Http2Stream {
   readonly id: number;
   owner: StreamOwner;
@@ -136,19 +147,19 @@ export class Http2Stream {
   localEnded = false;
   remoteEnded = false;
   isOver = false;
-  /** What waits to be sent; the first of it from `waitingFrom` on. */
+  /** The queued output. The first buffer starts at `waitingFrom`. */
   waiting: Uint8Array[] | undefined;
   waitingFrom = 0;
   waitingBytes = 0;
-  /** What follows it: trailers, or the end of the stream. */
+  /** What follows the queued output: trailers, or just the end of the stream. */
   last: Uint8Array | "end" | undefined;
   /** True while the owner should stop sending and wait for `writable`. */
   wasHigh = false;
   /** Server: request body bytes that Content-Length still promises. Undefined without that header. */
   expectedBytes: number | undefined;
-  /** Of what has come; only where reading is paced. */
+  /** Bytes received but not yet read. Used only with `isPaced`. */
   unreadBytes = 0;
-  /** Called once, when nothing of this side's is left to send, or will be sent. */
+  /** Called once, when all output has been sent or discarded. */
   whenSent: (() => void) | undefined;
 
   constructor(id: number, owner: StreamOwner, sendWindow: number, receiveWindow: number) {
@@ -159,7 +170,7 @@ export class Http2Stream {
   }
 }
 
-/** Of a stream that nobody asks for any more. */
+/** The owner for a stream whose events are ignored. */
 export const discardingOwner: StreamOwner = {
   headers: () => undefined,
   data: () => undefined,
@@ -167,9 +178,9 @@ export const discardingOwner: StreamOwner = {
   writable: () => undefined,
 };
 
-/** One side of an HTTP/2 connection (RFC 9113). Priorities, push and upgrades are left out. */
+/** One side of an HTTP/2 connection (RFC 9113). Priorities, push and upgrades are not implemented. */
 export class Http2Connection implements FrameSink, HeaderSink {
-  /** Streams that are over and still cost something: they count as open ones against `maxStreams`. */
+  /** Closed streams whose handler is still running. They count against `maxStreams`. */
   lingering = 0;
   readonly #bytes: ByteDuplex;
   readonly #options: Http2Options;
@@ -188,12 +199,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
   readonly #closed = new ClosedStreams();
   #hasTooManyResets = false;
 
-  /** Bytes of the preface that have come. */
+  /** The number of preface bytes received. */
   #prefaceBytes: number;
   #hasPeerSettings = false;
-  /** What a new stream of the peer's may send: it does not know our setting before it has acknowledged it. */
+  /** The receive window of a new stream. It is at least the default until the peer has acknowledged the SETTINGS. */
   #newWindow: number;
-  /** The last stream that was opened, by the client, whichever side it is. */
+  /** The last stream ID that the client opened. Tracked in both roles. */
   #lastOpened: number;
   #peerFrameBytes = defaultFrameBytes;
   #peerStreamWindow = defaultWindowBytes;
@@ -203,21 +214,23 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #unreadBytes = 0;
   #waitingBytes = 0;
   #owesTableSize = false;
-  /** Of streams that could send now, if the connection could. */
+  /** Streams with queued data that are waiting only for the connection's window or the transport. */
   readonly #ready = new Set<Http2Stream>();
 
-  /** GOAWAY was said, by either side: no more streams. */
+  /** Either side has sent GOAWAY, so no new streams are accepted. */
   #isLeaving = false;
   #isOver = false;
   #isPaused = false;
   #hasReceived = false;
 
-  /** Of a header block that is coming in: its stream, and whether it ends it. */
+  /** The header block being received: its stream, and whether it has END_STREAM. */
   #blockStream = 0;
   #blockIsEnd = false;
   #block: Uint8Array[] = [];
   #blockBytes = 0;
-  /** Blocks that came in lately and their headers; true while the table's state is `#knownChanges`. */
+  /**
+   * A cache of recently decoded header blocks. It is valid while the HPACK table's change count equals `#knownChanges`.
+   */
   #known: KnownBlock[] = [];
   #knownChanges = -1;
   #nextKnown = 0;
@@ -239,7 +252,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#maxStreams = options.maxStreams ?? defaultMaxStreams;
     this.#streamWindow = options.streamWindowBytes ?? streamWindowBytes;
     this.#newWindow = Math.max(defaultWindowBytes, this.#streamWindow);
-    // It cannot be made smaller than it is at first (RFC 9113, 6.9.2).
+    // The connection window cannot be smaller than the default (RFC 9113, 6.9.2).
     this.#connectionWindow = Math.max(defaultWindowBytes, options.connectionWindowBytes ?? connectionWindowBytes);
     this.#receiveWindow = this.#connectionWindow;
     this.#transportBytes = options.transportBytes ?? defaultTransportBytes;
@@ -271,7 +284,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (this.#receiveWindow > defaultWindowBytes) this.#sendWindowUpdate(0, this.#receiveWindow - defaultWindowBytes);
   }
 
-  /** Streams that are open. */
+  /** The number of open streams. */
   get size(): number {
     return this.#streams.size;
   }
@@ -285,12 +298,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
     return this.#isOver;
   }
 
-  /** False: no stream will be opened any more. */
+  /** False once no more streams can ever be opened. */
   get takesStreams(): boolean {
     return !this.#isLeaving && !this.#isOver && this.#lastOpened + 2 < lastStreamId;
   }
 
-  /** Client: whether the server takes one more stream now. */
+  /** Client: whether the server's concurrency limit allows another stream. */
   get hasRoom(): boolean {
     return this.#streams.size < this.#peerMaxStreams;
   }
@@ -299,14 +312,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
     return this.#hasPeerSettings;
   }
 
-  /** Whether anything has come in since this was asked last. */
+  /** Whether any bytes have been received since the last call. */
   takeActivityFlag(): boolean {
     const had = this.#hasReceived;
     this.#hasReceived = false;
     return had;
   }
 
-  // What the transport tells.
+  // Events from the transport
 
   receive(chunk: Uint8Array): void {
     if (this.#isOver) return;
@@ -324,7 +337,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#bytes.pause();
   }
 
-  /** The transport holds little. */
+  /** The transport's write buffer is low again. */
   drained(): void {
     if (this.#isPaused && !this.#isOver) {
       this.#isPaused = false;
@@ -333,12 +346,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#pump();
   }
 
-  /** The transport has ended. */
+  /** The transport has closed. */
   lost(reason: string): void {
     this.#finish(errorCode.noError, reason, false);
   }
 
-  // What the owner does.
+  // Operations for the owner
 
   ping(): void {
     const at = this.#reserve(frameHeaderBytes + 8);
@@ -347,14 +360,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /**
-   * Server: asks the client to take its next requests elsewhere. What it has sent meanwhile is still served (RFC 9113, 6.8); `leave` follows when it
-   * must have heard.
+   * Server: starts a graceful shutdown with a GOAWAY that still allows the requests in flight (RFC 9113, 6.8). Call
+   * `leave` once the client has had time to receive it.
    */
   announceLeave(reason: string): void {
     if (!this.#isLeaving && !this.#isOver) this.#goaway(errorCode.noError, reason, lastStreamId);
   }
 
-  /** No more streams of the peer's; those that are there go on, and the connection ends with the last of them. */
+  /** Sends GOAWAY. Open streams continue, and the connection closes after the last one. */
   leave(reason: string): void {
     if (this.#isLeaving || this.#isOver) return;
     this.#isLeaving = true;
@@ -362,14 +375,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#endIfEmpty();
   }
 
-  /** Ends all at once. */
+  /** Closes the connection and all its streams immediately. */
   end(code: number, reason: string): void {
     if (this.#isOver) return;
     this.#goaway(code, reason);
     this.#finish(code, reason, false);
   }
 
-  /** Client: opens a stream by a block of headers. Asks `takesStreams` and `hasRoom` first. */
+  /** Client: opens a stream with an encoded header block. Check `takesStreams` and `hasRoom` first. */
   open(owner: StreamOwner, headers: Uint8Array): Http2Stream {
     const stream = this.#newOwn(owner);
     this.#headersFrame(stream.id, headers, 0);
@@ -394,14 +407,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (!stream.isOver && !stream.localEnded) this.#headersFrame(stream.id, headers, 0);
   }
 
-  /** The bytes are the connection's own from now on. */
+  /** Sends data. The connection takes ownership of the bytes. */
   send(stream: Http2Stream, bytes: Uint8Array): void {
     if (stream.isOver || stream.localEnded || stream.last !== undefined || bytes.length === 0) return;
     if (this.#fits(stream, bytes.length)) this.#dataFrame(stream, 0, bytes, 0);
     else this.#wait(stream, bytes);
   }
 
-  /** The same with gRPC's prefix, which costs no copy here. */
+  /** Like `send`, but adds gRPC's message prefix without an extra copy. */
   sendMessage(stream: Http2Stream, message: Uint8Array): void {
     if (stream.isOver || stream.localEnded || stream.last !== undefined) return;
     if (this.#fits(stream, messagePrefixBytes + message.length)) {
@@ -429,14 +442,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#pump();
   }
 
-  /** Ends this side of a stream, after what waits: by trailers or without. */
+  /** Ends this side of a stream after its queued data, with or without trailers. */
   finish(stream: Http2Stream, last: Uint8Array | "end"): void {
     if (stream.isOver || stream.localEnded || stream.last !== undefined) return;
     stream.last = last;
     if (stream.waitingBytes === 0) this.#sendLast(stream);
   }
 
-  /** Server: headers, one message, trailers. */
+  /** Server: sends a unary gRPC response, which is headers, one message and trailers. */
   answer(stream: Http2Stream, headers: Uint8Array, message: Uint8Array, trailers: Uint8Array): void {
     if (stream.isOver || stream.localEnded) return;
     this.#headersFrame(stream.id, headers, 0);
@@ -444,7 +457,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.finish(stream, trailers);
   }
 
-  /** Server: headers and a body that is there as a whole. */
+  /** Server: sends headers and a complete body. */
   answerWhole(stream: Http2Stream, headers: Uint8Array, body: Uint8Array): void {
     if (stream.isOver || stream.localEnded) return;
     const isEmpty = body.length === 0;
@@ -459,9 +472,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
     }
   }
 
-  /** The owner has taken so much of what has come: the peer may send as much again. */
+  /** Reports that the owner has consumed this many bytes, which reopens the flow-control windows. */
   hasRead(stream: Http2Stream, bytes: number): void {
-    // What a stream that is over had not read was given back with it.
+    // A closed stream's unread bytes have already been credited.
     if (stream.isOver) return;
     stream.unreadBytes -= bytes;
     this.#unreadBytes -= bytes;
@@ -469,7 +482,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#reopen();
   }
 
-  /** The owner is not told. */
+  /** Sends RST_STREAM without notifying the stream's owner. */
   reset(stream: Http2Stream, code: number): void {
     if (stream.isOver) return;
     if (code === errorCode.protocolError) this.#countReset();
@@ -477,9 +490,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#forget(stream);
   }
 
-  // Output.
+  // Output
 
-  /** Where `size` bytes of output may be put. */
+  /** Reserves `size` bytes in the output buffer and returns their offset. */
   #reserve(size: number): number {
     if (this.#outBytes + size > this.#out.length) this.#grow(size);
     const at = this.#outBytes;
@@ -494,10 +507,10 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #grow(size: number): void {
     if (this.#outBytes + size > pooledBufferBytes) this.#handOver();
     const needed = this.#outBytes + size;
-    // As much as the last time, as a rule.
+    // Expect about as much output as in the last flush.
     let length = Math.max(256, this.#lastOutBytes, this.#out.length * 2);
     while (length < needed) length *= 2;
-    // No frame is longer than a long buffer.
+    // Every frame fits in a pooled buffer.
     const out = length > pooledBufferBytes / 2 ? acquireBuffer() : Buffer.allocUnsafe(length);
     if (this.#outBytes > 0) out.set(this.#out.subarray(0, this.#outBytes));
     this.#out = out;
@@ -552,7 +565,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     }
   }
 
-  /** Whether so many bytes can go out at once in one frame. */
+  /** Whether this many bytes can be sent immediately in one frame. */
   #fits(stream: Http2Stream, length: number): boolean {
     return (
       stream.waitingBytes === 0 &&
@@ -564,7 +577,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     );
   }
 
-  /** `prefixBytes`: those of gRPC's messages, or none. */
+  /** `prefixBytes` is the size of gRPC's message prefix, or 0 for none. */
   #dataFrame(stream: Http2Stream, prefixBytes: 0 | typeof messagePrefixBytes, bytes: Uint8Array, flags: number): void {
     const length = prefixBytes + bytes.length;
     const at = this.#reserve(frameHeaderBytes + length);
@@ -581,11 +594,11 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #sent(stream: Http2Stream, length: number): void {
     stream.sendWindow -= length;
     this.#sendWindow -= length;
-    // Some clients open their windows again at every few kilobytes.
+    // Allow more control frames, because some clients send WINDOW_UPDATE every few kilobytes.
     this.#nuisances.earn(2 + (length >> 10));
   }
 
-  /** This side has said all. */
+  /** Called after this side has sent END_STREAM. */
   #ended(stream: Http2Stream): void {
     stream.localEnded = true;
     if (stream.remoteEnded) this.#forget(stream);
@@ -594,8 +607,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /**
-   * The response is complete before the request (RFC 9113, 8.1). The stream is over for its owner; a stand-in with the
-   * same ID keeps it half-closed for the client, and counts against the stream limit.
+   * Handles a response that completes before its request (RFC 9113, 8.1). The stream ends for its owner. A stand-in
+   * with the same ID keeps it half-closed for the client, and counts against the stream limit.
    */
   #discardUpload(stream: Http2Stream): void {
     const { clock } = this.#options;
@@ -658,9 +671,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#out.set(text, at + frameHeaderBytes + 8);
   }
 
-  /** Sends what waits in streams, a frame each in turn, as far as windows and the transport allow. */
+  /** Sends queued data round-robin, one frame per stream, as far as the windows and the transport allow. */
   #pump(): void {
-    // A stream that comes to the end of the set anew is met again by this very loop.
+    // A stream that is re-added to the set is visited again by this loop.
     for (const stream of this.#ready) {
       if (this.#sendWindow <= 0 || this.#isOver || this.#bytes.bufferedAmount >= this.#transportBytes) return;
       this.#ready.delete(stream);
@@ -671,7 +684,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #sendWaiting(stream: Http2Stream): void {
     const { waiting } = stream;
     let length = Math.min(this.#peerFrameBytes, stream.sendWindow, this.#sendWindow, stream.waitingBytes);
-    // Its window is shut: it comes back with a WINDOW_UPDATE.
+    // The stream's window is exhausted. A WINDOW_UPDATE makes it ready again.
     if (length <= 0 || waiting === undefined) return;
     const isLast = length === stream.waitingBytes;
     const ends = isLast && stream.last === "end";
@@ -706,7 +719,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     }
   }
 
-  // Streams.
+  // Streams
 
   #newOwn(owner: StreamOwner): Http2Stream {
     this.#lastOpened += 2;
@@ -715,7 +728,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     return stream;
   }
 
-  /** It is over, and its owner knows. */
+  /** Removes a stream without notifying its owner. */
   #forget(stream: Http2Stream): void {
     this.#drop(stream);
     this.#dropped();
@@ -751,7 +764,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (this.#streams.size === 0 && !this.#isOver) this.#finish(errorCode.noError, "no stream is left", false);
   }
 
-  /** A stream that the peer broke. */
+  /** Resets a stream after a stream error by the peer. */
   #breakStream(stream: Http2Stream, code: number, reason: string): void {
     this.#countReset();
     this.#resetFrame(stream.id, code);
@@ -792,7 +805,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#owner.ended(reason, isFault);
   }
 
-  // Input.
+  // Input
 
   #readPreface(chunk: Uint8Array): number {
     let at = 0;
@@ -827,7 +840,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (!this.#nuisances.take()) throw new Http2Error(errorCode.enhanceYourCalm, "too many control or empty frames");
   }
 
-  /** Where the payload ends without its padding. The pad's length is the first byte. */
+  /** Returns the end of the payload without its padding. The first byte is the pad length. */
   #unpadded(flags: number, bytes: Uint8Array, from: number, to: number): number {
     if ((flags & flag.padded) === 0) return to;
     const end = to - (bytes[from] ?? 0);
@@ -866,7 +879,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (!this.#fitsContentLength(stream, end - start, isEnd)) return;
     if (isEnd) stream.remoteEnded = true;
     else this.#reopenStream(stream);
-    // An owner with a backlog keeps the view, and with it the whole chunk, of which the windows count only the payload.
+    // Copy a small payload if the owner has a backlog. A view would retain the entire chunk, but the windows count only
+    // the payload.
     if (stream.unreadBytes > end - start && (end - start) * 8 < bytes.length)
       stream.owner.data(copyOf(bytes, start, end), 0, end - start, isEnd);
     else stream.owner.data(bytes, start, end, isEnd);
@@ -910,9 +924,11 @@ export class Http2Connection implements FrameSink, HeaderSink {
     stream.receiveWindow += bytes;
   }
 
-  /** Of a stream without an object: it was there once, or the frame is an error (RFC 9113, 5.1). */
+  /**
+   * Validates a frame for a stream that is not open. It is a connection error if the stream is idle (RFC 9113, 5.1).
+   */
   #isKnown(streamId: number, what: string): void {
-    // Beyond GOAWAY's last stream no object is made.
+    // Streams beyond GOAWAY's last stream are never created.
     const isIgnored = this.#isServer && this.#isLeaving;
     if (streamId === 0 || streamId % 2 === 0 || (streamId > this.#lastOpened && !isIgnored))
       throw new Http2Error(errorCode.protocolError, `${what} on stream ${streamId}, which is idle`);
@@ -1014,7 +1030,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     return headers;
   }
 
-  /** The decoder's. */
+  /** Called by the HPACK decoder for each field. */
   header(name: string, value: string): void {
     this.#headersBytes += name.length + value.length + entryOverheadBytes;
     if (this.#headersBytes <= this.#maxHeaderListBytes) this.#headers.push(name, value);
@@ -1144,7 +1160,7 @@ function checkDependency(streamId: number, bytes: Uint8Array, at: number): void 
     throw new Http2Error(errorCode.protocolError, `stream ${streamId} depends on itself`);
 }
 
-/** Not `slice`, which of a Buffer is a view and would hold all that came in with it. */
+/** Avoids `slice`, which on a Buffer returns a view that would retain the entire chunk. */
 function copyOf(bytes: Uint8Array, from: number, to: number): Uint8Array {
   return new Uint8Array(bytes.subarray(from, to));
 }

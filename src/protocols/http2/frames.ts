@@ -49,13 +49,13 @@ export const setting = {
   maxHeaderListSize: 6,
 } as const;
 
-/** Smallest and initial value of SETTINGS_MAX_FRAME_SIZE. Ours stays there. */
+/** The minimum and initial value of SETTINGS_MAX_FRAME_SIZE. This implementation never raises it. */
 export const defaultFrameBytes = 16_384;
 export const defaultWindowBytes = 65_535;
 export const maxWindowBytes = 2 ** 31 - 1;
 export const lastStreamId = 2 ** 31 - 1;
 
-/** What ends a connection: the code that the peer is told in GOAWAY, and why. */
+/** A connection error. Its code and message are sent to the peer in GOAWAY. */
 export class Http2Error extends Error {
   override readonly name = "Http2Error";
   readonly code: number;
@@ -117,14 +117,16 @@ export function putFrameHeader(
 }
 
 export interface FrameSink {
-  /** The payload is `bytes` from `from` to `to`. False: no more frames are wanted. What it throws, `read` throws. */
+  /**
+   * The payload is `bytes` from `from` to `to`. Return false to stop reading. Errors propagate to the caller of `read`.
+   */
   frame(type: number, flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): boolean;
 }
 
-/** Cuts a stream of bytes into frames. It holds one frame at most, and only what has come of it. */
+/** Splits a byte stream into frames. It buffers at most one incomplete frame. */
 export class FrameReader {
   readonly #maxFrameBytes: number;
-  /** The beginning of a frame: nine bytes until its length is known, then as many as it has. */
+  /** The buffer for an incomplete frame: nine bytes until the header is complete, then the frame's full size. */
   #held: Uint8Array | undefined;
   #heldBytes = 0;
 
@@ -132,7 +134,7 @@ export class FrameReader {
     this.#maxFrameBytes = maxFrameBytes;
   }
 
-  /** Throws Http2Error at a frame that is too large. */
+  /** Throws Http2Error if a frame is too large. */
   read(chunk: Uint8Array, sink: FrameSink): void {
     let at = 0;
     while (this.#held !== undefined) {

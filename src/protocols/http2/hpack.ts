@@ -23,15 +23,15 @@ const firstDynamic = staticNames.length;
 
 /** Also SETTINGS_HEADER_TABLE_SIZE's initial value (RFC 9113, 6.5.2). */
 export const defaultTableBytes = 4096;
-/** What an entry counts beyond its name and value (RFC 7541, 4.1; the same for a header list's size, RFC 9113, 6.5.2). */
+/** The overhead per table entry (RFC 7541, 4.1) and per field of a header list (RFC 9113, 6.5.2). */
 export const entryOverheadBytes = 32;
 
-/** A header block that cannot be decoded. The connection is lost with it, for the table is. */
+/** A header block that cannot be decoded. This is a connection error, because the dynamic table is now out of sync. */
 export class HpackError extends Error {
   override readonly name = "HpackError";
 }
 
-/** Headers in turn: name, value, name, value. */
+/** A flat list of headers: name, value, name, value. */
 export type HeaderList = readonly string[];
 
 export interface HeaderSink {
@@ -42,14 +42,16 @@ export class HpackDecoder {
   readonly #maxTableBytes: number;
   #tableLimit: number;
   #tableBytes = 0;
-  /** A ring: the newest entry is at `#newest`. An entry has 32 bytes at least, so it never overflows. */
+  /**
+   * A ring buffer whose newest entry is at `#newest`. It cannot overflow, because each entry counts at least 32 bytes.
+   */
   readonly #names: string[];
   readonly #values: string[];
   readonly #capacity: number;
   #newest = 0;
   #count = 0;
   #changes = 0;
-  // What is being read.
+  // The block being decoded.
   #bytes: Uint8Array = new Uint8Array();
   #at = 0;
   #end = 0;
@@ -62,12 +64,12 @@ export class HpackDecoder {
     this.#values = new Array<string>(this.#capacity).fill("");
   }
 
-  /** Goes up whenever the table changes: while it stands, equal blocks mean equal headers. */
+  /** Increases whenever the table changes. While it is unchanged, equal blocks decode to equal headers. */
   get changes(): number {
     return this.#changes;
   }
 
-  /** Tells `sink` the headers of one whole block. Throws HpackError. */
+  /** Decodes one complete block and passes each header to `sink`. Throws HpackError. */
   decode(bytes: Uint8Array, from: number, to: number, sink: HeaderSink): void {
     this.#bytes = bytes;
     this.#at = from;
@@ -95,7 +97,7 @@ export class HpackDecoder {
     }
   }
 
-  /** RFC 7541, 5.1. `prefix` is the mask of the bits that are the integer's in its first byte. */
+  /** Reads an integer (RFC 7541, 5.1). `prefix` masks its bits in the first byte. */
   #integer(prefix: number): number {
     let value = (this.#bytes[this.#at++] ?? 0) & prefix;
     if (value < prefix) return value;
@@ -151,7 +153,7 @@ export class HpackDecoder {
     const size = name.length + value.length + entryOverheadBytes;
     this.#changes++;
     this.#evict(this.#tableLimit - size);
-    // An entry that is larger than the table empties it, and is no error (RFC 7541, 4.4).
+    // An entry larger than the table empties it, and is not an error (RFC 7541, 4.4).
     if (size > this.#tableLimit) return;
     this.#newest = (this.#newest + 1) % this.#capacity;
     this.#names[this.#newest] = name;
@@ -179,7 +181,7 @@ export class HpackDecoder {
   }
 }
 
-/** Where names, and names with their values, are first in the static table. */
+/** The static table's index for each name, and for each of that name's values. */
 const staticIndex = new Map<string, { readonly index: number; readonly values: Map<string, number> }>();
 for (const [at, [name, value]] of staticTable.entries()) {
   const place = staticIndex.get(name) ?? { index: at + 1, values: new Map<string, number>() };
@@ -188,16 +190,16 @@ for (const [at, [name, value]] of staticTable.entries()) {
 }
 
 /**
- * A block that neither changes nor uses the dynamic table, so that it can be computed once and sent on any connection. Strings go
- * as they are, without Huffman's code. Characters above U+00FF are not allowed in them.
+ * Encodes a block without the dynamic table, so that it can be computed once and sent on any connection. Strings are
+ * not Huffman-coded, and must not contain characters above U+00FF.
  */
 export function encodeHeaders(headers: Iterable<readonly [name: string, value: string]>): Uint8Array {
   return encodeHeaderList([...headers].flat());
 }
 
-/** The same of name, value, name, value. */
+/** Like `encodeHeaders`, for a flat list of names and values. */
 export function encodeHeaderList(list: readonly string[]): Uint8Array {
-  // Each string's length and each index takes six bytes at most.
+  // Each length or index takes at most six bytes.
   let longest = 0;
   for (const text of list) longest += text.length + 6;
   const bytes = Buffer.allocUnsafe(longest);
@@ -217,10 +219,10 @@ export function encodeHeaderList(list: readonly string[]): Uint8Array {
   return bytes.subarray(0, at);
 }
 
-/** To the start of the first block after a peer has lowered the table's size (RFC 7541, 4.2): ours is not used. */
+/** A table size update to 0, which starts the first block after the peer has changed the size limit (RFC 7541, 4.2). */
 export const emptyTable = 0x20;
 
-/** Returns where the next byte goes; so does `putString`. */
+/** Returns the offset after the written bytes, as does `putString`. */
 function putInteger(bytes: Buffer, from: number, flags: number, prefix: number, value: number): number {
   let at = from;
   if (value < prefix) {

@@ -39,12 +39,13 @@ const mayEnd = 1 << 17;
 const fails = 1 << 18;
 
 /**
- * What half a byte leads to, by (node of the code's tree * 16 + half byte): in bits 8..15 the next node, in 0..7 a symbol if
- * `hasSymbol`; `mayEnd` where the bits since the last symbol are fewer than eight and all ones (RFC 7541, 5.2), `fails` at the
- * end-of-string symbol. No code is shorter than five bits, so a half byte ends one symbol at most.
+ * The decoder's transition table, indexed by (tree node * 16 + nibble). Bits 8..15 are the next node, and bits 0..7 are
+ * a symbol if `hasSymbol` is set. `mayEnd` means that the bits since the last symbol are valid padding: fewer than
+ * eight, and all ones (RFC 7541, 5.2). `fails` marks the end-of-string symbol. A nibble completes at most one symbol,
+ * because every code has at least five bits.
  */
 const steps: Int32Array = (() => {
-  /** Two children a node: another node, or -1 - symbol. The root is 0. */
+  /** Each node has two children, which are either a node number or -1 - symbol. The root is node 0. */
   const children: number[] = [0, 0];
   const padding = new Set([0]);
   for (const [symbol, { code, bits }] of huffmanCodes.entries()) {
@@ -87,7 +88,7 @@ const steps: Int32Array = (() => {
 
 let decoded = Buffer.allocUnsafe(4096);
 
-/** The string (one character a byte) that those bytes encode, or undefined when they encode none (RFC 7541, 5.2). */
+/** Decodes to a Latin-1 string, or returns undefined if the encoding is invalid (RFC 7541, 5.2). */
 export function decodeHuffman(bytes: Uint8Array, from: number, to: number): string | undefined {
   const longest = Math.floor(((to - from) * 8) / 5);
   if (decoded.length < longest) decoded = Buffer.allocUnsafe(longest);

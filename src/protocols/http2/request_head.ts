@@ -5,11 +5,11 @@ export interface RequestHead {
   readonly method: string;
   readonly path: string;
   readonly authority: string | undefined;
-  /** Where the other headers begin in the list. */
+  /** The index of the first regular header in the list. */
   readonly rest: number;
 }
 
-/** Headers of HTTP/1.1's connections, which make a request or an answer malformed (RFC 9113, 8.2.2). */
+/** Connection-specific HTTP/1.1 headers, which make an HTTP/2 message malformed (RFC 9113, 8.2.2). */
 export const connectionHeaders: ReadonlySet<string> = new Set([
   "connection",
   "proxy-connection",
@@ -18,7 +18,7 @@ export const connectionHeaders: ReadonlySet<string> = new Set([
   "upgrade",
 ]);
 
-/** undefined: the request is malformed, and its stream to be reset. */
+/** Returns undefined if the request is malformed, in which case its stream must be reset. */
 export function readRequestHead(headers: HeaderList): RequestHead | undefined {
   let method: string | undefined;
   let path: string | undefined;

@@ -5,17 +5,17 @@ import type { ByteDuplex } from "./connection.ts";
 /** How long a closing socket may take to flush its last bytes. */
 const lingerMs = 1000;
 
-/** What is told of a socket's bytes. */
+/** Receives a socket's data and events. */
 export interface ByteReceiver {
   receive(chunk: Uint8Array): void;
   drained(): void;
   lost(reason: string): void;
 }
 
-/** Runs the callback when this turn of the event loop and the microtasks that it led to are done. */
+/** Runs the callback with `process.nextTick`, before the event loop continues. */
 export const afterTick = (callback: () => void): void => process.nextTick(callback);
 
-/** A socket of TCP or TLS under an HTTP/2 connection. */
+/** Adapts a TCP or TLS socket as the transport of an HTTP/2 connection. */
 export class SocketDuplex implements ByteDuplex {
   readonly #socket: Duplex;
   readonly #clock: Clock;
@@ -25,7 +25,7 @@ export class SocketDuplex implements ByteDuplex {
     this.#clock = clock;
   }
 
-  /** From now on. `first` has been read already. */
+  /** Starts passing the socket's data to `receiver`. `first` is data that has already been read. */
   feed(receiver: ByteReceiver, first?: Uint8Array): void {
     const socket = this.#socket;
     if (first !== undefined) receiver.receive(first);
@@ -38,7 +38,7 @@ export class SocketDuplex implements ByteDuplex {
 
   write(bytes: Uint8Array, taken?: () => void): void {
     if (this.#socket.destroyed) return;
-    // Of a write that failed nobody knows whether it is over.
+    // Do not release the buffer after a failed write, because it may still be in use.
     if (taken) this.#socket.write(bytes, (error) => error ?? taken());
     else this.#socket.write(bytes);
   }

@@ -7,12 +7,12 @@ import { MalformedMessage, WireReader, WireWriter, wireType } from "./wire.ts";
 export interface Message<T = unknown, Input = unknown> {
   readonly name: string;
   readonly fields: Readonly<Record<string, Field>>;
-  /** Byte values are views of `bytes`: copy what is kept for long. Throws MalformedMessage. */
+  /** Byte fields are views of `bytes`, so copy them to retain them for long. Throws MalformedMessage. */
   decode(bytes: Uint8Array): T;
   encode(value: Input): Uint8Array;
-  /** As gRPC frames it: not compressed (0), length (4 bytes, big-endian), message. */
+  /** Encodes with gRPC's prefix: a zero compression flag and a four-byte big-endian length. */
   encodeFrame(value: Input): Uint8Array;
-  /** For messages that hold this one. */
+  /** Used by messages that embed this one. */
   readonly codec: Codec;
 }
 
@@ -24,20 +24,20 @@ interface Codec {
 
 export type FieldType =
   | { readonly type: "bytes" | "string" | "bool" | "uint32" }
-  /** As a number where it counts something, as a bigint where it names something. */
+  /** `big` selects bigint, which IDs need. Counts and revisions use number. */
   | { readonly type: "int64" | "uint64"; readonly big: boolean }
   | { readonly type: "enum"; readonly name: string; readonly names: readonly string[] }
   | { readonly type: "message"; readonly message: () => Message };
 
-/** `Value` is what decoding gives, `Input` what encoding takes. */
+/** `Value` is the decoded type, and `Input` is the type that encoding accepts. */
 export interface Field<Value = unknown, Input = unknown> {
   readonly number: number;
-  /** As the .proto file spells it; absent: the member's name in snake_case. */
+  /** The name in the .proto file. Defaults to the property name in snake_case. */
   readonly protoName?: string;
   readonly of: FieldType;
   readonly repeated: boolean;
   readonly inOneof: boolean;
-  /** Never set: they carry types. */
+  /** Never set. These two properties only carry the types. */
   readonly value?: Value;
   readonly input?: Input;
 }
@@ -46,9 +46,9 @@ type FieldsOf<F> = Readonly<Record<keyof F & string, Field>>;
 type ValueOf<F> = F extends Field<infer Value, unknown> ? Value : never;
 type InputOf<F> = F extends Field<unknown, infer Input> ? Input : never;
 
-/** A message as it is decoded. */
+/** The type of a decoded message. */
 export type Decoded<M> = M extends Message<infer T, never> ? T : never;
-/** A message as it may be given to be encoded: what is absent has its default. */
+/** The type that a message's encoder accepts. Omitted fields have their default value. */
 export type Encodable<M> = M extends Message<unknown, infer Input> ? Input : never;
 
 const plain = { repeated: false, inOneof: false };
@@ -67,22 +67,22 @@ export function bool(number: number, protoName?: string): Field<boolean, boolean
 export function uint32(number: number): Field<number, number> {
   return { number, of: { type: "uint32" }, ...plain };
 }
-/** A count or a revision. */
+/** An int64 as a number, for counts and revisions. */
 export function int64(number: number, protoName?: string): Field<number, number> {
   return { ...named(number, protoName), of: { type: "int64", big: false }, ...plain };
 }
 export function uint64(number: number, protoName?: string): Field<number, number> {
   return { ...named(number, protoName), of: { type: "uint64", big: false }, ...plain };
 }
-/** The id of a lease. */
+/** An int64 as a bigint, for lease IDs. */
 export function bigInt64(number: number, protoName?: string): Field<bigint, bigint> {
   return { ...named(number, protoName), of: { type: "int64", big: true }, ...plain };
 }
-/** The id of a member or of the cluster. */
+/** A uint64 as a bigint, for member and cluster IDs. */
 export function bigUint64(number: number, protoName?: string): Field<bigint, bigint> {
   return { ...named(number, protoName), of: { type: "uint64", big: true }, ...plain };
 }
-/** `names` by number, from 0 on. */
+/** `names` is indexed by the enum's numbers, starting at 0. */
 export function enumeration<Name extends string>(
   number: number,
   { name, names }: { readonly name: string; readonly names: readonly Name[] },
@@ -115,13 +115,16 @@ export function oneof<T, Input>(field: Field<T, Input>): Field<T | undefined, In
 
 const noBytes = new Uint8Array(0);
 const noItems: readonly unknown[] = Object.freeze([]);
-/** Transactions nest; protobuf's own limit. */
+/** Protobuf's usual recursion limit. It applies to nested transactions. */
 const maxDepth = 100;
 
-/** Encoding is synchronous and never calls back: one writer does for all. */
+/** One writer can be shared, because encoding is synchronous and not re-entrant. */
 const shared = new WireWriter();
 
-/** Writes a message's fields, the last one first, by hand: for what is sent a hundred times in an answer. See `fieldWriters`. */
+/**
+ * A hand-written encoder for a message that appears many times per response. It writes the fields in reverse order,
+ * using `fieldWriters`.
+ */
 export type CustomWriter = (writer: WireWriter, value: Readonly<Record<string, unknown>>) => void;
 
 export function message<F extends FieldsOf<F>>(
@@ -154,7 +157,10 @@ export function message(name: string, fields: Readonly<Record<string, Field>>, b
   };
 }
 
-/** What a HandWriter is made of: each writes a field with its tag, or nothing for what is absent or has its default. Fields 1 to 15. */
+/**
+ * Helpers for a CustomWriter. Each writes a field and its tag, unless the value is absent or the default. They support
+ * only field numbers 1 to 15.
+ */
 export const fieldWriters = {
   bytes(writer: WireWriter, number: number, value: unknown): void {
     if (value === undefined) return;
@@ -178,7 +184,7 @@ export const fieldWriters = {
   },
 } as const;
 
-/** How one kind of value is read and written; `write` leaves out the tag. */
+/** Reads and writes one kind of value. `write` does not write the tag. */
 interface ValueCodec {
   readonly wire: number;
   read(reader: WireReader): unknown;
@@ -262,7 +268,7 @@ function numberCodec(type: string, read: (reader: WireReader) => number): ValueC
 }
 
 function bigCodec(type: string, read: (reader: WireReader) => bigint): ValueCodec {
-  // Cluster and member are in every header: arithmetic on bigints costs more than all the rest of it.
+  // Cache the last value. Every header repeats the cluster and member IDs, and bigint arithmetic dominates its cost.
   let last = 0n;
   let lastBytes: Uint8Array = noBytes;
   return {
@@ -337,7 +343,7 @@ function tableCodec(name: string, fields: Readonly<Record<string, Field>>, byHan
     defaults[member] = field.repeated ? noItems : field.inOneof ? undefined : value.absent;
   const byNumber: ((typeof entries)[number] | undefined)[] = [];
   for (const entry of entries) byNumber[entry.field.number] = entry;
-  // The last first.
+  // Fields are written in reverse order.
   const writers = [...entries].reverse().map(({ member, field, value, tag }) => ({
     member,
     write: fieldWriter(field, value, tag),
@@ -363,7 +369,7 @@ function tableCodec(name: string, fields: Readonly<Record<string, Field>>, byHan
           object[entry.member] = items;
           if (wire === entry.value.wire) items.push(entry.value.read(reader));
           else if (wire === wireType.lengthDelimited) {
-            // Numbers come packed.
+            // A packed repeated field.
             const end = reader.lengthDelimitedEnd();
             while (reader.at < end) items.push(entry.value.read(reader));
           } else throw wrongWire(name, entry.member, wire);
@@ -385,7 +391,10 @@ function tableCodec(name: string, fields: Readonly<Record<string, Field>>, byHan
 
 const nothing = { member: "", write: () => undefined };
 
-/** Writes a value that is not undefined with its tag, or nothing for a default: one function for all of it, as it runs for every field. */
+/**
+ * Returns a function that writes a field and its tag, omitting default values. Common types get a specialized function,
+ * because this runs for every field.
+ */
 function fieldWriter(
   { of, repeated, inOneof, number }: Field,
   codec: ValueCodec,

@@ -13,7 +13,7 @@ export class MalformedMessage extends Error {
   }
 }
 
-/** How the bytes of a field are found without knowing it (protobuf's encoding, "Message Structure"). */
+/** The wire types, which allow unknown fields to be skipped (protobuf encoding guide, "Message Structure"). */
 export const wireType = { varint: 0, fixed64: 1, lengthDelimited: 2, fixed32: 5 } as const;
 
 export type WireType = (typeof wireType)[keyof typeof wireType];
@@ -22,14 +22,14 @@ const twoTo32 = 0x1_0000_0000;
 const unexpectedEof = "unexpected EOF";
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
-/** Reads protobuf's wire format. Running over the end is MalformedMessage. */
+/** Reads the protobuf wire format. Reading past the end throws MalformedMessage. */
 export class WireReader {
   readonly bytes: Uint8Array;
   at = 0;
-  /** Of the message that is being read. */
+  /** The end of the message that is being read. */
   end: number;
   depth = 0;
-  /** The halves of the varint that `#long` has read, unsigned. */
+  /** The unsigned 32-bit halves of the varint that `#long` last read. */
   #low = 0;
   #high = 0;
 
@@ -83,7 +83,7 @@ export class WireReader {
     throw new MalformedMessage(`A varint at byte ${this.at} has more than ten bytes`, "integer overflow");
   }
 
-  /** Above 2^53 the nearest number. */
+  /** Values above 2^53 are rounded. */
   uint64(): number {
     const first = this.bytes[this.at] ?? 0xff;
     if (first < 0x80 && this.at < this.end) {
@@ -94,7 +94,7 @@ export class WireReader {
     return this.#high * twoTo32 + this.#low;
   }
 
-  /** Beyond 2^53 the nearest number. */
+  /** Values beyond ±2^53 are rounded. */
   int64(): number {
     const first = this.bytes[this.at] ?? 0xff;
     if (first < 0x80 && this.at < this.end) {
@@ -128,7 +128,7 @@ export class WireReader {
     return BigInt.asIntN(64, this.bigUint64());
   }
 
-  /** Where the value of a length-delimited field ends, once its length is read. */
+  /** Reads the length of a length-delimited field, and returns the offset at which its value ends. */
   lengthDelimitedEnd(): number {
     const length = this.uint64();
     const end = this.at + length;
@@ -179,12 +179,12 @@ export class WireReader {
 const initialBytes = 64 * 1024;
 
 /**
- * Writes protobuf's wire format from the end to the start: a message's length is known when its bytes are there, so one pass is
- * enough. Fields, and the items of repeated ones, are written last first.
+ * Writes the protobuf wire format backwards, so that a message's length is known before its prefix is written and one
+ * pass is enough. Callers must write fields and repeated items in reverse order.
  */
 export class WireWriter {
   bytes = new Uint8Array(initialBytes);
-  /** The first byte that is written. */
+  /** The offset of the first byte written so far. */
   at = initialBytes;
 
   get length(): number {
@@ -213,7 +213,7 @@ export class WireWriter {
     Buffer.prototype.utf8Write.call(this.bytes, value, this.at, length);
   }
 
-  /** A safe integer; a negative one takes ten bytes, as an int64 does. */
+  /** Writes a safe integer. A negative value takes ten bytes, like an int64. */
   varint(value: number): void {
     this.#reserve(10);
     if ((value & 0x7f) === value) {
@@ -255,7 +255,7 @@ export class WireWriter {
     for (let shift = 0; shift < 32; shift += 8) this.u8((value >>> shift) & 0xff);
   }
 
-  /** What was written, copied; the writer is empty again. */
+  /** Returns a copy of the output and resets the writer. */
   take(): Uint8Array {
     const taken = this.bytes.slice(this.at);
     this.reset();
@@ -263,7 +263,7 @@ export class WireWriter {
   }
 
   reset(): void {
-    // One large message does not hold its memory for ever.
+    // Release a buffer that has grown for a large message.
     if (this.bytes.length > 16 * initialBytes) this.bytes = new Uint8Array(initialBytes);
     this.at = this.bytes.length;
   }

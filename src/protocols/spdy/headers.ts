@@ -50,7 +50,10 @@ export class HeaderReader {
   }
 }
 
-/** Answers carry no headers: an empty block, stored, with zlib's header before the first one and a flush behind each. */
+/**
+ * Writes the empty header blocks of replies, as stored deflate blocks. The first has a zlib header, and each ends with
+ * a flush.
+ */
 export class EmptyHeaderWriter {
   #fresh = true;
 

@@ -8,7 +8,7 @@ export class InflateError extends Error {
 }
 
 const windowSize = 32 * 1024;
-/** A header block holds a few words; anything longer is an attack. */
+/** Legitimate header blocks are tiny, so this limit only stops decompression bombs. */
 const maxBlockBytes = 64 * 1024;
 
 const lengthBase = [
@@ -21,7 +21,7 @@ const distanceBase = [
 ];
 const codeLengthOrder = [16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15];
 
-/** Canonical Huffman code: how many codes of each length, and the symbols in order. */
+/** A canonical Huffman code: the number of codes of each length, and the symbols in order. */
 interface Huffman {
   readonly counts: readonly number[];
   readonly symbols: readonly number[];
@@ -103,7 +103,7 @@ export class Inflate {
     this.#dictionary = dictionary;
   }
 
-  /** One flushed piece of the stream. The first begins with zlib's header (RFC 1950). */
+  /** Inflates the stream up to its next flush. The first chunk starts with the zlib header (RFC 1950). */
   push(bytes: Uint8Array): Uint8Array {
     const bits = new Bits(bytes);
     if (this.#fresh) {
@@ -126,7 +126,7 @@ export class Inflate {
         const { literals, distances } = dynamicCodes(bits);
         this.#compressed(bits, literals, distances, start);
       } else throw new InflateError("invalid block type");
-      // A flush ends with an empty stored block, which leaves the reader at a whole byte.
+      // A flush ends with an empty stored block, which leaves the reader on a byte boundary.
     }
     const output = Uint8Array.from(this.#window.slice(start));
     if (this.#window.length > windowSize) this.#window = this.#window.slice(-windowSize);

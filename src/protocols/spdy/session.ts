@@ -19,13 +19,13 @@ const maxStreams = 1000;
 
 export interface SpdyStream {
   readonly headers: ReadonlyMap<string, string>;
-  /** Sends; resolves when the transport took it. */
+  /** Resolves when the transport has accepted the bytes. */
   write(bytes: Uint8Array): Promise<void>;
   /** Half-close: no more will be written. */
   end(): Promise<void>;
-  /** Set by who serves the stream. Awaited: a slow consumer slows the whole session, as one connection does. */
+  /** Set by the stream's handler. It is awaited, so a slow consumer slows down the entire session. */
   onData: (bytes: Uint8Array) => void | Promise<void>;
-  /** The client will send no more; `reset`: and wants no more either. */
+  /** The client has finished sending. With `reset`, it no longer accepts data either. */
   onEnd: (reset: boolean) => void;
 }
 
@@ -45,7 +45,7 @@ export class SpdySession {
   readonly #reader = new HeaderReader();
   readonly #writer = new EmptyHeaderWriter();
   readonly #streams = new Map<number, OpenStream>();
-  /** Room for the next frame, as far as its length is known, and how much of it has come: however small the pieces are. */
+  /** The buffer for an incomplete frame, sized for its known length so that small chunks are not copied repeatedly. */
   #next = new Uint8Array(headBytes);
   #waiting = 0;
 
@@ -53,7 +53,9 @@ export class SpdySession {
     this.#options = options;
   }
 
-  /** Bytes as they come; frames may be cut anywhere. Rejects with SpdyError or InflateError when the peer is no SPDY. */
+  /**
+   * Processes received bytes, which may split frames anywhere. Rejects with SpdyError or InflateError on invalid input.
+   */
   async receive(bytes: Uint8Array): Promise<void> {
     if (this.#waiting + bytes.length < this.#next.length) {
       this.#next.set(bytes, this.#waiting);
@@ -83,7 +85,7 @@ export class SpdySession {
     this.#waiting = input.length - at;
   }
 
-  /** The transport is gone: every stream that is open learns of it. */
+  /** Resets all open streams after the transport has closed. */
   close(): void {
     for (const stream of this.#streams.values()) stream.onEnd(true);
     this.#streams.clear();
@@ -103,7 +105,7 @@ export class SpdySession {
         break;
       }
       case frameType.ping:
-        // Ours would be even: an odd one is the client's and wants its echo.
+        // Echo only the client's pings, which have odd IDs.
         if ((id & 1) === 1) await this.#options.send(controlFrame(frameType.ping, payload));
         break;
       default:

@@ -22,7 +22,7 @@ export interface TunnelOptions {
 const headBytes = 10;
 const maxStreams = 2048;
 const pingEveryMs = 2500;
-/** Counted in pings rather than in time, so that a pause of this process does not count against the peer. */
+/** Counted in pings rather than in time, so that a pause of this process is not mistaken for peer silence. */
 const maxSilentPings = 4;
 
 export class Tunnel {
@@ -71,7 +71,7 @@ export class Tunnel {
     this.#reason = reason;
     this.#pinger?.cancel();
     this.#options.connection.close();
-    // First, so that a caller that retries a failed stream finds the tunnel gone.
+    // Resolve this first, so that a caller that retries a failed stream sees that the tunnel is closed.
     this.#closing.resolve(reason);
     for (const stream of [...this.#streams.values()]) stream.fail(reason);
   }

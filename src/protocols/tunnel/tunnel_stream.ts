@@ -2,7 +2,7 @@
 
 export const frameType = { open: 1, reply: 2, data: 3, end: 4, reset: 5, window: 6, ping: 7 } as const;
 export const maxPayloadBytes = 256 * 1024;
-/** The most that a sender may have in flight, and so the most that a receiver buffers. */
+/** The flow-control window: the maximum bytes in flight, and therefore the maximum that a receiver buffers. */
 const windowBytes = 512 * 1024;
 const chunkBytes = 64 * 1024;
 
@@ -47,7 +47,10 @@ export class TunnelStream {
     if (!this.signal.aborted) void this.#send(frameType.reply, 0, Buffer.from(JSON.stringify(value)));
   }
 
-  /** What the peer writes. Throws if the stream is reset before the peer has ended it, so an end means complete. */
+  /**
+   * Yields the peer's data. Throws if the stream is reset before the peer has ended it, so a normal end means that the
+   * data is complete.
+   */
   async *chunks(): AsyncGenerator<Chunk> {
     let unacknowledged = 0;
     for (;;) {
@@ -110,7 +113,7 @@ export class TunnelStream {
     this.fail(reason);
   }
 
-  /** For the tunnel: a reset of which the peer need not be notified. */
+  /** Called by the tunnel to reset the stream without notifying the peer. */
   fail(reason: string): void {
     const error = new Error(reason);
     this.#finished();
@@ -119,7 +122,7 @@ export class TunnelStream {
     this.#notify();
   }
 
-  /** For the tunnel. Throws if the peer breaks the protocol. */
+  /** Called by the tunnel for each frame. Throws if the peer violates the protocol. */
   receive(type: number, channel: number, payload: Buffer): void {
     if (type === frameType.reply) this.#reply.resolve(JSON.parse(payload.toString()));
     else if (type === frameType.reset) this.fail(payload.toString());

@@ -1,7 +1,7 @@
 /** Encodes and decodes WebSocket frames (RFC 6455, section 5) for a client. Pure. */
 export const opcodes = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
 
-/** `mask`: four bytes that nobody can foresee. */
+/** `mask` must be four unpredictable bytes. */
 export function clientFrame(opcode: number, payload: Uint8Array, mask: Uint8Array): Uint8Array {
   const { length } = payload;
   const sizeBytes = length < 126 ? 0 : length < 1 << 16 ? 2 : 8;
@@ -19,7 +19,7 @@ export function clientFrame(opcode: number, payload: Uint8Array, mask: Uint8Arra
 
 export interface ServerFrame {
   readonly opcode: number;
-  /** The message ends with it. */
+  /** The FIN bit: this frame ends the message. */
   readonly isLast: boolean;
   readonly payload: Uint8Array;
 }
@@ -39,7 +39,7 @@ export async function* serverFrames(input: AsyncIterable<Uint8Array>): AsyncGene
   }
 }
 
-/** Where the first frame's payload begins and ends; undefined: its head is not whole yet. */
+/** The offsets of the first frame's payload, or undefined if its header is incomplete. */
 function frameSize(bytes: Uint8Array): { readonly start: number; readonly end: number } | undefined {
   if (bytes.length < 2) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
