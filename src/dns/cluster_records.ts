@@ -14,16 +14,16 @@ import type { Directive } from "./directives.ts";
 export interface ClusterRecords {
   /** The cluster's domain: "cluster.local". */
   readonly domain: string;
-  /** Where clients ask; the first is the one that pods know: "10.43.0.10". */
+  /** The DNS server's addresses. Pods use the first, such as "10.43.0.10". */
   readonly addresses: readonly string[];
   readonly namespaces: readonly string[];
   readonly services: readonly NamedService[];
-  /** Given by people, and the nodes' own. */
+  /** User-defined host entries, and those of the nodes. */
   readonly hosts?: readonly HostEntry[];
-  /** Rewrites of single names. They apply in every zone, if no rewrite in `rules` does. */
+  /** Rewrites of single names. They apply in every zone unless a rewrite in `rules` matches. */
   readonly aliases?: readonly NameAlias[];
   readonly rules?: readonly RuleBlock[];
-  /** Names that other servers than the machine's know. */
+  /** Zones that are forwarded to servers other than the host's. */
   readonly forwards?: readonly ForwardedZone[];
 }
 
@@ -43,36 +43,36 @@ export interface RuleBlock {
   readonly directives: readonly Directive[];
 }
 
-/** In a zone's `servers`, stands for the host's DNS servers. */
+/** A placeholder for the host's DNS servers in a zone's `servers`. */
 export const hostServers = "/etc/resolv.conf";
 
 export interface ForwardedZone {
-  /** "example.com"; "." is every name. */
+  /** Such as "example.com". "." matches every name. */
   readonly zone: string;
-  /** "192.0.2.53:53". None: what is not known here is nowhere. */
+  /** Such as "192.0.2.53:53". If empty, names without a local record do not exist. */
   readonly servers: readonly string[];
 }
 
 export interface NamedService {
   readonly namespace: string;
   readonly name: string;
-  /** Of type ExternalName: the name that it stands for. */
+  /** The target of an ExternalName Service. */
   readonly alias?: string;
-  /** Further names in its namespace. A Service of that name takes precedence. */
+  /** Additional names in its namespace. A Service with such a name takes precedence. */
   readonly otherNames?: readonly string[];
-  /** Of a Compose service: its networks, in which it has short names (short_names.ts). */
+  /** For a Compose service: the networks in which it has short names (short_names.ts). */
   readonly networks?: readonly string[];
-  /** Of a Compose service: its pods, ready or not. */
+  /** For a Compose service: its pods, whether ready or not. */
   readonly pods?: readonly { readonly name: string; readonly address: string }[];
-  /** Its own addresses; absent: it is headless, and its endpoints' addresses stand for it. */
+  /** Its cluster IPs. Absent for a headless Service, which resolves to its endpoints. */
   readonly addresses?: readonly string[];
   readonly ports: readonly NamedPort[];
-  /** Ready ones, those with the same ports together. */
+  /** The ready endpoints, grouped by their ports. */
   readonly endpoints: readonly EndpointGroup[];
 }
 
 export interface NamedPort {
-  /** "" for the only one of a Service. */
+  /** May be "" if the Service has only one port. */
   readonly name: string;
   /** "tcp", "udp" or "sctp" */
   readonly protocol: string;
@@ -86,7 +86,7 @@ export interface EndpointGroup {
 
 export interface NamedEndpoint {
   readonly address: string;
-  /** The pod's, where its subdomain is the Service; others are named by their address. */
+  /** The pod's hostname, if its subdomain is the Service. Other endpoints are named after their address. */
   readonly hostname?: string;
 }
 
@@ -120,7 +120,7 @@ export function clusterRecordsOf({
     const { namespace = "", name } = metadata;
     if (spec.type === "ExternalName") {
       const alias = (spec.externalName ?? "").toLowerCase().replace(/\.$/, "");
-      // An address is no name, though Services may say so.
+      // An ExternalName may be set to an IP address, but that is not a valid CNAME target.
       if (alias !== "" && ipFamily(alias) === undefined)
         named.push({ namespace, name, alias, ports: [], endpoints: [] });
       continue;
@@ -157,7 +157,7 @@ function podsIn(slices: readonly Observed<EndpointSlice>[]): NonNullable<NamedSe
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Undefined: nobody in it is ready. */
+/** Returns undefined if the slice has no ready IP endpoints. */
 function groupOf({ addressType, endpoints, ports }: Observed<EndpointSlice>): EndpointGroup | undefined {
   if (addressType !== "IPv4" && addressType !== "IPv6") return undefined;
   const members = endpoints

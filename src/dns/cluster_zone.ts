@@ -6,23 +6,23 @@ import { addressOfReverse } from "./reverse_name.ts";
 
 /** The TTL is short because pods change often. It bounds how long a client can use a stale answer. */
 const ttl = 5;
-/** The version of Kubernetes' DNS specification that is kept. */
+/** The implemented version of the Kubernetes DNS specification. */
 const schemaVersion = "1.1.0";
 const schemaTtl = 28_800;
 
-/** An answer, or the name that has it. */
+/** A reply, or a CNAME record that the resolver must follow. */
 export type ZoneAnswer = Reply | { readonly alias: ResourceRecord & { readonly type: "CNAME" } };
 
 export interface ZoneOptions {
-  /** Networks of the cluster: nobody outside knows names for their addresses. */
+  /** The cluster's CIDRs. Reverse lookups in them are never forwarded. */
   readonly networks: readonly string[];
-  /** Grows with each change. */
+  /** The SOA serial number. */
   readonly serial: number;
 }
 
 /**
- * The cluster's own names, as Kubernetes' DNS specification has them, and where that leaves a choice as CoreDNS answers in its usual
- * configuration (with `pods insecure`). A function of the names alone.
+ * The cluster's DNS zone, following the Kubernetes DNS specification. Where that leaves a choice, it matches CoreDNS's
+ * usual configuration (with `pods insecure`). Answers depend only on the records.
  */
 export class ClusterZone {
   readonly #names: ClusterRecords;
@@ -46,7 +46,7 @@ export class ClusterZone {
       }
   }
 
-  /** Undefined: the name is not the cluster's. */
+  /** Returns undefined if the name does not belong to the cluster. */
   answer(name: string, type: number): ZoneAnswer | undefined {
     const { domain } = this.#names;
     // The cluster domain itself may be under .arpa, as home.arpa is (RFC 8375).
@@ -87,7 +87,7 @@ export class ClusterZone {
     return { code: responseCode.NXDOMAIN, authority: [this.#soa()] };
   }
 
-  /** The records of the type; none is no error, for the name is there. */
+  /** Replies with the records of the requested type. The name exists, so no match is NOERROR with an empty answer. */
   #found(type: number, records: readonly ResourceRecord[], additional: readonly ResourceRecord[] = []): Reply {
     const answers = records.filter((record) => typeCode(record) === type);
     return {
@@ -106,14 +106,14 @@ export class ClusterZone {
     );
   }
 
-  /** `labels` are those before "svc" or "pod"; the namespace is taken from them. */
+  /** `labels` are those before "svc" or "pod". The last of them is the namespace. */
   #inNamespace(labels: string[], type: number, below: () => ZoneAnswer): ZoneAnswer {
     const namespace = labels.at(-1);
     if (namespace !== undefined && !this.#namespaces.has(namespace)) return this.#none();
     return labels.length < 2 ? this.#found(type, []) : below();
   }
 
-  /** Any address, whether a pod has it or not: certificates are made for such names. */
+  /** Resolves any address, even if no pod has it (`pods insecure`). Such names are used with wildcard certificates. */
   #pod(name: string, labels: readonly string[], type: number): Reply {
     const dashed = labels[0] ?? "";
     const address = dashed.replaceAll("-", /^\d+-\d+-\d+-\d+$/.test(dashed) ? "." : ":");
@@ -171,13 +171,13 @@ export class ClusterZone {
   #endpoints(service: NamedService, isAsked: (port: NamedPort) => boolean, hostname: string | undefined): Target[] {
     const found = new Map<string, Target>();
     for (const { ports, members } of service.endpoints) {
-      // Without ports there is still an address.
+      // An endpoint without ports still has an address record.
       const asked = ports.length === 0 ? [{ name: "", protocol: "", port: 0 }].filter(isAsked) : ports.filter(isAsked);
       for (const member of members) {
         const label = labelOf(member);
         if (hostname !== undefined && hostname !== label) continue;
         const target = `${label}.${this.#nameOf(service)}`;
-        // While an endpoint moves from one slice to another both list it.
+        // Deduplicate, because an endpoint is briefly in two slices while it moves between them.
         for (const { port } of asked)
           found.set(`${port} ${member.address} ${label}`, { target, port, addresses: [member.address] });
       }
@@ -199,7 +199,9 @@ export class ClusterZone {
     };
   }
 
-  /** A Service's address leads to its name; another to those of its endpoints, the pod's own names first. */
+  /**
+   * Maps a cluster IP to its Service's name, and an endpoint address to its endpoint names, with pod hostnames first.
+   */
   #reverseNames(): ReadonlyMap<string, readonly string[]> {
     const ofServices = new Map<string, string[]>();
     const ofEndpoints = new Map<string, { readonly name: string; readonly isOwn: boolean }[]>();
@@ -224,7 +226,7 @@ export class ClusterZone {
   }
 }
 
-/** What an SRV record names. */
+/** The target of an SRV record. */
 interface Target {
   readonly target: string;
   readonly port: number;

@@ -7,7 +7,7 @@ import { PatternCompiler } from "./name_pattern.ts";
 import { parseRewrite, type ResponseRewrite, type RewriteRule } from "./rewrite_rule.ts";
 import { parseTemplate, type TemplateRule } from "./template_rule.ts";
 
-/** What the rules make of a query. */
+/** The result of applying the rules to a query. */
 export interface RuleResult {
   /** The name to resolve. */
   readonly name: string;

@@ -1,10 +1,14 @@
-/** Domain names as text: lower case, no trailing dot, "" for the root. "\." and "\\" stand for those bytes in a label. */
+/**
+ * Domain names as text: lower case, no trailing dot, "" for the root. "\." and "\\" stand for those bytes in a label.
+ */
 
 /** On the wire, with length bytes (RFC 1035, 2.3.4). */
 export const maxNameBytes = 255;
 const maxLabelBytes = 63;
 
-/** Undefined if the name cannot be encoded: an empty or overlong label, an overlong name, or a character above U+00FF. */
+/**
+ * Undefined if the name cannot be encoded: an empty or overlong label, an overlong name, or a character above U+00FF.
+ */
 export function labelsOf(name: string): string[] | undefined {
   if (name === "") return [];
   const labels = name.includes("\\") ? unescapedLabels(name) : name.split(".");

@@ -9,12 +9,12 @@ import {
   upstreamQuery,
 } from "./upstream_reply.ts";
 
-/** "192.0.2.53:53" */
+/** Such as "192.0.2.53:53". */
 export type ServerAddress = string;
 
 /**
- * Sends a query to another server and resolves with what answers it. Rejects when that one refuses to listen, and when `signal` is aborted; whether it
- * is silent is the caller's affair.
+ * Sends a query to an upstream server and resolves to its response. Rejects if the connection is refused or `signal` is
+ * aborted. The caller handles timeouts.
  */
 export type Exchange = (
   server: ServerAddress,
@@ -30,36 +30,36 @@ export interface ForwarderOptions {
 }
 
 /**
- * A server that said nothing for so long is asked again, or the next one with it: a datagram may be lost. Then twice as long. Resolvers in pods wait five
- * seconds for a lost one.
+ * The delay before a query is resent or sent to the next server, which doubles after each retry. Without retries, a
+ * lost datagram would cost a pod's resolver five seconds.
  */
 const retryDelayMs = 400;
-/** What a satellite takes, twice. Clients ask again after 5 s: before that they know. */
+/** Allows two round trips over a satellite link, and still fails before clients retry after 5 s. */
 const giveUpMs = 3000;
-/** While the machine is cut off, clients are told so soon. An answer that comes later still ends that. */
+/** While the host is offline, queries fail after this time. A later response still clears the offline state. */
 const cutOffMs = 300;
-/** Each holds a few sockets. Beyond that clients hear at once that there is no answer: those of a flood, mostly. */
+/** Each query holds a few sockets. Beyond this limit, which normally only a flood reaches, queries fail immediately. */
 const mostQuestions = 256;
-/** For so long a silent server is asked only where others do not answer. */
+/** For this long, an unresponsive server is tried only after the others. */
 const silentMs = 10_000;
 
 /**
- * Asks other servers: the first that is not known to be silent, and the next ones as it keeps silent or cannot answer. The same question from several clients is asked
- * once.
+ * Forwards queries to upstream servers. It starts with the first server that is not known to be unresponsive, and moves
+ * on after a timeout or an error. Identical concurrent queries are sent once.
  */
 export class Forwarder {
   readonly #options: ForwarderOptions;
   readonly #inFlight = new Map<string, Promise<UpstreamReply | undefined>>();
   readonly #silentUntilMs = new Map<ServerAddress, number>();
   #lastReplyMs = Number.NEGATIVE_INFINITY;
-  /** No server has said anything since a question was given up. */
+  /** True if a query timed out with no response from any server, and none has responded since. */
   #isCutOff = false;
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
   }
 
-  /** Undefined: none of them could tell. `key` is the same for the same question. */
+  /** Resolves to undefined if no server responded. Identical questions must have the same `key`. */
   ask(key: string, query: Query, servers: readonly ServerAddress[]): Promise<UpstreamReply | undefined> {
     const same = this.#inFlight.get(key);
     if (same !== undefined) return same;
@@ -109,7 +109,7 @@ export class Forwarder {
           if (reply.code === responseCode.NOERROR || reply.code === responseCode.NXDOMAIN) return finish(reply);
           refusal = reply;
         }
-        // Another one may know; when each was asked, that is the answer.
+        // Try the next server. When all have failed, return the last error response.
         if (asked < order.length) askNext();
         else if (waiting === 0) finish(refusal);
       });
@@ -150,13 +150,13 @@ export class Forwarder {
       const complete = await exchange(server, message, "tcp", signal).catch(() => datagram);
       return readUpstreamReply(complete) ?? readUpstreamReply(datagram);
     } catch {
-      // Refused, or not asked any more.
+      // The connection was refused, or the query was aborted.
       return undefined;
     }
   }
 }
 
-/** What two clients have in common who want the same: name, type, and whether signatures are wanted or distrusted. */
+/** The key for caching and deduplication: the type, the DNSSEC DO and CD bits, and the name. */
 export function questionKey({ bytes, name, questionEnd, dnssecOk }: Query): string {
   return `${uint16(bytes, questionEnd - 4)} ${dnssecOk ? 1 : 0}${(bytes[3] ?? 0) & 0x10} ${name}`;
 }

@@ -31,7 +31,7 @@ export const responseCode = {
 } as const;
 export type ResponseCode = (typeof responseCode)[keyof typeof responseCode];
 
-/** Names are in lower case, without the last dot; "" is the root. */
+/** Names are lower case, without a trailing dot. "" is the root. */
 export type ResourceRecord = { readonly name: string; readonly ttl: number } & (
   | { readonly type: "A" | "AAAA"; readonly address: string }
   | { readonly type: "CNAME" | "PTR" | "NS"; readonly target: string }
@@ -52,28 +52,30 @@ export const typeCode = (record: ResourceRecord): number =>
   record.type === "other" ? record.code : recordType[record.type];
 
 export interface Query {
-  /** The whole message, as it came. */
+  /** The complete message as received. */
   readonly bytes: Uint8Array;
-  /** In lower case, without the last dot. A dot within a label is written "\." and so in no name of ours. */
+  /**
+   * Lower case, without a trailing dot. A dot within a label is escaped as "\.", so it never matches a cluster name.
+   */
   readonly name: string;
   readonly type: number;
-  /** Where the question ends; it begins at byte 12. */
+  /** The end offset of the question, which starts at byte 12. */
   readonly questionEnd: number;
-  /** What the client takes in one datagram. */
+  /** The largest UDP response that the client accepts. */
   readonly udpBytes: number;
   readonly hasEdns: boolean;
-  /** It wants signatures. */
+  /** The DO bit: the client wants DNSSEC signatures. */
   readonly dnssecOk: boolean;
 }
 
 export const headerBytes = 12;
-/** Without EDNS (RFC 1035). */
+/** The UDP size limit without EDNS (RFC 1035). */
 const plainUdpBytes = 512;
-/** What we send, and say that we take: passes every usual link in one piece. */
+/** The EDNS size limit that this server uses and advertises. It avoids fragmentation on common links. */
 export const ednsUdpBytes = 1232;
 const classIn = 1;
 
-/** Undefined: not a query, and so without an answer. */
+/** Returns an error code for an invalid query, or undefined for a message that is not a query and gets no response. */
 export function readQuery(bytes: Uint8Array): Query | { readonly code: ResponseCode } | undefined {
   if (bytes.length < headerBytes || (at(bytes, 2) & 0x80) !== 0) return undefined;
   if ((at(bytes, 2) & 0x78) !== 0) return { code: responseCode.NOTIMP };
@@ -116,7 +118,7 @@ function buildQuery(head: Iterable<number>, name: string, type: number, opt: Uin
 
 function readEdns(bytes: Uint8Array, questionEnd: number) {
   let start = questionEnd;
-  // Authorities stand before what is additional; no query that we answer has any.
+  // Scan the authority and additional sections for the OPT record.
   for (let left = uint16(bytes, 8) + uint16(bytes, 10); left > 0; left--) {
     const fixed = skipName(bytes, start);
     if (fixed === undefined || fixed + 10 > bytes.length) return "malformed";
@@ -132,8 +134,8 @@ function readEdns(bytes: Uint8Array, questionEnd: number) {
 }
 
 /**
- * The name that begins at `start`, and where it ends. With `mayPoint` it may go on elsewhere in the message, always before where it stood: a
- * question has no use for that.
+ * Reads the name at `start`, and returns it with its end offset. `mayPoint` allows compression pointers, which must
+ * point backwards. Questions do not need them.
  */
 export function readName(
   bytes: Uint8Array,
@@ -167,7 +169,7 @@ export function readName(
   return undefined;
 }
 
-/** Where a name that may be compressed ends; undefined: not within the message. */
+/** Returns the end offset of a possibly compressed name, or undefined if the name is malformed or truncated. */
 export function skipName(bytes: Uint8Array, start: number): number | undefined {
   for (let position = start; position < bytes.length; ) {
     const length = at(bytes, position);
@@ -187,15 +189,15 @@ export interface Reply {
   readonly answers?: readonly ResourceRecord[];
   /** Usually the SOA record that gives a negative answer its TTL. */
   readonly authority?: readonly ResourceRecord[];
-  /** Left out where there is no room. */
+  /** Omitted if they do not fit. */
   readonly additional?: readonly ResourceRecord[];
-  /** Absent: the answer is our own. */
+  /** If absent, the reply is authoritative. */
   readonly isForwarded?: boolean;
 }
 
 /**
- * At most `mostBytes`. Answers that do not fit are left out, and the reply says that it is truncated: most clients ask again over TCP then, and those
- * that do not (musl before 1.2.4) go on with what is there.
+ * Encodes a reply of at most `maxBytes`. Answers that do not fit are omitted, and the TC bit is set. Most clients then
+ * retry over TCP. Those that do not (musl before 1.2.4) use the partial answer.
  */
 export function writeReply(query: Query, reply: Reply, mostBytes: number): Uint8Array {
   try {
@@ -230,7 +232,7 @@ function writeSections(query: Query, reply: Reply, mostBytes: number): Uint8Arra
   );
 }
 
-/** For what cannot be read as a query: its header alone, with the reason. */
+/** The response to a query that cannot be parsed: a header with the error code, and no question. */
 export function writeErrorReply(bytes: Uint8Array, code: ResponseCode): Uint8Array {
   const reply = new Uint8Array(code > 15 ? headerBytes + optBytes : headerBytes);
   reply.set(bytes.subarray(0, 3));
@@ -243,18 +245,18 @@ export function writeErrorReply(bytes: Uint8Array, code: ResponseCode): Uint8Arr
   return reply;
 }
 
-/** The record by which EDNS is spoken; it stands last. A response copies the query's DO bit, `wantsSignatures` (RFC 3225). */
+/** The EDNS OPT record, which comes last. A response copies the query's DO bit, `wantsSignatures` (RFC 3225). */
 export function optRecord(code: number, wantsSignatures = false): Uint8Array {
   const size = [ednsUdpBytes >> 8, ednsUdpBytes & 255];
   return Uint8Array.of(0, 0, recordType.OPT, ...size, code >> 4, 0, wantsSignatures ? 0x80 : 0, 0, 0, 0);
 }
-/** Of that record. */
+/** The size of the OPT record. */
 export const optBytes = 11;
 
 class Writer {
   #bytes = new Uint8Array(512);
   #length = 0;
-  /** Names that stand in the message already, to point at. */
+  /** The offsets of names already in the message, for compression pointers. */
   readonly #offsets = new Map<string, number>();
 
   constructor(head: Uint8Array, question: string) {
@@ -267,7 +269,7 @@ class Writer {
     }
   }
 
-  /** Writes a record; false: there is no room, and nothing was written. */
+  /** Writes a record if it fits, and returns whether it did. */
   fits(record: ResourceRecord, room: number): boolean {
     const before = this.#length;
     this.#record(record);
@@ -325,7 +327,7 @@ class Writer {
         this.#uint16(0);
         this.#uint16(record.weight);
         this.#uint16(record.port);
-        // Some clients read no compressed name here (RFC 2782).
+        // Some clients cannot read a compressed name here (RFC 2782).
         this.#name(record.target, false);
         break;
       case "other":
@@ -337,7 +339,7 @@ class Writer {
       case "SOA":
         this.#name(record.server);
         this.#name(record.mailbox);
-        // Refresh, retry, expire and the time for which nothing is nothing: of use to secondary servers, but for the last.
+        // Serial, refresh, retry, expire and the negative caching TTL. Only the last matters without secondary servers.
         for (const value of [record.serial, 7200, 1800, 86_400, record.ttl]) this.#uint32(value);
     }
   }

@@ -8,13 +8,13 @@ interface Answer {
   readonly untilMs: number;
 }
 
-/** What stands before and after the question in a reply is the same for the same query but for the first two bytes, its identifier. */
+/** Repeated queries, and their replies, differ only in the message ID in the first two bytes. */
 const identifierBytes = 2;
 const longestQuery = 300;
 
 /**
- * Whole replies by whole queries: pods ask the same again and again, and most of what an answer costs is to read the question and to write the answer. Holds
- * nothing that a change of names outlives: whoever changes them clears it.
+ * Caches encoded replies by the bytes of the query. Pods repeat the same queries, and parsing and encoding are most of
+ * the cost. The owner must clear the cache whenever the records change.
  */
 export class PacketCache {
   readonly #limit: number;
@@ -24,7 +24,7 @@ export class PacketCache {
     this.#limit = limit;
   }
 
-  /** To be sent at once: the next call may change it. */
+  /** Send the result immediately, because the next call may modify it. */
   get(query: Uint8Array, nowMs: number): Uint8Array | undefined {
     const answer = this.#answers.get(hashOf(query));
     if (answer === undefined || answer.untilMs <= nowMs || !isSame(answer.query, query)) return undefined;
@@ -41,7 +41,7 @@ export class PacketCache {
 
   put(query: Uint8Array, questionEnd: number, reply: Uint8Array, untilMs = Number.POSITIVE_INFINITY): void {
     if (query.length > longestQuery) return;
-    // Those that are asked for often are soon back.
+    // Clearing everything is enough, because frequent queries are soon cached again.
     if (this.#answers.size >= this.#limit) this.#answers.clear();
     this.#answers.set(hashOf(query), { query, reply: reply.slice(), turn: turnOf(reply, questionEnd), untilMs });
   }
@@ -51,7 +51,7 @@ export class PacketCache {
   }
 }
 
-/** FNV-1a, without the identifier. */
+/** FNV-1a of the query without its ID. */
 function hashOf(query: Uint8Array): number {
   let hash = 0x811c9dc5;
   for (let index = identifierBytes; index < query.length; index++)
@@ -65,7 +65,7 @@ function isSame(one: Uint8Array, other: Uint8Array): boolean {
   return true;
 }
 
-/** Undefined: there are not several addresses of the name that was asked for, or other records among them. */
+/** Returns undefined unless the answer consists of two or more address records for the queried name. */
 function turnOf(reply: Uint8Array, start: number): Answer["turn"] {
   const count = uint16(reply, 6);
   const type = uint16(reply, start + 2);

@@ -11,7 +11,7 @@ interface Kept {
   readonly untilMs: number;
 }
 
-/** What other servers answered, for as long as they said that it holds; of more than `limit` the oldest goes. */
+/** Caches upstream replies for their TTL. When it is full, the oldest entry is evicted. */
 export class ReplyCache {
   readonly #limit: number;
   readonly #kept = new Map<string, Kept>();

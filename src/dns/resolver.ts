@@ -28,7 +28,7 @@ export interface ResolverOptions {
   readonly servers: () => readonly ServerAddress[];
 }
 
-/** Of TCP, whose messages have their length before them in two bytes. */
+/** DNS over TCP has a two-byte length prefix. */
 const mostTcpBytes = 65_535;
 /** The longest CNAME chain that is followed. */
 const mostAliases = 8;
@@ -36,11 +36,11 @@ const mostAliases = 8;
 const [earlyPollMs, earlyWaitMs, maxEarlyQueries] = [100, 2000, 64];
 const shortNameTtl = 5;
 
-/** Answers queries: the cluster's names from what it was told last, all others by asking. */
+/** Resolves cluster names from the latest records, and forwards all other queries. */
 export class Resolver {
   readonly #options: ResolverOptions;
   readonly #cache = new ReplyCache();
-  /** For UDP, where nearly all ask. */
+  /** Used only for UDP, which carries nearly all queries. */
   readonly #quick = new PacketCache();
   #zone: ClusterZone | undefined;
   #static: StaticZone | undefined;
@@ -59,7 +59,7 @@ export class Resolver {
   use(names: ClusterRecords, networks: readonly string[]): void {
     this.#quick.clear();
     const forwards = JSON.stringify(names.forwards ?? []);
-    // Other servers are asked now, and may know better.
+    // The upstream servers have changed, and may give different answers.
     if (forwards !== this.#forwards) this.#cache.clear();
     this.#forwards = forwards;
     const rulesSource = JSON.stringify([names.rules, names.aliases]);
@@ -72,8 +72,8 @@ export class Resolver {
   }
 
   /**
-   * At once where nobody else needs to be asked; then it is to be sent before the next call, which may change it. Undefined: it was no query, and gets
-   * no answer. `message` may be used again by its owner.
+   * Responds to a query, synchronously unless it has to wait. Send a synchronous result before the next call, which may
+   * modify it. Returns undefined if the message is not a query. The caller may reuse `message`.
    */
   answer(message: Uint8Array, over: "udp" | "tcp", client?: string): Uint8Array | Promise<Uint8Array> | undefined {
     // These replies depend on the client, so they must bypass the cache.
@@ -131,8 +131,8 @@ export class Resolver {
   }
 
   /**
-   * The IPv4 addresses that a pod would get for the name, and the lowest TTL on the way to them. There are none, with a
-   * TTL of 0, if the name does not exist or cannot be resolved.
+   * The IPv4 addresses that a pod would get for the name, and the lowest TTL in the CNAME chain. If the name does not
+   * exist or cannot be resolved, there are no addresses and the TTL is 0.
    */
   async lookup(name: string): Promise<{ addresses: string[]; ttlSeconds: number }> {
     const query = addressQuery(unqualified(name));
@@ -166,7 +166,7 @@ export class Resolver {
     );
   }
 
-  /** From the cache or upstream. `servers` replace those of the name's zone. */
+  /** Looks in the cache, then queries upstream. `servers` overrides the servers of the name's zone. */
   #lookUp(query: Query, servers?: readonly ServerAddress[]): Eventually<Aged | undefined> {
     const { clock, forwarder } = this.#options;
     const key = servers === undefined ? questionKey(query) : `${servers.join()} ${questionKey(query)}`;
@@ -231,7 +231,7 @@ interface Aged {
   readonly ageSeconds: number;
 }
 
-/** Most replies are known at once, and only those go into the quick answers. */
+/** Avoids a promise if the result is available immediately. Only such replies go into the packet cache. */
 type Eventually<T> = T | Promise<T>;
 
 function after<T, U>(value: Eventually<T>, next: (value: T) => U): Eventually<U> {

@@ -7,7 +7,7 @@ export function reverseName(address: string): string {
   return `${[...parsed.value.toString(16).padStart(32, "0")].reverse().join(".")}.ip6.arpa`;
 }
 
-/** The address that such a name stands for; undefined for less than a whole one. */
+/** The address for a reverse name, or undefined if the name does not contain a complete address. */
 export function addressOfReverse(name: string): string | undefined {
   const parts = name.split(".").reverse().slice(2);
   if (name.endsWith(".in-addr.arpa")) {

@@ -25,7 +25,7 @@ function shareNetwork(one: NamedService, other: NamedService): boolean {
 export class ShortNames {
   readonly #suffix: string;
   readonly #entries = new Map<string, Entry[]>();
-  /** By the addresses of their pods. */
+  /** Compose services by the addresses of their pods. */
   readonly #clients = new Map<string, NamedService>();
   readonly #namespaces = new Set<string>();
 

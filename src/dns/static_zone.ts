@@ -13,7 +13,7 @@ export class StaticZone {
   readonly #forwards: readonly ForwardedZone[];
 
   constructor({ hosts = [], forwards = [] }: Pick<ClusterRecords, "hosts" | "forwards">) {
-    // The longest first: it is the most exact.
+    // Longest zone first, so that the most specific one matches.
     this.#forwards = forwards.toSorted((a, b) => b.zone.length - a.zone.length);
     const add = (record: ResourceRecord) => {
       const others = this.#records.get(record.name);
@@ -27,10 +27,11 @@ export class StaticZone {
     }
   }
 
-  /** Undefined: nobody gave it. */
+  /** Returns undefined if no host entry has this name. */
   answer(name: string, type: number): Reply | undefined {
     const records = this.#records.get(name);
-    // One without the type is there all the same: to ask others would give it an address that it has not.
+    // If the name has no record of this type, answer NOERROR. Forwarding could return an address that contradicts the
+    // entry.
     return records && { code: responseCode.NOERROR, answers: records.filter((one) => typeCode(one) === type) };
   }
 
@@ -39,7 +40,9 @@ export class StaticZone {
     return this.#forwards.find((forward) => isInZone(name, forward.zone))?.zone;
   }
 
-  /** The upstream servers of the name's zone, which may have none. Undefined if no configured zone contains the name. */
+  /**
+   * The upstream servers of the name's zone, which may have none. Undefined if no configured zone contains the name.
+   */
   serversOf(name: string): readonly ServerAddress[] | undefined {
     const zone = this.zoneOf(name);
     return zone === undefined

@@ -17,25 +17,25 @@ import {
 } from "./message.ts";
 
 export interface UpstreamReply {
-  /** Without the additional section, which is hop by hop or a mere help. */
+  /** The message without its additional section, which is hop-by-hop or optional. */
   readonly bytes: Uint8Array;
   readonly code: number;
   readonly questionEnd: number;
-  /** Where each answer ends. */
+  /** The end offset of each answer record. */
   readonly answerEnds: readonly number[];
-  /** Where times to live stand. */
+  /** The offset of each record's TTL. */
   readonly ttlOffsets: readonly number[];
-  /** For how long it holds; 0: only for who asked. */
+  /** How long the reply may be cached. 0 means not at all. */
   readonly ttlSeconds: number;
   readonly isTruncated: boolean;
 }
 
-/** A name that is denied without saying for how long. */
+/** The TTL of a negative response that has no SOA record. */
 const plainDenialSeconds = 5;
 /** CoreDNS's default limit, so that a new record is found soon. RFC 2308, 5 advises at most three hours. */
 const maxDenialSeconds = 1800;
 
-/** Undefined: it makes no sense. */
+/** Returns undefined if the response is malformed. */
 export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined {
   const nameEnd = skipName(bytes, headerBytes);
   if (nameEnd === undefined || uint16(bytes, 4) !== 1) return undefined;
@@ -91,7 +91,7 @@ export function mayLackEdns(reply: Uint8Array): boolean {
   return code === responseCode.FORMERR || code === responseCode.NOTIMP;
 }
 
-/** The same for whoever asks the same later, `ageSeconds` after it came. */
+/** Encodes an upstream reply for a client's query, reducing the TTLs by `ageSeconds`. */
 export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: number, mostBytes: number): Uint8Array {
   const opt = query.hasEdns ? optRecord(0, query.dnssecOk) : new Uint8Array();
   const isTooLong = reply.bytes.length + opt.length > mostBytes;
@@ -100,12 +100,12 @@ export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: n
   const bytes = new Uint8Array(length + opt.length);
   bytes.set(reply.bytes.subarray(0, length));
   bytes.set(opt, length);
-  // The client's own letters: some check that they come back as they were.
+  // Echo the question with the client's letter case, which some clients verify.
   bytes.set(query.bytes.subarray(headerBytes, query.questionEnd), headerBytes);
   bytes.set(query.bytes.subarray(0, 2));
   const isTruncated = reply.isTruncated || isTooLong;
   bytes[2] = 0x80 | (isTruncated ? 0x02 : 0) | (at(query.bytes, 2) & 0x01);
-  // Whether signatures were checked is for those who ask for them.
+  // Pass on the AD bit only to clients that set the DO bit.
   bytes[3] = 0x80 | (query.dnssecOk ? at(reply.bytes, 3) & 0x20 : 0) | (at(query.bytes, 3) & 0x10) | reply.code;
   bytes[6] = fitting.length >> 8;
   bytes[7] = fitting.length & 255;
@@ -118,7 +118,9 @@ export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: n
   return bytes;
 }
 
-/** For types whose data has names that may be compressed (RFC 3597, 4): the bytes before the names, and their number. */
+/**
+ * For types whose data has names that may be compressed (RFC 3597, 4): the bytes before the names, and their number.
+ */
 const nameLayouts: ReadonlyMap<number, readonly [offset: number, count: number]> = new Map([
   // NS, MD, MF, CNAME, MB, MG, MR, PTR, DNAME
   ...[2, 3, 4, 5, 7, 8, 9, 12, 39].map((type) => [type, [0, 1]] as const),
@@ -160,7 +162,7 @@ export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): R
   return { code, answers, authority: records, isForwarded: true };
 }
 
-/** What another server is asked for `query`: the question alone, with an identifier that nobody can guess. */
+/** Builds the upstream query, which has only the question and an optional OPT record. `id` must be unpredictable. */
 export function upstreamQuery({ bytes, questionEnd, dnssecOk }: Query, id: number, withEdns = true): Uint8Array {
   const opt = withEdns ? optRecord(0, dnssecOk) : new Uint8Array();
   const message = new Uint8Array(questionEnd + opt.length);
@@ -170,7 +172,7 @@ export function upstreamQuery({ bytes, questionEnd, dnssecOk }: Query, id: numbe
   return message;
 }
 
-/** Whether a message answers this query, and not one that somebody made up. */
+/** Whether a response matches the query's ID and question, which guards against spoofing. */
 export function isReplyTo(query: Uint8Array, reply: Uint8Array): boolean {
   const nameEnd = skipName(query, headerBytes) ?? query.length;
   if (reply.length < headerBytes || uint16(reply, 0) !== uint16(query, 0) || (at(reply, 2) & 0x80) === 0) return false;
