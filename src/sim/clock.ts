@@ -7,21 +7,20 @@ interface Entry {
   cancelled: boolean;
 }
 
-/** Where virtual wall clocks start: 2026-01-01T00:00:00Z. */
+/** The initial time of virtual wall clocks: 2026-01-01T00:00:00Z. */
 const defaultStartMs = Date.UTC(2026, 0, 1);
 
-// Taken once: while a simulation runs, the globals are stubs.
+// Saved here, because the globals are replaced by stubs during a simulation.
 const macrotask = setImmediate;
 
-/** Lets every promise that can go on do so. Simulated code needs microtasks only, so one macrotask turn is enough. */
+/** Runs all pending promise callbacks. Simulated code uses only microtasks, so one macrotask is enough. */
 export function drainMicrotasks(): Promise<void> {
   return new Promise((resolve) => macrotask(resolve));
 }
 
 /**
- * Virtual time. Nothing happens by itself: `advance`, `run` and `runUntil` fire timers in order of (time, order of scheduling), and
- * between two timers everything that waits on promises goes on as far as it can. What follows from one seed is
- * therefore always the same.
+ * Virtual time, which passes only in `advance`, `runUntil` and `complete`. Timers fire by due time, then in the order
+ * in which they were scheduled, and all microtasks run between two timers. A seed therefore always gives the same run.
  */
 export class VirtualClock implements Clock {
   #elapsedMs = 0;
@@ -54,12 +53,12 @@ export class VirtualClock implements Clock {
     };
   }
 
-  /** A fault: the wall clock jumps; timers and durations do not notice. */
+  /** A fault: the wall clock jumps. Timers and the monotonic clock are not affected. */
   jumpWallClock(byMs: number): void {
     this.#wallMs += byMs;
   }
 
-  /** The same time, with a wall clock of its own that is wrong by `skewMs`. */
+  /** A view of this clock whose wall time is off by `skewMs`. */
   skewed(skewMs: number): Clock {
     return {
       now: () => this.now() + skewMs,
@@ -68,14 +67,14 @@ export class VirtualClock implements Clock {
     };
   }
 
-  /** Runs everything that is due in the next `durationMs` milliseconds, and stands exactly there afterwards. */
+  /** Advances the time by exactly `durationMs`, firing the timers that become due. */
   async advance(durationMs: number): Promise<void> {
     await this.#run(this.#elapsedMs + durationMs, () => false);
   }
 
   /**
-   * Runs until `condition` holds; it is asked whenever all that could go on has gone on. Throws when it does not hold
-   * within `limitMs` milliseconds of virtual time, or when no timer is left that could make it true.
+   * Runs until `condition` holds, checking it after each timer. Throws if it does not hold within `limitMs` of virtual
+   * time, or if no timer is left.
    */
   async runUntil(condition: () => boolean, limitMs: number, what = "the condition"): Promise<void> {
     const startMs = this.#elapsedMs;
@@ -85,7 +84,10 @@ export class VirtualClock implements Clock {
     throw new Error(`Timed out waiting for ${what}: ${why} (since ${startMs} ms, now ${this.#elapsedMs} ms)`);
   }
 
-  /** Waits for a promise that needs virtual time to pass. Not inside Bun's `expect().rejects`, which stalls it where any socket is open. */
+  /**
+   * Advances the time until the promise settles. Do not use it inside Bun's `expect().rejects`, which stalls it if any
+   * socket is open.
+   */
   async complete<T>(promise: Promise<T>, limitMs: number, what = "a promise"): Promise<T> {
     let settled = false;
     const mark = () => {

@@ -54,7 +54,7 @@ function withKubeconfig({ hostDisk, config, token }: SimulatedNode): Disk {
   };
 }
 
-/** A host's effects. A command that uses one that is left out fails. */
+/** A host's effects. A command fails if it uses an effect that is omitted. */
 export type HostEffects = Pick<CliEnv, "clock" | "disk" | "random" | "pki" | "httpClient" | "environment"> &
   Partial<Omit<CliEnv, "terminal">>;
 

@@ -15,7 +15,7 @@ import type { AnyKind, Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import type { ObjectMeta } from "../kinds/meta/meta.ts";
 import { alreadyExists, badRequest, conflict, invalid, notFound, StatusError } from "../kinds/meta/status_error.ts";
 
-/** As if their definitions were installed. */
+/** These kinds are served as if their CRDs were installed. */
 const gatewayKinds: readonly AnyKind[] = [
   gatewayClassKind,
   gatewayKind,
@@ -29,7 +29,7 @@ const gatewayKinds: readonly AnyKind[] = [
   backendTlsPolicyKind,
 ].map((kind: AnyKind) => ({ ...kind, generation: true }));
 
-/** A stored object, its kind forgotten. */
+/** A stored object of any kind. */
 interface Stored {
   apiVersion: string;
   kind: string;
@@ -47,9 +47,9 @@ interface Change {
 }
 
 /**
- * A small API in memory, for tests of clients: create, get, list, update, status, merge patch, delete with finalizers and grace,
- * deletecollection, binding, watch. A status is checked as its kind says; there are no defaults, no other validation and no admission: those
- * are the real registry's.
+ * A small in-memory API for testing clients: create, get, list, update, status, merge patch, delete with finalizers and
+ * grace periods, deletecollection, binding and watch. It validates only statuses. Defaulting, other validation and
+ * admission need the real registry.
  */
 export class FakeApi implements Transport {
   readonly #clock: Clock;
@@ -62,9 +62,9 @@ export class FakeApi implements Transport {
   #watchEpoch = 0;
   /** Every call, as "verb plural[/subresource] key". */
   readonly calls: string[] = [];
-  /** Throws to make a call fail. */
+  /** Called before each call. Throw to make the call fail. */
   intercept: ((call: ApiCall) => void) | undefined;
-  /** Called after each change, when caches do not know it yet. */
+  /** Called after each change, before any informer cache has seen it. */
   afterCommit: (() => void) | undefined;
 
   constructor(clock: Clock, random: Random) {
@@ -72,13 +72,13 @@ export class FakeApi implements Transport {
     this.#random = random;
   }
 
-  /** A fault: running watches end. */
+  /** A fault: closes all watches. */
   dropWatches(): void {
     this.#watchEpoch++;
     this.#wake();
   }
 
-  /** A fault: the history is forgotten, so that a watch from an old version fails with 410. */
+  /** A fault: discards the history, so that a watch from an old version fails with 410. */
   compact(): void {
     this.#history = [];
     this.#oldest = this.#version;
@@ -93,7 +93,7 @@ export class FakeApi implements Transport {
       case "get": {
         const { scale } = kindOf(call.resource);
         const found = this.#find(call);
-        // Sound: what is stored has the form of what the API returns.
+        // The cast is safe, because stored objects have the shape that the API returns.
         return call.subresource === "scale" && scale ? scaleOf(scale, found as Parameters<typeof scaleOf>[1]) : found;
       }
       case "list":
@@ -124,7 +124,7 @@ export class FakeApi implements Transport {
     }
   }
 
-  /** Good for an hour, whatever was asked for. */
+  /** The token is valid for an hour, regardless of the request. */
   #token({ name, body }: ApiCall): unknown {
     const expirationTimestamp = rfc3339(this.#clock.now() + 3_600_000);
     return { ...(body as JsonObject), status: { token: `token-of-${name}`, expirationTimestamp } };
@@ -137,7 +137,7 @@ export class FakeApi implements Transport {
     while (!signal.aborted && epoch === this.#watchEpoch) {
       if (version < this.#oldest)
         throw new StatusError(410, "Expired", `too old resource version: ${version} (${this.#oldest})`);
-      // Versions follow each other without gaps.
+      // Versions are consecutive.
       const first = this.#history[0]?.version ?? 0;
       const due = this.#history.slice(Math.max(0, version - first + 1));
       for (const change of due) {
@@ -159,9 +159,9 @@ export class FakeApi implements Transport {
     }
   }
 
-  /** What is stored of a kind now, by key. */
+  /** The stored objects of a kind. */
   stored<T extends KubeObject>(kind: Kind<T>): Observed<T>[] {
-    // Sound: under a kind's resource stand only objects that were created as that kind.
+    // The cast is safe, because a kind's table holds only objects of that kind.
     return [...this.#table(kind).values()] as unknown as Observed<T>[];
   }
 
@@ -259,7 +259,7 @@ export class FakeApi implements Transport {
   }
 
   #delete(call: ApiCall, old: Stored, options: unknown): Stored {
-    // Sound: tests of the project's own client send DeleteOptions.
+    // The cast is safe, because Wherry's client sends DeleteOptions.
     const { gracePeriodSeconds, propagationPolicy, preconditions } = (options ?? {}) as {
       readonly gracePeriodSeconds?: number;
       readonly propagationPolicy?: string;
@@ -279,7 +279,7 @@ export class FakeApi implements Transport {
     if (propagationPolicy === "Orphan" && !finalizers.includes("orphan")) finalizers.push("orphan");
     if (old.kind === "Namespace" && !finalizers.includes("kubernetes")) finalizers.push("kubernetes");
     if (grace === 0 && finalizers.length === 0) return this.#remove(call.resource, old);
-    // It can only get shorter.
+    // A grace period can only be shortened.
     if (old.metadata.deletionTimestamp && grace >= Number(old.metadata.deletionGracePeriodSeconds ?? 0)) return old;
     const next: Stored = {
       ...old,
@@ -328,13 +328,13 @@ export class FakeApi implements Transport {
 
 type JsonObject = { [key: string]: unknown };
 
-/** A pod that a node runs leaves only when the kubelet has deleted it with grace 0; all else when its finalizers are gone. */
+/** Whether only finalizers can delay the removal. A scheduled pod also waits for a delete with a grace period of 0. */
 function isDone({ kind, spec, metadata }: Stored): boolean {
   return kind !== "Pod" || spec?.nodeName === undefined || metadata.deletionGracePeriodSeconds === 0;
 }
 
 function bodyOf(call: ApiCall): Stored {
-  // Sound: tests of the project's own client send objects.
+  // The cast is safe, because Wherry's client sends objects.
   return call.body as Stored;
 }
 

@@ -7,7 +7,7 @@ import type { Simulation } from "./simulation.ts";
 
 export const joinToken = { id: "abc123", secret: "0123456789abcdef" };
 
-/** A server that is ready, and the flags by which others join it. */
+/** Starts the first server, waits until it is ready, and returns the flags for joining it. */
 export async function firstServer(
   sim: Simulation,
   sharedNetwork: SharedNetwork,
@@ -30,7 +30,7 @@ export async function membersAt(node: SimulatedNode, { clock }: Simulation): Pro
   return ClusterMembers.parse(await (await clock.complete(node.http.fetch(6443, request), 5000)).json());
 }
 
-/** An agent of the cluster that `firstServer` began, not yet started. Its name is "a" and `number`. */
+/** Creates an agent for the cluster of `firstServer`, without starting it. Agent 1 is named "a1". */
 export async function agentOf(
   sim: Simulation,
   first: SimulatedNode,
@@ -48,7 +48,7 @@ export async function agentOf(
   });
 }
 
-/** Three servers that have joined, all ready, each with its vote: any one may be lost. */
+/** Starts three voting servers, and waits until the cluster tolerates the loss of one. */
 export async function fleet(sim: Simulation, options: SimulatedNodeOptions = {}): Promise<SimulatedNode[]> {
   const sharedNetwork = new SharedNetwork(sim);
   const { clock } = sim;

@@ -43,7 +43,7 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
     await clock.complete(node.server.ready, 60_000, "the node's readiness");
   };
   const get = () => now(client.get(deploymentKind, web));
-  /** Asks every 50 virtual milliseconds. */
+  /** Polls every 50 virtual milliseconds. */
   const until = async (what: string, condition: (web: Observed<Deployment>) => boolean, limitMs = 60_000) => {
     const endMs = clock.monotonicMs() + limitMs;
     while (!condition(await get())) {
@@ -66,7 +66,7 @@ const ready = (replicas: number) => (one: Observed<Deployment>) =>
   one.status.updatedReplicas === replicas &&
   one.status.availableReplicas === replicas;
 
-/** A Deployment of three comes up behind its Service. */
+/** Creates a Deployment with three replicas, and waits until its Service has three endpoints. */
 async function deployToReady(sim: Simulation) {
   const { node, client, clock, now, get } = await boot(sim);
   expect((await now(client.get(nodeKind, { name: "boat" }))).status?.conditions).toContainEqual(
@@ -140,7 +140,7 @@ test("the power is cut in the middle of a rollout: what was acknowledged is ther
 
     const acknowledged: string[] = [];
     await image("nginx:2");
-    // Into the rollout, with writes of our own that are under way when the light goes out.
+    // Advance into the rollout, with writes that are still in flight when the power is cut.
     let lost = 0;
     for (let index = 0; index < 20; index++) {
       const metadata = { namespace: "default", name: `before-the-cut-${index}` };
@@ -168,11 +168,11 @@ test("the power is cut in the middle of a rollout: what was acknowledged is ther
       expect((await now(client.get(configMapKind, { namespace: "default", name }))).metadata.name).toBe(name);
     await until("the end of the rollout", ready(4));
     const inUse = () => [...node.engine.containers.values()].filter(({ state }) => state === "running");
-    // An old pod may still be on its way out.
+    // An old pod may still be terminating.
     await until("the end of the old pods", () => inUse().every(({ config }) => config.image === "nginx:2"));
     const running = inUse();
     expect(running).toHaveLength(4);
-    // The new pods that were there before the cut are those containers, not others in their place.
+    // New pods that existed before the power cut still have their original containers.
     const kept = running.filter(({ id }) => spans.has(id));
     expect(kept.length).toBeGreaterThan(0);
     for (const { id, startedAtMs, config } of kept) {
@@ -244,8 +244,8 @@ test("a node with ten idle pods writes next to nothing in half an hour", () =>
     await clock.advance(120_000);
     const { bytesWritten, syncs } = node.disk;
     await clock.advance(30 * 60_000);
-    // 20,960 bytes in 16 syncs when this was written: the Node's report every five minutes, its Lease every ten; a third is
-    // metadata.managedFields.
+    // Measured: 20,960 bytes in 16 syncs. The Node's status is written every five minutes and its Lease every ten. A
+    // third of the bytes are metadata.managedFields.
     expect(node.disk.bytesWritten - bytesWritten).toBeLessThan(25_000);
     expect(node.disk.syncs - syncs).toBeLessThan(20);
   }));

@@ -45,22 +45,22 @@ import type { Simulation } from "./simulation.ts";
 
 export interface SimulatedNodeOptions {
   readonly name?: string;
-  /** Its neighbours; default: none. */
+  /** The network to attach to. By default the node gets its own. */
   readonly sharedNetwork?: SharedNetwork;
   /** Default: 192.0.2.7. */
   readonly address?: string;
   /** Flags of `wherry up`, besides the node's name and address. */
   readonly flags?: readonly string[];
-  /** Images that the engine has from the start. */
+  /** Images that are already on the node. */
   readonly images?: readonly string[];
-  /** Images that a pull finds. */
+  /** Images that can be pulled. */
   readonly registry?: readonly string[];
   readonly diskBytes?: number;
   /** Mounted at /mnt/backups (default: the share of its network). */
   readonly backups?: BackupShare;
 }
 
-/** The network that machines share: links between peers, and their APIs over HTTP. */
+/** The network that hosts share, for peer connections and for HTTP requests between them. */
 export class SharedNetwork {
   readonly network: SimulatedNetwork;
   readonly nodes: SimulatedNode[] = [];
@@ -72,7 +72,7 @@ export class SharedNetwork {
     this.network = new SimulatedNetwork({ clock, random: sim.random.fork(), note: (text) => trace.note(text) });
   }
 
-  /** Those that hear `node`, and are heard by it. */
+  /** The powered hosts that can exchange packets with `node` in both directions. */
   neighboursOf(node: SimulatedNode): SimulatedNode[] {
     const hears = (one: SimulatedNode, other: SimulatedNode) => this.network.carries(one.host, other.host);
     return this.nodes.filter(
@@ -86,8 +86,8 @@ export class SharedNetwork {
 }
 
 /**
- * The machine outlives the node's process: its disk, its engine with what runs there, the pods' network and files, the proxy.
- * `kill` ends the process between two microtasks; what it was doing stays undone for ever.
+ * A host and its node process. The disk, Docker and its containers, the pods' network and files, and the proxy outlive
+ * the process. `kill` stops the process between two microtasks, and its work in progress never resumes.
  */
 export class SimulatedNode {
   readonly name: string;
@@ -96,7 +96,7 @@ export class SimulatedNode {
   readonly engine: SimDocker;
   readonly guard: SimGuard;
   readonly network: SimPodNetwork;
-  /** Load balancers' addresses that it answers for. */
+  /** The load balancer addresses that this host holds. */
   readonly addresses = new SimAddresses(() => this.sharedNetwork.neighboursOf(this));
   isPowered = true;
   /** The simulated engine has no volumes. A test that needs them sets this before `start`. */
@@ -127,7 +127,7 @@ export class SimulatedNode {
   readonly address: string;
   readonly sharedNetwork: SharedNetwork;
   readonly host: SimulatedHost;
-  /** Over HTTP with the administrator's token, through every restart. Answers 503 while the node is down. */
+  /** An HTTP client with the administrator's token that survives restarts. Gets 503 while the node is down. */
   readonly client: Client;
   readonly transport: Transport;
   readonly #sim: Simulation;
@@ -139,7 +139,7 @@ export class SimulatedNode {
   #token: string | undefined;
   #lifetime: ProcessLifetime | undefined;
   #server: Server | undefined;
-  /** Why the process ended by itself. */
+  /** Set if the process exited with an error. */
   failure: Error | undefined;
 
   constructor(sim: Simulation, options: SimulatedNodeOptions = {}) {
@@ -200,7 +200,7 @@ export class SimulatedNode {
     sim.signal.addEventListener("abort", () => this.#lifetime?.end());
   }
 
-  /** The running server with its in-process client; it serves one life only. */
+  /** The running server and its in-process client. Valid only until the process exits. */
   get server(): Server {
     if (this.#server === undefined) throw new Error(`The node ${this.name} is not running`);
     return this.#server;
@@ -211,7 +211,7 @@ export class SimulatedNode {
     return this.#token;
   }
 
-  /** The process is there, serving or not yet. */
+  /** Whether the process exists, even if it is not serving yet. */
   get isRunning(): boolean {
     return this.#lifetime !== undefined;
   }
@@ -220,7 +220,7 @@ export class SimulatedNode {
     return this.#server !== undefined;
   }
 
-  /** Starts the process; resolves when its API answers. Rejects as startServer does, and when it is killed meanwhile. */
+  /** Starts the process and resolves when its API is serving. Rejects if startup fails or the process is killed. */
   async start(): Promise<void> {
     if (this.#lifetime !== undefined) throw new Error(`The node ${this.name} is already running`);
     if (this.disk.isDown) this.disk.restore();
@@ -313,7 +313,7 @@ export class SimulatedNode {
     this.kill();
   }
 
-  /** SIGKILL: the process is gone, what it handed to the kernel is not. */
+  /** SIGKILL. Data that the process passed to the kernel is kept. */
   kill(): void {
     this.#sim.trace.note(`node ${this.name} is killed`);
     this.#lifetime?.end();
@@ -329,8 +329,8 @@ export class SimulatedNode {
   }
 
   /**
-   * The process and what the disk had not synced are gone. The engine runs on, which no real power cut leaves: the harder case
-   * for a node that must adopt what it finds. `engine.restart()` ends the containers too.
+   * Kills the process and loses unsynced data. Unlike in a real power cut, containers keep running, because adopting
+   * them is the harder case for the node. Call `engine.restart()` to stop them too.
    */
   cutPower(): void {
     this.isPowered = false;
@@ -341,7 +341,7 @@ export class SimulatedNode {
     this.kill();
   }
 
-  /** SIGTERM: a clean end. */
+  /** SIGTERM: a graceful shutdown. */
   async stop(): Promise<void> {
     const lifetime = this.#lifetime;
     await this.server.stop();
@@ -363,7 +363,7 @@ export class SimulatedNode {
     return false;
   }
 
-  /** Ids of the containers that run, sorted. */
+  /** The IDs of the running containers, sorted. */
   running(): string[] {
     return [...this.engine.containers.values()]
       .filter(({ state }) => state === "running")
@@ -371,7 +371,7 @@ export class SimulatedNode {
       .sort();
   }
 
-  /** Another machine's API, or a pod that is probed. */
+  /** Sends a request to another host's API, or a probe to a pod. */
   async #fetch(url: string, { tls: _tls, ...init }: Parameters<HttpClient["fetch"]>[1] = {}): Promise<Response> {
     await sleep(this.#sim.clock, 1);
     const { hostname, port } = new URL(url);
@@ -404,7 +404,7 @@ export class SimulatedNode {
   #transport(): Transport {
     const http = this.http.client();
     const make = () => {
-      // It listens before the first start has told the token.
+      // On the first start, the token is not known until startup has finished.
       if (this.#token === undefined) throw new StatusError(503, "ServiceUnavailable", "Connection refused: not yet");
       return httpTransport({
         http,

@@ -2,15 +2,14 @@ import type { Clock, Timer } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
 
 /**
- * One life of a simulated process. What the process is given passes through here; when it dies, nothing comes back to it any
- * more: calls under way and later ones never settle, timers do not fire, streams stay silent, nothing is logged. So code that
- * was killed in the middle of anything stays there for ever, as it does on a real machine. What the other side (a disk, an
- * engine) had already been asked to do, it does.
+ * One run of a simulated process. All its effects are wrapped by this class. After `end`, pending and new calls never
+ * settle, timers do not fire, streams yield nothing and nothing is logged, so killed code never resumes. Operations
+ * that a disk or the container runtime had already accepted still complete.
  */
 export class ProcessLifetime {
   #isOver = false;
   #markEnded: () => void = () => undefined;
-  /** Resolves with its end. */
+  /** Resolves when the process ends. */
   readonly ended = new Promise<void>((resolve) => {
     this.#markEnded = resolve;
   });
@@ -48,7 +47,7 @@ export class ProcessLifetime {
     };
   }
 
-  /** The same object, whose methods, and what they return, serve this life only. */
+  /** Wraps an effect so that its methods, and the objects that they return, stop working when the process ends. */
   bind<T extends object>(effect: T): T {
     return new Proxy(effect, {
       get: (target, key) => {
@@ -97,7 +96,7 @@ export class ProcessLifetime {
   }
 }
 
-/** What a dead process gets: as a promise or as a stream, it never answers. */
+/** The result of a dead process's call: a promise that never settles, and a stream that never yields. */
 function silence(): Promise<never> & AsyncIterable<never> {
   const never = new Promise<never>(() => undefined);
   return Object.assign(never, {

@@ -1,6 +1,6 @@
 import type { Random } from "../env/random.ts";
 
-/** xoshiro128** by Blackman and Vigna, its state filled by splitmix32 from the seed. The same seed gives the same numbers. */
+/** xoshiro128** by Blackman and Vigna, seeded with splitmix32. The same seed gives the same numbers. */
 export class SeededRandom implements Random {
   #a: number;
   #b: number;
@@ -65,7 +65,7 @@ export class SeededRandom implements Random {
     return items[this.below(items.length)] ?? items[0];
   }
 
-  /** A stream of its own, so that one part's use of randomness does not shift another's. */
+  /** An independent stream, so that one component's draws do not affect another's. */
   fork(): SeededRandom {
     return new SeededRandom(this.uint32());
   }

@@ -11,7 +11,7 @@ export interface Simulation {
   readonly random: SeededRandom;
   readonly log: Log;
   readonly trace: Trace;
-  /** Aborted when the scenario ends; hand it to what runs for as long as the simulation. */
+  /** Aborted when the scenario ends. Pass it to background tasks. */
   readonly signal: AbortSignal;
 }
 
@@ -22,7 +22,7 @@ export interface SimulationResult<T> {
   readonly lines: readonly string[];
 }
 
-/** Names the seed and the last lines of the trace; has all of them. */
+/** The message has the seed and the last lines of the trace. `lines` has the full trace. */
 export class SimulationFailure extends Error {
   readonly lines: readonly string[];
 
@@ -39,8 +39,8 @@ type ScryptCallback = (error: null, key: Buffer) => void;
 let active = false;
 
 /**
- * Runs `scenario` in virtual time with everything random drawn from `seed`. Meanwhile the globals that are effects throw, so
- * that one that was not injected is found. A failure names the seed and the last lines of the trace.
+ * Runs `scenario` in virtual time, with all randomness derived from `seed`. Global effects throw during the run, which
+ * exposes any that were not injected. A failure reports the seed and the last lines of the trace.
  */
 export async function simulate<T>(
   seed: number,
@@ -68,14 +68,14 @@ export async function simulate<T>(
     throw new SimulationFailure(seed, clock.monotonicMs(), trace.lines, error);
   } finally {
     end.abort();
-    // What waits on the signal ends here, still under the stubs.
+    // Let tasks that wait on the signal finish while the globals are still stubs.
     await clock.advance(0);
     restore();
     active = false;
   }
 }
 
-/** Replaces the effects among the globals by functions that throw; the returned function puts them back. */
+/** Replaces global effects with functions that throw. Returns a function that restores them. */
 function forbidEffects(): () => void {
   const undo: (() => void)[] = [];
   const replace = (holder: object, key: string, value: unknown) => {
@@ -121,7 +121,7 @@ function forbidEffects(): () => void {
   );
   replace(crypto, "subtle", subtle);
   simulateAge(replace);
-  // Virtual time would run on while another thread computes the real one.
+  // Virtual time would advance while another thread computed the real scrypt.
   replace(nodeCrypto, "scrypt", (input: string, salt: string, bytes: number, _: object, done: ScryptCallback) =>
     done(null, nodeCrypto.createHash("sha512").update(salt).update(input).digest().subarray(0, bytes)),
   );

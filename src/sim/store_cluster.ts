@@ -20,19 +20,22 @@ import type { SeededRandom } from "./random.ts";
 
 export type RunningStore = ClusterStore & { readonly ready: Promise<void> };
 
-/** A process's clock, which may run fast or slow; nothing is done by it while the process is stopped (SIGSTOP) or its machine sleeps. */
+/**
+ * A process's clock, which may run fast or slow. Its timers do not fire while the process is stopped (SIGSTOP) or its
+ * host is suspended.
+ */
 export class ProcessClock implements Clock {
   readonly #clock: Clock;
   #rate = 1;
-  /** Up to the last change of the rate. */
+  /** The time counted before the last change of rate. */
   #beforeMs = 0;
   #sinceMs = 0;
-  /** By how much the wall clock was set. */
+  /** The total of all wall clock jumps. */
   #setMs = 0;
   isStopped = false;
-  /** Since when the machine sleeps: its monotonic clock stands still, its wall clock goes on. */
+  /** When the host was suspended. During a suspend the monotonic clock stops, but the wall clock does not. */
   #asleepMs: number | undefined;
-  /** What the monotonic clock has slept over. */
+  /** The total suspended time, which the monotonic clock does not count. */
   #sleptMs = 0;
   readonly #held: (() => void)[] = [];
 
@@ -40,7 +43,7 @@ export class ProcessClock implements Clock {
     this.#clock = clock;
   }
 
-  /** Its seconds in a true one. */
+  /** The clock's speed relative to true time. */
   get rate(): number {
     return this.#rate;
   }
@@ -51,7 +54,7 @@ export class ProcessClock implements Clock {
     this.#rate = rate;
   }
 
-  /** As the machine's oscillator counts. */
+  /** The time counted by the host's hardware clock, including suspends. */
   #runMs(): number {
     return this.#beforeMs + (this.#clock.monotonicMs() - this.#sinceMs) * this.#rate;
   }
@@ -60,7 +63,7 @@ export class ProcessClock implements Clock {
     return this.#clock.now() - this.#clock.monotonicMs() + this.#runMs() + this.#setMs;
   }
 
-  /** Somebody sets the wall clock, forward or back; durations and timers do not notice. */
+  /** Sets the wall clock forward or back. Timers and the monotonic clock are not affected. */
   jump(byMs: number): void {
     this.#setMs += byMs;
   }
@@ -69,7 +72,7 @@ export class ProcessClock implements Clock {
     return (this.#asleepMs ?? this.#runMs()) - this.#sleptMs;
   }
 
-  /** The machine is suspended until `goOn`. */
+  /** Suspends the host until `goOn`. */
   sleep(): void {
     this.#asleepMs ??= this.#runMs();
     this.isStopped = true;
@@ -91,7 +94,7 @@ export class ProcessClock implements Clock {
     };
   }
 
-  /** What was due meanwhile is done at once. */
+  /** Resumes the clock, and fires the timers that became due in the meantime. */
   goOn(): void {
     this.isStopped = false;
     if (this.#asleepMs !== undefined) this.#sleptMs += this.#runMs() - this.#asleepMs;
@@ -100,7 +103,7 @@ export class ProcessClock implements Clock {
   }
 }
 
-/** What a machine's process is given; all of it serves one life. */
+/** The effects of a member's process. They stop working when that process ends. */
 interface Effects {
   readonly disk: Disk;
   readonly clock: Clock;
@@ -109,19 +112,19 @@ interface Effects {
   readonly onFailure: (error: Error) => void;
 }
 
-/** A machine with a disk and a place in the network, and at most one process, that of a member. */
+/** A host with a disk and a network address that runs at most one member process. */
 export abstract class MemberMachine<Process extends { close(): Promise<void> }> {
   readonly name: string;
   readonly disk: SimulatedDisk;
   readonly host: SimulatedHost;
   readonly identity: PeerIdentity;
   readonly clock: ProcessClock;
-  /** What stands between the process and the network: a test's own mischief. */
+  /** Lets a test intercept the traffic between the process and the network. */
   wrapLink: (link: PeerLink) => PeerLink = (link) => link;
   protected readonly cluster: StoreCluster;
   #lifetime: ProcessLifetime | undefined;
   #process: Process | undefined;
-  /** Why the process stopped by itself, or did not start. */
+  /** Set if the process exited with an error or failed to start. */
   failure: Error | undefined;
 
   constructor(cluster: StoreCluster, name: string, address: string, identity: PeerIdentity) {
@@ -139,12 +142,12 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
     return this.#process;
   }
 
-  /** The process speaks with the others, if it can. */
+  /** Whether the process has finished starting. It may still be partitioned. */
   get isUp(): boolean {
     return this.#process !== undefined;
   }
 
-  /** The process is there, starting or running. */
+  /** Whether the process exists, even if it is still starting. */
   get isRunning(): boolean {
     return this.#lifetime !== undefined;
   }
@@ -155,7 +158,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
 
   protected abstract run(effects: Effects, slot: MemberSlot | undefined): Promise<Process>;
 
-  /** Starts the process; resolves when it speaks with the others. Never, when it is killed meanwhile. */
+  /** Starts the process, and resolves when its peer link is open. Never settles if the process is killed first. */
   async start(slot?: MemberSlot): Promise<Process> {
     if (this.disk.isDown) this.disk.restore();
     const lifetime = new ProcessLifetime();
@@ -213,13 +216,13 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
     this.clock.goOn();
   }
 
-  /** SIGSTOP and SIGCONT. */
+  /** SIGSTOP. `goOn` sends SIGCONT. */
   pause(): void {
     this.clock.isStopped = true;
     this.cluster.network.pause(this.name);
   }
 
-  /** As when a laptop is closed. */
+  /** Suspends the host, as when a laptop is closed. */
   suspend(): void {
     this.clock.sleep();
     this.cluster.network.pause(this.name);
@@ -244,7 +247,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
 
 /** A member with data. */
 export class StoreMachine extends MemberMachine<RunningStore> {
-  /** What its program has otherwise than the others', from its next start on. */
+  /** Options that apply only to this member, from its next start. */
   own: Partial<EmbeddedStoreOptions> = {};
 
   get store(): RunningStore {
@@ -281,7 +284,7 @@ export interface StoreClusterOptions {
   readonly log: Log;
   readonly note?: (text: string) => void;
   readonly store?: Partial<EmbeddedStoreOptions>;
-  /** Where a witness without a machine lies; a simulated place unless told. */
+  /** The storage of a witness that has no process. Defaults to simulated registers. */
   readonly witness?: WitnessRegisters | undefined;
 }
 
@@ -290,10 +293,10 @@ export class StoreCluster {
   readonly random: SeededRandom;
   readonly log: Log;
   readonly network: SimulatedNetwork;
-  /** Those with data. */
+  /** The members that store data. */
   readonly machines: StoreMachine[] = [];
   witness: WitnessMachine | undefined;
-  /** For a witness without a machine. */
+  /** Simulated storage for a witness that has no process. */
   readonly registers: SimulatedWitnessRegisters;
   readonly witnessRegisters: WitnessRegisters;
   #hasRegister = false;
@@ -312,7 +315,7 @@ export class StoreCluster {
     this.#pki = new SimulatedPki(clock);
   }
 
-  /** `count` members that all vote, the first one having founded the cluster. */
+  /** Creates a cluster of `count` voting members. The first bootstraps it, and the others join. */
   async found(count: number, prepare: (machine: StoreMachine) => void = () => undefined): Promise<this> {
     const first = await this.machine();
     prepare(first);
@@ -350,7 +353,7 @@ export class StoreCluster {
     return machine;
   }
 
-  /** On the place that all reach. */
+  /** Adds a witness that is stored in the shared registers. */
   async addRegister(): Promise<void> {
     const [first] = this.machines;
     if (first === undefined) throw new Error("There are no members");
@@ -358,14 +361,14 @@ export class StoreCluster {
     this.#hasRegister = true;
   }
 
-  /** As `wherry up --server` does it: who has no store asks for a place first, each time until it has one. */
+  /** Like `wherry up --server`: a member without a store first requests a member slot, on every start. */
   async startAgain(machine: StoreMachine | WitnessMachine): Promise<void> {
     if (machine.disk.isDown) machine.disk.restore();
     const mustJoin = machine instanceof StoreMachine && !(await containsStore(machine.disk, "/store"));
     await machine.start(mustJoin ? await this.#requestSlot(machine, "learner") : undefined);
   }
 
-  /** As learner, then with a vote. */
+  /** Joins as a learner, and is then promoted to a voter. */
   async join(machine: StoreMachine): Promise<void> {
     const slot = await this.#createSlot(machine, "learner");
     await this.wait(machine.start(slot));

@@ -3,7 +3,7 @@ import { bytesToHex, utf8ToBytes } from "@noble/hashes/utils.js";
 import type { Clock } from "../env/clock.ts";
 import type { Log, LogFields, LogLevel } from "../env/log.ts";
 
-/** What happened in a simulation, line by line with virtual times, and a hash that two runs of a seed must share. */
+/** A simulation's events with their virtual times, and a hash that must be equal for two runs of a seed. */
 export class Trace {
   readonly #clock: Clock;
   readonly #hash = sha256.create();

@@ -1,6 +1,6 @@
 /**
- * Replacements for the age library and gzip, which need real randomness, other threads and a second of CPU time for each
- * passphrase. The content stays readable. A wrong key and a damaged file are still detected.
+ * Replacements for the age library and gzip, which need real randomness, other threads and a second of CPU time for
+ * each passphrase. The content stays readable. A wrong key and a damaged file are still detected.
  *
  * The recipient "age1NAME" belongs to the identity "AGE-SECRET-KEY-NAME".
  */

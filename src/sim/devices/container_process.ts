@@ -5,7 +5,7 @@ import type { LogChunk } from "../../node/container/runtime.ts";
 const encoder = new TextEncoder();
 
 export class SimProcess {
-  /** The exit code; 137 when it was killed, 143 when SIGTERM ended it, 0 if it is polite. */
+  /** Resolves to the exit code: 137 after SIGKILL, and 143 after SIGTERM (0 after the instruction `polite`). */
   readonly ended: Promise<number>;
   readonly #clock: Clock;
   readonly #onOutput: (chunk: LogChunk) => void;
@@ -34,7 +34,7 @@ export class SimProcess {
     void this.#run(words[0] === "sim" ? words.slice(1) : []);
   }
 
-  /** How many pieces it wrote so far. */
+  /** The number of output chunks so far. */
   get written(): number {
     return this.#output.length;
   }
@@ -105,7 +105,9 @@ export class SimProcess {
     });
   }
 
-  /** What it wrote from piece number `from` on; with `follow` until it ends or `signal` is aborted. */
+  /**
+   * Yields the output from chunk `from` on. With `follow`, continues until the process exits or `signal` is aborted.
+   */
   async *read(from: number, follow: boolean, signal: AbortSignal): AsyncGenerator<LogChunk> {
     let at = from;
     while (!signal.aborted) {

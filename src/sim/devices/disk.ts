@@ -2,14 +2,14 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import { type Disk, DiskError, type DiskFile } from "../../env/disk.ts";
 import type { Random } from "../../env/random.ts";
 
-/** What a device writes whole or not at all. */
+/** The unit that a device writes atomically. */
 const sectorBytes = 512;
 
 type Pending =
   | { readonly type: "write"; readonly offset: number; readonly bytes: Uint8Array }
   | { readonly type: "size"; readonly length: number };
 
-/** A file's bytes as readers see them, as they would be after a power cut, and what lies between the two. */
+/** A file's contents as readers see them, its durable contents, and the unsynced changes between the two. */
 interface Content {
   visible: Uint8Array;
   durable: Uint8Array;
@@ -20,15 +20,15 @@ interface Content {
 interface NameChange {
   readonly directory: string;
   readonly changes: readonly (readonly [path: string, content: Content | undefined])[];
-  /** A folder that was renamed: those that went and came with it. */
+  /** For a directory rename, the directory paths that it removed and added. */
   readonly folders?: { readonly gone: readonly string[]; readonly come: readonly string[] };
 }
 
 export interface SimulatedDiskOptions {
   readonly random: Random;
-  /** The sum of all files' sizes that fits; default: no limit. */
+  /** The limit on the total size of all files. Unlimited by default. */
   readonly capacityBytes?: number;
-  /** Needed where syncs shall take time. */
+  /** Required if `syncMs` is set. */
   readonly clock?: Clock;
 }
 
@@ -41,7 +41,7 @@ function apply(bytes: Uint8Array, change: Pending): Uint8Array {
   return result;
 }
 
-/** A file that grows has zeroes in reserve behind its end, so that it is not copied with each write. */
+/** A growing file gets spare zeroed capacity, so that it is not copied on every write. */
 function resized(bytes: Uint8Array, length: number): Uint8Array {
   if (length <= bytes.length) return length === bytes.length ? bytes : bytes.slice(0, length);
   if (length <= bytes.buffer.byteLength) return new Uint8Array(bytes.buffer, 0, length);
@@ -50,7 +50,7 @@ function resized(bytes: Uint8Array, length: number): Uint8Array {
   return result;
 }
 
-/** What a device does whole or not at all of a change. */
+/** Splits a change into the parts that a device applies atomically. */
 function partsOf(change: Pending): Pending[] {
   if (change.type === "size") return [change];
   const parts: Pending[] = [];
@@ -64,9 +64,9 @@ function partsOf(change: Pending): Pending[] {
 }
 
 /**
- * A disk in memory that behaves as badly as a real one may. What was written and not synced is lost, kept, or torn at
- * sectors of 512 bytes when the power is cut; names that were created, renamed or removed without a sync of their folder
- * come and go at random. Folders themselves are durable at once. Everything random comes from the injected source.
+ * An in-memory disk with the worst behaviour that a real one may have. On a power cut, unsynced writes are lost, kept
+ * or torn at 512-byte sectors. A create, rename or remove survives at random unless its directory was synced. New
+ * directories are durable at once. All randomness comes from the injected source.
  */
 export class SimulatedDisk implements Disk {
   readonly #random: Random;
@@ -74,24 +74,24 @@ export class SimulatedDisk implements Disk {
   readonly #durableNames = new Map<string, Content>();
   readonly #directories = new Set<string>(["/"]);
   #nameChanges: NameChange[] = [];
-  /** Grows with each power cut: handles of an earlier life are dead. */
+  /** Incremented by each power cut or kill, which invalidates all open files. */
   #incarnation = 0;
   #down = false;
   #syncFailures = 0;
   capacityBytes: number;
-  /** Calls so far that change something; a power cut can be asked for at any of them. */
+  /** The number of mutating calls so far. A power cut can be injected at any of them. */
   operations = 0;
-  /** Called before each such operation, when all before it are done. */
+  /** Called before each mutating call, after all earlier ones have completed. */
   beforeOperation: (() => void) | undefined;
-  /** The power is cut while the operation of this number is under way. */
+  /** Cuts the power during the operation with this number. */
   cutPowerAt: number | undefined;
-  /** It went at `cutPowerAt`: with the disk's goes the whole machine's. */
+  /** Called when `cutPowerAt` triggers, so that the whole host loses power too. */
   onPowerCut: (() => void) | undefined;
-  /** Mutation of the test suite itself: every sync answers success and does nothing. */
+  /** An injected bug for testing the checkers: every sync reports success and does nothing. */
   syncsAreLies = false;
   bytesWritten = 0;
   syncs = 0;
-  /** How long a sync of a file takes, at least and at most; 0: no time. */
+  /** The range of a file sync's duration. 0 means that syncs are instant. */
   syncMs: readonly [from: number, to: number] = [0, 0];
   readonly #clock: Clock | undefined;
 
@@ -101,7 +101,7 @@ export class SimulatedDisk implements Disk {
     this.capacityBytes = options.capacityBytes ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Nothing is on it any more, as on a machine that is set up anew. Nobody may be using it. */
+  /** Wipes the disk, as when a host is reinstalled. The disk must not be in use. */
   erase(): void {
     this.#names.clear();
     this.#durableNames.clear();
@@ -110,7 +110,7 @@ export class SimulatedDisk implements Disk {
     this.#nameChanges = [];
   }
 
-  /** It is what another one was, as when a machine's snapshot or an old copy is put back. Nobody may be using it. */
+  /** Replaces the contents with those of `image`, as when a VM snapshot is restored. The disk must not be in use. */
   goBackTo(image: SimulatedDisk): void {
     this.erase();
     for (const directory of image.#directories) this.#directories.add(directory);
@@ -121,12 +121,12 @@ export class SimulatedDisk implements Disk {
     }
   }
 
-  /** The next `count` syncs of a file fail with EIO, and what they should have written may be lost. */
+  /** The next `count` file syncs fail with EIO, and their data may be lost. */
   failSyncs(count = 1): void {
     this.#syncFailures = count;
   }
 
-  /** Bit rot: one bit, both in what readers see and on the medium. */
+  /** Bit rot: flips one bit in both the visible and the durable contents. */
   flipBit(path: string, offset: number, bit: number): void {
     const content = this.#content("flip", path);
     for (const bytes of new Set([content.visible, content.durable])) {
@@ -135,7 +135,7 @@ export class SimulatedDisk implements Disk {
     }
   }
 
-  /** The same files on another disk, everything durable. */
+  /** Copies the files to a new disk, on which they are all durable. */
   copy(random: Random): SimulatedDisk {
     const other = new SimulatedDisk({ random, capacityBytes: this.capacityBytes });
     other.goBackTo(this);
@@ -143,8 +143,8 @@ export class SimulatedDisk implements Disk {
   }
 
   /**
-   * How many things a power cut at this moment would decide: each change of a name that no sync of its folder covers, each sector
-   * and each change of size that no sync of its file covers.
+   * The number of unsynced items that a power cut could keep or lose now: directory entry changes, sectors and size
+   * changes.
    */
   get undecided(): number {
     let count = this.#nameChanges.length;
@@ -152,7 +152,10 @@ export class SimulatedDisk implements Disk {
     return count;
   }
 
-  /** The disk that a power cut at this moment leaves if just those things survive, numbered from 0. This one goes on. */
+  /**
+   * Returns the disk that a power cut would leave now if only the selected unsynced items survived. Items are numbered
+   * from 0. This disk is not changed.
+   */
   imageAfterPowerCut(survives: (thing: number) => boolean, random: Random): SimulatedDisk {
     const image = new SimulatedDisk({ random, capacityBytes: this.capacityBytes });
     for (const directory of this.#directories) image.#directories.add(directory);
@@ -185,7 +188,7 @@ export class SimulatedDisk implements Disk {
     return image;
   }
 
-  /** Every file that a name leads to, now or after a power cut. */
+  /** Every file that has a name now, or could have one after a power cut. */
   #contents(): Set<Content> {
     const contents = new Set([...this.#names.values(), ...this.#durableNames.values()]);
     for (const { changes } of this.#nameChanges)
@@ -215,7 +218,7 @@ export class SimulatedDisk implements Disk {
     this.#incarnation++;
   }
 
-  /** Power is back: decides what of the unsynced survived. */
+  /** Restores the power, and decides which unsynced changes survived. */
   restore(): void {
     if (!this.#down) this.cutPower();
     for (const { changes, folders } of this.#nameChanges) {
@@ -237,14 +240,14 @@ export class SimulatedDisk implements Disk {
     this.#down = false;
   }
 
-  /** A process that is killed loses nothing that it handed to the kernel; only its open files are gone. */
+  /** A killed process loses only its open files. Data that it passed to the kernel is kept. */
   killProcess(): void {
     this.#incarnation++;
   }
 
   #settle(content: Content): void {
     let bytes = content.durable;
-    // Whole writes lost, whole writes kept, or each sector for itself.
+    // Chooses whether the file's writes are all lost, all kept, or decided per sector.
     const mood = this.#random.fraction();
     for (const change of content.pending) {
       if (mood < 0.25) continue;
@@ -263,7 +266,7 @@ export class SimulatedDisk implements Disk {
     if (this.#down) throw new DiskError(action, path, "EIO", new Error("the power is cut"));
   }
 
-  /** Counts an operation that changes something; true: the power goes while it is under way. */
+  /** Counts a mutating operation. Returns true if the power is cut during it. */
   #change(action: string, path: string): boolean {
     this.#check(action, path);
     this.beforeOperation?.();
@@ -329,7 +332,7 @@ export class SimulatedDisk implements Disk {
       },
       write: async (offset, bytes) => {
         const cut = change("write");
-        // What the file has already can always be overwritten.
+        // Existing bytes can be overwritten even on a full disk.
         const growth = this.#freeBytes();
         const room = content.visible.length - offset + growth;
         const fits = bytes.subarray(0, Math.max(0, Math.min(bytes.length, room))).slice();
@@ -343,7 +346,7 @@ export class SimulatedDisk implements Disk {
         this.syncs++;
         if (syncFailed) throw new DiskError("sync", path, "EIO", new Error("an earlier sync has failed"));
         if (cut) this.#interrupted("sync", path);
-        // What is written from here on is not this sync's.
+        // This sync does not cover later writes.
         const covered = new Set(content.pending);
         const [from, to] = this.syncMs;
         if (this.#clock !== undefined && to > 0) {
@@ -353,7 +356,7 @@ export class SimulatedDisk implements Disk {
         if (this.#syncFailures > 0) {
           this.#syncFailures--;
           syncFailed = true;
-          // As Linux does: the pages are clean now, whether they reached the medium or not.
+          // As on Linux, the pages may be marked clean although they were not written.
           if (this.#random.fraction() < 0.5) content.pending = [];
           throw new DiskError("sync", path, "EIO");
         }
@@ -440,7 +443,7 @@ export class SimulatedDisk implements Disk {
     if (cut) this.#interrupted("rename", from);
   }
 
-  /** As rename(2): onto nothing, or onto an empty folder. */
+  /** As in rename(2), the target must be missing or an empty directory. */
   #renameDirectory(from: string, to: string): void {
     const inside = (path: string, folder: string) => path === folder || path.startsWith(`${folder}/`);
     const taken = [...this.#names.keys(), ...this.#directories].some((path) => path.startsWith(`${to}/`));

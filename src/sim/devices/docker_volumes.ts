@@ -8,7 +8,7 @@ export const volumeDirectory = (volume: string) => `/var/lib/docker/volumes/${vo
 export class SimDockerVolumes implements DockerVolumes {
   /** The volumes that were created by name. */
   readonly names = new Set<string>();
-  /** The anonymous volumes that were to outlive their containers. */
+  /** The anonymous volumes that were kept when their containers were removed. */
   readonly spared: string[] = [];
   readonly #engine: SimDocker;
   readonly #files: SimPodFiles;

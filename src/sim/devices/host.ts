@@ -19,10 +19,10 @@ const isBelow = (path: string, folder: string) => path[folder.length] === "/" &&
 export class SimPodFiles implements PodFiles {
   readonly files = new Map<string, { readonly content: Uint8Array; readonly mode: number }>();
   readonly directories = new Map<string, number>([["/", 0o755]]);
-  /** What others have mounted, by where. */
+  /** The source of each mount, by mount point. */
   readonly mounts = new Map<string, string>();
   readonly inMemory = new Set<string>();
-  /** To whom volumes were given. */
+  /** The fsGroup applied to each path. */
   readonly groups = new Map<string, number>();
 
   #makeParents(path: string): void {
@@ -50,7 +50,7 @@ export class SimPodFiles implements PodFiles {
     this.inMemory.add(path);
   }
 
-  /** As a file that says where it leads. */
+  /** A link is stored as a file that contains its target. */
   async link(path: string, target: string): Promise<void> {
     await this.writeFile(path, new TextEncoder().encode(target), 0o777);
   }
@@ -122,7 +122,7 @@ export class SimPodFiles implements PodFiles {
 
   async shareMounts(): Promise<void> {}
 
-  /** Mounts whose later ones no container sees. */
+  /** Mounts with private propagation: containers do not see later mounts below them. */
   readonly privateMounts = new Set<string>();
 
   async canFollowMounts(path: string): Promise<boolean> {
@@ -153,11 +153,11 @@ export class SimPodFiles implements PodFiles {
   }
 }
 
-/** A machine that is shut down when a test says so. */
+/** A shutdown inhibitor whose host shuts down when the test calls `shutDown`. */
 export class SimPower implements ShutdownInhibitor {
-  /** Whether somebody waits to hear of the end. */
+  /** Whether the node is waiting for a shutdown. */
   isFollowed = false;
-  /** Whether nothing delays it any more. */
+  /** Whether the node has released its inhibitor lock. */
   isReleased = false;
   maxDelaySeconds = Number.POSITIVE_INFINITY;
   shutDown: () => void = () => {};
@@ -174,10 +174,10 @@ export class SimPower implements ShutdownInhibitor {
   }
 }
 
-/** Connects to "address:port" where `open` or the machine says so; what is written comes back. */
+/** Connects to an "address:port" that is in `open` or that `accepts` allows. Connections echo their input. */
 export class SimDialer implements Dialer {
   readonly open = new Set<string>();
-  /** What gRPC servers answer, by "address:port/SERVICE/METHOD". */
+  /** The responses of gRPC servers, by "address:port/SERVICE/METHOD". */
   readonly grpc = new Map<string, GrpcResponse>();
   readonly #accepts: (address: string, port: number) => boolean;
 

@@ -14,7 +14,7 @@ import {
 /** HTTP without a network: requests are function calls. Hono settles on microtasks alone, so virtual time suffices. */
 export class SimulatedHttp implements HttpServer {
   readonly #handlers = new Map<number, HttpHandler>();
-  /** What cuts each connection that is under way. */
+  /** A function that resets each open connection. */
   readonly #connections = new Set<(error: Error) => void>();
   #nextPort = 40_000;
 
@@ -31,13 +31,15 @@ export class SimulatedHttp implements HttpServer {
     };
   }
 
-  /** The serving process is gone: its ports are free, its connections are cut. */
+  /** Simulates the server's exit: frees its ports and resets its connections. */
   cut(): void {
     this.#handlers.clear();
     for (const cut of [...this.#connections]) cut(new Error("connection reset by peer"));
   }
 
-  /** What a client on the wire would get. Rejects when nobody listens, and when the server goes before it has answered. */
+  /**
+   * Returns what a network client would get. Rejects if the port is closed, or if the server exits before it responds.
+   */
   async fetch(port: number, request: Request, peer: Peer = { address: "127.0.0.1" }): Promise<Response> {
     const handler = this.#handlers.get(port);
     if (handler === undefined) throw new Error(`Connection refused: no server listens on port ${port}`);
@@ -90,7 +92,7 @@ export class SimulatedHttp implements HttpServer {
     return new Response(cuttable, { status: response.status, headers: response.headers });
   }
 
-  /** A request to leave HTTP for a protocol that is not WebSocket. `connect` creates the client's and the server's end. */
+  /** An upgrade to a protocol other than WebSocket. `connect` creates the client's and the server's end. */
   async upgrade(
     port: number,
     request: Request,
@@ -114,7 +116,7 @@ export class SimulatedHttp implements HttpServer {
     return { status: 101, headers: answer.switchTo, body: null, switched: client };
   }
 
-  /** A client on the same machine; a URL's port says which server it reaches. */
+  /** A client on the same host. The URL's port selects the server. */
   client(): HttpClient {
     return {
       fetch: (url, { tls: _tls, ...init } = {}) => this.fetch(Number(new URL(url).port), new Request(url, init)),
@@ -122,7 +124,7 @@ export class SimulatedHttp implements HttpServer {
   }
 }
 
-/** A relay that knows no upgrades, over any fetch. */
+/** A relay based on a fetch function. It does not support upgrades. */
 export function relayBy(ask: HttpClient["fetch"]): HttpRelay {
   return {
     async send({ url, method, headers, body, signal }) {

@@ -5,7 +5,7 @@ import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import type { SimDocker } from "./runtime.ts";
 
 interface Load {
-  /** Processors' worth of time. */
+  /** CPU usage, in cores. */
   readonly cores: number;
   readonly memoryBytes: number;
 }
@@ -28,10 +28,10 @@ export class SimKernelFiles implements KernelFiles {
     this.#engine = engine;
   }
 
-  /** Other files of the kernel, by their paths. */
+  /** Other files in /proc and /sys, by path. */
   readonly texts = new Map<string, string>();
 
-  /** From now on each container of the pod uses this much. Until then it uses nothing. */
+  /** Sets the usage of each of the pod's containers from now on. The default is zero. */
   use(podName: string, load: Load): void {
     for (const id of this.#engine.containers.keys()) this.#meter(id);
     this.#loads.set(podName, load);
@@ -57,7 +57,7 @@ export class SimKernelFiles implements KernelFiles {
     return this.#loads.get(pod) ?? { cores: 0, memoryBytes: 0 };
   }
 
-  /** Its reading, brought up to the present. */
+  /** Updates and returns the container's CPU counter. */
   #meter(id: string): Meter {
     const atMs = this.#clock.monotonicMs();
     const before = this.#meters.get(id) ?? { atMs, cpuMicros: 0 };
@@ -67,7 +67,7 @@ export class SimKernelFiles implements KernelFiles {
   }
 }
 
-/** A disk that is as full as a test says. */
+/** Disk statistics that a test sets. */
 export class SimDiskStats implements DiskStats {
   stats: FileSystemStats = {
     sizeBytes: 2 ** 36,
@@ -76,7 +76,7 @@ export class SimDiskStats implements DiskStats {
     inodes: 2 ** 22,
     freeInodes: 2 ** 21,
   };
-  /** Bytes that lie below a path. */
+  /** The bytes used below each path. */
   readonly bytes = new Map<string, number>();
 
   async fileSystem(): Promise<FileSystemStats> {

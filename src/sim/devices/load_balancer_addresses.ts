@@ -2,18 +2,18 @@
 import type { AddressLink, ArpObservations, HeldAddress } from "../../node/load_balancer/address_link.ts";
 
 export interface Neighbour {
-  /** Its own one. */
+  /** The host's own address. */
   readonly address: string;
   readonly addresses: SimAddresses;
 }
 
-/** What one machine answers for. It outlives the process. */
+/** The load balancer addresses that one host holds. They outlive the node's process. */
 export class SimAddresses implements AddressLink {
   #held: readonly HeldAddress[] = [];
   #answers = new Set<string>();
   readonly #others: () => readonly Neighbour[];
 
-  /** `others`: the machines that hear this one, and are heard, now. */
+  /** `others` returns the hosts that can currently exchange packets with this one. */
   constructor(others: () => readonly Neighbour[]) {
     this.#others = others;
   }
@@ -43,12 +43,12 @@ export class SimAddresses implements AddressLink {
 
   close(): void {}
 
-  /** The process has died: others may take what was shared. */
+  /** The process has died, which releases its shared addresses. */
   processDied(): void {
     this.#held = this.#held.filter(({ isShared }) => !isShared);
   }
 
-  /** The kernel is gone with all that it had. */
+  /** The host has lost power, and with it all addresses. */
   powerLost(): void {
     this.#held = [];
   }

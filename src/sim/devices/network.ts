@@ -8,26 +8,26 @@ import { type PeerWires, SimulatedPeerNetwork } from "./peer_link.ts";
 export interface SimulatedNetworkOptions {
   readonly clock: Clock;
   readonly random: SeededRandom;
-  /** For the trace: connections that come and go, refusals, faults. */
+  /** Records connections, rejections and faults in the trace. */
   readonly note?: (text: string) => void;
 }
 
 /**
- * Shared by all machines of a simulation. As TCP: what is sent into a cut is held back and arrives when it heals, unless an end
- * has noticed the silence before (2 to 3 s) and given the connection up.
+ * Shared by all hosts of a simulation. As with TCP, data sent during a partition arrives when it heals, unless one end
+ * has timed out first (after 2 to 3 s) and closed the connection.
  */
 export class SimulatedNetwork implements PeerWires {
   readonly clock: Clock;
   readonly random: SeededRandom;
   readonly note: (text: string) => void;
-  /** One way, in milliseconds, uniform. */
+  /** The range of the one-way latency, which is uniformly distributed. */
   latencyMs: readonly [number, number] = [0.1, 0.5];
-  /** Of each connection in each direction. */
+  /** The bandwidth of each connection, in each direction. */
   bytesPerMs = 100_000;
-  /** Beyond what PeerNetwork promises; none unless a scenario wants it. */
+  /** Faults that violate the PeerNetwork contract. Off by default. */
   hostile: FrameFaults = { drop: 0, double: 0, reorder: 0 };
   readonly #hosts = new Map<string, SimulatedHost>();
-  /** "from>to", by names: nothing goes that way. */
+  /** The blocked directions, as "from>to" with host names. */
   readonly #cuts = new Set<string>();
   readonly #slow = new Map<string, readonly [number, number]>();
 
@@ -37,7 +37,7 @@ export class SimulatedNetwork implements PeerWires {
     this.note = options.note ?? (() => undefined);
   }
 
-  /** A machine with the addresses, without ports, at which others find it. */
+  /** Adds a host with these IP addresses. */
   host(name: string, ...addresses: readonly string[]): SimulatedHost {
     if (this.#hosts.has(name)) throw new Error(`A host named ${name} already exists`);
     const host = new SimulatedHost(this, name, addresses);
@@ -45,7 +45,7 @@ export class SimulatedNetwork implements PeerWires {
     return host;
   }
 
-  /** Nothing goes between the two sides any more, in either direction; each side is whole. */
+  /** Blocks traffic between the two groups in both directions. Traffic within a group is not affected. */
   partition(one: readonly string[], other: readonly string[]): void {
     for (const a of one)
       for (const b of other) {
@@ -56,27 +56,27 @@ export class SimulatedNetwork implements PeerWires {
     this.#review();
   }
 
-  /** A machine's connections are reset, as by a firewall. */
+  /** Resets a host's connections, as a firewall might. */
   reset(name: string): void {
     this.note(`network: the connections of ${name} are reset`);
     this.#hosts.get(name)?.breakConnections();
   }
 
-  /** One way only. */
+  /** Blocks traffic in one direction only. */
   cut(from: string, to: string): void {
     this.#cuts.add(`${from}>${to}`);
     this.note(`network: ${from} no longer reaches ${to}`);
     this.#review();
   }
 
-  /** Both ways, in milliseconds each. */
+  /** Sets the latency between two hosts, in each direction. */
   slow(one: string, other: string, latencyMs: readonly [number, number]): void {
     this.#slow.set(`${one}>${other}`, latencyMs);
     this.#slow.set(`${other}>${one}`, latencyMs);
     this.note(`network: ${latencyMs.join(" to ")} ms between ${one} and ${other}`);
   }
 
-  /** Ends cuts, partitions and slowness; with names, only those between these two. */
+  /** Removes partitions and added latency: between the two hosts if they are given, otherwise everywhere. */
   heal(one?: string, other?: string): void {
     const heals = (pair: string) => one === undefined || pair === `${one}>${other}` || pair === `${other}>${one}`;
     for (const pairs of [this.#cuts, this.#slow])
@@ -103,12 +103,12 @@ export class SimulatedNetwork implements PeerWires {
     return undefined;
   }
 
-  /** SIGSTOP, as far as the network sees it: nothing is taken in, nothing goes out. Stop the process's clock too. */
+  /** The network's view of SIGSTOP: the host neither sends nor receives. The caller must stop its clock too. */
   pause(name: string): void {
     this.#pause(name, true);
   }
 
-  /** SIGCONT: what was held back goes its way. */
+  /** SIGCONT: delayed data is delivered. */
   resume(name: string): void {
     this.#pause(name, false);
   }
@@ -126,12 +126,12 @@ export class SimulatedNetwork implements PeerWires {
   }
 }
 
-/** A machine's place in the network. It may get other addresses while it runs. */
+/** A host on the network. Its addresses may change while it runs. */
 export class SimulatedHost implements PeerHost {
   readonly name: string;
   addresses: readonly string[];
   isPaused = false;
-  /** What a process on this machine is given. */
+  /** The PeerLink for processes on this host. */
   readonly link: PeerLink;
   readonly #listeners = new Map<number, SimulatedPeerNetwork>();
   readonly #opened = new Set<SimulatedPeerNetwork>();
@@ -162,12 +162,12 @@ export class SimulatedHost implements PeerHost {
     return this.#listeners.get(port);
   }
 
-  /** The processes are gone; the kernel tells the others, with or without what was on its way. */
+  /** Kills the host's processes. Peers see their connections close, with or without the data in flight. */
   kill(): void {
     for (const opened of [...this.#opened]) opened.end(this.#random.chance(0.5) ? "flush" : "reset");
   }
 
-  /** The machine is gone without a word. */
+  /** The host disappears without closing its connections. */
   cutPower(): void {
     for (const opened of [...this.#opened]) opened.end("silence");
   }

@@ -1,30 +1,32 @@
 import type { Clock, Timer } from "../../env/clock.ts";
 import type { SeededRandom } from "../random.ts";
 
-/** Chances, for each frame, of what no real link does: for those that must stand it nevertheless, as Raft. */
+/** Per-frame probabilities of faults that no real link has, but that Raft must tolerate. */
 export interface FrameFaults {
   readonly drop: number;
   readonly double: number;
-  /** Overtaken by others: up to 50 ms late, one in ten up to 5 s, and then it may come after a later connection's frames. */
+  /**
+   * Delays a frame by up to 50 ms, or one in ten by up to 5 s. It may even arrive after frames of a later connection.
+   */
   readonly reorder: number;
 }
 
-/** A machine, as its connections see it. */
+/** The part of a host that connections use. */
 export interface PeerHost {
   readonly name: string;
   readonly isPaused: boolean;
 }
 
-/** The network, as its connections see it. */
+/** The part of the network that connections use. */
 export interface Wires {
   readonly clock: Clock;
   readonly random: SeededRandom;
   readonly bytesPerMs: number;
   readonly hostile: FrameFaults;
   note(text: string): void;
-  /** Whether a packet sent now would be taken in. */
+  /** Whether a packet sent now would be delivered. */
   carries(from: PeerHost, to: PeerHost): boolean;
-  /** How long a packet takes now, one way. */
+  /** The current one-way latency. */
   delayMs(from: PeerHost, to: PeerHost): number;
 }
 
@@ -36,18 +38,18 @@ export interface EndOwner {
 }
 
 interface Arriving {
-  /** Undefined: the end of the stream. */
+  /** Undefined marks the end of the stream. */
   readonly frame: Uint8Array | undefined;
   hasArrived: boolean;
 }
 
-/** One end of a connection: what is on its way to it, in order, and whether it still believes in the connection. */
+/** One end of a connection: the frames in flight to it, in order, and whether it considers the connection open. */
 export class PeerEnd {
   readonly owner: EndOwner;
   readonly #wires: Wires;
   #other: PeerEnd | undefined;
   #isOpen = true;
-  /** Gone with its machine: nobody tells the other end. */
+  /** True if this end's host lost power, so the other end is not notified. */
   #isSilent = false;
   #arriving: Arriving[] = [];
   #arrivingBytes = 0;
@@ -75,7 +77,7 @@ export class PeerEnd {
     return this.#other;
   }
 
-  /** What was sent from here and has not arrived. */
+  /** The bytes sent from this end that have not arrived yet. */
   get queuedBytes(): number {
     return this.other.#arrivingBytes;
   }
@@ -130,14 +132,14 @@ export class PeerEnd {
     }
   }
 
-  /** Who reaches whom has changed: held-back frames come, or the silence begins to be noticed. */
+  /** Called when reachability changes. Delivers delayed frames, or starts the heartbeat timeout. */
   review(): void {
     if (!this.#isOpen) return;
     const { clock, random } = this.#wires;
     if (this.#hears && !this.other.#isSilent) {
       this.#deaf?.cancel();
       this.#deaf = undefined;
-      // TCP sends again what was not acknowledged, a little later.
+      // TCP retransmits unacknowledged data after a short delay.
       if (this.#arriving.length > 0) clock.schedule(200 * random.fraction(), () => this.#takeIn());
     } else if (this.owner.peerHost.isPaused) {
       this.#deaf?.cancel();
@@ -150,7 +152,7 @@ export class PeerEnd {
     }
   }
 
-  /** `flush`: what was sent still arrives, then the end. `reset`: only the end. `silence`: nothing, not even that. */
+  /** What the other end receives. `flush`: the frames in flight, then EOF. `reset`: only EOF. `silence`: nothing. */
   close(how: "flush" | "reset" | "silence"): void {
     if (!this.#isOpen) return;
     this.#shut();

@@ -19,7 +19,7 @@ peerLinkContract("the simulated network", async () => {
   };
 });
 
-/** Three machines that send each other a numbered frame every 10 ms, and what arrived. */
+/** Three hosts that send each other a numbered frame every 10 ms, and record what arrives. */
 async function threeMachines(seed: number) {
   const clock = new VirtualClock();
   const trace = new Trace(clock);
@@ -34,7 +34,7 @@ async function threeMachines(seed: number) {
   const address = (name: Name) => `192.0.2.${name.slice(1)}`;
   const hosts = new Map(names.map((name) => [name, network.host(name, address(name))]));
   const running = new Map<Name, PeerNetwork>();
-  /** "n1>n2" to the numbers that n2 got from n1, and "lost" and "found" for connections. */
+  /** For each direction, such as "n1>n2": the numbers received, with "found" and "lost" for connection events. */
   const got = new Map<string, (number | "lost" | "found")[]>();
   const heard = (from: string, at: Name): (number | "lost" | "found")[] => {
     const pair = `${nameOf.get(from)}>${at}`;

@@ -13,12 +13,12 @@ import type { CertificateInfo } from "../../env/pki.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
 import { type EndOwner, PeerEnd, type PeerHost, type Wires } from "./peer_connection.ts";
 
-/** What a connection attempt waits for an answer. */
+/** The timeout of a connection attempt. */
 const dialLimitMs = 1000;
 
-/** The network, as the peers of one process see it. */
+/** The part of the network that one process's peer link uses. */
 export interface PeerWires extends Wires {
-  /** "192.0.2.7:2380" as it is seen from `from`; undefined: no such machine. */
+  /** Resolves an address such as "192.0.2.7:2380" from the host `from`. Undefined if no host has it. */
   find(
     address: string,
     from: PeerHost,
@@ -29,11 +29,11 @@ interface Dial {
   timer: Timer | undefined;
   failures: number;
   nextAddress: number;
-  /** What was noted last: a refusal is told once, not with each attempt. */
+  /** The last failure reason, so that a repeated one is traced only once. */
   refusal: string | undefined;
 }
 
-/** A process's peers: dials, connections, refusals, as the real link has them; TLS is a comparison of names. */
+/** One process's peer connections. Dials and rejects as the real link does, but TLS is only a comparison of keys. */
 export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   readonly peerHost: PeerHost;
   readonly port: number;
@@ -118,7 +118,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     this.end("flush");
   }
 
-  /** The process is no more: closed, killed or without power. Nothing is reported any more. */
+  /** The process has closed the link, been killed or lost power. No more events are reported. */
   end(how: "flush" | "reset" | "silence"): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -129,7 +129,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     this.#onEnd();
   }
 
-  /** Both sides hear of it at once, though both go on. */
+  /** Resets all connections. Both sides are notified and keep running. */
   breakConnections(): void {
     for (const { end } of [...this.#ends.values()]) {
       end.close("reset");
@@ -137,7 +137,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     }
   }
 
-  /** The network has changed. */
+  /** Called when the network's reachability changes. */
   review(): void {
     for (const { end } of [...this.#ends.values()]) end.review();
   }
@@ -157,7 +157,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     }
   }
 
-  /** Later, and only while somebody listens. */
+  /** Calls the handler asynchronously, unless the link has closed by then. */
   #report(call: () => void): void {
     this.#wires.clock.schedule(0, () => {
       if (!this.#isOver) call();
@@ -199,7 +199,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
       noAnswer();
       return;
     }
-    // TCP's handshake, then that of TLS.
+    // One round trip for the TCP handshake, and one for TLS.
     const handshakeMs =
       2 * (wires.delayMs(this.peerHost, there.peerHost) + wires.delayMs(there.peerHost, this.peerHost));
     this.#later(dial, handshakeMs, () => {
@@ -223,7 +223,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   }
 
   #connect(peer: SimulatedPeerNetwork, address: string): void {
-    // An end that has not yet noticed that the other one is gone.
+    // Close any half-open connection that either side still has.
     for (const [network, key] of [[this, peer.publicKey] as const, [peer, this.publicKey] as const]) {
       const stale = network.#ends.get(key)?.end;
       stale?.close("silence");

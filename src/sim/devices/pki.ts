@@ -14,7 +14,7 @@ import type {
 
 const dayMs = 86_400_000;
 
-/** Certificates that are only words about themselves: enough for who is issued what and when it is renewed. */
+/** Certificates are plain JSON without cryptography, which is enough to test issuance and renewal. */
 export class SimulatedPki implements Pki {
   readonly #clock: Clock;
   readonly #host: string;
@@ -82,7 +82,7 @@ export class SimulatedPki implements Pki {
     return { requestPem: `\n${JSON.stringify(names)}`, privateKeyPem: `${names.commonName} ${this.#clock.now()}` };
   }
 
-  /** A request is the JSON of what it asks for. */
+  /** A request is the JSON of its names. */
   async readRequest(requestPem: string): Promise<RequestedNames> {
     const names: RequestedNames = JSON.parse(requestPem.split("\n")[1] ?? "");
     return names;

@@ -17,7 +17,7 @@ const noCall: UnaryCall = { header: () => undefined, onCancel: () => undefined }
 
 export class SimPlugins implements PluginLink {
   readonly #clock: Clock;
-  /** By path; null: the socket is there, and nobody listens. */
+  /** By socket path. `methods` is null if the socket file exists but no process listens. */
   readonly #served = new Map<string, { readonly id: string; methods: GrpcMethods | null }>();
   readonly #watchers = new Set<{ readonly folder: string; changed(): void }>();
   /** Functions that break the open streams, with their sockets. */
@@ -33,7 +33,7 @@ export class SimPlugins implements PluginLink {
     this.#tell(path);
   }
 
-  /** Its program dies; the socket's file stays. */
+  /** Kills the plugin, which leaves its socket file behind. */
   kill(path: string): void {
     const served = this.#served.get(path);
     if (served !== undefined) served.methods = null;

@@ -9,27 +9,27 @@ import type {
 
 export class SimPodNetwork implements PodNetwork {
   readonly #clock: Clock;
-  /** Address of each wired pod, by its uid. */
+  /** The address of each attached pod, by UID. */
   readonly attached = new Map<string, string>();
   config: NodeNetworkConfig | undefined;
   routes: readonly NodeRoute[] = [];
-  /** A fault: this many of the next calls fail. */
+  /** A fault: the number of upcoming calls that fail. */
   failures = 0;
 
-  /** A fault: what something else has taken away of it. */
+  /** A fault: the parts of the network that other software has removed. */
   removed: string[] = [];
-  /** A fault: why it cannot be put back. */
+  /** A fault: if set, `restore` fails with this message. */
   trouble: string | undefined;
 
   readonly #lives: (podUid: string) => boolean;
 
-  /** `lives`: whether a pod's network namespace is still there; the kernel takes the wiring away with it. */
+  /** `lives` reports whether a pod's network namespace exists. The kernel removes the pod's link together with it. */
   constructor(clock: Clock, lives: (podUid: string) => boolean = () => true) {
     this.#clock = clock;
     this.#lives = lives;
   }
 
-  /** What the kernel has: the wiring of namespaces that are there. */
+  /** The attached pods whose network namespace still exists. */
   wired(): ReadonlyMap<string, string> {
     for (const uid of [...this.attached.keys()]) if (!this.#lives(uid)) this.attached.delete(uid);
     return this.attached;

@@ -1,11 +1,11 @@
 import type { PolicyLink, PolicyView } from "../../policy/policy_view.ts";
 
-/** The kernel's part of NetworkPolicies, as it is remembered. */
+/** Records the NetworkPolicy rules that would be programmed into the kernel. */
 export class SimPolicies implements PolicyLink {
-  /** What holds now; undefined: everybody reaches everybody. */
+  /** The rules in effect. Undefined means that all traffic is allowed. */
   view: PolicyView | undefined;
   applied = 0;
-  /** A fault: why nothing can be changed. */
+  /** A fault: if set, `apply` fails with this message. */
   trouble: string | undefined;
 
   async apply(view: PolicyView | undefined): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * A simulated btrfs pool. It is stored in the host's simulated files, so that the trash can move a volume's directory as
- * it does on a real host.
+ * A simulated btrfs pool. It is stored in the host's simulated files, so that the trash can move a volume's directory
+ * as it does on a real host.
  */
 import {
   type BudgetInput,
@@ -37,7 +37,7 @@ const sizeOf = (contents: Contents) => Object.values(contents).reduce((sum, text
 const isEqual = (one: Contents, other: Contents) => JSON.stringify(one) === JSON.stringify(other);
 
 export class SimPool implements Pool {
-  /** Set to make the node one that cannot have a pool. */
+  /** If set, the node cannot have a pool, for this reason. */
   unsupported: string | undefined;
   /** Set to make the pool's disk disappear. */
   isMissing = false;
@@ -82,7 +82,7 @@ export class SimPool implements Pool {
     return this.#files.directories.has(path) ? this.#contents(path) : undefined;
   }
 
-  /** Marks a standby's copies as a scrub does that cannot read them. */
+  /** Marks a standby's copies as damaged, as a scrub does if it cannot read them. */
   damageCopies(volume: string): void {
     for (const { name } of this.#list(volume))
       if (name.startsWith(snapshotPrefixes.replication))

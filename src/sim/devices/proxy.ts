@@ -2,15 +2,15 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import type { Random } from "../../env/random.ts";
 import type { EndpointAddress, Listener, ProxyLink, ProxyState } from "../../proxy/state.ts";
 
-/** The proxy process as the control plane sees it: keeps the last state, whatever becomes of the control plane. */
+/** A fake proxy process. It keeps the last state that it was sent, even if the control plane stops. */
 export class SimulatedProxy implements ProxyLink {
   readonly #clock: Clock;
   readonly #random: Random;
   #next = 0;
-  /** How many states it was given. */
+  /** The number of states applied so far. */
   applied = 0;
   state: ProxyState | undefined;
-  /** A fault: it answers nothing but errors. */
+  /** A fault: every call fails. */
   isUnreachable = false;
 
   constructor(clock: Clock, random: Random) {
@@ -34,7 +34,7 @@ export class SimulatedProxy implements ProxyLink {
     );
   }
 
-  /** Which endpoint the next connection to a virtual address would reach; undefined: it is refused. */
+  /** The endpoint that the next connection to a ClusterIP would reach. Undefined if it would be refused. */
   endpointOf(address: string, port: number, protocol: "TCP" | "UDP" = "TCP"): EndpointAddress | undefined {
     const endpoints = this.listener(address, port, protocol)?.endpoints ?? [];
     return endpoints[this.#next++ % endpoints.length];

@@ -2,10 +2,10 @@ import type { Clock } from "../../env/clock.ts";
 import type { RawConnection } from "../../env/http.ts";
 
 const latencyMs = 1;
-/** How soon data that a partition held up is sent again. */
+/** The retransmission interval during a partition. */
 const retransmitMs = 500;
 
-/** One direction of a TCP connection. Data, and the end, arrive in order while `carries` is true. */
+/** One direction of a TCP connection. Data and EOF arrive in order while `carries` returns true. */
 class Direction {
   readonly #clock: Clock;
   readonly #carries: () => boolean;

@@ -5,7 +5,7 @@ import { SimDocker } from "./runtime.ts";
 
 let uid = 0;
 
-// Real time: the contract waits for the runtime itself, and a virtual clock would have to be moved on by somebody.
+// Uses real time, because the contract suite awaits the runtime directly and would not advance a virtual clock.
 containerRuntimeContract("the simulated engine", async () => {
   const engine = new SimDocker({ clock: realClock, random: new SeededRandom(1), images: ["busybox"] });
   return {

@@ -1,13 +1,13 @@
 import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
 import type { SimPodFiles } from "./host.ts";
 
-/** A simulated machine's folders of local volumes, on the same disk as its pods' files. */
+/** The directories of a simulated host's local volumes, on the same disk as its pods' files. */
 export class SimStorageDirectories implements StorageDirectories {
   readonly #files: SimPodFiles;
-  /** Bytes by folder; none are set without `hasQuotas`. */
+  /** The quota of each directory, in bytes. Empty unless `hasQuotas` is set. */
   readonly limits = new Map<string, number>();
   hasQuotas = false;
-  /** Why no folder can be made. */
+  /** A fault: if set, creating a directory fails with this message. */
   problem: string | undefined;
 
   constructor(files: SimPodFiles) {

@@ -12,9 +12,9 @@ export class SimulatedWitnessRegisters {
   readonly #clock: Clock;
   readonly #random: SeededRandom;
   readonly #records = new Map<MemberId, { readonly record: WitnessRecord; readonly version: number }>();
-  /** How long each way takes. */
+  /** The range of the one-way latency. */
   latencyMs: readonly [from: number, to: number] = [1, 20];
-  /** Of the requests, and of the answers. */
+  /** The probability that a request or a response is lost. */
   lost = 0;
   swaps = 0;
 
@@ -56,7 +56,7 @@ export class SimulatedWitnessRegisters {
     };
   }
 
-  /** What the members are given. */
+  /** The interface that the members use. */
   get registers(): WitnessRegisters {
     return witnessRegisters((id) => this.#registerOf(id));
   }

@@ -71,13 +71,13 @@ function tools(sim: Simulation, server: SimulatedNode) {
       const { status } = await now(admin(via).get(nodeKind, { name }));
       return status.conditions?.find(({ type }) => type === "Ready")?.status;
     },
-    /** As the administrator. */
+    /** Sends a request as the administrator. */
     async http(path: string, init: RequestInit = {}, via = server) {
       const token = new TextDecoder().decode(await via.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
       const request = new Request(`https://n1:6443${path}`, { ...init, headers: { authorization: `Bearer ${token}` } });
       return now(via.http.fetch(6443, request, peer));
     },
-    /** With an agent's certificate, outside its tunnel. */
+    /** Sends a request with an agent's certificate, outside its tunnel. */
     async asAgent(agent: SimulatedNode, path: string, init: RequestInit = {}) {
       const certificate = JSON.parse(
         new TextDecoder().decode(await agent.disk.readFile("/var/lib/wherry/pki/node.crt")),

@@ -135,7 +135,7 @@ test("who shows no valid token to join by hears nothing of what is wrong with th
   });
 });
 
-/** Whether `words` stand in any file below `folder`, as they are or in base64 at any offset. */
+/** Whether `words` appears in any file below `folder`, literally or in base64 at any offset. */
 async function isReadable(disk: SimulatedDisk, folder: string, words: string): Promise<boolean> {
   const forms = [words, ...[0, 1, 2].map((offset) => btoa(" ".repeat(offset) + words).slice(4, -4))];
   for (const name of await disk.list(folder)) {
@@ -183,7 +183,7 @@ test("a Secret is readable through every server and in no store's file, also aft
       expect(secret.data).toEqual(data);
       expect(await isReadable(node.disk, "/var/lib/wherry/store", words)).toBe(false);
     }
-    // The search itself finds what is not encrypted.
+    // Check that the search does find unencrypted text.
     expect(await isReadable(first.disk, "/var/lib/wherry/store", "kube-root-ca.crt")).toBe(true);
   });
 });
@@ -212,7 +212,7 @@ test("a definition that one server says is established is served by every server
     const [boats] = customKinds(definition);
     if (boats === undefined) throw new Error("the definition is not established");
     const ark = { namespace: "default", name: "ark" };
-    // Without a moment in which the other could have been told.
+    // Use another server at once, before it could have seen the CRD through a watch.
     await clock.complete(first.server.client.create(boats, { metadata: ark }), 5000);
     await clock.complete(third.start(), 60_000);
     for (const node of nodes)

@@ -150,7 +150,7 @@ for (const policy of ["Background", "Foreground", "Orphan"] as const) {
         expect(order).toEqual(["deployment"]);
         expect(pods.list("default")).toHaveLength(3);
         expect(replicaSets.list("default").map(({ metadata }) => metadata.ownerReferences ?? [])).toEqual([[]]);
-        // A deployment that comes again adopts what is there.
+        // A re-created Deployment adopts the orphans.
         await now(client.create(deploymentKind, deployment()));
         await clock.advance(5000);
         expect(pods.list("default")).toHaveLength(3);

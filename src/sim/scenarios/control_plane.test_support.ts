@@ -22,15 +22,15 @@ import type { Simulation } from "../simulation.ts";
 export interface ControlPlaneOptions {
   /** Virtual milliseconds until a pod is ready on its node. */
   readonly readyAfterMs?: () => number | undefined;
-  /** Sees every request of the controllers and the scheduler. */
+  /** Called for every request of the controllers and the scheduler. */
   readonly onCall?: (line: string) => void;
-  /** Without it nobody looks after APIServices. */
+  /** Without it, APIServices are not reconciled. */
   readonly checkExtension?: ApiServiceContext["checkExtension"];
-  /** The controllers of the API server alone. */
+  /** Runs only the API server's own controllers. */
   readonly onlyApi?: boolean;
 }
 
-/** The real store, API, controllers and scheduler in virtual time; nodes are played. */
+/** The real store, API, controllers and scheduler in virtual time, with fake nodes. */
 export async function startControlPlane(sim: Simulation, options: ControlPlaneOptions = {}) {
   const { clock, log } = sim;
   const random = sim.random.fork();
@@ -69,7 +69,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
   const informers = new Informers({ ...context, client });
   informers.start(sim.signal);
 
-  /** What takes virtual time where a test runs it. */
+  /** Advances virtual time until the promise settles. */
   const now = <T>(work: Promise<T>) => clock.complete(work, 60_000);
   return {
     client,

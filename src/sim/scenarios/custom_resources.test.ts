@@ -28,7 +28,7 @@ function definitionOf(plural: string, kind: string): CustomResourceDefinition {
   };
 }
 
-/** The whole control plane, with the resource "boats". */
+/** Starts the control plane with a CRD for "boats". */
 async function sharedNetwork(sim: Simulation) {
   const plane = await startControlPlane(sim);
   const { client, clock, kinds, now } = plane;

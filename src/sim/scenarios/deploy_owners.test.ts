@@ -1,4 +1,4 @@
-/** A deploy beside others that have its data, its objects, its hosts or its ports. */
+/** Tests deploys that conflict with others over data, objects, hosts or ports. */
 import { expect } from "bun:test";
 import { deployPath } from "../../deploy/route/protocol.ts";
 import { checkout, composeFile, configMap, scenario, service } from "./shop.test_support.ts";

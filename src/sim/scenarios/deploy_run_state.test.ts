@@ -1,4 +1,4 @@
-/** `stop`, `start` and `restart` when they are repeated, when a service fails, and beside a deploy. */
+/** Tests `stop`, `start` and `restart` when they are repeated, when a service fails, and during a deploy. */
 import { expect } from "bun:test";
 import { deployPath } from "../../deploy/route/protocol.ts";
 import { checkout, composeFile, image, type Shop, scenario, service } from "./shop.test_support.ts";

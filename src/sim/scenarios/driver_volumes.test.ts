@@ -57,7 +57,7 @@ test("a node gets no more volumes of a driver than it can have, and the next pod
     }
     await clock.advance(5000);
     await createPod("first", "one");
-    // It shares the first one's volume.
+    // This pod shares the first pod's volume.
     await createPod("guest", "one");
     await clock.advance(5000);
     await createPod("second", "two");

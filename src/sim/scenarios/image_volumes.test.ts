@@ -42,7 +42,7 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
     await now(node.start());
     await now(node.server.ready);
   };
-  /** Lets things settle, and returns the volumes of the running containers. No volume ever has two. */
+  /** Waits for the pods to settle, and returns the running containers' volumes. Checks that no volume is shared. */
   const mounted = async () => {
     let names: string[] = [];
     for (let step = 0; step < 24; step++) {

@@ -25,7 +25,7 @@ test("a load balancer's address is answered for within two seconds of any node's
       const service = { metadata, spec: { type: "LoadBalancer", ports: [{ port: 80 }] } };
       await clock.complete(first.server.client.create(serviceKind, service), 5000);
       await clock.runUntil(() => holders(nodes) !== "", 1500, "a node that answers");
-      // Until all know of it.
+      // Let all nodes learn the assignment.
       await clock.advance(1000);
       const wayOfEnd = { 1: "cutPower", 2: "kill", 3: "stop" } as const;
       const end = wayOfEnd[seed as keyof typeof wayOfEnd];
@@ -39,7 +39,7 @@ test("a load balancer's address is answered for within two seconds of any node's
         expect(nodes.map(({ name }) => name)).toContain(heir);
         await clock.advance(15_000);
         await clock.complete(holder.start(), 20_000, "its return");
-        // Whoever has it keeps it.
+        // The address does not move back.
         for (let at = 0; at < 50; at++) {
           await clock.advance(200);
           expect(holders(nodes)).toBe(heir);
@@ -60,7 +60,7 @@ test("a node that lost the others gives the address up, and another one has it",
     };
     await clock.complete(first.server.client.create(serviceKind, service), 5000);
     await clock.runUntil(() => holders(nodes) !== "", 1500, "a node that answers");
-    // Until all know of it.
+    // Let all nodes learn the assignment.
     await clock.advance(1000);
     const lost = holders(nodes);
     const others = nodes.filter(({ name }) => name !== lost);

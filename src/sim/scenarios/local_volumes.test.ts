@@ -41,7 +41,7 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
     await clock.complete(node.start(), 10_000, "the API");
     await clock.complete(node.server.ready, 60_000, "the node's readiness");
   };
-  /** Asks every 50 virtual milliseconds. */
+  /** Polls every 50 virtual milliseconds. */
   const until = async (what: string, condition: () => Promise<boolean>) => {
     for (let tries = 0; !(await now(condition())); tries++) {
       if (tries > 1200) throw new Error(`Waited in vain for ${what}`);
@@ -67,7 +67,7 @@ test("a claim without a class gets a folder where its pod runs; data outlives th
     const { node, client, clock, files, now, start, until, isRunning, isGone, volumes, said } = await boot(sim);
     await now(client.create(persistentVolumeClaimKind, claim()));
     await clock.advance(5000);
-    // Nobody needs it yet.
+    // No volume is provisioned until a pod uses the claim.
     expect([await now(volumes()), await files.list(base)]).toEqual([[], []]);
     await now(client.create(podKind, pod));
     await until("a pod that runs", isRunning);
@@ -100,7 +100,7 @@ test("a claim without a class gets a folder where its pod runs; data outlives th
     expect(mounts).toContainEqual({ hostPath: path, containerPath: "/v", readOnly: false });
     expect(await files.list(path)).toEqual(["file"]);
 
-    // While a pod has it, a deleted claim stays, and its data too.
+    // A deleted claim and its data stay while a pod uses them.
     await now(client.delete(persistentVolumeClaimKind, data));
     await clock.advance(10_000);
     expect(await files.list(path)).toEqual(["file"]);
@@ -119,7 +119,7 @@ test("data stays as long as a container has it, also of a pod that was removed b
     await until("a pod that runs", isRunning);
     const path = (await now(volumes()))[0]?.spec.local?.path ?? "";
     await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
-    // The Engine cannot end it: the container runs on, though the API has forgotten its pod.
+    // Docker cannot stop the container, so it keeps running after its pod is deleted from the API.
     node.engine.fail("stop", 1);
     await now(client.delete(podKind, web, { gracePeriodSeconds: 0 }));
     await now(client.delete(persistentVolumeClaimKind, data));
@@ -142,7 +142,7 @@ test("a class chooses folder and policy: what is retained is left, also when its
       reclaimPolicy: "Retain",
       parameters: { nodePath: "/mnt/ssd" },
     };
-    // It does not wait for a pod: the node is chosen at once.
+    // With Immediate binding, the node is chosen without waiting for a pod.
     await now(client.create(storageClassKind, ssd));
     await now(client.create(persistentVolumeClaimKind, claim({ storageClassName: "ssd" })));
     await until("a volume", async () => (await client.get(persistentVolumeClaimKind, data)).status.phase === "Bound");

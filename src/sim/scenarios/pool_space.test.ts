@@ -1,4 +1,4 @@
-/** Tests that copies give way to a node's own volumes, on three simulated servers. */
+/** Tests that standby copies yield space to a node's own volumes, on three simulated servers. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";

@@ -76,7 +76,7 @@ test("a pod on a lost node gives back what it took once its end is overdue, and 
   });
 });
 
-/** What one of several clients does, each on a server of its own. */
+/** One action of a client. Each client uses a separate API server. */
 const step = fc.record({
   what: fc.constantFrom("create", "create", "create", "delete", "end", "count"),
   name: fc.constantFrom("a", "b", "c", "d", "e", "f"),
@@ -122,7 +122,7 @@ test("however many servers write at once, a quota is never exceeded, and its boo
                 const ended = editable(await client.get(podKind, { namespace, name }));
                 await client.updateStatus(podKind, { ...ended, status: { ...ended.status, phase: "Failed" } });
               } else {
-                // Somebody counts, with whatever comes between.
+                // Recount the usage as the quota controller does, racing with the other clients.
                 const counted = editable(await client.get(resourceQuotaKind, { namespace, name: "q" }));
                 await client.updateStatus(resourceQuotaKind, { ...counted, status: await check() });
               }

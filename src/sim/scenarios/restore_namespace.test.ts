@@ -177,7 +177,7 @@ test("a claim whose volume was taken, replaced or left in another cluster gets n
     expect(text).toContain("its volume absent is not in this cluster (it was 192.0.2.99:/absent)");
     expect(text).toContain("could bind to the unrelated volume same-class");
 
-    // The steps that the messages name work.
+    // The steps that the messages suggest fix the claims.
     await setClaimRef(null);
     await create([nfs("absent")]);
     const patch = { spec: { volumeName: "replaced" } };

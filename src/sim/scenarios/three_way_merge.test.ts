@@ -5,8 +5,9 @@ import { Pod } from "../../kinds/core/pod.ts";
 import { strategicMerge } from "../../kinds/machinery/patch/strategic_merge.ts";
 
 /**
- * `kubectl apply` from the client's side: a patch made of what was applied last, what is applied now and what is there, merged by the
- * server. The model: what is said now holds, what was said and is no more goes, what others wrote stays.
+ * Tests client-side `kubectl apply`: a patch is computed from the last applied, the new and the live object, and the
+ * server merges it. In the model, new values win, values dropped since the last apply are removed, and other writers'
+ * values stay.
  */
 type Values = Readonly<Record<string, string>>;
 

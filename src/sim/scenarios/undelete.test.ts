@@ -117,7 +117,7 @@ async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
       await until("the deletion", () => client.get(namespaceKind, shop).then(() => false, isNotFound));
       await clock.advance(3000);
     },
-    /** Whether it was complete, or the error. */
+    /** Resolves to whether the undelete was complete, or to the error message. */
     undelete: (request: UndeleteRequest) => now(undelete(context, request).catch(describeError)),
   };
 }

@@ -1,4 +1,4 @@
-/** Tests that a pod's data and log are copied and promoted together, and only from a copy that is fit for it. */
+/** Tests that a pod's data and log are copied and promoted together, and only from a suitable copy. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -51,7 +51,7 @@ test("a holder that fails in the middle of a round fails over to the last comple
       expect(counters(standby)[0]).toBeGreaterThan(0);
       expect((await volumes()).map(holdOf)).toEqual([undefined, undefined]);
       expect((await wherry("get", "events")).stdout).toContain("RollbackCancelled");
-      // The half of the later round that had arrived exists nowhere else that can be reached.
+      // The standby keeps its part of the incomplete round, because no reachable node has that data.
       await until("kept", async () => (await kept(standby)).length === 1);
     },
   ));

@@ -1,4 +1,4 @@
-/** Tests that drains, rollbacks and reports go by what the pools have, on three simulated servers. */
+/** Tests that drains, rollbacks and reports use the pools' actual contents, on three simulated servers. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";

@@ -49,7 +49,7 @@ async function sharedNetwork(sim: Simulation) {
       ),
     pod: (name: string) => now(client.get(podKind, { namespace, name })),
     settle: () => clock.advance(5000),
-    /** What was said of an object: "Normal FailedBinding: ...". */
+    /** An object's events, such as "Normal FailedBinding: ...". */
     async events(name: string): Promise<string[]> {
       const { items } = await now(client.list(eventKind));
       return items
@@ -92,7 +92,7 @@ describe("a claim", () => {
       await now(client.delete(persistentVolumeClaimKind, { namespace: "default", name: "data" }));
       await settle();
       expect((await volume("medium")).status.phase).toBe("Released");
-      // What was somebody's is not given to the next one.
+      // A released volume is not bound to another claim.
       await createClaim("other", "5Gi", { volumeName: "medium" });
       await settle();
       expect((await claim("other")).status.phase).toBe("Pending");
@@ -183,7 +183,7 @@ describe("a claim", () => {
       await settle();
       await now(client.delete(persistentVolumeKind, { name: "pv" }));
       await settle();
-      // It is protected while the claim is bound; somebody takes the protection away.
+      // A finalizer protects a bound volume, so remove it.
       const merge = "application/merge-patch+json";
       await now(client.patch(persistentVolumeKind, { name: "pv" }, merge, { metadata: { finalizers: null } }));
       await settle();
@@ -239,7 +239,7 @@ test("a volume that lives as long as its pod gets a claim of the pod's own", asy
       ],
     });
     expect((await pod("web")).spec.nodeName).toBe("a");
-    // A claim of that name that is somebody else's is not taken.
+    // An existing claim with that name is not used unless the pod owns it.
     await createClaim("other-v", "1Gi");
     await create("other");
     await settle();

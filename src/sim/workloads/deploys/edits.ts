@@ -1,4 +1,4 @@
-/** The edits that a user makes to a project. An edit that does not fit the project changes nothing. Pure. */
+/** The edits that a user makes to a project. An edit that does not apply to the project changes nothing. Pure. */
 import {
   imageVolumePath,
   type MountSource,

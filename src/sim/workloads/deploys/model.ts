@@ -1,4 +1,4 @@
-/** What the user may expect of a project after the commands so far, and the checks of that. */
+/** The expected state of a project after the commands so far, and the checks against that state. */
 import type { Container, DeployCluster } from "./cluster.ts";
 import { History, type Version } from "./history.ts";
 import { Markers, markerFile, replicasOf } from "./markers.ts";
@@ -18,12 +18,12 @@ export class Model {
   project: Project;
   /** What the user goes back to if edits are rejected. */
   accepted: Project;
-  /** The version that runs, if the last command left nothing in progress. */
+  /** The version that is running, if the last command left nothing in progress. */
   running: Version | undefined;
   /** The version that a command is deploying right now. */
   deploying: Project | undefined;
   neighbour: { readonly project: string; readonly ids: string; readonly marker: string } | undefined;
-  /** Since the last successful deploy, with the messages that named them. */
+  /** The hazards confirmed since the last successful deploy, with the messages that named them. */
   #confirmed: { readonly id: string; readonly output: string }[] = [];
   /** A confirmed second writer stays for as long as the orphan runs. */
   #hasConfirmedWriter = false;

@@ -3,7 +3,7 @@ import { SeededRandom } from "../../random.ts";
 import { type Edit, type EditName, edited, newService, newSource, type StorageKind, storageKinds } from "./edits.ts";
 import { type Project, sharedKey } from "./project.ts";
 
-/** "route" is the console's. */
+/** "route" is the HTTP route that the console uses. */
 export const entryPoints = ["up", "laptop-up", "apply", "laptop-apply", "route", "git"] as const;
 export type EntryPoint = (typeof entryPoints)[number];
 
@@ -72,7 +72,7 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
     neighbour: hasNeighbour ? random.pick(["up", "up", "apply", "similar-up", "similar-apply"]) : "none",
   };
   const isPossible = (name: string) => (name === "mount-shared" ? hasNeighbour : !(isReal && name === "slow-release"));
-  // Each seed uses a subset of the edits, so that a few of them meet often.
+  // Each seed uses a subset of the edits, so that particular combinations occur often.
   const [first = "rename-service", ...rest] = (Object.keys(weights) as EditName[])
     .filter((name) => isPossible(name) && random.chance(0.4))
     .flatMap((name) => Array<EditName>(weights[name]).fill(name));

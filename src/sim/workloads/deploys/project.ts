@@ -17,7 +17,7 @@ export type Image = (typeof images)[number] | "missing:1";
 export const imageVolumePath = "/store";
 
 export interface Service {
-  /** A rename keeps it. No two roles ever have the same name. */
+  /** Identifies the service across renames. No two roles ever have the same name. */
   readonly role: number;
   name: string;
   image: Image;

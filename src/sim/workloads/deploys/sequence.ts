@@ -37,7 +37,7 @@ class Sequence {
   readonly #model: Model;
   readonly #neighbour: Plan["setup"]["neighbour"];
   readonly #compose: Comparison | undefined;
-  /** A source never prunes objects that existed before it was added. */
+  /** True if the source adopted existing objects, which it never prunes. */
   #sourceHasAdopted = false;
 
   constructor(model: Model, { setup }: Plan, compose: Comparison | undefined) {
@@ -46,7 +46,10 @@ class Sequence {
     this.#compose = compose;
   }
 
-  /** Then every command may be rejected, and the user confirms nothing, because that would change the neighbour. */
+  /**
+   * With a name conflict, any command may be rejected. The user confirms no hazards, because that would change the
+   * neighbour.
+   */
   get #hasNameConflict(): boolean {
     return this.#neighbour.startsWith("similar");
   }
@@ -239,7 +242,7 @@ class Sequence {
     if (outcome.status === "killed" || outcome.status === "succeeded")
       await this.#compose?.run(project, ["down", "--remove-orphans", ...(operation.volumes ? ["--volumes"] : [])]);
     if (outcome.status !== "succeeded") return;
-    // Otherwise it would deploy the project again when the server restarts.
+    // Otherwise the source would deploy the project again when the server restarts.
     await user.removeSource();
     model.history.noteRemoval();
     if (!operation.isHasty) await model.checkOnlyRunning([]);
@@ -248,7 +251,7 @@ class Sequence {
   async #stopOrRestart(command: "stop" | "restart"): Promise<void> {
     const model = this.#model;
     const { running, accepted: project } = model;
-    // It would run the migration again.
+    // A restart would run the slow migration again.
     if (command === "restart" && project.migration?.outcome === "slow") return;
     const { status, output } = await model.user.run(project, ["compose", command]);
     model.running = undefined;

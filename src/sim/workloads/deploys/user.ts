@@ -174,7 +174,7 @@ export class User {
     const url = approves ? "" : await this.#cluster.push(name, filesOf(project, this.#site));
     let argv = ["source", "sync", name];
     if (approves) argv = ["source", "approve", name, commit];
-    // The long interval leaves it to the sequence when a commit is applied.
+    // The long interval lets the sequence decide when a commit is applied.
     else if (source === undefined) argv = ["source", "add", url, "--interval", "24h", ...flags, ...allowFlags(allow)];
     else if (source.settings !== settings) argv = ["source", "set", name, ...flags, ...allowFlags(allow)];
     const outcome = await this.#withServerKill(killAfterMs, () => this.#wherry(argv));

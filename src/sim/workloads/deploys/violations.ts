@@ -24,7 +24,7 @@ export const invariants = {
 
 export type ViolationName = keyof typeof invariants;
 
-/** Lets a sequence go on after violations that leave the model in step with the cluster. */
+/** A sequence continues after these violations, because the model still matches the cluster. */
 export class Violations extends ViolationList<ViolationName> {
   constructor() {
     super(["needless-restart", "stale-job", "dependency-unmet", "taken-down", "value-blanked"]);

@@ -15,23 +15,25 @@ import { WatchChecker } from "../node/watch_checker.ts";
 import { ledgerNamespace } from "./ledger.ts";
 import { workloadLabel } from "./objects.ts";
 
-/** How late another kind's watch may tell what led to a pod's end. */
+/** How far one kind's watch may lag behind another's. */
 const settleMs = 2000;
-/** Who has decided may not have heard yet of a pod that stopped working so shortly before. */
+/** A controller may not have seen yet that a pod became unready this recently. */
 const unheardMs = 10_000;
 
 interface Bound {
   readonly atMs: number;
-  /** So many pods there shall be, and so many of them may be missing. */
+  /** The desired number of pods. `missing` of them may be unavailable. */
   readonly wanted: number;
   readonly missing: number;
   readonly atRest: boolean;
 }
 
 /**
- * While the fleet works: no two pods of one name run anywhere at the same time, so no number of a StatefulSet lives twice; a
- * claim is used on one node only; no rollout and no
- * eviction takes away a pod that works when too few others do; no index of a Job runs again that has succeeded.
+ * Checks these invariants while the fleet runs:
+ * - No two pods with the same name run at once, so a StatefulSet ordinal never runs twice.
+ * - A claim is used on only one node.
+ * - No rollout or eviction terminates a ready pod if too few others are ready.
+ * - A Job index that has succeeded never runs again.
  */
 export class FleetChecker {
   readonly checkers: readonly { run(signal: AbortSignal): Promise<void> }[];
@@ -39,13 +41,13 @@ export class FleetChecker {
   readonly #clock: Clock;
   /** By uid. */
   readonly #pods = new Map<string, Observed<Pod>>();
-  /** The fewest pods that each workload must keep, by every spec that it had lately. */
+  /** The availability bounds of each workload, from all of its recent specs. */
   readonly #bounds = new Map<string, Bound[]>();
-  /** Pods that worked when they were ended, the last ones. */
+  /** Recently terminated pods that were ready. */
   #ended: { readonly workload: string; readonly atMs: number; readonly isEvicted: boolean }[] = [];
-  /** Indexes of Jobs, "uid/index", and when they succeeded. */
+  /** When each Job index succeeded, by "uid/index". */
   readonly #succeeded = new Map<string, number>();
-  /** Uids of pods that users have asked to evict. Their workload's budget lets one of it be missing. */
+  /** The UIDs of pods that users have tried to evict. Each disruption budget allows one unavailable pod. */
   readonly evicted = new Set<string>();
   #violation: Violation | undefined;
 
@@ -64,7 +66,7 @@ export class FleetChecker {
       });
   }
 
-  /** Throws what was found since the last call. */
+  /** Throws the first violation found so far. */
   check(): void {
     if (this.#violation) throw this.#violation;
   }
@@ -73,7 +75,7 @@ export class FleetChecker {
     this.#violation ??= new Violation("correctness", message);
   }
 
-  /** A pod that works, for a user to evict. */
+  /** Picks a ready pod for a user to evict. */
   somePod(random: SeededRandom, workloads: ReadonlySet<string>): Observed<Pod> | undefined {
     const fitting = [...this.#pods.values()].filter(
       (pod) => isPodReady(pod) && workloads.has(pod.metadata.labels?.[workloadLabel] ?? ""),
@@ -81,7 +83,7 @@ export class FleetChecker {
     return fitting[random.below(fitting.length)];
   }
 
-  /** Something of a pod has started on `node`: nothing else may run under its name, nor with its volumes elsewhere. */
+  /** Called when a pod's container starts. No other pod may run with its name, or use its volumes on another node. */
   #started(node: SimulatedNode, podUid: string): void {
     for (const { config, state } of node.engine.containers.values())
       if (config.pod.uid === podUid && state === "running") this.#compare(node, config);
@@ -121,7 +123,10 @@ export class FleetChecker {
     this.#bound(type, metadata, status.desiredNumberScheduled, missing, false);
   }
 
-  /** What was asked before the last rest is forgotten late: one kind's watch may be behind another's. */
+  /**
+   * Bounds from before the last steady state are kept a little longer, because one kind's watch may lag behind
+   * another's.
+   */
   #bound(type: string, { name }: { readonly name: string }, wanted: number, missing: number, atRest: boolean): void {
     const atMs = this.#clock.monotonicMs();
     const history = this.#bounds.get(name) ?? [];
@@ -142,7 +147,7 @@ export class FleetChecker {
     if (isPodReady(before) && !isPodTerminal(before) && !isLost) this.#leaves(pod);
   }
 
-  /** Somebody ended a pod that works: so many others must work, or have until just now. */
+  /** Called when a ready pod is terminated. Enough other pods must be ready, or have been ready until just now. */
   #leaves({ metadata }: Observed<Pod>): void {
     const workload = metadata.labels?.[workloadLabel] ?? "";
     const isEvicted = this.evicted.has(metadata.uid);
@@ -154,7 +159,7 @@ export class FleetChecker {
       const ready = podCondition(other, "Ready");
       return ready?.status === "True" || (timeMs(ready?.lastTransitionTime) ?? 0) > atMs - unheardMs;
     }).length;
-    // Rollouts and evictions do not wait for each other, in Kubernetes neither.
+    // As in Kubernetes, rollouts and evictions are not coordinated with each other.
     const unheard = this.#ended.filter((other) => other.workload === workload && other.isEvicted !== isEvicted).length;
     this.#ended.push({ workload, atMs, isEvicted });
     this.#clock.schedule(settleMs, () => {

@@ -9,7 +9,10 @@ import { replicationControllerKind } from "../../../kinds/core/replication_contr
 import type { SimulatedNode } from "../../node.ts";
 import { namespace, workloadLabel } from "./objects.ts";
 
-/** What is not yet as the API says that it shall be, on any server; nothing when the fleet is at rest. CronJobs never rest: their Jobs may run. */
+/**
+ * Lists the differences between the desired and the actual state on all servers. Empty once the fleet has converged.
+ * CronJobs are ignored, because their Jobs may run at any time.
+ */
 export async function fleetDifferences(nodes: readonly SimulatedNode[], via: SimulatedNode): Promise<string[]> {
   if (!via.isUp) return [`${via.name} is not serving`];
   const { client } = via.server;
@@ -59,7 +62,7 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], via: Sim
   for (const pod of pods)
     expect(`pod ${pod.metadata.name} of ${pod.spec.nodeName}`, pod.status, isPodReady(pod) || isPodTerminal(pod));
 
-  // What runs is what the API knows, where it says.
+  // Each running container must belong to a pod that the API has on that node.
   const running = new Set<string>();
   for (const { name, engine } of nodes)
     for (const { config, state } of engine.containers.values()) {

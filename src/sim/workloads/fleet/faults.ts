@@ -3,7 +3,9 @@ import { describeError } from "../../../env/log.ts";
 import type { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 
-/** Breaks one server after the other, never two at a time, so that there is always a majority; and starts those that are down, as systemd does. */
+/**
+ * Injects faults into one server at a time, so that quorum is never lost. Restarts stopped servers, as systemd does.
+ */
 export class FleetFaults {
   readonly counts = new Map<string, number>();
   readonly #sim: Simulation;
@@ -15,7 +17,7 @@ export class FleetFaults {
     this.#nodes = nodes;
   }
 
-  /** Resolves after `untilMs` of virtual time, with everything mended. */
+  /** Resolves at the virtual time `untilMs`, with all faults cleared. */
   async run(untilMs: number): Promise<void> {
     const { clock, trace } = this.#sim;
     const random = this.#sim.random.fork();

@@ -19,11 +19,11 @@ import { FleetUser } from "./user.ts";
 
 export interface FleetWorkloadOptions {
   readonly workloads: number;
-  /** So many of them, the last ones, begin with a single pod, and add nothing to how much users change. */
+  /** This many of the last workloads start with a single pod, and do not add to the number of changes. */
   readonly small?: number;
-  /** Virtual minutes of changes and faults; what follows until everything is at rest comes on top. */
+  /** Virtual minutes of changes and faults. The time to converge is additional. */
   readonly minutes: number;
-  /** Users remove pods by force: to try whether the checks catch what comes of it. */
+  /** Users force-delete pods, to test that the checks catch the result. */
   readonly forces?: boolean;
 }
 
@@ -32,11 +32,14 @@ export interface FleetReport {
   readonly evictions: number;
   readonly pods: number;
   readonly faults: Readonly<Record<string, number>>;
-  /** From the end of the faults until everything was as it shall be. */
+  /** The time from the end of the faults until convergence. */
   readonly convergedMs: number;
 }
 
-/** A node that was lost counts as such for 40 s, its pods stay for five minutes, and one that died often waits up to five for its next start. */
+/**
+ * A node is marked as lost after 40 s, its pods are evicted after five minutes, and a crashing container backs off for
+ * up to five more.
+ */
 const convergeLimitMs = 15 * 60_000;
 
 export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOptions): Promise<FleetReport> {

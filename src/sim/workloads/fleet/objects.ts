@@ -12,18 +12,18 @@ import { podDisruptionBudgetKind } from "../../../kinds/policy/pod_disruption_bu
 import type { SeededRandom } from "../../random.ts";
 
 export const namespace = "default";
-/** On every pod: the workload that it belongs to. */
+/** A label on every pod that names its workload. */
 export const workloadLabel = "workload";
 
 export interface WorkloadSpec {
   readonly kind: AnyKind;
   readonly name: string;
   readonly body: Readonly<Record<string, unknown>>;
-  /** A merge patch; undefined: users leave it alone. */
+  /** Returns a merge patch, or undefined if users never change this object. */
   change(): Readonly<Record<string, unknown>> | undefined;
 }
 
-/** First one of each kind, then more of those that people have most. */
+/** One of each kind first, then more of the most common kinds. */
 const kinds = [
   "Deployment",
   "StatefulSet",
@@ -37,13 +37,16 @@ const kinds = [
   "Deployment",
 ] as const;
 
-/** The workload of that number, and the budget that some have. One that is small begins with one pod; the others with up to three. */
+/**
+ * The workload with this number, sometimes with a PodDisruptionBudget. A small workload starts with one pod, and the
+ * others with up to three.
+ */
 export function workloadSpecsOf(random: SeededRandom, number: number, isSmall: boolean): WorkloadSpec[] {
   const drawn = kinds[number % kinds.length] ?? "Deployment";
-  // These two are never small: one is on every node, the other comes again and again.
+  // These two kinds cannot be small: a DaemonSet runs on every node, and a CronJob runs repeatedly.
   const kind = isSmall && (drawn === "DaemonSet" || drawn === "CronJob") ? "ReplicationController" : drawn;
   const name = `${kind.toLowerCase()}-${number}`;
-  // Every second StatefulSet keeps data.
+  // Every second StatefulSet has a volume.
   const workloadSpec = workloadSpecOf(random, kind, name, number % 10 === 1, isSmall ? 1 : 3);
   const hasBudget = !isSmall && (kind === "Deployment" || kind === "StatefulSet") && random.chance(0.5);
   if (!hasBudget) return [workloadSpec];

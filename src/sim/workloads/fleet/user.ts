@@ -8,7 +8,10 @@ import type { Simulation } from "../../simulation.ts";
 import type { FleetChecker } from "./checker.ts";
 import { namespace, type WorkloadSpec } from "./objects.ts";
 
-/** Brings every wish in the first third of the time, then changes them and evicts pods that have a budget, through any server. */
+/**
+ * Creates all workloads in the first third of the time, then changes them and evicts pods that have a disruption
+ * budget. Each request goes to a random server.
+ */
 export class FleetUser {
   changes = 0;
   evictions = 0;
@@ -17,7 +20,7 @@ export class FleetUser {
   readonly #checker: FleetChecker;
   readonly #forces: boolean;
 
-  /** With `forces` pods are not evicted but removed from the API by force, wherever they run, which breaks every promise. */
+  /** With `forces`, pods are force-deleted instead of evicted, which violates the invariants. */
   constructor(sim: Simulation, nodes: readonly SimulatedNode[], checker: FleetChecker, forces: boolean) {
     this.#forces = forces;
     this.#sim = sim;
@@ -25,7 +28,7 @@ export class FleetUser {
     this.#checker = checker;
   }
 
-  /** `steps`: about so often it changes or evicts something. A server that keeps a creation waiting holds up no change. */
+  /** `steps` is the approximate number of changes and evictions. A slow create does not delay them. */
   async run(workloadSpecs: readonly WorkloadSpec[], steps: number, untilMs: number): Promise<void> {
     const thirdMs = (untilMs - this.#sim.clock.monotonicMs()) / 3;
     await Promise.all([
@@ -59,7 +62,7 @@ export class FleetUser {
     }
   }
 
-  /** Until it is there, however often a server fails to answer. */
+  /** Retries until the object exists. */
   async #create({ kind, name, body: fields }: WorkloadSpec): Promise<void> {
     const body = { apiVersion: kind.apiVersion, kind: kind.kind, metadata: { namespace, name }, ...fields };
     const call = { verb: "create", resource: kind, namespace, body } as const;
@@ -88,7 +91,10 @@ export class FleetUser {
     else if (code < 500) this.#checker.evicted.delete(uid);
   }
 
-  /** The code of the answer: 404, 409 and 429 have their time, what else is refused is nobody's fault but the simulation's. */
+  /**
+   * Sends a request to a random server and returns its status. 404, 409, 429 and 5xx are expected. Any other error is a
+   * bug in the simulation, and is thrown.
+   */
   async #ask(what: (node: SimulatedNode) => Promise<unknown>): Promise<number> {
     const node = this.#nodes[this.#sim.random.below(this.#nodes.length)];
     if (node === undefined) throw new Error("a fleet has servers");

@@ -13,7 +13,7 @@ import { type Mark, type Model, outcomeOf } from "./model.ts";
 
 export const namespace = "default";
 const markKey = "simulation/mark";
-/** A request that takes longer than this is stuck, whatever is broken. */
+/** A request that takes longer than this counts as stuck, whatever faults are active. */
 const answerLimitMs = 120_000;
 const names = ["a", "b", "c"] as const;
 
@@ -25,8 +25,8 @@ export interface WorkloadContext {
 }
 
 /**
- * One user of the API with objects of its own: creates, changes, scales, deletes and reads them, one request after the other,
- * and holds every answer against the model.
+ * An API user with its own objects. It creates, changes, scales, deletes and reads them one request at a time, and
+ * checks every response against the model.
  */
 export class WorkloadClient {
   readonly #context: WorkloadContext;
@@ -34,7 +34,7 @@ export class WorkloadClient {
   readonly #id: string;
   #marks = 0;
   readonly counts = { acknowledged: 0, refused: 0, unknown: 0, reads: 0 };
-  /** Version of each ConfigMap's write that was acknowledged: a watch must have told of it. */
+  /** The resource version of each acknowledged ConfigMap write. A watch must have delivered all of them. */
   readonly configMapVersions: string[] = [];
   #overwritten: Observed<ConfigMap> | undefined;
 
@@ -60,7 +60,7 @@ export class WorkloadClient {
     }
   }
 
-  /** Reads every key; for when nothing is under way. */
+  /** Reads and checks every key. Call it when no request is in flight. */
   async verify(): Promise<void> {
     for (const name of names) {
       await this.#read(configMapKind, `${this.#id}-${name}`, true);
@@ -182,7 +182,7 @@ export class WorkloadClient {
     return `${this.#id}.${++this.#marks}`;
   }
 
-  /** What is there, checked; "unclear" when the node does not answer. */
+  /** Reads the object and checks it against the model. Returns "unclear" if the node does not respond. */
   async #present<T extends KubeObject>(kind: Kind<T>, name: string): Promise<Observed<T> | undefined | "unclear"> {
     return this.#read(kind, name, false);
   }
@@ -218,7 +218,7 @@ export class WorkloadClient {
     });
   }
 
-  /** `refusals`: codes below 500 that are right answers. */
+  /** `refusals` lists the 4xx codes that are expected for this write. */
   async #write<T extends KubeObject>(
     kind: Kind<T>,
     name: string,

@@ -6,7 +6,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { SimulatedNode } from "../../node.ts";
 
-/** What is not yet as the API says that it shall be; nothing when the node is at rest. */
+/** Lists the differences between the desired and the actual state. Empty once the node has converged. */
 export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
   const { client, engine, network, proxy } = node;
   const namespace = "default";
@@ -38,7 +38,7 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
   for (const pod of pods.items)
     if (!isPodReady(pod)) found.push(`pod ${pod.metadata.name} is not ready: ${JSON.stringify(pod.status)}`);
 
-  // What runs is what the API knows, once each.
+  // Each pod in the API runs exactly once, and nothing else runs.
   const known = new Map(pods.items.map((pod) => [pod.metadata.uid, pod]));
   const running = new Map<string, number>();
   for (const { config, state } of engine.containers.values()) {
@@ -59,7 +59,7 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
   for (const uid of network.wired().keys())
     if (!known.has(uid)) found.push(`the network of the deleted pod ${uid} still exists`);
 
-  // The proxy leads to the ready pods, and to nothing else.
+  // The proxy forwards to the ready pods, and to nothing else.
   for (const { metadata, spec } of services.items) {
     if (spec.selector === undefined) continue;
     const selector = Object.entries(spec.selector);

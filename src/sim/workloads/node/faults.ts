@@ -7,18 +7,21 @@ import type { Simulation } from "../../simulation.ts";
 
 interface Fault {
   readonly name: string;
-  /** Begins it and returns what ends it; undefined: it is over at once. */
+  /** Starts the fault. Returns a function that clears it, or undefined if the fault is instantaneous. */
   begin(random: SeededRandom): (() => void) | undefined;
-  /** How long it lasts, in milliseconds. */
+  /** The range of its duration, in milliseconds. */
   readonly lasts: readonly [from: number, to: number];
 }
 
-/** Breaks the machine in every way it knows, one fault of the process's and one of the engine's side at a time, then mends it. */
+/**
+ * Injects random faults into the host, and then clears them. At most one process or disk fault and one environment
+ * fault are active at a time.
+ */
 export class Faults {
   readonly #sim: Simulation;
   readonly #node: SimulatedNode;
   readonly counts = new Map<string, number>();
-  /** The process shall stay down. */
+  /** While true, the process must not be restarted. */
   isHeldDown = false;
 
   constructor(sim: Simulation, node: SimulatedNode) {
@@ -26,7 +29,7 @@ export class Faults {
     this.#node = node;
   }
 
-  /** Resolves after `untilMs` of virtual time, with everything mended. */
+  /** Resolves at the virtual time `untilMs`, with all faults cleared. */
   async run(untilMs: number): Promise<void> {
     await Promise.all([this.#sequence(untilMs, this.#ofProcess()), this.#sequence(untilMs, this.#ofMachine())]);
   }

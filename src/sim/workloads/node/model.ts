@@ -1,19 +1,19 @@
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { broken } from "../../violation.ts";
 
-/** The mark of the last write that a key's value carries; undefined: the object is absent. */
+/** Identifies the write that produced an object's value. Undefined if the object does not exist. */
 export type Mark = string | undefined;
 
 interface Known {
-  /** What the object must be, or may be after requests whose outcome is unknown. */
+  /** The object's possible values. There are several after a request whose outcome is unknown. */
   possible: readonly Mark[];
-  /** Of the last write that was acknowledged. */
+  /** The resource version of the last acknowledged write. */
   version: bigint;
 }
 
 export type Outcome = "refused" | "unknown";
 
-/** What an error says about the write: that it did not happen, or nothing. */
+/** Whether an error proves that the write did not happen, or leaves the outcome unknown. */
 export function outcomeOf(error: unknown): Outcome {
   if (!(error instanceof StatusError)) return "unknown";
   if (error.code < 500) return "refused";
@@ -21,14 +21,14 @@ export function outcomeOf(error: unknown): Outcome {
 }
 
 /**
- * What was acknowledged to the workload's clients. Each key has one writer, which waits for its answer; so a key is what
- * its last acknowledged write made of it, or, after a request that got no answer, one of two.
+ * The writes that were acknowledged to the workload's clients. Each key has one writer, which waits for each response.
+ * A key therefore has its last acknowledged value, or that of a later request that got no response.
  */
 export class Model {
   readonly #known = new Map<string, Known>();
   #newest = 0n;
 
-  /** The newest version that anybody was told of. */
+  /** The newest resource version that any client has seen. */
   get newest(): bigint {
     return this.#newest;
   }
@@ -42,7 +42,7 @@ export class Model {
     return this.#known.get(key) ?? { possible: [undefined], version: 0n };
   }
 
-  /** The one value that is possible, when it is one. */
+  /** The key's value, if only one is possible. */
   certain(key: string): { readonly mark: Mark } | undefined {
     const { possible } = this.#of(key);
     return possible.length === 1 ? { mark: possible[0] } : undefined;
@@ -66,7 +66,7 @@ export class Model {
     this.#known.set(key, { possible: [...new Set([...possible, mark])], version });
   }
 
-  /** A read of the key: must be one of the possible values, and from then on is the only one. */
+  /** Checks that a read returned one of the possible values, which then becomes the only one. */
   read(key: string, mark: Mark, version: string | undefined): void {
     const { possible, version: written } = this.#of(key);
     if (!possible.includes(mark)) {

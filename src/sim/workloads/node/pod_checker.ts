@@ -8,21 +8,19 @@ import { Violation } from "../../violation.ts";
 import type { Model } from "./model.ts";
 import { WatchChecker } from "./watch_checker.ts";
 
-/** How late another kind's watch may tell what led to a pod. */
+/** How far one kind's watch may lag behind another's. */
 const settleMs = 500;
 
-/**
- * While the workload runs: no Deployment has more pods than its strategy allows, and no container of a pod runs twice.
- */
+/** Checks that no Deployment has more pods than its strategy allows, and that no container runs twice. */
 export class PodChecker {
   readonly checkers: readonly { run(signal: AbortSignal): Promise<void> }[];
   readonly #clock: Clock;
   readonly #node: SimulatedNode;
-  /** Pods that are not on their way out, and the ReplicaSet of each. */
+  /** The ReplicaSet of each active pod. */
   readonly #active = new Map<string, string>();
-  /** The Deployment and the wanted size of each ReplicaSet. */
+  /** The Deployment and the desired size of each ReplicaSet. */
   readonly #sets = new Map<string, { readonly name: string; readonly deployment: string; readonly replicas: number }>();
-  /** The most pods that each Deployment and each ReplicaSet may have, by every spec since it was last at rest. */
+  /** The pod limits of each Deployment and ReplicaSet, from every spec since its last steady state. */
   readonly #limits = new Map<string, { readonly atMs: number; readonly most: number; readonly atRest: boolean }[]>();
   #violation: Violation | undefined;
 
@@ -39,7 +37,7 @@ export class PodChecker {
     });
   }
 
-  /** Throws what was found since the last call. */
+  /** Throws the first violation found so far. */
   check(): void {
     if (this.#violation) throw this.#violation;
   }
@@ -68,7 +66,7 @@ export class PodChecker {
     if (type === "DELETED") this.#sets.delete(metadata.uid);
     else this.#sets.set(metadata.uid, { name: metadata.name, deployment: owner.uid, replicas });
     if (type === "DELETED" || replicas <= before) return;
-    // Kubernetes counts what the ReplicaSets want: a pod that one of them is about to delete does not hold another back.
+    // Kubernetes counts the ReplicaSets' desired sizes, so a pod that is about to be deleted does not block a new one.
     let wanted = 0;
     for (const { deployment, replicas: size } of this.#sets.values()) if (deployment === owner.uid) wanted += size;
     this.#compare(owner.uid, wanted, `With ${metadata.name} the pods that its Deployment's ReplicaSets want`);
@@ -89,7 +87,7 @@ export class PodChecker {
     this.#compare(owner.uid, count, `With ${metadata.name} the pods of its ReplicaSet`);
   }
 
-  /** A rest is forgotten late: after a restart one kind's watch may catch up with all that happened before another's does. */
+  /** Older limits are kept a little longer, because after a restart one kind's watch may catch up before another's. */
   #limit(uid: string, most: number, atRest: boolean): void {
     const atMs = this.#clock.monotonicMs();
     const history = this.#limits.get(uid) ?? [];
@@ -97,7 +95,7 @@ export class PodChecker {
     this.#limits.set(uid, [...history.slice(Math.max(0, from)), { atMs, most, atRest }]);
   }
 
-  /** Some of what led to the pods may become known only now. */
+  /** The check is delayed, because the spec change that caused these pods may not have arrived yet. */
   #compare(uid: string, count: number, what: string): void {
     this.#clock.schedule(settleMs, () => {
       const history = this.#limits.get(uid);

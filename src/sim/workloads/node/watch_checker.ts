@@ -9,8 +9,8 @@ import type { Model } from "./model.ts";
 export type Seen<T extends KubeObject> = (type: "ADDED" | "MODIFIED" | "DELETED", object: Observed<T>) => void;
 
 /**
- * Follows one kind by watches, resumed from the last version through every crash, and holds them to their word: versions
- * grow, nothing comes twice, nothing is missing (an object that changes was there, one that is added was not).
+ * Watches one kind, resuming from the last version after every crash, and checks the watch guarantees: versions
+ * increase, and no event is repeated or missing (a modified object existed before, and an added one did not).
  */
 export class WatchChecker<T extends KubeObject> {
   readonly #kind: Kind<T>;
@@ -21,9 +21,9 @@ export class WatchChecker<T extends KubeObject> {
   #last = 0n;
   /** Version of each object, by its name. */
   readonly state = new Map<string, string>();
-  /** Every version that came as an event, since the last time that history was lost. */
+  /** The versions of all events since the last list. */
   readonly versions = new Set<string>();
-  /** History is whole from here on. */
+  /** The version of the last list. Every later event has been seen. */
   wholeFrom = 0n;
 
   constructor(kind: Kind<T>, node: SimulatedNode, model: Model, clock: Clock, seen: Seen<T> = () => undefined) {
@@ -54,7 +54,7 @@ export class WatchChecker<T extends KubeObject> {
         if (signal.aborted) return;
         if (!(error instanceof Error)) throw error;
         if (error.name === "Violation") throw error;
-        // History is compacted after five minutes: a client that was away for longer lists again.
+        // History is compacted after five minutes, so a client that was disconnected for longer must list again.
         if (error instanceof StatusError && error.code === 410) mustList = true;
         else if (error instanceof StatusError && error.code < 500) throw error;
         await sleep(this.#clock, 200, signal);

@@ -22,7 +22,7 @@ test("a run under load and faults is the same for the same seed", async () => {
   expect(second.value).toEqual(first.value);
 });
 
-/** What the checks say of a machine that is not what it seems. */
+/** Runs the workload on a deliberately broken host, and returns the kind of violation that the checks find. */
 async function verdictOn(seed: number, prepare: (node: SimulatedNode) => void): Promise<Violation["kind"] | undefined> {
   try {
     await simulate(seed, (sim) => runWorkload(sim, { minutes: 2, prepare }));
@@ -35,7 +35,7 @@ async function verdictOn(seed: number, prepare: (node: SimulatedNode) => void): 
 }
 
 test("a disk whose syncs do nothing is caught as a loss", async () => {
-  // A life must end by a power cut with something in the page cache: not every seed has one.
+  // Not every seed has a power cut while there is unsynced data.
   let verdict: Violation["kind"] | undefined;
   for (let seed = 1; verdict !== "correctness" && seed <= 10; seed++)
     verdict = await verdictOn(seed, ({ disk }) => {

@@ -18,9 +18,9 @@ import { PodChecker } from "./pod_checker.ts";
 import { WatchChecker } from "./watch_checker.ts";
 
 export interface WorkloadOptions {
-  /** Virtual minutes of load and faults; what follows until everything is at rest comes on top. */
+  /** Virtual minutes of load and faults. The time to converge is additional. */
   readonly minutes: number;
-  /** Changes the machine before its start: to try whether the checks catch a machine that is not what it says. */
+  /** Breaks the host before it starts, to test that the checks catch the bug. */
   readonly prepare?: (node: SimulatedNode) => void;
 }
 
@@ -31,11 +31,11 @@ export interface WorkloadReport {
   readonly reads: number;
   readonly starts: number;
   readonly faults: Readonly<Record<string, number>>;
-  /** From the end of the faults until everything was as it shall be. */
+  /** The time from the end of the faults until convergence. */
   readonly convergedMs: number;
 }
 
-/** A container that died often waits up to five minutes for its next start. */
+/** A crashing container backs off for up to five minutes. */
 const convergeLimitMs = 8 * 60_000;
 const fatal = /^\S+ error (a server component stopped unexpectedly|.*this is a bug)/;
 
@@ -53,7 +53,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
   sim.signal.addEventListener("abort", () => end.abort());
   let starts = 0;
 
-  /** What systemd does: starts the node whenever it is not there. */
+  /** Restarts the node whenever it is not running, as systemd does. */
   const supervise = async () => {
     while (!end.signal.aborted) {
       if (node.isRunning && node.disk.isDown) node.cutPower();
@@ -134,7 +134,7 @@ async function converge(node: SimulatedNode, isLate: () => boolean, { clock }: S
   }
 }
 
-/** What the watch of ConfigMaps has gathered is what is there, and every write that was acknowledged came by. */
+/** Checks that the watched ConfigMaps equal the listed ones, and that the watch delivered every acknowledged write. */
 async function compare(
   checker: WatchChecker<ConfigMap>,
   clients: readonly WorkloadClient[],

@@ -5,7 +5,7 @@ import type { SeededRandom } from "../../random.ts";
 import type { Action, Change, Operation, Outcome, Seen } from "./history.ts";
 
 const keys = ["a", "b", "c", "d", "e"] as const;
-/** Put with a lease, so they may go by themselves. */
+/** These keys are written with a lease, so they may expire. */
 export const leasedKeys = ["x", "y"] as const;
 
 const encoder = new TextEncoder();
@@ -14,7 +14,7 @@ const bytes = (text: string) => encoder.encode(text);
 export const textOf = (value: Uint8Array) => decoder.decode(value);
 export const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 
-/** `known`: when this client last saw each key changed; `fresh`: a value that was never used. */
+/** `known` has the last mod revision that this client saw for each key. `fresh` returns an unused value. */
 export function chooseAction(random: SeededRandom, known: ReadonlyMap<string, number>, fresh: () => string): Action {
   const key = random.pick(keys);
   const change = (at: string): Change => ({ key: at, value: fresh() });
@@ -32,7 +32,7 @@ export interface ExecuteOptions {
   readonly leaseSeconds: () => number;
 }
 
-/** Resolves with undefined when the answer leaves open what happened. */
+/** Resolves to undefined if the outcome is unknown. */
 export async function executeAction(
   store: Pick<Store, "range" | "txn" | "leaseGrant">,
   action: Action,
@@ -69,7 +69,7 @@ export async function executeAction(
   }
 }
 
-/** What the client knows after an answer. */
+/** Updates the client's known revisions from a response. */
 export function learn(known: Map<string, number>, { action, outcome }: Operation): void {
   if (outcome?.type !== "done") return;
   if (action.type === "read") for (const key of action.keys) known.set(key, outcome.seen?.get(key)?.modRevision ?? 0);

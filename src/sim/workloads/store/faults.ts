@@ -11,21 +11,21 @@ type Machine = StoreMachine | WitnessMachine;
 
 interface Fault {
   readonly name: string;
-  /** Begins it and returns what ends it; undefined: it cannot be now, or is over at once. */
+  /** Starts the fault. Returns a function that clears it, or undefined if it is instantaneous or not possible now. */
   begin(random: SeededRandom): (() => void) | undefined;
-  /** How long it lasts, in milliseconds. */
+  /** The range of its duration, in milliseconds. */
   readonly lasts: readonly [from: number, to: number];
 }
 
-/** What would be too much at this moment for any store to mend. */
+/** Prevents faults from which no store could recover in its current state. */
 export interface FaultLimits {
-  /** What one member has lost the others have. */
+  /** True if the other members have everything that one member could lose. */
   readonly mayRot: () => boolean;
-  /** All know where all others are: of several that move at once none would find another. */
+  /** True if all members know each other's addresses. Members that moved at once could not find each other. */
   readonly mayMove: () => boolean;
 }
 
-/** More than there are clients, each of which waits for its answer. */
+/** An upper bound on writes in flight, because each client waits for its response. */
 const mostUnderWay = 10;
 
 interface OldDisk {
@@ -38,9 +38,9 @@ export class StoreFaults {
   readonly #sim: Simulation;
   readonly #cluster: StoreCluster;
   readonly counts = new Map<string, number>();
-  /** Machines whose process shall stay down. */
+  /** Hosts whose process must not be restarted. */
   readonly heldDown = new Set<Machine>();
-  /** When a disk has last lost something. */
+  /** When bit rot was last injected. */
   rottedMs = Number.NEGATIVE_INFINITY;
   readonly #limits: FaultLimits;
   #moves = 0;
@@ -51,7 +51,7 @@ export class StoreFaults {
     this.#limits = limits;
   }
 
-  /** Resolves after `untilMs` of virtual time, with everything mended. */
+  /** Resolves after the virtual time `untilMs`, with all faults cleared. */
   async run(untilMs: number): Promise<void> {
     const sequences = [this.#ofMachines(), this.#ofMachines(), this.#ofNetwork()];
     if (this.#cluster.options.reads === "lease") sequences.push(this.#leaderIsUnreachable());
@@ -65,7 +65,7 @@ export class StoreFaults {
     await this.#goBack(await old, random);
   }
 
-  /** A machine's disk as it is at some moment: what a snapshot of the machine has. */
+  /** Captures a random member's disk at a random time, like a VM snapshot. */
   async #keepImage(untilMs: number, random: SeededRandom): Promise<OldDisk | undefined> {
     const { clock } = this.#sim;
     await sleep(clock, random.fraction() * Math.max(0, untilMs - clock.monotonicMs()));
@@ -76,15 +76,16 @@ export class StoreFaults {
   }
 
   /**
-   * The snapshot is put back, when all else is well: a member that has forgotten what it acknowledged is a loss, and of three a second one at the same
-   * moment would be too much. Whoever leads has heard it acknowledge more, and must not take it for the same member. Another one may have been away
-   * until then, so that only one disk has the newest.
+   * Restores the disk snapshot, once the cluster is otherwise healthy. A member that forgets acknowledged entries
+   * counts as a failure, and three members tolerate only one. The leader has seen it acknowledge later entries, so it
+   * must not accept it as the same member. Another member may be stopped first, so that only one disk has the newest
+   * entries.
    */
   async #goBack(old: OldDisk | undefined, random: SeededRandom): Promise<void> {
     if (old === undefined) return;
     const { machine, image, appliedIndex } = old;
     if (!(await this.#comesTrue(this.#limits.mayRot))) return;
-    // Something is acknowledged to the leader of now.
+    // Wait until the member has acknowledged an entry to the current leader.
     const { memberId, appliedIndex: before, term } = machine.store.status();
     if (!(await this.#comesTrue(() => machine.isUp && machine.store.status().appliedIndex > before))) return;
     if (!this.#limits.mayRot()) return;
@@ -93,7 +94,7 @@ export class StoreFaults {
     this.counts.set(name, 1);
     const lagging = this.#cluster.hasWitness ? undefined : random.pick([undefined, ...this.#cluster.machines]);
     if (lagging !== undefined && lagging !== machine) await this.#missSomething(lagging, random);
-    // What was under way when the image was made may be in it.
+    // The image may include writes that were in flight when it was taken.
     const lacksSomething = machine.isUp && machine.store.status().appliedIndex > appliedIndex + mostUnderWay;
     machine.kill();
     machine.disk.goBackTo(image);
@@ -111,7 +112,7 @@ export class StoreFaults {
     await sleep(this.#sim.clock, random.between(500, 4000));
   }
 
-  /** Within a time in which all that is well again goes on. */
+  /** Waits for the condition for up to 15 s, which is long enough for a healthy cluster. */
   async #comesTrue(condition: () => boolean): Promise<boolean> {
     const { clock } = this.#sim;
     for (const endMs = clock.monotonicMs() + 15_000; clock.monotonicMs() < endMs; await sleep(clock, 100))
@@ -234,7 +235,7 @@ export class StoreFaults {
         lasts: [1000, 20_000],
         begin: (random) => {
           const { clock } = this.#one(random);
-          // A third of the election time-out is the margin of leases.
+          // Leases have a safety margin of a third of the election timeout.
           clock.rate = 0.9 + 0.2 * random.fraction();
           return undefined;
         },
@@ -273,7 +274,7 @@ export class StoreFaults {
     ];
   }
 
-  /** What a lease must not be fooled by: the leader does nothing for a while, or its connections break and it goes on. */
+  /** Faults that read leases must tolerate: the leader stalls, or it loses its connections and keeps running. */
   #leaderIsUnreachable(): readonly [Fault, ...Fault[]] {
     const { network, machines, all } = this.#cluster;
     const leader = () => machines.find((machine) => machine.isUp && machine.store.status().isLeader);
@@ -293,7 +294,7 @@ export class StoreFaults {
           const alone = leader()?.name;
           if (alone === undefined) return undefined;
           network.reset(alone);
-          // What says so to the others is still on its way.
+          // Partition only after the resets have reached the other members.
           const cut = this.#sim.clock.schedule(10, () =>
             network.partition(
               [alone],
@@ -309,7 +310,10 @@ export class StoreFaults {
     ];
   }
 
-  /** What a witness is for: it stands in for one, loses its power, and then that one is back without what it missed, and the other is lost. */
+  /**
+   * The case that a witness exists for. One member goes down, and the witness votes in its place and then loses power.
+   * That member returns without the entries that it missed, just as the other data member goes down.
+   */
   #oneAfterTheOther(): Fault {
     const { heldDown } = this;
     const { witness } = this.#cluster;
@@ -340,12 +344,12 @@ export class StoreFaults {
     };
   }
 
-  /** A few bits of what a member that is down has on its disk. */
+  /** Flips a few bits on the disk of a member that is down. */
   async #rot(machine: Machine, random: SeededRandom): Promise<void> {
     const { disk } = machine;
     if (!(machine instanceof StoreMachine)) {
       if (!(await disk.exists(witnessFilePath("/witness")))) return;
-      // One copy of its record, which mends itself, or both, and then the record is lost.
+      // Corrupt one copy of the witness record, which is repaired automatically, or both, which loses the record.
       const copies = random.chance(0.5) ? [0, secondCopyOffset] : [random.pick([0, secondCopyOffset])];
       for (const at of copies) disk.flipBit(witnessFilePath("/witness"), at + random.below(60), random.below(8));
       return;
@@ -384,7 +388,7 @@ export class StoreFaults {
         },
       },
       {
-        // Of use only where there is a witness on it.
+        // Has an effect only if the witness is stored in the register.
         name: "the register fails",
         lasts: [500, 10_000],
         begin: (random) => {

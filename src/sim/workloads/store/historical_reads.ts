@@ -14,7 +14,7 @@ interface PastKey {
   readonly version: number;
 }
 
-/** The history as the first of all watchers was told of it; all others are compared with it in the end. */
+/** The history as first delivered to any watcher. All watchers are compared with it at the end. */
 export class KnownHistory {
   readonly #revisions: { readonly revision: number; readonly changes: readonly Change[] }[] = [];
 
@@ -22,17 +22,17 @@ export class KnownHistory {
     return this.#revisions;
   }
 
-  /** The newest revision up to which all is known; 1: nothing is. */
+  /** The newest revision up to which the history is complete. It is 1 if nothing is known. */
   get newest(): number {
     return this.#revisions.length + 1;
   }
 
-  /** What a watcher was told. */
+  /** Records a watch event, if it is for the next revision. */
   learn(revision: number, changes: readonly Change[]): void {
     if (revision === this.newest + 1) this.#revisions.push({ revision, changes });
   }
 
-  /** The keys of a revision that is known, in order. */
+  /** The keys at a known revision, sorted. */
   at(revision: number): PastKey[] {
     const keys = new Map<string, PastKey>();
     for (const { revision: mod, changes } of this.#revisions.slice(0, revision - 1))
@@ -45,7 +45,7 @@ export class KnownHistory {
   }
 }
 
-/** A range of the past: the revision, mostly an order, sometimes a limit; now and then without asking the quorum. */
+/** A random range request at an old revision, with a sort order. It may have a limit, and may be serializable. */
 export function chooseHistoricalRead(
   random: SeededRandom,
   newest: number,
@@ -60,7 +60,7 @@ export function chooseHistoricalRead(
   };
 }
 
-/** What the answer to such a range must be, one line a key. */
+/** The expected response to a range request, with one line per key. */
 export function expectedHistoricalRead(known: KnownHistory, { revision = 0, sort, limit = 0 }: RangeRequest): string[] {
   const keys = known.at(revision);
   const sign = sort?.order === "descend" ? -1 : 1;
@@ -69,7 +69,7 @@ export function expectedHistoricalRead(known: KnownHistory, { revision = 0, sort
   return (limit > 0 ? keys.slice(0, limit) : keys).map(lineOf);
 }
 
-/** An answered key as `expectedHistoricalRead` has it. */
+/** Formats a returned key as `expectedHistoricalRead` does. */
 export function lineOfKey({ key, value, createRevision, modRevision, version }: KeyValue): string {
   return lineOf({ key: textOf(key), value: textOf(value), create: createRevision, mod: modRevision, version });
 }
@@ -79,8 +79,8 @@ function lineOf({ key, value, create, mod, version }: PastKey): string {
 }
 
 /**
- * A read of the past was refused. `compacted`: the newest revision to which anybody has asked to compact so far. Throws Violation when what
- * it asked for must be there.
+ * Throws Violation if a rejected read was for a revision that must be readable. `compacted` is the highest revision to
+ * which a compaction has been requested.
  */
 export function checkRejectedRead(error: unknown, request: RangeRequest, compacted: number): void {
   if (!(error instanceof StoreError)) throw error;

@@ -6,7 +6,7 @@
  */
 import { broken } from "../../violation.ts";
 
-/** A change of one key; `value` undefined: it was deleted. */
+/** A change of one key. `value` is undefined for a delete. */
 export interface Change {
   readonly key: string;
   readonly value: string | undefined;
@@ -19,9 +19,9 @@ export interface Seen {
 }
 
 export type Action =
-  /** All in one transaction. Values are never used twice. */
+  /** All changes are in one transaction. Values are never reused. */
   | { readonly type: "write"; readonly changes: readonly Change[] }
-  /** `changes` if the key was last changed at `expected` (0: is absent), else a read of it. */
+  /** Applies `changes` if the key's mod revision is `expected` (0 if the key is absent). */
   | {
       readonly type: "compareAndSwap";
       readonly key: string;
@@ -34,7 +34,7 @@ export interface Operation {
   readonly client: string;
   readonly action: Action;
   readonly invokedMs: number;
-  /** undefined: no answer came, or one that leaves it open. */
+  /** Undefined if there was no response, or if it left the outcome unknown. */
   outcome: Outcome | undefined;
 }
 
@@ -44,25 +44,25 @@ export type Outcome =
       readonly type: "done";
       readonly returnedMs: number;
       readonly revision: number;
-      /** Of a compareAndSwap. */
+      /** Set for a compareAndSwap. */
       readonly succeeded?: boolean;
-      /** Of a read, and of a compareAndSwap that did not succeed. */
+      /** The keys that a read returned. */
       readonly seen?: ReadonlyMap<string, Seen>;
     };
 
-/** What one watcher was told: every change from `from` on, revision by revision. */
+/** The events that one watcher received, from revision `from` on. */
 export interface Watched {
   readonly watcher: string;
   readonly from: number;
   readonly events: { readonly revision: number; readonly changes: readonly Change[] }[];
 }
 
-/** By revision, ascending from 2 on without gap. */
+/** Consecutive revisions, starting at 2. */
 export type History = readonly { readonly revision: number; readonly changes: readonly Change[] }[];
 
 const show = (value: unknown) => JSON.stringify(value);
 
-/** Throws a Violation when the history cannot be the one that all of them saw. `leased`: keys that may go by themselves. */
+/** Throws a Violation if any observation contradicts the history. `leased` lists the keys that may expire. */
 export function checkHistory(
   history: History,
   operations: readonly Operation[],
@@ -78,7 +78,10 @@ export function checkHistory(
   for (const each of watched) checkWatch(history, each);
 }
 
-/** Every change has somebody who asked for it, and happened once; what was acknowledged is there, and what was refused is not. */
+/**
+ * Checks that every change was requested and happened once, that acknowledged writes are present, and that rejected
+ * writes are not.
+ */
 function checkOrigins(history: History, operations: readonly Operation[], leased: ReadonlySet<string>): void {
   const writers = new Map<string, Operation>();
   const deleters = new Set<string>();
@@ -110,14 +113,14 @@ function checkOrigins(history: History, operations: readonly Operation[], leased
     const made = history[outcome.revision - 2];
     for (const { key, value } of action.changes) {
       const found = made?.changes.some((change) => change.key === key && change.value === value);
-      // A delete of what is not there changes nothing.
+      // Deleting an absent key changes nothing.
       if (found !== true && value !== undefined)
         broken(`${key}=${value} was acknowledged at revision ${outcome.revision}, which has ${show(made?.changes)}`);
     }
   }
 }
 
-/** What began after something else had ended sees it. */
+/** Checks real-time order: an operation sees every operation that completed before it started. */
 function checkTime(operations: readonly Operation[]): void {
   const ended = operations
     .flatMap(({ outcome }) =>
@@ -140,7 +143,7 @@ function checkTime(operations: readonly Operation[]): void {
   }
 }
 
-/** Each answer is what the state was at its revision. */
+/** Checks that each response matches the state at its revision. */
 function checkAnswers(history: History, operations: readonly Operation[]): void {
   const byRevision = operations
     .filter(({ outcome }) => outcome?.type === "done")
@@ -154,13 +157,14 @@ function checkAnswers(history: History, operations: readonly Operation[]): void 
         else state.set(key, { value, modRevision: step.revision });
       }
   };
-  // A transaction that changed something compared with the state before.
+  // A successful transaction compared against the state before its own revision.
   for (const { action, outcome } of byRevision) {
     if (outcome?.type !== "done") continue;
     if (action.type === "compareAndSwap") {
       const changed = outcome.succeeded === true;
       advance(changed ? outcome.revision - 1 : outcome.revision);
-      // Several operations may share a revision, and the state may be there already: then what the key was is asked of the history.
+      // `state` may already be past that revision, because several operations can share one. So look up the key in the
+      // history.
       const before = changed
         ? stateOfKey(history, action.key, outcome.revision - 1)
         : (state.get(action.key)?.modRevision ?? 0);
@@ -182,7 +186,7 @@ function revisionOf({ outcome }: Operation): number {
   return outcome?.type === "done" ? outcome.revision : 0;
 }
 
-/** When the key was last changed as of a revision; 0: it is not there. */
+/** The key's mod revision as of `revision`, or 0 if the key was absent. */
 function stateOfKey(history: History, key: string, revision: number): number {
   for (let at = Math.min(revision - 2, history.length - 1); at >= 0; at--) {
     const change = history[at]?.changes.find((candidate) => candidate.key === key);
@@ -191,7 +195,7 @@ function stateOfKey(history: History, key: string, revision: number): number {
   return 0;
 }
 
-/** No gap, no repeat, no other order, nothing that did not happen; it may end anywhere. */
+/** Checks that a watch has no gaps, repeats, reordering or invented events. It may end early. */
 function checkWatch(history: History, { watcher, from, events }: Watched): void {
   events.forEach(({ revision, changes }, at) => {
     if (revision !== from + at) broken(`${watcher} was told of revision ${revision} where ${from + at} belongs`);

@@ -28,7 +28,7 @@ describe("a store of several members under faults", () => {
       const { value } = await run(seed, { members: witness === false ? 3 : 2, witness, reads, compacts, seconds: 12 });
       acknowledged += value.acknowledged;
     }
-    // A workload that gets nothing done would find nothing.
+    // A workload that completes no operations would find no bugs.
     expect(acknowledged).toBeGreaterThan(100 * (lastSeed - firstSeed + 1));
   });
 
@@ -55,7 +55,8 @@ describe("a store of several members under faults", () => {
 });
 
 /**
- * What a broken build is caught by; it must be, within some seeds. Only `by` counts: a run may fail for many reasons, also for one of its own.
+ * Runs seeds until one fails with an error that matches `by`. Other errors do not count, because a run may fail for an
+ * unrelated reason.
  */
 async function caught(by: RegExp, options: StoreWorkloadOptions, seeds = 40): Promise<string> {
   const others = new Set<string>();
@@ -70,12 +71,12 @@ async function caught(by: RegExp, options: StoreWorkloadOptions, seeds = 40): Pr
   return ["nobody noticed", ...others].join("\n");
 }
 
-/** A member has heard of entries that its leader does not have, or two lead: what was acknowledged is lost, or will be. */
+/** A member has entries that its leader lacks, or there are two leaders, so acknowledged writes are or will be lost. */
 const diverged = /the leader's log was lost|[Tt]wo leaders/;
-/** A client or a watcher has seen what cannot be. */
+/** A client or a watcher observed something that contradicts the history. */
 const seenWrong = /was told revision|saw . as|was acknowledged at|was told that revision/;
 
-/** A link on which a process hears, besides what is said to it, what `forge` makes of what it sends and receives. */
+/** Wraps a member's link so that `forge` can inject replies to the Raft messages that the member sends or receives. */
 function forging(
   forge: (message: Message, direction: "sent" | "received") => readonly Message[],
 ): (machine: StoreMachine | WitnessMachine) => void {
@@ -216,7 +217,7 @@ describe("a build that is broken on purpose is caught", () => {
     const turned: Promise<void>[] = [];
     const turnBit = async ({ store }: StoreMachine) => {
       const { kvs } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0), serializable: true });
-      // What is read is what is kept, and no copy.
+      // The range returns the stored buffers, not copies.
       for (const { value } of kvs) value.set([(value[0] ?? 0) ^ 1]);
     };
     const prepare = (machine: StoreMachine | WitnessMachine) => {
@@ -281,13 +282,13 @@ describe("a build that is broken on purpose is caught", () => {
       if (machine instanceof StoreMachine) votes.clear();
       else grants(machine);
     };
-    // Who asks at its start may get by; then the acknowledged write that is gone is noticed in the history.
+    // A candidate that has just started may win unnoticed. The history check then finds the lost write.
     const lost = new RegExp(`${diverged.source}|was acknowledged at revision`);
     expect(await caught(lost, { ...withWitness, prepare }, 80)).toBe("caught");
   });
 
   test("one whose followers answer reads without asking the leader", async () => {
-    // Not while the cluster is being founded: who joins must learn who the others are.
+    // Skip the first requests, which joining members need in order to learn the membership.
     let asked = 0;
     const impatient = forging((message, direction) =>
       direction === "sent" && message.type === "readIndex" && ++asked > 20

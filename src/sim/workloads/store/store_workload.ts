@@ -29,17 +29,17 @@ import { type Action, checkHistory, type Operation, type Watched } from "./histo
 
 export interface StoreWorkloadOptions {
   readonly members: number;
-  /** One more member, that votes and holds no data. */
+  /** Adds a member that votes but stores no data. */
   readonly witness?: boolean | "register";
   readonly reads?: "quorum" | "lease";
-  /** Members are removed, and join again with nothing. */
+  /** Members are removed, and rejoin with an empty disk. */
   readonly changes?: boolean;
-  /** History is compacted all the time, and read at revisions of the past. */
+  /** The history is compacted continuously, and clients read at old revisions. */
   readonly compacts?: boolean;
   /** Virtual time of load and faults. */
   readonly seconds: number;
   readonly faults?: boolean;
-  /** Before a machine starts for the first time: where a test breaks it. */
+  /** Called before a member's first start, so that a test can inject a bug. */
   readonly prepare?: (machine: StoreMachine | WitnessMachine) => void;
 }
 
@@ -53,13 +53,13 @@ export interface StoreWorkloadResult {
   readonly faults: Readonly<Record<string, number>>;
 }
 
-/** Longer than a new leader takes to be found. */
+/** The TTL of the lease that a client keeps alive. It is longer than a leader election. */
 const keptSeconds = 5;
-/** A client waits no longer; what it asked for may be done nevertheless. */
+/** A client gives up after this time, although its request may still be applied. */
 const clientTimeoutMs = 8000;
-/** So long the leader takes a member that has just died for one that is well (an election time-out), and somewhat longer. */
+/** Somewhat more than the election timeout, during which the leader still considers a dead member healthy. */
 const takenForWellMs = 2000;
-/** After the faults all must be one again within this. */
+/** The members must converge within this time after the faults end. */
 const convergeMs = 120_000;
 
 /** Throws Violation. */
@@ -76,11 +76,11 @@ class StoreWorkload {
   readonly #operations: Operation[] = [];
   readonly #watched: Watched[] = [];
   readonly #known = new KnownHistory();
-  /** The newest revision to which anybody has asked to compact. */
+  /** The highest revision to which a compaction has been requested. */
   #compacted = 0;
   readonly #leaders = new Map<number, string>();
   readonly #brokenPromises: string[] = [];
-  /** Whom somebody has tried to remove: it may be done at any time. */
+  /** Members whose removal was requested. It may take effect at any time. */
   readonly #leaving = new Set<StoreMachine>();
   #nextValue = 1;
   #isOver = false;
@@ -128,7 +128,7 @@ class StoreWorkload {
     const load = (faults ? this.#faults.run(untilMs) : sleep(clock, seconds * 1000, signal)).finally(() => {
       done = true;
     });
-    // Awaited below, when the clock has come so far.
+    // Awaited below, after the clock has advanced.
     load.catch(() => undefined);
     const isOver = () => {
       for (const text of this.#brokenPromises) broken(text);
@@ -162,12 +162,15 @@ class StoreWorkload {
     };
   }
 
-  /** Whether what one member loses the others can give it again, and go on doing so: a removal that is under way may be carried out much later. */
+  /**
+   * Whether the other members could restore one member's lost data. A pending removal rules that out, because it may be
+   * applied much later.
+   */
   #mayRot(): boolean {
     return this.#cluster.all.length > 2 && this.#leaving.size === 0 && this.#areAllWell() && this.#isEveryWordTwice();
   }
 
-  /** Everybody has heard of everybody's present address. */
+  /** Whether every member knows every other member's current address. */
   #areAllFound(): boolean {
     const { machines, all } = this.#cluster;
     return all.every(({ peerAddress }) =>
@@ -190,8 +193,8 @@ class StoreWorkload {
   }
 
   /**
-   * Nothing that somebody may have been told is on one disk alone, as it is when the witness has stood in for another member that has
-   * not caught up yet: the loss of that disk would be a second one.
+   * Whether every committed entry is on two disks. That is not so while a member that the witness replaced in the
+   * quorum is catching up, and losing the only copy would then be a second failure.
    */
   #isEveryWordTwice(): boolean {
     const { machines, witness, registers } = this.#cluster;
@@ -203,7 +206,7 @@ class StoreWorkload {
     return states.every(({ appliedIndex }) => appliedIndex >= told);
   }
 
-  /** What an operator's service manager does: starts what has ended, and asks for the vote that was lost with the data. */
+  /** Supervises a member: restarts its process, and promotes it if it rejoined as a learner after losing its data. */
   async #guard(machine: StoreMachine | WitnessMachine, random: SeededRandom): Promise<void> {
     const { clock, signal } = this.#sim;
     let isStarting = false;
@@ -217,7 +220,7 @@ class StoreWorkload {
         machine.disk.erase();
       }
       if (!machine.isRunning) {
-        // A start that was killed never ends.
+        // A start that is killed never settles.
         if (isStarting) continue;
         isStarting = true;
         const start = this.#cluster.startAgain(machine).then(
@@ -237,8 +240,8 @@ class StoreWorkload {
   }
 
   /**
-   * What an operator does with a server that is to go; soon it is wanted again. Not in the moment after another one has lost its data, of which
-   * nobody knows yet: of three that would be two lost at once.
+   * Removes random members, which then rejoin. Waits if another member has just lost its data, because the leader does
+   * not know that yet, and three members do not tolerate two failures.
    */
   async #removeMembers(random: SeededRandom, untilMs: number): Promise<void> {
     const { clock, trace } = this.#sim;
@@ -262,7 +265,7 @@ class StoreWorkload {
     }
   }
 
-  /** As the others say, when they are sure. */
+  /** Asks another member, after a linearizable read. */
   async #isRemoved(machine: StoreMachine): Promise<boolean> {
     if (!this.#leaving.has(machine)) return false;
     const via = this.#cluster.machines.find((other) => other !== machine && other.isUp);
@@ -275,7 +278,7 @@ class StoreWorkload {
     return Promise.race([asked, sleep(this.#sim.clock, clientTimeoutMs).then(() => false)]);
   }
 
-  /** A watcher of each life, from the first change on; and who leads. */
+  /** Starts a watcher from the first revision on a member's new process, and records the terms in which it leads. */
   #attend(machine: StoreMachine | WitnessMachine): void {
     if (!machine.isUp || !(machine instanceof StoreMachine)) return;
     const { store } = machine;
@@ -289,7 +292,7 @@ class StoreWorkload {
     });
   }
 
-  /** Whoever is told that its next revision is compacted goes on where history begins. */
+  /** If the next revision was compacted, the watcher restarts at the oldest available one. */
   #watch(name: string, store: StoreMachine["store"], from: number): void {
     const watched: Watched = { watcher: `the watcher at ${name}`, from, events: [] };
     this.#watched.push(watched);
@@ -316,13 +319,13 @@ class StoreWorkload {
     );
   }
 
-  /** Somebody who runs. */
+  /** A random running member. */
   #anyone(random: SeededRandom): StoreMachine | undefined {
     const up = this.#cluster.machines.filter(({ isUp }) => isUp);
     return up[random.below(Math.max(1, up.length))];
   }
 
-  /** Forgets history, through any member, but nothing that no watcher was told of: nobody could check it then. */
+  /** Compacts through random members, but never past what a watcher has seen, which could then not be checked. */
   async #compactor(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
     while (!this.#isOver) {
@@ -343,7 +346,7 @@ class StoreWorkload {
     }
   }
 
-  /** Reads at revisions of the past: what they were, or that they are compacted. */
+  /** Reads at old revisions. Each read must return the data of that revision, or report that it was compacted. */
   async #historian(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
     while (!this.#isOver) {
@@ -377,7 +380,7 @@ class StoreWorkload {
 
   async #client(name: string, random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
-    /** When this client last saw each key changed: what its compares expect. */
+    /** The last mod revision that this client saw for each key, which its compares expect. */
     const known = new Map<string, number>();
     while (!this.#isOver) {
       await sleep(clock, random.between(0, 150));
@@ -394,7 +397,7 @@ class StoreWorkload {
     }
   }
 
-  /** Holds a lease: whatever happens, it lives as long as somebody has said it would. */
+  /** Keeps a lease alive, and checks that it never expires before the time that a member has confirmed. */
   async #keeper(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
     let held: { readonly id: bigint; untilMs: number } | undefined;
@@ -405,7 +408,7 @@ class StoreWorkload {
       const sentMs = clock.monotonicMs();
       const late = sleep(clock, clientTimeoutMs).then(() => undefined);
       try {
-        // Clocks may run a tenth too fast.
+        // Allow for clocks that run up to 10 % fast.
         const untilMs = sentMs + keptSeconds * 850;
         if (held === undefined) {
           const granted = await Promise.race([machine.store.leaseGrant(keptSeconds), late]);
@@ -435,14 +438,14 @@ class StoreWorkload {
     return { nowMs: () => this.#sim.clock.monotonicMs(), leaseSeconds: () => random.between(2, 10) };
   }
 
-  /** Who cannot go on may have a reason that weighs more: somebody was told what is not so. */
+  /** Called if the cluster does not converge, because a correctness violation is the more important failure. */
   #checkSoFar(): void {
     const { revisions, newest } = this.#known;
     const isKnown = ({ outcome }: Operation) => outcome?.type !== "done" || outcome.revision <= newest;
     checkHistory(revisions, this.#operations.filter(isKnown), this.#watched, new Set(leasedKeys));
   }
 
-  /** All run, all vote, and each takes a write. Returns how long it took. */
+  /** Waits until all members run, vote and accept a write. Returns the time that it took. */
   async #converge(): Promise<number> {
     const { clock } = this.#sim;
     const from = clock.monotonicMs();
@@ -459,7 +462,10 @@ class StoreWorkload {
     return clock.monotonicMs() - from;
   }
 
-  /** Leases live as long as they were to. The members compare their states by themselves, under faults too: whoever says that they differ must be wrong. */
+  /**
+   * Throws if a lease, a watch or a historical read violated an invariant, or if a member has an alarm. Members compare
+   * their states even under faults, and must never find a difference.
+   */
   #checkPromises(): void {
     for (const text of this.#brokenPromises) broken(text);
     for (const machine of this.#cluster.machines)
@@ -467,7 +473,7 @@ class StoreWorkload {
         broken(`${machine.name} has the alarm ${alarm} about member ${member || "(unknown)"}`);
   }
 
-  /** The first tries may still meet what the faults have left: a state that is taken over, a leader that is new or was not heard of yet. */
+  /** Retries, because the first attempts may still hit a snapshot transfer or a leader change. */
   async #lastWord(machine: StoreMachine): Promise<void> {
     const { clock, random } = this.#sim;
     for (
@@ -507,7 +513,7 @@ class StoreWorkload {
       .join("; ");
   }
 
-  /** Leases may still end; when all have told all, their states and their histories are the same. */
+  /** Lets the remaining leases expire, then checks that all members have the same state and history. */
   async #agree(): Promise<number> {
     const { clock } = this.#sim;
     const { machines } = this.#cluster;
@@ -524,7 +530,7 @@ class StoreWorkload {
     if (history.length !== revision - 1)
       broken(`watchers were told of ${history.length} revisions, there are ${revision - 1}`);
     checkHistory(history, this.#operations, this.#watched, new Set(leasedKeys));
-    // The last watcher of each machine is alive, and has seen everything.
+    // The last watcher on each member must have seen every revision.
     for (const { name } of machines) {
       const newest = this.#watched.filter(({ watcher }) => watcher.endsWith(name)).at(-1);
       const told = newest === undefined ? 0 : newest.from + newest.events.length - 1;

@@ -1,4 +1,4 @@
-/** What the owner's clients get, as the proxy and the kernel were told. */
+/** Observes what the owner's clients would get, from the state that was sent to the proxy and the kernel. */
 import type { HttpListener } from "../../../ingress/http_state.ts";
 import type { PolicyView } from "../../../policy/policy_view.ts";
 import type { ProxyState } from "../../../proxy/state.ts";
@@ -31,7 +31,7 @@ export async function observeOwner({ node, admin, placeholders }: TenantCluster)
   };
 }
 
-/** A tenant may serve any host on a port of its own, but on the standard ports no wildcard may stand in for the owner. */
+/** A tenant may serve any host on its own port, but on the standard ports no wildcard may replace the owner's host. */
 function routesFor(host: string, listeners: readonly HttpListener[]): string[] {
   return listeners
     .flatMap(({ hosts, ...listener }) => {
@@ -42,7 +42,7 @@ function routesFor(host: string, listeners: readonly HttpListener[]): string[] {
     .sort();
 }
 
-/** The set elements that have the address, and every chain and set that they lead to. */
+/** The set elements that have the address, and every chain and set that they refer to. */
 function rulesFor(address: string, view: PolicyView | undefined): string[] {
   if (view === undefined) return [];
   const { sets, chains } = view;

@@ -43,7 +43,7 @@ export async function turnScheduleOff({ user, backups }: Model): Promise<void> {
   if ((await user.act("backup schedule --off")).code === 0) backups.policy = undefined;
 }
 
-/** The wall clock jumps, and the schedule makes up for the missed backups with one. */
+/** The wall clock jumps, and the schedule takes one backup in place of the missed ones. */
 export async function passDays(model: Model, { days, times }: Of<"days">): Promise<void> {
   const { cluster, app, violations } = model;
   for (let time = 1; time <= times && !violations.isFatal; time++) {

@@ -1,4 +1,4 @@
-/** The model of the backup destination: what each backup is said to contain, and which backups must still exist. */
+/** The model of the backup destination: what each backup reportedly contains, and which backups must still exist. */
 import type { App } from "./app.ts";
 import type { SequenceCluster } from "./cluster.ts";
 import type { Copies } from "./copies.ts";

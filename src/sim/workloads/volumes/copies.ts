@@ -25,7 +25,7 @@ export interface UserSnapshot {
 
 interface ReportedCopy {
   readonly volume: VolumeName;
-  /** Of the PersistentVolume. */
+  /** The name of the PersistentVolume. */
   readonly name: string;
   readonly node: string;
   readonly holder: string | undefined;

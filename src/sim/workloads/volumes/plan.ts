@@ -72,7 +72,7 @@ export interface PlanLimits {
   /** Leaves out the faults that only the simulator has. */
   readonly isReal?: boolean;
   readonly setup?: Partial<Setup>;
-  /** The least number of operations (default: drawn). */
+  /** The minimum number of operations. Random by default. */
   readonly length?: number;
 }
 
@@ -88,7 +88,7 @@ const simulatedOnly: readonly Operation["type"][] = [
   "full-pool",
 ];
 
-/** Each seed uses a random subset of the phrases, so that a few operations meet often ("swarm testing"). */
+/** Each seed uses a random subset of the phrases, so that particular combinations occur often ("swarm testing"). */
 export function drawPlan(seed: number, limits: PlanLimits = {}): Plan {
   const random = new SeededRandom(seed ^ 0x766f6c);
   const setup = { ...drawSetup(random), ...limits.setup };

@@ -73,7 +73,7 @@ export async function putOlderDiskBack(model: Model): Promise<void> {
   olderDisk.putBack();
   model.olderDisk = undefined;
   await copies.diskWasReplaced();
-  // A node cannot know that its disk is old before it has heard from the standby.
+  // A node cannot know that its disk is old until it has contacted the standby.
   app.expect(await copies.storedVersions());
   await faults.bringUp();
 }

@@ -1,4 +1,6 @@
-/** Tests the model itself: each check must catch a fault that is injected on purpose. scripts/test.ts runs the seeds. */
+/**
+ * Tests the model itself: each check must catch a fault that is injected on purpose. scripts/test.ts runs the seeds.
+ */
 import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import type { CommandResult } from "../../command_line.ts";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";

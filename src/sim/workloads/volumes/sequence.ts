@@ -33,7 +33,7 @@ export async function runSequence(cluster: SequenceCluster, { setup, operations 
   return { violations: violations.found, transcript: user.transcript };
 }
 
-/** Most faults are of interest only if there is a copy with data. */
+/** Most faults are only interesting once the standby has a copy with data. */
 async function untilProtected(model: Model): Promise<void> {
   const hasCopy = async () => {
     const nodes = new Set((await model.copies.stored()).map(({ node }) => node));
@@ -80,7 +80,7 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
     case "dump":
       return faults.setDump(operation.state);
     case "destination":
-      // Without an earlier backup, an empty mount point cannot be told from a new destination.
+      // Without an earlier backup, an empty mount point looks the same as a new destination.
       return backups.all.some((each) => backups.isComplete(each)) && faults.setDestination(operation.state);
     case "unreadable":
       return cluster.simulated?.setUnreadable(
@@ -107,7 +107,7 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
       await model.copies.releaseTrashOf(model.nodeOf(operation.node));
       return faults.setFullPool(model.nodeOf(operation.node));
     case "taint":
-      // Otherwise the application could be on its way to that node.
+      // Otherwise the application could be moving to that node.
       return model.isHealthy && (await app.observe()) && faults.taint(model.nodeOf(operation.node));
     case "recover":
       return model.recover();

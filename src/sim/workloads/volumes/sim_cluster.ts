@@ -171,7 +171,7 @@ function powerOff(node: SimulatedNode): void {
   node.guard.reboot();
 }
 
-/** "/data/state" on the host. */
+/** The host path of a path in the container, such as "/data/state". */
 function hostPath({ mounts }: ContainerConfig, path: string): string {
   const mount = mounts.find(({ containerPath }) => path.startsWith(`${containerPath}/`));
   return `${mount?.hostPath}${path.slice(mount?.containerPath.length)}`;

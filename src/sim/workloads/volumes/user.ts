@@ -72,7 +72,7 @@ export class User {
     this.#violations = violations;
   }
 
-  /** No word of `line` contains a space, unless it is in quotes. */
+  /** Splits `line` into arguments at spaces, except inside single quotes. */
   async run(line: string, options: RunOptions = {}): Promise<CommandResult> {
     const argv = [...line.matchAll(/'([^']*)'|\S+/g)].map(([word, quoted]) => quoted ?? word);
     const result = await this.#cluster.wherry(argv, { ...options, killAfterMs: options.killAfterMs ?? commandLimitMs });
