@@ -83,14 +83,14 @@ async function deployToReady(sim: Simulation) {
   return { elapsedMs: clock.monotonicMs(), reached };
 }
 
-test("no part of a node is refused what it does, by the rights that it has", () =>
+test("RBAC forbids no request of a node's own components", () =>
   simulate(8, async (sim) => {
     await deployToReady(sim);
     await sim.clock.advance(10_000);
     expect(sim.trace.lines.filter((line) => /forbidden|code=403/i.test(line))).toEqual([]);
   }));
 
-test("a whole node takes a Deployment to Ready in virtual time, and the same seed gives the same trace", async () => {
+test("a node makes a Deployment ready in virtual time, and the same seed gives the same trace", async () => {
   const first = await simulate(7, deployToReady);
   const second = await simulate(7, deployToReady);
   expect(second.lines).toEqual(first.lines);
@@ -101,7 +101,7 @@ test("a whole node takes a Deployment to Ready in virtual time, and the same see
   expect(other.hash).not.toBe(first.hash);
 });
 
-test("a clean stop leaves the containers, a restart of the engine brings them back, a delete leaves nothing", () =>
+test("containers survive a clean stop, are re-created after a Docker restart, and are removed on delete", () =>
   simulate(42, async (sim) => {
     const { node, client, clock, now, until, start } = await boot(sim);
     await now(client.create(deploymentKind, deployment(3)));
@@ -131,7 +131,7 @@ test("a clean stop leaves the containers, a restart of the engine brings them ba
     expect(node.network.attached.size).toBe(0);
   }));
 
-test("the power is cut in the middle of a rollout: what was acknowledged is there, the rollout ends, what runs is not restarted", () =>
+test("a power cut during a rollout loses no acknowledged write and restarts no container, and the rollout completes", () =>
   simulate(3, async (sim) => {
     const { node, client, clock, now, start, until, image } = await boot(sim);
     await now(client.create(deploymentKind, deployment(4)));
@@ -182,7 +182,7 @@ test("the power is cut in the middle of a rollout: what was acknowledged is ther
     for (const { config } of node.engine.containers.values()) expect(config.attempt).toBe(0);
   }));
 
-test("the engine is away and comes back: the node says so, nothing is restarted, and what was asked meanwhile is done", () =>
+test("while Docker is down the node is not ready, and afterwards it catches up without restarting containers", () =>
   simulate(4, async (sim) => {
     const { node, client, clock, now, until } = await boot(sim);
     await now(client.create(deploymentKind, deployment(2)));
@@ -202,7 +202,7 @@ test("the engine is away and comes back: the node says so, nothing is restarted,
     expect(node.running().length).toBe(3);
   }));
 
-test("a full disk refuses writes and serves reads, and the node goes on when there is room", () =>
+test("a full disk rejects writes but serves reads, and the node recovers when space is freed", () =>
   simulate(5, async (sim) => {
     const { node, client, clock, now, until } = await boot(sim);
     await now(client.create(deploymentKind, deployment(2)));
@@ -236,7 +236,7 @@ test("a full disk refuses writes and serves reads, and the node goes on when the
     for (const name of acknowledged) expect(names).toContain(name);
   }));
 
-test("a node with ten idle pods writes next to nothing in half an hour", () =>
+test("a node with ten idle pods writes almost nothing in half an hour", () =>
   simulate(6, async (sim) => {
     const { node, client, clock, now, until } = await boot(sim);
     await now(client.create(deploymentKind, deployment(10)));
@@ -250,7 +250,7 @@ test("a node with ten idle pods writes next to nothing in half an hour", () =>
     expect(node.disk.syncs - syncs).toBeLessThan(20);
   }));
 
-test("a pod has its token and the cluster's authority, and new tokens before the old ones end, also after a restart of the node", () =>
+test("a pod gets its token and the cluster CA, and tokens are refreshed before expiry and after a node restart", () =>
   simulate(7, async (sim) => {
     const { node, client, clock, now, start, until } = await boot(sim);
     const wanted = deployment(1);

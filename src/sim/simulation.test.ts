@@ -5,7 +5,7 @@ import { VirtualClock } from "./clock.ts";
 import { SeededRandom } from "./random.ts";
 import { simulate } from "./simulation.ts";
 
-test("timers fire in order of time, then of scheduling, and promises between them go on first", async () => {
+test("timers fire by due time and then in scheduling order, and microtasks run between them", async () => {
   const clock = new VirtualClock();
   const seen: string[] = [];
   clock.schedule(20, () => seen.push("c"));
@@ -38,7 +38,7 @@ test("a thousand timers in random order fire sorted", async () => {
   expect(fired).toEqual([...fired].sort((a, b) => a - b));
 });
 
-test("waiting for a condition ends when it holds, and fails when time or timers run out", async () => {
+test("runUntil returns when the condition holds, and fails when time or timers run out", async () => {
   const clock = new VirtualClock();
   let done = false;
   sleep(clock, 500).then(() => {
@@ -53,7 +53,7 @@ test("waiting for a condition ends when it holds, and fails when time or timers 
   expect(await clock.runUntil(() => false, 1000).catch(String)).toContain("1000 ms of virtual time");
 });
 
-test("a jump of the wall clock leaves durations alone", async () => {
+test("a wall clock jump does not affect the monotonic clock", async () => {
   const clock = new VirtualClock();
   const before = clock.now();
   clock.jumpWallClock(-3_600_000);
@@ -63,7 +63,7 @@ test("a jump of the wall clock leaves durations alone", async () => {
   expect(clock.skewed(7).now()).toBe(clock.now() + 7);
 });
 
-test("the same seed gives the same trace and another seed another", async () => {
+test("the same seed gives the same trace, and another seed a different one", async () => {
   const scenario = (seed: number) =>
     simulate(seed, async (sim) => {
       for (let n = 0; n < 5; n++) {

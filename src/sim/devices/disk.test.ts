@@ -121,7 +121,7 @@ diskContract("The real disk", () => {
 });
 
 describe("The real disk", () => {
-  test("makes files and folders that only their owner can read", async () => {
+  test("creates files and directories that only their owner can read", async () => {
     const directory = mkdtempSync(join(tmpdir(), "wherry-disk-"));
     try {
       await realDisk.makeDirectory(`${directory}/sub`);
@@ -134,7 +134,7 @@ describe("The real disk", () => {
     }
   });
 
-  test("says which call failed on which path", async () => {
+  test("reports which call failed on which path", async () => {
     const error = await realDisk.readFile("/nowhere/at/all").catch((thrown: unknown) => thrown);
     expect(String(error)).toBe("DiskError: Cannot read /nowhere/at/all: ENOENT");
   });
@@ -165,13 +165,13 @@ describe("A power cut of the simulated disk", () => {
     return found;
   };
 
-  test("loses, keeps and tears what was not synced, sector by sector, and names too", async () => {
+  test("loses, keeps or tears unsynced sectors and directory entries", async () => {
     const found = await survivors(false);
     for (const name of ["f", "g"]) for (const kept of ["...", "###"]) expect(found).toContain(`${name} ${kept}`);
     expect(found.size).toBeGreaterThan(8);
   });
 
-  test("leaves what was synced", async () => {
+  test("preserves synced data", async () => {
     expect(await survivors(true)).toEqual(new Set(["g ###"]));
   });
 });

@@ -97,7 +97,7 @@ const gaps = (numbers: readonly number[]) =>
   numbers.filter((number, at) => at > 0 && number !== (numbers[at - 1] ?? 0) + 1);
 
 describe("the simulated network", () => {
-  test("does the same again from the same seed, faults included", async () => {
+  test("is deterministic for a seed, including its faults", async () => {
     const run = async (seed: number) => {
       const { clock, network, hosts, start, trace } = await threeMachines(seed);
       network.hostile = { drop: 0.01, double: 0.02, reorder: 0.1 };
@@ -116,7 +116,7 @@ describe("the simulated network", () => {
     expect(await run(5)).not.toBe(await run(6));
   });
 
-  test("a short partition delays, and loses nothing", async () => {
+  test("a short partition delays frames but loses none", async () => {
     const { clock, network, got, all, sent } = await threeMachines(1);
     network.partition(["n1"], ["n2", "n3"]);
     const before = got("n1>n2").length;
@@ -133,7 +133,7 @@ describe("the simulated network", () => {
     }
   });
 
-  test("a long partition ends the connections within three seconds, and healing brings them back within two", async () => {
+  test("a long partition closes connections within three seconds, and they reopen within two after it heals", async () => {
     const { clock, network, got, numbers, connected, all } = await threeMachines(2);
     network.partition(["n1"], ["n2", "n3"]);
     await clock.advance(3000);
@@ -148,7 +148,7 @@ describe("the simulated network", () => {
     expect(gaps(numbers("n2>n3"))).toEqual([]);
   });
 
-  test("a cut in one direction silences that direction, and then ends the connection for both", async () => {
+  test("a one-way partition blocks that direction, and then closes the connection on both sides", async () => {
     const { clock, network, got, connected } = await threeMachines(3);
     network.cut("n1", "n2");
     const before = { there: got("n1>n2").length, back: got("n2>n1").length };
@@ -159,7 +159,7 @@ describe("the simulated network", () => {
     expect([connected("n1", "n2"), connected("n2", "n1"), connected("n1", "n3")]).toEqual([false, false, true]);
   });
 
-  test("a killed process is missed at once, one without power after a silence", async () => {
+  test("a killed process is detected at once, and a power failure after the heartbeat timeout", async () => {
     const killed = await threeMachines(4);
     killed.hosts.get("n2")?.kill();
     await killed.clock.advance(2);
@@ -175,7 +175,7 @@ describe("the simulated network", () => {
     expect(dark.got("n2>n1").slice(before)).toEqual(["lost"]);
   });
 
-  test("one that was killed reports nothing any more, and is found again when it starts", async () => {
+  test("a killed process receives nothing, and reconnects when it restarts", async () => {
     const { clock, hosts, start, running, got, all } = await threeMachines(5);
     hosts.get("n2")?.kill();
     running.delete("n2");
@@ -187,7 +187,7 @@ describe("the simulated network", () => {
     await clock.runUntil(all, 2000, "the connections");
   });
 
-  test("a machine that restarts before it was missed replaces its old connection", async () => {
+  test("a host that restarts before its peers time out replaces its old connection", async () => {
     const { clock, hosts, start, got, all } = await threeMachines(6);
     hosts.get("n2")?.cutPower();
     await start("n2");
@@ -196,7 +196,7 @@ describe("the simulated network", () => {
     expect(got("n2>n1").filter((entry) => typeof entry !== "number")).toEqual(["found", "lost", "found"]);
   });
 
-  test("what a paused machine was sent reaches it when it goes on", async () => {
+  test("frames sent to a paused host arrive when it resumes", async () => {
     const { clock, network, got, numbers, all } = await threeMachines(7);
     network.pause("n3");
     const before = got("n1>n3").length;
@@ -209,7 +209,7 @@ describe("the simulated network", () => {
     expect(got("n1>n3").length).toBeGreaterThan(before + 150);
   });
 
-  test("a machine with another address is found again, because it calls", async () => {
+  test("a host whose address changed reconnects by dialling its peers", async () => {
     const { clock, network, hosts, got, all } = await threeMachines(8);
     network.partition(["n2"], ["n1", "n3"]);
     await clock.advance(4000);
@@ -219,7 +219,7 @@ describe("the simulated network", () => {
     expect(got("n2>n1").filter((entry) => typeof entry !== "number")).toEqual(["found", "lost", "found"]);
   });
 
-  test("a hostile network drops, doubles and reorders frames; a peaceful one does not", async () => {
+  test("frames are dropped, duplicated and reordered only in hostile mode", async () => {
     const { clock, network, numbers } = await threeMachines(9);
     await clock.advance(2000);
     expect(gaps(numbers("n1>n2"))).toEqual([]);

@@ -265,7 +265,7 @@ test("a join is rejected for a wrong token, role or name, and for a data directo
   });
 });
 
-test("an agent that is cut off restarts crashed containers, also after its own restart, and then catches up", async () => {
+test("a partitioned agent restarts crashed containers, even after its own restart, and then catches up", async () => {
   await simulate(4, async (sim) => {
     const { server, now, admin, run, join, until, readiness } = await oneServer(sim);
     const agent = await join(1);
@@ -445,7 +445,7 @@ test("an agent holds a replicated volume and hands it over, but cannot fetch or 
   });
 });
 
-test("the fourth server is told that it adds no fault tolerance, and the others are not", async () => {
+test("only the fourth server logs that it adds no fault tolerance", async () => {
   const { lines } = await simulate(9, async (sim) => {
     const [first, second] = await fleet(sim);
     if (first === undefined || second === undefined) throw new Error("there are three");

@@ -13,7 +13,7 @@ import { firstServer, fleet, joinToken, membersAt } from "../fleet.ts";
 import { SharedNetwork, SimulatedNode } from "../node.ts";
 import { simulate } from "../simulation.ts";
 
-test("three servers are one cluster: a Deployment spreads over them, and survives the death of the leader", async () => {
+test("a Deployment spreads over three servers and survives the loss of the leader", async () => {
   await simulate(7, async (sim) => {
     const nodes = await fleet(sim);
     const { clock } = sim;
@@ -68,7 +68,7 @@ test("three servers are one cluster: a Deployment spreads over them, and survive
   });
 });
 
-test("each server says what pods on all nodes use, to autoscalers too", async () => {
+test("every server serves the pod metrics of all nodes", async () => {
   await simulate(8, async (sim) => {
     const nodes = await fleet(sim);
     const { clock } = sim;
@@ -99,7 +99,7 @@ test("each server says what pods on all nodes use, to autoscalers too", async ()
   });
 });
 
-test("a server with other networks is refused before it has a place among the members", async () => {
+test("a server with a different cluster CIDR is rejected before it becomes a member", async () => {
   await simulate(9, async (sim) => {
     const sharedNetwork = new SharedNetwork(sim);
     const { first, flags } = await firstServer(sim, sharedNetwork);
@@ -114,7 +114,7 @@ test("a server with other networks is refused before it has a place among the me
   });
 });
 
-test("who shows no valid token to join by hears nothing of what is wrong with the rest", async () => {
+test("a join request without a valid token gets 401 before its body is checked", async () => {
   await simulate(8, async (sim) => {
     const [first] = await fleet(sim);
     if (!first) throw new Error("there are three");
@@ -150,7 +150,7 @@ async function isReadable(disk: SimulatedDisk, folder: string, words: string): P
   return false;
 }
 
-test("a Secret is readable through every server and in no store's file, also after its key was rotated", async () => {
+test("a Secret is readable through every server but encrypted on disk, also after key rotation", async () => {
   await simulate(8, async (sim) => {
     const nodes = await fleet(sim);
     const { clock } = sim;
@@ -188,7 +188,7 @@ test("a Secret is readable through every server and in no store's file, also aft
   });
 });
 
-test("a definition that one server says is established is served by every server, also by one that was away", async () => {
+test("a CRD that one server reports as established is served by every server, including one that was down", async () => {
   await simulate(9, async (sim) => {
     const nodes = await fleet(sim);
     const { clock } = sim;

@@ -73,7 +73,7 @@ async function start(sim: Simulation, options?: ControlPlaneOptions) {
   };
 }
 
-test("a deployment on the real API gets pods, a node, an address and ready endpoints, and then writes nothing", () =>
+test("a Deployment gets scheduled pods and ready endpoints, and the controllers then write nothing", () =>
   simulate(1, async (sim) => {
     const calls: string[] = [];
     const { client, clock, now, addNode, rolledOut, pods, endpointsReady, informers } = await start(sim, {
@@ -134,7 +134,7 @@ test("a rolling update on the real API keeps enough pods in the endpoints at eve
   }));
 
 for (const policy of ["Background", "Foreground", "Orphan"] as const) {
-  test(`deleting a deployment with ${policy} propagation does to its pods what it says`, () =>
+  test(`deleting a Deployment with ${policy} propagation treats its dependents accordingly`, () =>
     simulate(3, async (sim) => {
       const { client, clock, now, addNode, rolledOut, pods, replicaSets, deployments } = await start(sim);
       await addNode("one");
@@ -163,7 +163,7 @@ for (const policy of ["Background", "Foreground", "Orphan"] as const) {
     }));
 }
 
-test("an object whose owner never was is collected, one whose owner is there stays, and a lost owner only leaves the list", () =>
+test("an object is garbage-collected if no owner exists, and otherwise loses only its dangling references", () =>
   simulate(4, async (sim) => {
     const { client, clock, now } = await start(sim);
     const owner = await now(client.create(configMapKind, { metadata: { namespace: "default", name: "owner" } }));
@@ -188,7 +188,7 @@ test("an object whose owner never was is collected, one whose owner is there sta
     expect(await names()).toEqual([]);
   }));
 
-test("objects that own each other in a circle all go when one is deleted in the foreground", () =>
+test("foreground deletion removes all objects in an ownership cycle", () =>
   simulate(4, async (sim) => {
     const { client, clock, now } = await start(sim);
     const place = (name: string) => ({ namespace: "default", name });
@@ -213,7 +213,7 @@ test("objects that own each other in a circle all go when one is deleted in the 
     expect(items.map(({ metadata }) => metadata.name)).toEqual(["kube-root-ca.crt"]);
   }));
 
-test("a FlowSchema says whether its level exists, and keeps what others say of it", () =>
+test("a FlowSchema reports whether its priority level exists, and keeps other conditions", () =>
   simulate(4, async (sim) => {
     const { client, clock, now } = await start(sim);
     const name = { name: "mine" };
@@ -230,7 +230,7 @@ test("a FlowSchema says whether its level exists, and keeps what others say of i
     ]);
   }));
 
-test("an API server whose other controllers are somebody else's looks after definitions and FlowSchemas, and nothing else", () =>
+test("with an external controller manager, only CRDs and FlowSchemas are reconciled", () =>
   simulate(4, async (sim) => {
     const { client, clock, now } = await start(sim, { onlyApi: true });
     await now(
@@ -253,7 +253,7 @@ test("an API server whose other controllers are somebody else's looks after defi
     expect((await now(client.list(replicaSetKind))).items).toEqual([]);
   }));
 
-test("an APIService says whether its server answers, and keeps what others say of it", () =>
+test("an APIService reports whether its server is available, and keeps other conditions", () =>
   simulate(4, async (sim) => {
     const checkExtension = async () => ({ status: "False", reason: "Away", message: "" }) as const;
     const { client, clock, now } = await start(sim, { checkExtension });
@@ -272,7 +272,7 @@ test("an APIService says whether its server answers, and keeps what others say o
     ]);
   }));
 
-test("a namespace that is deleted keeps everything else until its last pod is gone", () =>
+test("a terminating namespace keeps its other objects until its last pod is gone", () =>
   simulate(5, async (sim) => {
     const { client, clock, now, addNode, informers } = await start(sim);
     const namespaces = informers.of(namespaceKind);
@@ -301,7 +301,7 @@ test("a namespace that is deleted keeps everything else until its last pod is go
     await clock.runUntil(() => namespaces.get(undefined, "shop") === undefined, 10_000, "the end of the namespace");
   }));
 
-test("a namespace goes with everything in it, and says what it waits for", () =>
+test("a terminating namespace deletes its contents and reports what it is waiting for", () =>
   simulate(5, async (sim) => {
     const { client, clock, now, addNode, informers } = await start(sim);
     const namespaces = informers.of(namespaceKind);
@@ -331,7 +331,7 @@ test("a namespace goes with everything in it, and says what it waits for", () =>
     expect((await now(client.list(podKind, { namespace: "shop" }))).items).toEqual([]);
   }));
 
-test("a node that falls silent becomes Unknown and tainted, its pods leave the endpoints, and it recovers", () =>
+test("a node without heartbeats becomes Unknown and tainted, its pods leave the endpoints, and it recovers", () =>
   simulate(6, async (sim) => {
     const { client, clock, now, addNode, rolledOut, endpointsReady, informers } = await start(sim);
     const nodes = informers.of(nodeKind);
@@ -365,7 +365,7 @@ test("a node that falls silent becomes Unknown and tainted, its pods leave the e
     );
   }));
 
-test("pods leave a node that stays silent after five minutes, and only when another one lives", () =>
+test("pods are evicted from an unreachable node after five minutes, but only if another node is ready", () =>
   simulate(10, async (sim) => {
     const { client, clock, now, addNode, ready, pods } = await start(sim);
     const silenceA = await addNode("a");
@@ -396,7 +396,7 @@ test("pods leave a node that stays silent after five minutes, and only when anot
     expect(on("b")).toBe(4);
   }));
 
-test("a NoExecute taint drives out who does not tolerate it, at once", () =>
+test("a NoExecute taint immediately evicts pods that do not tolerate it", () =>
   simulate(11, async (sim) => {
     const { client, clock, now, addNode, pods } = await start(sim);
     await addNode("a");
@@ -416,7 +416,7 @@ test("a NoExecute taint drives out who does not tolerate it, at once", () =>
     expect(pods.list("default").map(({ metadata }) => metadata.name)).toEqual(["stays"]);
   }));
 
-test("a pod has its tolerated time on a tainted node from when it came, and stays when the taint goes before", () =>
+test("tolerationSeconds counts from a pod's arrival, and removing the taint cancels the eviction", () =>
   simulate(13, async (sim) => {
     const { client, clock, now, addNode, pods } = await start(sim);
     await addNode("a");
@@ -444,7 +444,7 @@ test("a pod has its tolerated time on a tainted node from when it came, and stay
     ]);
   }));
 
-test("pods spread over three nodes, each with a network of its own", () =>
+test("pods spread over three nodes, each with its own pod CIDR", () =>
   simulate(7, async (sim) => {
     const { client, clock, now, addNode, ready } = await start(sim);
     for (const name of ["a", "b", "c"]) await addNode(name);
@@ -457,7 +457,7 @@ test("pods spread over three nodes, each with a network of its own", () =>
     expect(items.map(({ spec }) => spec.podCIDR)).toEqual(["10.42.0.0/24", "10.42.1.0/24", "10.42.2.0/24"]);
   }));
 
-test("controllers and scheduler end when they are told to, in the middle of their work", () =>
+test("the controllers and the scheduler stop promptly when aborted during their work", () =>
   simulate(12, async (sim) => {
     const { client, clock, now, core } = await startControlPlane(sim);
     const ending = new AbortController();
@@ -479,7 +479,7 @@ test("controllers and scheduler end when they are told to, in the middle of thei
     await clock.complete(startScheduler(context, aborted.signal), 1000);
   }));
 
-test("the same seed gives the same run of the whole control plane, down to every request", async () => {
+test("the same seed gives the same control plane run, down to every request", async () => {
   const run = (seed: number) =>
     simulate(seed, async (sim) => {
       const plane = await start(sim, {

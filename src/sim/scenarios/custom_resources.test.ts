@@ -58,7 +58,7 @@ async function sharedNetwork(sim: Simulation) {
   return { ...plane, definitions, conditionOf, gone, boats: await served("boats"), served };
 }
 
-test("of two definitions that want one kind the second waits until the first is gone", () =>
+test("if two CRDs use the same kind, the second is not accepted until the first is deleted", () =>
   simulate(1, async (sim) => {
     const { client, clock, now, conditionOf, served } = await sharedNetwork(sim);
     await now(client.create(customResourceDefinitionKind, definitionOf("ships", "Boat")));
@@ -73,7 +73,7 @@ test("of two definitions that want one kind the second waits until the first is 
     expect((await served("ships")).kind).toBe("Boat");
   }));
 
-test("a definition of what is built in is not served, and takes no object with it when it goes", () =>
+test("a CRD for a built-in resource is not served, and deleting it deletes no objects", () =>
   simulate(4, async (sim) => {
     const { client, clock, now, definitions } = await sharedNetwork(sim);
     const leases = definitionOf("leases", "Rental");
@@ -92,7 +92,7 @@ test("a definition of what is built in is not served, and takes no object with i
     expect((await now(client.get(leaseKind, lease))).metadata.name).toBe("held");
   }));
 
-test("a definition goes after its last object, which may wait for a finalizer of its own", () =>
+test("a CRD is removed after its last object, which may wait for a finalizer", () =>
   simulate(2, async (sim) => {
     const { client, clock, now, conditionOf, definitions, boats, kinds } = await sharedNetwork(sim);
     const metadata = { namespace: "default", name: "ark", finalizers: ["example.com/moored"] };
@@ -110,7 +110,7 @@ test("a definition goes after its last object, which may wait for a finalizer of
     await clock.runUntil(() => kinds.byResource("example.com", "v1", "boats") === undefined, 10_000, "the routes");
   }));
 
-test("custom resources go with their owner and with their namespace", () =>
+test("custom resources are deleted with their owner and with their namespace", () =>
   simulate(3, async (sim) => {
     const { client, now, gone, boats } = await sharedNetwork(sim);
     const owner = await now(client.create(configMapKind, { metadata: { namespace: "default", name: "owner" } }));

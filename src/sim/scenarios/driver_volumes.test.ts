@@ -42,7 +42,7 @@ async function sharedNetwork(sim: Simulation) {
   };
 }
 
-test("a node gets no more volumes of a driver than it can have, and the next pod when one is free", () =>
+test("a node's CSI volume limit is enforced, and a waiting pod is scheduled when a volume is freed", () =>
   simulate(1, async (sim) => {
     const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await sharedNetwork(sim);
     await addNode("node-1");
@@ -92,7 +92,7 @@ test("a pod waits for a node with its driver, if the CSIDriver sets preventPodSc
     expect(await nodeOf("first")).toBe("node-1");
   }));
 
-test("a volume is made where its driver has room for it, once it says so", () =>
+test("a volume is provisioned on a node whose CSIStorageCapacity is large enough", () =>
   simulate(2, async (sim) => {
     const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await sharedNetwork(sim);
     for (const name of ["node-1", "node-2"]) await addNode(name);

@@ -48,7 +48,7 @@ async function boot(sim: Simulation, { walClass = "replicated", apps = [app("db"
   };
 }
 
-test("a snapshot and a rollback of one volume take the pod's other volume along, and can be undone", () =>
+test("a snapshot and a rollback of one volume include the pod's other volume, and can be undone", () =>
   simulate(1, async (sim) => {
     const { wherry, attempt, write, read } = await boot(sim);
     write("one");
@@ -82,7 +82,7 @@ test("snapshots of one name from different instants are not rolled back together
     expect(read()).toEqual(["one", "three"]);
   }));
 
-test("a local volume beside a replicated one is named, and stops a rollback", () =>
+test("a snapshot warns about a local volume in the same pod, and that volume blocks a rollback", () =>
   simulate(3, async (sim) => {
     const { wherry, attempt } = await boot(sim, { walClass: "local-path" });
     expect(await wherry("volume snapshot create data good")).toContain("lacks volume default/wal");

@@ -112,7 +112,7 @@ test("a service waits while its volume is held or missing, and then gets the sam
   });
 });
 
-test("the anonymous volume of a container that an earlier release started is passed on", async () => {
+test("the anonymous volume of a container that an earlier release started is reused", async () => {
   await simulate(1, async (sim) => {
     const { node, client, spared, now, start, mounted, change } = await boot(sim, { isEarlierRelease: true });
     await now(client.create(deploymentKind, deployment()));

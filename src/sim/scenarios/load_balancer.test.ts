@@ -14,7 +14,7 @@ const holders = (nodes: readonly SimulatedNode[]) =>
     .map(({ name }) => name)
     .join();
 
-test("a load balancer's address is answered for within two seconds of any node's end, by one node at a time", async () => {
+test("a load balancer address moves within two seconds of its node's failure, and has one holder at a time", async () => {
   for (let seed = 1; seed <= 3; seed++)
     await simulate(seed, async (sim) => {
       const nodes = await fleet(sim, { flags: ["--load-balancer-pool", address] });
@@ -48,7 +48,7 @@ test("a load balancer's address is answered for within two seconds of any node's
     });
 });
 
-test("a node that lost the others gives the address up, and another one has it", () =>
+test("a partitioned node releases the address, and another node takes it over", () =>
   simulate(4, async (sim) => {
     const nodes = await fleet(sim, { flags: ["--load-balancer-pool", address] });
     const { clock } = sim;

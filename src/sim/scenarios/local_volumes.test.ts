@@ -62,7 +62,7 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
   return { node, client, clock, files, now, start, until, isRunning, isGone, volumes, said };
 }
 
-test("a claim without a class gets a folder where its pod runs; data outlives the pod and a power cut, and goes with the claim", async () => {
+test("a claim without a class gets a directory on its pod's node, which lasts until the claim is deleted", async () => {
   await simulate(1, async (sim) => {
     const { node, client, clock, files, now, start, until, isRunning, isGone, volumes, said } = await boot(sim);
     await now(client.create(persistentVolumeClaimKind, claim()));
@@ -111,7 +111,7 @@ test("a claim without a class gets a folder where its pod runs; data outlives th
   });
 });
 
-test("data stays as long as a container has it, also of a pod that was removed by force", async () => {
+test("data is kept while a container uses it, even after its pod is force-deleted", async () => {
   await simulate(1, async (sim) => {
     const { node, client, clock, files, now, until, isRunning, volumes } = await boot(sim);
     await now(client.create(persistentVolumeClaimKind, claim()));
@@ -133,7 +133,7 @@ test("data stays as long as a container has it, also of a pod that was removed b
   });
 });
 
-test("a class chooses folder and policy: what is retained is left, also when its volume is deleted by hand", async () => {
+test("a class sets the directory and reclaim policy, and retained data survives the deletion of its volume", async () => {
   await simulate(1, async (sim) => {
     const { client, clock, files, now, until, isRunning, isGone, volumes } = await boot(sim);
     const ssd = {
@@ -164,7 +164,7 @@ test("a class chooses folder and policy: what is retained is left, also when its
   });
 });
 
-test("a volume below /tmp that a person made for a try is deleted with its claim, another hostPath is not", async () => {
+test("a manually created hostPath volume is deleted with its claim only if it is below /tmp", async () => {
   await simulate(1, async (sim) => {
     const { client, files, now, until } = await boot(sim);
     const made = async (name: string, path: string) => {
@@ -197,7 +197,7 @@ test("a volume below /tmp that a person made for a try is deleted with its claim
   });
 });
 
-test("a claim that asks for more gets it, within the quota of its folder", async () => {
+test("expanding a claim raises its directory's quota", async () => {
   await simulate(1, async (sim) => {
     const { node, client, now, until, isRunning, volumes } = await boot(sim);
     node.folders.hasQuotas = true;
@@ -214,7 +214,7 @@ test("a claim that asks for more gets it, within the quota of its folder", async
   });
 });
 
-test("a claim that no folder can satisfy says why, and one whose folder cannot be made is tried again", async () => {
+test("an unsupported claim reports why, and a failure to create the directory is retried", async () => {
   await simulate(1, async (sim) => {
     const { node, client, now, until, isRunning, volumes, clock } = await boot(sim);
     const messages = async () =>
@@ -245,7 +245,7 @@ test("a claim that no folder can satisfy says why, and one whose folder cannot b
   });
 });
 
-test("wherever the node is cut off, no volume is without its folder, no folder without its volume, and no data goes with a claim that stays", async () => {
+test("whenever the node is killed, volumes and directories stay consistent and remaining claims keep their data", async () => {
   for (let seed = 1; seed <= 3; seed++)
     await simulate(seed, async (sim) => {
       const { random } = sim;

@@ -37,7 +37,7 @@ function servedBy({ proxy: { state } }: SimulatedNode) {
   return { host: routes.map(({ key }) => key.split("/")[1]), port: at(7102), api: at(6443) };
 }
 
-test("a host and a port stay with their owner on every node, also if an older object asks during a leader change", () =>
+test("a host and a port stay with their owner on every node, even if an older object requests them during a failover", () =>
   simulate(1, async (sim) => {
     const { clock } = sim;
     const servers = await fleet(sim);

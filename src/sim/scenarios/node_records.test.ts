@@ -204,7 +204,7 @@ describe("pod CIDRs", () => {
 });
 
 describe("names", () => {
-  test("the only server is told to start under another name before it removes an agent", () =>
+  test("a single server that takes an agent's name is advised to start under another name first", () =>
     simulate(34, async (sim) => {
       const { n1, agent, outcome } = await cluster(sim, 1);
       await agent(1);
@@ -231,7 +231,7 @@ describe("names", () => {
       expect(await names()).toEqual(["n1", "n2", "n9"]);
     }));
 
-  test("of a server and an agent that ask for one name at once, only one gets it", () =>
+  test("if a server and an agent request the same name at once, only one gets it", () =>
     simulate(7, async (sim) => {
       const { host, joinToken, now } = await cluster(sim, 3);
       const via = (server: number) => ["--server", `https://192.0.2.${server}:6443`, "--token", joinToken];
@@ -293,7 +293,7 @@ describe("names", () => {
 });
 
 describe("--token", () => {
-  test("a join token is never the admin token, and founds no cluster", () =>
+  test("a join token is never the admin token, and does not create a new cluster", () =>
     simulate(9, async (sim) => {
       const { host, joinFlags, joinToken, up, http, outcome, now } = await cluster(sim, 1);
       const second = await up(host(...joinFlags));
@@ -325,7 +325,7 @@ describe("--token", () => {
       expect(node.token).not.toBe(token);
     }));
 
-  test("a member starts with a token that does not fit, gives it no rights, and leaves a warning", () =>
+  test("a member starts with a mismatched token, grants it no access, and records a warning", () =>
     simulate(31, async (sim) => {
       const { agent, host, joinFlags, joinToken, up, http, now } = await cluster(sim, 1);
       const [worker, second] = [await agent(1), await up(host(...joinFlags))];

@@ -54,7 +54,7 @@ function run(story: (scene: Scene) => Promise<void>) {
   });
 }
 
-test("a copy gives way to the standby's own volume, is not called protected, and returns when it fits", () =>
+test("a copy yields space to the standby's own volume, is then not Protected, and returns when it fits", () =>
   run(async ({ standby, ledger, until, wait }) => {
     await standby.pool.create("own", 50_000);
     await until("released", async () => (await standby.pool.snapshots(ledger.volume)).length === 0);

@@ -25,7 +25,7 @@ const pod = (name: string, cpu = "100m") => ({
   spec: { containers: [{ name: "a", image: "a", resources: { requests: { cpu } } }] },
 });
 
-test("a quota is counted within a moment, holds a deployment back, and lets it grow when there is room again", async () => {
+test("a quota's usage is computed promptly, blocks a Deployment's pods, and admits them when usage falls", async () => {
   await simulate(1, async (sim) => {
     const { client, informers, clock, now, addNode } = await startControlPlane(sim);
     await addNode("node-1");
@@ -54,7 +54,7 @@ test("a quota is counted within a moment, holds a deployment back, and lets it g
   });
 });
 
-test("a pod on a lost node gives back what it took once its end is overdue, and only once", async () => {
+test("a pod on a lost node releases its quota once, when its grace period has expired", async () => {
   await simulate(2, async (sim) => {
     const { client, informers, clock, now } = await startControlPlane(sim);
     await now(client.create(resourceQuotaKind, quota({ pods: "1", "count/pods": "9" })));
@@ -83,7 +83,7 @@ const step = fc.record({
   cpu: fc.constantFrom("100m", "300m", "1"),
 });
 
-test("however many servers write at once, a quota is never exceeded, and its book is right", async () => {
+test("concurrent writes through several servers never exceed a quota, and its usage stays correct", async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(fc.array(step, { maxLength: 12 }), { minLength: 2, maxLength: 4 }), async (clients) => {
       await simulate(3, async (sim) => {

@@ -245,7 +245,7 @@ test("a backup without volume data warns and starts no pod, and a small disk is 
   });
 });
 
-test("a claim is restored in place only on request, a failure changes nothing, and a power cut is finished", async () => {
+test("a claim is restored in place only on request, a failure changes nothing, and a rerun finishes after a power cut", async () => {
   await simulate(1, async (sim) => {
     const { node, cli, cutPower, lines, state, source, now, watch } = await shop(sim, ["n1"]);
     const { items: volumes } = await now(node.client.list(persistentVolumeKind));

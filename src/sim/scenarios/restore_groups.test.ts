@@ -90,7 +90,7 @@ async function database(sim: Simulation) {
 }
 
 test.each(["-n shop --in-place", "-n shop --volume wal --in-place", "-n shop"])(
-  "restore %s, killed at any moment and run again, never starts a pod on a mix",
+  "restore %s, killed at any moment and run again, never starts a pod on mixed data",
   (flags) =>
     simulate(1, async (sim) => {
       const { start, wherry, remove, seen, settled, write } = await database(sim);
@@ -541,7 +541,7 @@ test("damaged data in the last group changes no group", () =>
     expect([...node.files.directories.keys()].filter((path) => path.includes("/.restore-"))).toEqual([]);
   }));
 
-test("a restore that fails between two groups says what it has restored, and how to go on", () =>
+test("a restore that fails between two groups reports what it has restored, and how to continue", () =>
   simulate(1, async (sim) => {
     const { node, wherry, fails, settled } = await twoServices(sim);
     failOnce(node, /data$/);

@@ -5,7 +5,7 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { simulate } from "../simulation.ts";
 import { startControlPlane } from "./control_plane.test_support.ts";
 
-test("a claim that is deleted stays until the pod that uses it has gone", async () => {
+test("a deleted claim stays until the pod that uses it is gone", async () => {
   await simulate(1, async (sim) => {
     const { client, clock, now, addNode } = await startControlPlane(sim);
     await addNode("node-1");

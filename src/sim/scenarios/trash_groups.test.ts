@@ -195,7 +195,7 @@ test("two volumes are swapped together, also after an interruption, and what the
     expect(await trash()).toEqual([]);
   }));
 
-test("one member does not come back beside a newer one without --allow-mixed", () =>
+test("one volume of a group is not undeleted next to a newer one without --allow-mixed", () =>
   simulate(1, async (sim) => {
     const { wherry, attempt, install, write, until, seen, clock } = await boot(sim, 1);
     await install("old", workload(["data", "wal"], { kind: "StatefulSet" }));

@@ -194,7 +194,7 @@ for (const [fault, inject] of Object.entries({ "loses power": powerOff, "is cut 
       expect(copies.filter(({ kind }) => kind === "kept")).toMatchObject([{ node: holder.name }]);
     }));
 
-test("a person promotes the copy, goes back to the former holder's data, and deletes what was kept", () =>
+test("a user promotes the copy, returns to the former holder's data, and deletes the kept data", () =>
   run(byHand, async ({ ledger, holder, standby, promote, writesOn, wait, cluster }) => {
     ledger.isManual = true;
     expect(await promote().catch((error) => error.message)).toContain("wherry volume move");
@@ -242,7 +242,7 @@ test("a full pool, a cut stream and a nested subvolume make a volume Behind, whi
     expect(record()).toMatchObject({ state: "Behind", epoch: 1 });
   }));
 
-test("a store that names a former holder starts no pod until a person chooses", () =>
+test("if the store names a former holder, no pod starts until a user chooses a copy", () =>
   run(byHand, async ({ ledger, holder, standby, cluster, record, until, evict, wait, promote, writesOn, sim }) => {
     const old = record();
     await switchOver(cluster, ledger.volume, standby.name);

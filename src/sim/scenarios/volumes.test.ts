@@ -68,7 +68,7 @@ const onNode = (name: string): Partial<VolumeSpec> => ({
 });
 
 describe("a claim", () => {
-  test("gets the smallest volume that fits; both say so, and the volume is kept when the claim is gone", async () => {
+  test("is bound to the smallest volume that fits, and the volume is retained after the claim is deleted", async () => {
     await simulate(1, async (sim) => {
       const { createVolume, createClaim, claim, volume, settle, client, now } = await sharedNetwork(sim);
       await createVolume("large", "10Gi");
@@ -99,7 +99,7 @@ describe("a claim", () => {
     });
   });
 
-  test("chooses by class, access modes, volume mode, labels and name, and a promised volume waits for it", async () => {
+  test("selects by class, access modes, volume mode, labels and name, and gets a volume reserved for it", async () => {
     await simulate(1, async (sim) => {
       const { createVolume, createClaim, claim, settle } = await sharedNetwork(sim);
       await createVolume("fast", "1Gi", { storageClassName: "fast" });
@@ -122,7 +122,7 @@ describe("a claim", () => {
     });
   });
 
-  test("that nothing can satisfy says why, in Kubernetes' words", async () => {
+  test("that cannot be bound reports why, with Kubernetes' messages", async () => {
     await simulate(1, async (sim) => {
       const { createVolume, createClaim, createClass, claim, events, settle } = await sharedNetwork(sim);
       await createClass("outside");
@@ -160,7 +160,7 @@ describe("a claim", () => {
     });
   });
 
-  test("without a class gets the default one as soon as there is one, the newest of several", async () => {
+  test("without a class gets the default class as soon as there is one", async () => {
     await simulate(1, async (sim) => {
       const { createClaim, createClass, claim, settle } = await sharedNetwork(sim);
       await createClaim("data", "1Gi");
@@ -175,7 +175,7 @@ describe("a claim", () => {
     });
   });
 
-  test("whose volume vanished is lost, and says that its data is", async () => {
+  test("whose volume is deleted becomes Lost, with a warning about its data", async () => {
     await simulate(1, async (sim) => {
       const { createVolume, createClaim, claim, events, settle, client, now } = await sharedNetwork(sim);
       await createVolume("pv", "1Gi");
@@ -195,7 +195,7 @@ describe("a claim", () => {
   });
 });
 
-test("a claim that asks for more waits for whoever made its volume, where the class allows it", async () => {
+test("an expanded claim waits for an external resizer if its class allows expansion", async () => {
   await simulate(1, async (sim) => {
     const { createVolume, createClaim, createClass, claim, events, settle, client, now } = await sharedNetwork(sim);
     await createClass("grows", { allowVolumeExpansion: true });
@@ -213,7 +213,7 @@ test("a claim that asks for more waits for whoever made its volume, where the cl
   });
 });
 
-test("a volume that lives as long as its pod gets a claim of the pod's own", async () => {
+test("an ephemeral volume gets a claim that its pod owns", async () => {
   await simulate(1, async (sim) => {
     const { addNode, createVolume, createClaim, claim, pod, events, settle, client, now } = await sharedNetwork(sim);
     await addNode("a");
@@ -258,7 +258,7 @@ test("a volume that lives as long as its pod gets a claim of the pod's own", asy
 });
 
 describe("a pod", () => {
-  test("runs where its bound volume is, and says so when it cannot", async () => {
+  test("is scheduled on the node of its bound volume, or reports why it cannot be", async () => {
     await simulate(1, async (sim) => {
       const { addNode, createVolume, createClaim, createPod, pod, settle } = await sharedNetwork(sim);
       await addNode("a");
@@ -289,7 +289,7 @@ describe("a pod", () => {
     });
   });
 
-  test("chooses volumes of a class that waits for it, all on one node", async () => {
+  test("with WaitForFirstConsumer claims gets volumes that are all on one node", async () => {
     await simulate(1, async (sim) => {
       const { addNode, createClass, createVolume, createClaim, createPod, pod, claim, events, settle } =
         await sharedNetwork(sim);
@@ -317,7 +317,7 @@ describe("a pod", () => {
     });
   });
 
-  test("waits for the end of another one that has the same claim for itself alone", async () => {
+  test("waits while another pod uses its ReadWriteOncePod claim", async () => {
     await simulate(1, async (sim) => {
       const { addNode, createVolume, createClaim, createPod, pod, settle, client, now } = await sharedNetwork(sim);
       await addNode("a");

@@ -13,7 +13,7 @@ setDefaultTimeout(simulationTimeoutMs);
 
 const run = (seed: number, options: FleetWorkloadOptions) => simulate(seed, (sim) => runFleetWorkload(sim, options));
 
-test("three servers keep their promises to a hundred workloads of all kinds, whatever fails", async () => {
+test("three servers hold their invariants for a hundred workloads of all kinds under faults", async () => {
   const { value } = await run(1, { workloads: 100, minutes: 2 });
   expect(value.changes).toBeGreaterThan(10);
   expect(value.evictions).toBeGreaterThan(5);
@@ -21,12 +21,12 @@ test("three servers keep their promises to a hundred workloads of all kinds, wha
 
 // scripts/test.ts runs more seeds with a hundred workloads.
 for (let seed = 1; seed <= 3; seed++)
-  test(`three servers keep their promises to one workload of each kind, whatever fails, with seed ${seed}`, async () => {
+  test(`three servers hold their invariants for one workload of each kind under faults, with seed ${seed}`, async () => {
     const { value } = await run(seed, { workloads: 6, minutes: 0.5 });
     expect(value.changes + value.evictions).toBeGreaterThan(0);
   });
 
-test("the servers of a simulation that is over leave the memory", async () => {
+test("the servers of a finished simulation are garbage-collected", async () => {
   const clocks: WeakRef<object>[] = [];
   for (const seed of [1, 2, 3, 4])
     await simulate(seed, async (sim) => {
@@ -48,7 +48,7 @@ test("the checks notice if pods are force-deleted in spite of their budget", asy
 });
 
 test(
-  "a StatefulSet's pod on a server that is cut off starts nowhere else, until somebody forces it and it lives twice",
+  "a StatefulSet's pod on a partitioned server is not replaced until it is force-deleted, and then runs twice",
   () =>
     simulate(5, async (sim) => {
       const { clock } = sim;

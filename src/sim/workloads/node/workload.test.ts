@@ -8,7 +8,7 @@ import { runWorkload } from "./workload.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 for (let seed = 1; seed <= Math.min(10, lastSeed); seed++)
-  test(`a node under load and faults keeps its promises with seed ${seed}`, async () => {
+  test(`a node holds its invariants under load and faults with seed ${seed}`, async () => {
     const { value } = await simulate(seed, (sim) => runWorkload(sim, { minutes: 2 }));
     expect(value.acknowledged).toBeGreaterThan(50);
     expect(Object.keys(value.faults).length).toBeGreaterThan(2);
@@ -34,7 +34,7 @@ async function verdictOn(seed: number, prepare: (node: SimulatedNode) => void): 
   }
 }
 
-test("a disk whose syncs do nothing is caught as a loss", async () => {
+test("a disk that ignores syncs is caught as a correctness violation", async () => {
   // Not every seed has a power cut while there is unsynced data.
   let verdict: Violation["kind"] | undefined;
   for (let seed = 1; verdict !== "correctness" && seed <= 10; seed++)
@@ -44,7 +44,7 @@ test("a disk whose syncs do nothing is caught as a loss", async () => {
   expect(verdict).toBe("correctness");
 });
 
-test("a proxy that forgets what it is told is caught as something that never comes true", async () => {
+test("a proxy that ignores updates is caught as a liveness violation", async () => {
   const verdict = await verdictOn(1, ({ proxy }) => {
     proxy.apply = async () => undefined;
   });

@@ -4,7 +4,7 @@ import { checkRejectedRead, expectedHistoricalRead, KnownHistory } from "./histo
 
 const all = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 
-test("what a revision of the past was follows from what the first watcher was told", () => {
+test("the state at an old revision is derived from the first watch event for each revision", () => {
   const known = new KnownHistory();
   const change = (revision: number, key: string, value: string | undefined) => known.learn(revision, [{ key, value }]);
   change(2, "b", "1");
@@ -22,7 +22,7 @@ test("what a revision of the past was follows from what the first watcher was to
   expect(expectedHistoricalRead(known, { ...all, revision: 5 })).toEqual([b]);
 });
 
-test("a revision is refused only when somebody wanted it compacted, or a member that asks nobody lags behind", () => {
+test("an old revision may be rejected only if it was compacted, or if a serializable read hits a lagging member", () => {
   const compacted = (compactRevision: number) => new StoreError("Compacted", "", { compactRevision });
   const refused = (error: unknown, serializable = false) =>
     checkRejectedRead(error, { ...all, revision: 7, serializable }, 9);

@@ -42,11 +42,11 @@ const verdict = (operations: readonly Operation[], watched: readonly Watched[] =
   }
 };
 
-test("a history that everybody can have seen holds, also with an operation whose fate nobody knew", () => {
+test("a consistent history passes, even with an operation whose outcome is unknown", () => {
   expect(verdict(good)).toBe("it holds");
 });
 
-test("what must not be is found", () => {
+test("each kind of inconsistency is detected", () => {
   const without = (at: number, ...more: Operation[]) => [...good.slice(0, at), ...good.slice(at + 1), ...more];
   expect(verdict(without(0))).toContain("no client wrote");
   expect(verdict([...good, write("9", 5, 40, 41)])).toContain("was acknowledged at revision 5");
@@ -65,7 +65,7 @@ test("what must not be is found", () => {
   expect(verdict(without(1, swap(1, true)))).toContain("a compare of a");
 });
 
-test("a watch has every change once and in order, and may end anywhere", () => {
+test("a watch must deliver every change once and in order, but may end early", () => {
   const told = (...revisions: number[]): Watched[] => [
     {
       watcher: "w",

@@ -32,14 +32,14 @@ describe("a store of several members under faults", () => {
     expect(acknowledged).toBeGreaterThan(100 * (lastSeed - firstSeed + 1));
   });
 
-  test("one member, and five, too", async () => {
+  test("one member and five members are also strictly serialisable", async () => {
     for (let seed = 1; seed <= Math.min(10, lastSeed); seed++) {
       await run(seed, { members: 1, seconds: 12 });
       await run(seed, { members: 5, seconds: 12 });
     }
   });
 
-  test("members that are removed, and join again with nothing, too", async () => {
+  test("the store stays strictly serialisable while members are removed and rejoin empty", async () => {
     for (let seed = 1; seed <= Math.min(40, lastSeed); seed++) {
       const witness = seed % 4 === 0;
       await run(seed, { members: witness ? 2 : 3, witness, changes: true, compacts: seed % 2 === 0, seconds: 15 });
@@ -131,17 +131,17 @@ async function patched<T extends object, R>(prototype: T, patch: Partial<T>, wor
   }
 }
 
-describe("a build that is broken on purpose is caught", () => {
+describe("an injected bug is caught", () => {
   const options = { members: 3, seconds: 15 };
 
-  test("one that skips fsync", async () => {
+  test("fsync is skipped", async () => {
     const prepare = (machine: StoreMachine | WitnessMachine) => {
       machine.disk.syncsAreLies = true;
     };
     expect(await caught(/is damaged at byte|is missing/, { ...options, prepare })).toBe("caught");
   });
 
-  test("one that commits without a quorum", async () => {
+  test("the leader commits without a quorum", async () => {
     const { advance } = Raft.prototype;
     const hasty: typeof advance = function (this: Raft) {
       advance.call(this);
@@ -150,7 +150,7 @@ describe("a build that is broken on purpose is caught", () => {
     expect(await patched(Raft.prototype, { advance: hasty }, () => caught(seenWrong, options))).toBe("caught");
   });
 
-  test("one that votes twice in a term", async () => {
+  test("a member votes twice in a term", async () => {
     const prepare = forging((message, direction) =>
       direction === "received" && (message.type === "requestVote" || message.type === "requestPreVote")
         ? [
@@ -169,7 +169,7 @@ describe("a build that is broken on purpose is caught", () => {
     expect(await caught(diverged, { ...options, prepare }, 80)).toBe("caught");
   });
 
-  test("one that applies out of order", async () => {
+  test("entries are applied out of order", async () => {
     const { apply } = StateMachine.prototype;
     let held: Parameters<typeof apply>[0] | undefined;
     let count = 0;
@@ -192,7 +192,7 @@ describe("a build that is broken on purpose is caught", () => {
     expect(await patched(StateMachine.prototype, { apply: outOfOrder }, () => caught(wrong, options))).toBe("caught");
   });
 
-  test("one that loses an event of a watch", async () => {
+  test("a watch event is lost", async () => {
     const { publish } = WatchHub.prototype;
     let count = 0;
     const forgetful: typeof publish = function (this: WatchHub, revision, changes) {
@@ -202,7 +202,7 @@ describe("a build that is broken on purpose is caught", () => {
     expect(await patched(WatchHub.prototype, { publish: forgetful }, () => caught(wrong, options))).toBe("caught");
   });
 
-  test("one that forgets more of its history than it is told to", async () => {
+  test("more history is compacted than was requested", async () => {
     const { compact } = Mvcc.prototype;
     const greedy: typeof compact = function (this: Mvcc, revision) {
       compact.call(this, Math.min(revision + 3, this.revision));
@@ -213,7 +213,7 @@ describe("a build that is broken on purpose is caught", () => {
     expect(await patched(Mvcc.prototype, { compact: greedy }, broken)).toBe("caught");
   });
 
-  test("one of whose members remembers another value than it was told", async () => {
+  test("a bit flips in one member's memory", async () => {
     const turned: Promise<void>[] = [];
     const turnBit = async ({ store }: StoreMachine) => {
       const { kvs } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0), serializable: true });
@@ -229,13 +229,13 @@ describe("a build that is broken on purpose is caught", () => {
     expect(turned.length).toBeGreaterThan(0);
   });
 
-  test("one that reads by a lease which it has slept over", async () => {
+  test("the leader reads with a lease that expired while it was suspended", async () => {
     const slipped = () => false;
     const stale = () => caught(seenWrong, { ...options, reads: "lease" }, 80);
     expect(await patched(TickMonitor.prototype, { slipped }, stale)).toBe("caught");
   });
 
-  test("one whose leases are not respected once the leader's connection has gone", async () => {
+  test("followers ignore the leader's lease after its connection closes", async () => {
     const { step } = Raft.prototype;
     const deaf: typeof step = function (this: Raft, message) {
       step.call(this, message.type === "heartbeat" ? { ...message, lease: false } : message);
@@ -246,7 +246,7 @@ describe("a build that is broken on purpose is caught", () => {
 
   const withWitness = { members: 2, witness: true, seconds: 20 };
 
-  test("one whose witness forgets its record when it starts", async () => {
+  test("the witness forgets its record when it starts", async () => {
     const open: typeof WitnessFile.open = WitnessFile.open.bind(WitnessFile);
     const forgetful: typeof open = async (disk, directory) => {
       const file = await open(disk, directory);
@@ -256,7 +256,7 @@ describe("a build that is broken on purpose is caught", () => {
     expect(await patched(WitnessFile, { open: forgetful }, () => caught(diverged, withWitness, 80))).toBe("caught");
   });
 
-  test("one whose witness acknowledges without fsync", async () => {
+  test("the witness acknowledges without fsync", async () => {
     const prepare = (machine: StoreMachine | WitnessMachine) => {
       if (machine instanceof StoreMachine) return;
       const open = machine.disk.open.bind(machine.disk);
@@ -268,7 +268,7 @@ describe("a build that is broken on purpose is caught", () => {
     expect(await caught(diverged, { ...withWitness, prepare }, 80)).toBe("caught");
   });
 
-  test("one whose witness votes for whoever asks first in a term", async () => {
+  test("the witness votes for the first candidate in a term", async () => {
     const votes = new Map<number, bigint>();
     const grants = forging((message, direction) => {
       if (direction !== "received" || (message.type !== "requestVote" && message.type !== "requestPreVote")) return [];
@@ -287,7 +287,7 @@ describe("a build that is broken on purpose is caught", () => {
     expect(await caught(lost, { ...withWitness, prepare }, 80)).toBe("caught");
   });
 
-  test("one whose followers answer reads without asking the leader", async () => {
+  test("followers serve reads without contacting the leader", async () => {
     // Skip the first requests, which joining members need in order to learn the membership.
     let asked = 0;
     const impatient = forging((message, direction) =>
