@@ -68,7 +68,7 @@ test("what one revision put and deleted is told from there on, also when that is
   await store.compact(5);
   await store.txn(of({ type: "put", key: new TextEncoder().encode("b"), value: key }));
   await store.compact(6);
-  // Nothing of it is left.
+  // The deleted key's versions have been freed.
   expect(store.status().bytesInUse).toBeLessThan(before.bytesInUse);
   await made.dispose();
 });

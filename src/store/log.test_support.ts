@@ -1,6 +1,6 @@
 import type { Log } from "../env/log.ts";
 
-/** For tests that look at effects, not at what is logged. */
+/** A log that discards everything, for tests that do not check log output. */
 export const silentLog: Log = {
   debug: () => {},
   info: () => {},

@@ -18,7 +18,7 @@ interface Entry {
 }
 type State = ReadonlyMap<string, Entry>;
 
-/** The plainest store there is: every revision's whole state. */
+/** A reference model that stores the full state of every revision. */
 class Model {
   readonly states: State[] = [new Map(), new Map()];
   readonly events: string[] = [];
@@ -92,7 +92,7 @@ const toOperation = (from: Step): Operation =>
     ? { type: "put", key: bytes(from.key), value: bytes(from.value) }
     : { type: "deleteRange", key: bytes(from.from), end: bytes(from.to) };
 
-/** Keys in the order of their bytes; the model's order of strings differs only beyond U+FFFF, which is not used. */
+/** Sorts by key. String order differs from byte order only beyond U+FFFF, which these keys do not use. */
 const expected = (state: State) =>
   [...state].sort(([a], [b]) => (a < b ? -1 : 1)).map(([name, e]) => [name, e.value, e.create, e.mod, e.version]);
 

@@ -12,12 +12,12 @@ import {
   type WatchRequest,
 } from "./store.ts";
 
-/** One store to be tried, fresh and empty. */
+/** A new, empty store to test. */
 export interface StoreUnderTest {
   readonly store: Store;
-  /** Lets `ms` milliseconds of the store's time pass. */
+  /** Advances the store's clock by `ms` milliseconds. */
   elapse(ms: number): Promise<void>;
-  /** Stops the store and opens the same data again; absent where that makes no sense. */
+  /** Closes the store and reopens its data. Absent if that is not supported. */
   reopen?(): Promise<Store>;
   dispose(): Promise<void>;
 }
@@ -57,7 +57,7 @@ async function expectRefused(promise: Promise<unknown>, code: StoreErrorCode): P
   expect((await refusal(promise)).code).toBe(code);
 }
 
-/** What every Store promises. Each implementation's tests call this with a way to make a fresh one. */
+/** The guarantees of every Store. Each implementation's tests call this with a factory for a new store. */
 export function storeContract(name: string, makeStore: () => Promise<StoreUnderTest>): void {
   describe(`${name} keeps the store's contract`, () => {
     let made: StoreUnderTest;
@@ -75,7 +75,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     const get = async (key: string, revision = 0) => (await store.range({ key: bytes(key), revision })).kvs[0];
     const list = async (request = {}) => (await store.range({ ...everything, ...request })).kvs.map(brief);
 
-    /** Collects events; `until` resolves once enough have come. */
+    /** Collects a watch's events. `until` waits for a condition on them. */
     const watcher = (request: Partial<WatchRequest> = {}, range: KeyRange = everything) => {
       const seen: string[] = [];
       const batches: { revision: number; events: readonly WatchEvent[] }[] = [];
@@ -328,7 +328,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await list({ revision: 2 })).toEqual(["a=before"]);
       await w.until(() => w.seen.length >= 4);
       expect(w.seen).toEqual(["3 put a=1", "3 put b=1", "3 delete a", "3 delete b"]);
-      // What was there before the transaction.
+      // Previous values are those from before the transaction.
       expect(w.batches[0]?.events.map(({ previous }) => previous && brief(previous))).toEqual([
         "a=before",
         undefined,
@@ -375,7 +375,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await expectRefused(store.txn(txn([put("b", "1"), readAt(6)])), "FutureRevision");
       await expectRefused(store.txn(txn([readAt(2)])), "Compacted");
       expect(await list()).toEqual(["a=3"]);
-      // In the branch that is not taken it does not matter.
+      // The branch that is not taken is not checked.
       await store.txn(txn([put("b", "1")], { failure: [readAt(2)] }));
       expect(await list()).toEqual(["a=3", "b=1"]);
     });
@@ -586,7 +586,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       for (const w of all) expect(w.progress[0]).toBeGreaterThanOrEqual(revision);
       expect(late.seen.length).toBe(25);
       expect([quiet.seen, filtered.seen, future.seen]).toEqual([[], [], []]);
-      // It goes on as before, and may be asked again.
+      // The watch continues, and progress can be requested again.
       const next = await write("q", "1");
       await quiet.until(() => quiet.seen.length >= 1);
       quiet.requestProgress();
@@ -691,7 +691,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
         terms.push(term);
         wake();
       });
-      // At once, whatever it is.
+      // The listener is called immediately with the current state.
       expect(terms).toHaveLength(1);
       while (terms.at(-1) === undefined)
         await new Promise<void>((resolve) => {

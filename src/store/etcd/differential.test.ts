@@ -28,10 +28,10 @@ afterEach(async () => {
 const bytes = (text: string) => new TextEncoder().encode(text);
 const everyKey = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 
-/** Requests over few keys, so that they meet. */
+/** Generates random requests over a few keys, so that they conflict. */
 class Requests {
   readonly #random: SeededRandom;
-  /** About where the stores are. */
+  /** The stores' approximate current revision. */
   revision = 1;
 
   constructor(seed: number) {
@@ -66,7 +66,7 @@ class Requests {
   }
 
   near(): number {
-    // Seldom ahead of the stores.
+    // Occasionally a future revision.
     return Math.max(0, this.revision - this.below(8) + (this.below(12) === 0 ? 2 : 0));
   }
 
@@ -132,7 +132,7 @@ class Requests {
   }
 }
 
-/** The answer, or how it was refused, in a form that compares well. */
+/** The response or the error code, normalized for comparison. */
 async function outcome(work: Promise<unknown>): Promise<unknown> {
   try {
     return plain(await work);
@@ -148,11 +148,11 @@ function plain(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(plain);
   if (typeof value !== "object" || value === null) return value;
   const entries = Object.entries(value).filter(([name, member]) => {
-    // A nested transaction's revision says nothing that the whole one's does not.
+    // Ignore a transaction response's revision, which is redundant in nested transactions.
     if (name === "revision" && "succeeded" in value) return false;
     return member !== undefined;
   });
-  // A version may have more to it than a key and value.
+  // Compare only the public fields, because the embedded store's versions have more.
   if (value.constructor !== Object && "key" in value && "modRevision" in value) {
     const kv = Object.fromEntries(
       ["key", "value", "createRevision", "modRevision", "version", "lease"].map((name) => [
@@ -238,7 +238,7 @@ for (const seed of [1, 2, 3])
           compacted = Math.max(compacted, revision);
       }
     }
-    // Enough of both kinds, or the requests are badly chosen.
+    // Check that the generator produced enough failures and enough successful writes.
     expect(refused).toBeGreaterThan(30);
     expect(requests.revision).toBeGreaterThan(80);
     const from = compacted + 1;

@@ -16,7 +16,7 @@ export interface EtcdTls {
   readonly clientCa: string;
 }
 
-/** An etcd of the distribution's, alone, in a directory of its own. */
+/** Runs the installed etcd binary in a temporary directory. */
 export class RealEtcd {
   readonly directory: string;
   readonly port: number;
@@ -26,7 +26,7 @@ export class RealEtcd {
   #log = "";
 
   readonly #peer: string;
-  /** Name and peer URL of all members, as --initial-cluster has it. */
+  /** The names and peer URLs of all members, in the format of --initial-cluster. */
   #cluster: string;
 
   private constructor(ports: readonly [number, number], tls: EtcdTls | undefined, flags: readonly string[]) {
@@ -67,7 +67,7 @@ export class RealEtcd {
     return `${this.#tls ? "https" : "http"}://127.0.0.1:${this.port}`;
   }
 
-  /** Starts the process, and resolves when it takes requests. */
+  /** Starts the process, and resolves when it is ready to serve. */
   async launch(): Promise<void> {
     const tls = this.#tls;
     const args = [
@@ -110,7 +110,7 @@ export class RealEtcd {
     this.#process?.kill(name);
   }
 
-  /** Ends the process; the data stays. */
+  /** Stops the process and keeps its data. */
   async kill(signal: "SIGTERM" | "SIGKILL" = "SIGKILL"): Promise<void> {
     const child = this.#process;
     this.#process = undefined;
@@ -126,7 +126,7 @@ export class RealEtcd {
   }
 }
 
-/** Fresh ones, each begun while the one before is in use. */
+/** Supplies fresh etcd instances, starting the next one while the current one is in use. */
 export class EtcdSupply {
   #next: Promise<RealEtcd> | undefined;
   readonly #flags: readonly string[];
@@ -145,7 +145,7 @@ export class EtcdSupply {
     const made = this.#next ?? this.#make();
     this.#next = this.#make();
     const etcd = await made;
-    // A test that runs out of time takes every process with it.
+    // When a test times out, the runner kills all child processes, including this one.
     if (etcd.isRunning) return etcd;
     await etcd.dispose();
     return this.#make();
@@ -157,7 +157,7 @@ export class EtcdSupply {
   }
 }
 
-/** A put by somebody else than the store under test; returns its revision. */
+/** Puts a key through a separate client, and returns the revision. */
 export async function putFromElsewhere(etcd: RealEtcd, key: string, value: string): Promise<number> {
   const channel = openChannel({ endpoints: [etcd.url], log: silentLog, clock: realClock });
   try {

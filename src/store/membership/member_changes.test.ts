@@ -22,7 +22,7 @@ describe("who is a member of a store", () => {
       const [first, second, third] = cluster.machines;
       if (!first || !second || !third) throw new Error("three machines are expected");
       for (const machine of cluster.machines) machine.cutPower();
-      // The last one that was promoted, and either of the other two.
+      // Restart the member that was promoted last, and one of the other two.
       const back = seed % 2 === 0 ? first : second;
       for (const machine of [back, third]) await cluster.wait(machine.start());
       await cluster.wait(put(back.store, "a", "1"));
@@ -97,7 +97,7 @@ describe("who is a member of a store", () => {
         gone.kill();
       }
       await cluster.clock.advance(2000);
-      // One alone may just not have heard of it yet.
+      // A rejection by a single peer proves nothing, because that peer may be out of date.
       if (when === "while it was away") {
         other.kill();
         await cluster.wait(gone.start());
@@ -164,7 +164,7 @@ describe("who is a member of a store", () => {
       await cluster.clock.advance(seed / 4);
       leader.kill();
       await cluster.wait(leader.start());
-      // Nobody speaks with it any more: then it may not learn what became of it.
+      // The peers disconnect it, so it may not learn the outcome.
       expect(["done", "Unavailable"]).toContain(await cluster.wait(removal));
       await cluster.wait(leader.store.range({ key: bytes("a") }));
       expect(leader.store.members().map(({ id }) => id)).not.toContain(memberId);

@@ -20,7 +20,7 @@ const put = ({ store }: StoreMachine, key: string, size = 400) =>
 
 const keys = 50;
 
-/** Writes one key after the other, and again. */
+/** Makes `count` writes, cycling through the keys. */
 async function fill(cluster: StoreCluster, through: StoreMachine, count: number, size = 400): Promise<void> {
   for (let at = 0; at < count; at += 10)
     await cluster.wait(
@@ -33,7 +33,7 @@ const clusterOf = (count: number, seed: number, segmentBytes = 8192) =>
 
 const roles = ({ store }: StoreMachine) => store.members().map(({ role }) => role);
 
-/** Starts, and is there to its last step: it votes, and has what the others have. False: the power went before. */
+/** Starts a member and waits until it votes and has caught up. Returns false if its power is cut first. */
 async function comesIn(cluster: StoreCluster, machine: StoreMachine, start: () => Promise<unknown>): Promise<boolean> {
   let done = false;
   let failure: unknown;
@@ -58,7 +58,7 @@ async function comesIn(cluster: StoreCluster, machine: StoreMachine, start: () =
   return !machine.disk.isDown;
 }
 
-/** The others make room for it, and it starts in that place. */
+/** Adds the member to the cluster and starts it with the new slot. */
 async function join(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
   const { store } = cluster.leader();
   const { id: memberId } = await store.memberAdd({
@@ -71,7 +71,7 @@ async function join(cluster: StoreCluster, machine: StoreMachine): Promise<void>
   await machine.start({ clusterId: store.status().clusterId, memberId, members: store.members() });
 }
 
-/** As a server that was told to join does: it asks for a place unless it holds a store. */
+/** Restarts like a joining server: it requests a slot unless it already has a store. */
 async function comeBack(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
   if (machine.disk.isDown) machine.disk.restore();
   const isThere = await containsStore(machine.disk, directory);
@@ -79,7 +79,7 @@ async function comeBack(cluster: StoreCluster, machine: StoreMachine): Promise<v
   expect(isIn).toBe(true);
 }
 
-/** Three that vote, with the same state, and all that was written; one of them may be lost. */
+/** Checks that there are three voters with the same complete state, and that the cluster survives losing one. */
 async function checkWell(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
   await cluster.until(() => cluster.machines.every((each) => roles(each).join() === "voter,voter,voter"));
   const { count, revision } = await cluster.wait(
@@ -95,7 +95,7 @@ async function checkWell(cluster: StoreCluster, machine: StoreMachine): Promise<
   await cluster.wait(put(machine, "after"));
 }
 
-/** Tries the power cut at every operation, until there are no more. Returns how many there were. */
+/** Runs a scenario with a power cut at each disk operation in turn. Returns the number of operations. */
 async function atEveryOperation(one: (cut: number) => Promise<boolean>): Promise<number> {
   for (let cut = 1; cut < 1000; cut++) {
     try {
@@ -215,7 +215,7 @@ describe("Bit rot in the list of the other members", () => {
       machine.disk.flipBit(path, offset, offset % 8);
       expect(await comesIn(cluster, machine, () => machine.start())).toBe(true);
       await cluster.wait(machine.stop());
-      // It has been written anew, or would be.
+      // The start may have rewritten the file, so flip the bit again.
       machine.disk.flipBit(path, offset, offset % 8);
       await damageLog(machine);
       let end: unknown = "waits";

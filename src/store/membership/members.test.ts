@@ -125,7 +125,7 @@ describe("a store of several members", () => {
       const leader = cluster.leader();
       const [follower, away] = cluster.followers();
       if (follower === undefined || away === undefined) throw new Error("there are followers");
-      // With snapshots that know the members a start has nothing to write by itself.
+      // Once the snapshots include the members, a restart triggers no write that would sync the entries by chance.
       for (let at = 0; at < 100; at++) await cluster.wait(put(leader.store, `k${at}`, "1"));
       await cluster.clock.advance(500);
       away.kill();
@@ -136,7 +136,7 @@ describe("a store of several members", () => {
       follower.disk.syncMs = [0, 0];
       await cluster.wait(follower.start());
       await cluster.wait(written);
-      // Both who had it lose their power, and only one of them comes back.
+      // Both members with the entry lose power, and only the follower returns.
       leader.cutPower();
       follower.cutPower();
       for (const machine of [follower, away]) await cluster.wait(machine.start());
@@ -158,7 +158,7 @@ describe("a store of several members", () => {
       await cluster.wait(Promise.all(writes));
       const { count } = await cluster.wait(follower.store.range({ key: bytes("k"), end: bytes("l"), countOnly: true }));
       expect(count).toBe(20);
-      // Each exactly once: twenty revisions after the one at which it began.
+      // Twenty new revisions show that each write was applied exactly once.
       expect(follower.store.status().revision).toBe(21);
       await cluster.close();
     }
@@ -217,7 +217,7 @@ describe("a store of several members", () => {
     leader.disk.capacityBytes = Number.POSITIVE_INFINITY;
     await cluster.wait(follower.start());
     await cluster.wait(follower.store.ready);
-    // Until the leader has made use of the room.
+    // Wait until the leader has noticed the free space.
     await cluster.clock.advance(10_000);
     await cluster.wait(put(leader.store, "a", "v".repeat(1000)));
 
@@ -264,7 +264,7 @@ describe("a store of several members", () => {
   test("a write that reaches its leader a second time when another one leads is carried out once", async () => {
     let deafKey: string | undefined;
     let sendAgain: (() => void) | undefined;
-    /** What a follower forwards can be sent again. Who is deaf does not hear what is in the log, only who leads. */
+    /** Allows a forwarded proposal to be replayed, and drops log entries (but not heartbeats) for one member. */
     const wrapped = (link: PeerLink): PeerLink => ({
       open: async (opening, handler) => {
         const network = await link.open(opening, handler);
@@ -345,7 +345,7 @@ describe("a store of several members", () => {
     for (const how of ["pause", "suspend"] as const) {
       leader[how]();
       await clock.advance(800);
-      // A call that comes in before anything else: its lease is not over by its own ticks.
+      // This read arrives before any tick, so by its tick count the lease would still be valid.
       const [value, afterMs] = await answerAfterMs();
       expect([value, afterMs]).toEqual(["none", 500]);
       leader.goOn();
@@ -420,7 +420,7 @@ describe("a store of several members", () => {
     for (let at = 0; at < 30; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(20_000)));
     await cluster.clock.advance(1000);
 
-    // Its own small snapshot takes long, and is the first of two.
+    // Delay the first of the two snapshots that the member writes after its state shrinks.
     const { disk } = away;
     const { open } = disk;
     const slow = Promise.withResolvers<void>();
@@ -498,7 +498,7 @@ describe("a store of several members", () => {
       const image = old.disk.copy(new SeededRandom(seed));
       for (let at = 0; at < 40; at++) await cluster.wait(put(leader.store, `k${at}`, "y".repeat(100)));
       const before = old.store.status().memberId;
-      // The last word is on the leader's disk and on the one that goes back.
+      // The last write is only on the leader's disk and on the disk that is rolled back.
       other.pause();
       await cluster.wait(put(leader.store, "last", "1"));
       old.kill();
@@ -506,7 +506,7 @@ describe("a store of several members", () => {
       await cluster.wait(old.start());
       await cluster.until(() => old.failure !== undefined);
       expect(old.failure?.message).toMatch("disk has lost writes that it had acknowledged");
-      // Its old number elects nobody who lacks the last word.
+      // The old ID must not help to elect a member that lacks the last write.
       leader.kill();
       other.goOn();
       void old.start();
@@ -571,7 +571,7 @@ describe("a store of several members", () => {
     const ids = [one, two].map(({ store }) => store.status().memberId).sort();
     expect(full()).toEqual(machines.map(() => ids));
     expect(await cluster.wait(write(0))).toMatch(new RegExp(`${one.name} .*${two.name}|${two.name} .*${one.name}`));
-    // Reads need no room.
+    // Reads need no disk space.
     await cluster.wait(get(leader.store, "a"));
 
     for (const { disk } of [one, two]) disk.capacityBytes = Number.POSITIVE_INFINITY;
@@ -644,7 +644,7 @@ describe("a store of several members", () => {
       if (target === undefined || asked === undefined) throw new Error("there are followers");
       const id = idOf(asked.store, target.name);
       target[how]();
-      // The first one is asked for before the leader can know, the second one when it does.
+      // The first request comes before the leader has noticed the failure, and the second one after.
       for (const limitMs of [3500, 1000]) {
         const beganMs = cluster.clock.monotonicMs();
         const refused = asked.store.moveLeader(id).then(() => "done", String);
@@ -699,7 +699,7 @@ describe("a store of several members", () => {
       [leader.name],
       others.map(({ name }) => name),
     );
-    // By the old leader's clock the lease is over before it knows that it leads no more.
+    // The lease expires on the old leader's clock before that leader knows that it was deposed.
     await cluster.until(() => others.some(({ store }) => store.status().isLeader));
     await cluster.wait(other.store.leaseKeepAlive(id));
     cluster.network.heal();

@@ -6,7 +6,7 @@ import { silentLog } from "../log.test_support.ts";
 import type { Store } from "../store.ts";
 import type { WitnessRegisters } from "../witness/register.ts";
 
-/** `count` members that all vote. */
+/** Creates a cluster of `count` voting members. */
 export function membersOf(
   count: number,
   seed = 1,

@@ -7,7 +7,7 @@ interface Value {
   readonly live: boolean;
 }
 
-/** A map in the plainest form, beside the tree. */
+/** A tree and a plain Map that receive the same changes. */
 class Pair {
   readonly tree = new KeyTree<Value>((value) => value.live);
   readonly model = new Map<string, Value>();

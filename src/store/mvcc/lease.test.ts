@@ -129,7 +129,7 @@ describe("Leases", () => {
       answered = true;
     });
     await clock.advance(1);
-    // The rest is on its way: what voids it must come after it.
+    // The checkpoint is still in flight, and the entry that clears it must come after it.
     expect([log.map(({ rest }) => rest), answered]).toEqual([[1800], false]);
     log[0]?.commit();
     await clock.advance(1);

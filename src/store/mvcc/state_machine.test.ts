@@ -26,7 +26,7 @@ class Machine {
   readonly clock = new VirtualClock();
   readonly state = new StateMachine(this.clock, { revoke: async () => {}, checkpoint: async () => {} });
 
-  /** "done", "txn", or the code of the refusal. */
+  /** Returns "done", "txn" or the error code. */
   apply(command: Command): string {
     const data = encodeProposal({ session: 1n, number: 1, command });
     const applied = this.state.apply({ index: this.state.appliedIndex + 1, term: 1, type: "normal", data });
@@ -69,7 +69,7 @@ class Machine {
   }
 }
 
-/** Some changes of every kind; `compactions` says when history goes. */
+/** Applies a mix of changes, and compacts at the steps listed in `compactions`. */
 function fill(machine: Machine, compactions: readonly number[]): void {
   machine.apply({ type: "leaseGrant", id: 7n, ttlSeconds: 60 });
   for (let at = 0; at < 400; at++) {
@@ -87,7 +87,7 @@ describe("The state of members that applied the same", () => {
     fill(one, [100, 250, 399]);
     const hash = await one.hash();
 
-    // Holds on to everything that compaction made unreadable.
+    // A frozen view keeps this state machine from freeing compacted versions.
     const holding = new Machine();
     holding.apply(txn(put("first", "1"), remove("none")));
     const frozen = holding.state.mvcc.freeze();
@@ -208,7 +208,7 @@ describe("A large compaction", () => {
     expect(mvcc.bytesInUse).toBeGreaterThan(before / 2);
     const states = machine.contents();
     expect(mvcc.range(everything).kvs.map(({ modRevision }) => modRevision)).toEqual(newest);
-    // A second one may come before the first is done.
+    // A second compaction may start before the first has finished.
     machine.apply(txn(put("k1", "again")));
     machine.apply({ type: "compact", revision: mvcc.revision - 10 });
     const second = machine.contents();

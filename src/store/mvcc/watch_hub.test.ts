@@ -83,7 +83,7 @@ describe("Watchers", () => {
     await microtasks();
     expect(late.seen.length).toBeGreaterThan(0);
     expect(late.seen.length).toBeLessThan(30_000);
-    // Between two pieces of the history there is a write each time.
+    // Write once between every two slices of history.
     let turns = 0;
     const write = () => {
       hub.put(`k${turns++ % 7}`);
@@ -98,7 +98,7 @@ describe("Watchers", () => {
       .filter((line) => !line.startsWith("progress"))
       .map((line) => Number(line.split(" ")[0]));
     expect(revisions).toEqual(Array.from({ length: revision - 1 }, (_, at) => at + 2));
-    // Told only when all before it had been.
+    // Progress is reported only after all earlier events.
     const answer = late.seen.findIndex((line) => line.startsWith("progress"));
     expect(late.seen[answer]).toBe(`progress ${late.seen[answer - 1]?.split(" ")[0]}`);
     const expected: string[] = [];
@@ -177,7 +177,7 @@ describe("Watchers", () => {
     await microtasks();
     hub.put("b");
     expect(inner).toEqual(["2", "3"]);
-    // It came first, and so had been told already.
+    // This watcher was registered first, so it got the event before it was cancelled.
     expect(other.seen).toEqual(["2 a"]);
   });
 

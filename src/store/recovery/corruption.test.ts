@@ -26,7 +26,7 @@ function open(disk: SimulatedDisk, more: { clock?: VirtualClock; onFailure?: (er
 const put = (store: Store, key: string, value: Uint8Array) =>
   store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value }], failure: [] });
 
-/** Lets everything happen that waits for no time. */
+/** Runs pending microtasks without advancing the clock. */
 async function turns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn++) await Promise.resolve();
 }
@@ -41,7 +41,7 @@ async function refusal(promise: Promise<unknown>): Promise<StoreError> {
   throw new Error("It was not refused");
 }
 
-/** A store with a snapshot, and a log that goes over a segment's end and ends with values that are nearly all zeros. */
+/** Creates a store with snapshots, and a log that spans segments and ends with values that are nearly all zeros. */
 async function written(): Promise<{ disk: SimulatedDisk; content: RangeResponse }> {
   const disk = new SimulatedDisk({ random: new SeededRandom(5) });
   const store = await open(disk);
@@ -147,7 +147,7 @@ describe("A full disk", () => {
     }
     expect(error?.code).toBe("NoSpace");
     expect(store.status().alarm).toBe("NOSPACE");
-    // All at once, too: what is admitted has room.
+    // Concurrent writes too: every write that is admitted must fit.
     const many = await Promise.allSettled(
       Array.from({ length: 30 }, (_, at) => put(store, `m${at}`, bytes("w".repeat(400)))),
     );
@@ -173,7 +173,7 @@ describe("A full disk", () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(5) });
     const store = await open(disk);
     await put(store, "first", bytes("1"));
-    // Room for one segment more.
+    // Space for one more segment.
     disk.capacityBytes = disk.usedBytes() + 9000;
     const settled = await Promise.race([
       Promise.allSettled(Array.from({ length: 120 }, (_, at) => put(store, `m${at}`, bytes("w".repeat(400))))),

@@ -18,18 +18,18 @@ const open = (disk: SimulatedDisk, random: Random) =>
     random,
     log: silentLog,
     directory,
-    // Small, so that a short run rolls segments and makes snapshots.
+    // Small, so that a short run rolls segments and takes snapshots.
     segmentBytes: 8192,
     snapshotBytes: 6000,
     compaction: { maxAgeMs: 0, maxRevisions: 10 },
   });
 
-/** What clients were told, and what they tried. Each write puts the same number under two keys of its slot. */
+/** The attempted and acknowledged writes. Each write puts the same number under the two keys of its slot. */
 interface History {
   next: number;
   /** By slot: the highest number that was acknowledged. */
   readonly acknowledged: Map<number, number>;
-  /** By slot: every number that was ever tried. */
+  /** By slot: every number that was attempted. */
   readonly tried: Map<number, Set<number>>;
   revision: number;
 }
@@ -51,7 +51,7 @@ async function write(store: Store, history: History, count: number): Promise<voi
       ],
       failure: [],
     });
-    // Answers come in the order of the log, and within a slot that is the order of the numbers.
+    // Responses come in log order, which within a slot is the order of the numbers.
     history.acknowledged.set(slot, Math.max(history.acknowledged.get(slot) ?? 0, number));
     history.revision = Math.max(history.revision, answer.revision);
   };
@@ -69,7 +69,7 @@ async function check(store: Store, history: History): Promise<void> {
     const number = a === undefined ? 0 : Number(text(a.value)?.split(":")[0]);
     expect(number).toBeGreaterThanOrEqual(history.acknowledged.get(slot) ?? 0);
     if (a !== undefined) expect(history.tried.get(slot)?.has(number)).toBe(true);
-    // What is found now was so all along: from here on it counts as acknowledged.
+    // A value that has been read must never be lost, so treat it as acknowledged.
     if (number > 0) history.acknowledged.set(slot, number);
   }
 }
@@ -82,7 +82,10 @@ const untilPowerCut = async (work: () => Promise<void>) => {
   }
 };
 
-/** Lives `lives` lives on one disk, each cut off at some operation, and checks after each. Returns the operations of a whole life. */
+/**
+ * Runs the store once per cut, cutting the power at that disk operation, and checks the data after each restart.
+ * Returns the number of operations in an uninterrupted run.
+ */
 async function live(seed: number, cuts: readonly number[], lies = false): Promise<number> {
   const random = new SeededRandom(seed);
   const disk = new SimulatedDisk({ random });
@@ -109,7 +112,7 @@ async function live(seed: number, cuts: readonly number[], lies = false): Promis
   return disk.operations;
 }
 
-/** Whoever starts after all that was tried has what was acknowledged, writes, and loses nothing of it to a power cut. */
+/** Restarts the store and checks its data, then checks that new writes survive a power cut. */
 async function liveOn(disk: SimulatedDisk, random: SeededRandom, history: History, seed: number): Promise<void> {
   const second = await open(disk, random);
   await check(second, history);
@@ -125,8 +128,8 @@ async function liveOn(disk: SimulatedDisk, random: SeededRandom, history: Histor
 }
 
 /**
- * What a power cut may decide of `count` things: everything, where that is no more than `limit` cases; else none, all, one
- * alone, all but one, all up to one, and some at random.
+ * Chooses which of `count` unsynced changes survive a power cut. Returns every combination if there are at most
+ * `limit`. Otherwise returns a sample: none, all, one, all but one, prefixes, and some random sets.
  */
 function outcomes(count: number, limit: number, random: SeededRandom): ((thing: number) => boolean)[] {
   if (count < 20 && 2 ** count <= limit)
@@ -174,7 +177,7 @@ describe("A power cut", () => {
     await store.close();
     disk.beforeOperation = undefined;
     expect(boundaries).toBeGreaterThan(70);
-    // Most of the time there is so little unsynced that every case was tried.
+    // Usually so little is unsynced that every combination was tested.
     expect(exhaustive / boundaries).toBeGreaterThan(0.7);
     for (const { image, history: then, what } of images) {
       try {
@@ -235,7 +238,7 @@ describe("A power cut", () => {
         const first = await open(disk, random);
         await write(first, history, 6);
         await first.close();
-        // The spare one's name is not on the medium yet.
+        // Rename the spare segment and back, so that its name is not durable.
         const spare = `${directory}/wal/${(await disk.list(`${directory}/wal`)).sort().at(-1)}`;
         for (const [from, to] of [
           [spare, `${spare}.tmp`],

@@ -19,7 +19,7 @@ const open = (directory: string) =>
     snapshotBytes: 100_000,
   });
 
-/** Writes until it is killed; prints the number of each write that was acknowledged. */
+/** Writes until it is killed, and prints the number of each acknowledged write. */
 async function writeForever(directory: string): Promise<never> {
   const store = await open(directory);
   const { count } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0), countOnly: true });

@@ -19,7 +19,7 @@ describe("a disk that went back in time loses nothing that was acknowledged", ()
     cluster = undefined;
   });
 
-  /** The last word is on the disk of the leader, which is then as it was before, and on that of one of the two others. */
+  /** Stores the last write only on the leader and one follower, then rolls back the leader's disk. */
   async function lastWordAfter(seed: number, when: "before its election" | "in its term", how: "kill" | "power cut") {
     cluster = await membersOf(3, seed);
     const { clock, machines } = cluster;
@@ -36,7 +36,7 @@ describe("a disk that went back in time loses nothing that was acknowledged", ()
     const fallen = how === "kill" ? [old] : [old, up];
     for (const machine of fallen) how === "kill" ? machine.kill() : machine.cutPower();
     old.disk.goBackTo(when === "in its term" ? within : before);
-    // As a service manager does it: whoever has ended is started again.
+    // Restart any member that has stopped, as a service manager would.
     const start = (machine: StoreMachine) => void cluster?.startAgain(machine).catch(() => undefined);
     const order = new SeededRandom(seed).chance(0.5) ? [old, lagging, up] : [lagging, old, up];
     for (const machine of order) if (!machine.isRunning) start(machine);

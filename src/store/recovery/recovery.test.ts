@@ -25,7 +25,7 @@ const optionsOf = (disk: SimulatedDisk, seed = 3) => ({
 const open = (disk: SimulatedDisk, recover?: "snapshot") =>
   openEmbeddedStore({ ...optionsOf(disk), snapshotBytes: 6000, compaction: "off", recover });
 
-/** Each write is one entry and one revision; the value says which. */
+/** Each write is one entry and one revision, and its value contains its number. */
 const put = (store: Store, number: number) =>
   store.txn({
     compare: [],
@@ -40,7 +40,7 @@ async function contents(store: Store): Promise<string[]> {
   );
 }
 
-/** What `contents` is after the first `count` writes. */
+/** The expected `contents` after the first `count` writes. */
 const after = (count: number) => {
   const found: string[] = [];
   for (let slot = 0; slot < 10; slot++) {
@@ -50,7 +50,7 @@ const after = (count: number) => {
   return found;
 };
 
-// Two snapshots, and some more.
+// Enough for two snapshots and some more entries.
 const writes = 77;
 
 async function written(): Promise<SimulatedDisk> {
@@ -66,7 +66,7 @@ const snapshotFiles = [`${directory}/snapshot`, `${directory}/snapshot.previous`
 const segments = async (disk: SimulatedDisk) =>
   (await disk.list(`${directory}/wal`)).map((name) => `${directory}/wal/${name}`);
 
-/** Damages the record that holds these bytes. */
+/** Corrupts the record that holds this write. */
 async function damageWrite(disk: SimulatedDisk, number: number): Promise<void> {
   const mark = bytes(`${number}:v`);
   for (const path of await segments(disk)) {
@@ -108,13 +108,13 @@ describe("A store that was alone and is damaged", () => {
       await expect(open(disk)).rejects.toThrow("damaged at byte");
       const { lost, lastIndex, revision, damaged } = await recovered(disk);
       expect(lastIndex).toBeGreaterThanOrEqual(index);
-      // One entry for each write, behind the one that founded the store and those of the term.
+      // Each write is one entry.
       const lastEntry = lastIndex + (writes - damagedWrite) + 1;
       expect(lost).toEqual({ from: lastIndex + 1, through: damagedWrite === writes ? undefined : lastEntry });
       expect(revision).toBeGreaterThan(100_000_000);
       const store = await open(disk);
       expect(await contents(store)).toEqual(after(damagedWrite - 1));
-      // Whoever knows an older revision is told to begin anew.
+      // A watch from an older revision ends with Compacted.
       const ends: StoreError[] = [];
       store.watch(
         { ...everything, startRevision: writes },
@@ -124,7 +124,7 @@ describe("A store that was alone and is damaged", () => {
       expect(ends.map(({ code }) => code)).toEqual(["Compacted"]);
       expect((await put(store, damagedWrite)).revision).toBeGreaterThan(revision);
       await store.close();
-      // The damaged files are there as they were.
+      // The damaged files are kept unchanged.
       const aside = disk.copy(new SeededRandom(1));
       await aside.rename(directory, "/data/other");
       await aside.rename(damaged, directory);
@@ -146,7 +146,7 @@ describe("A store that was alone and is damaged", () => {
 
   test("does not use a term again that it has seen, nor votes twice in it", async () => {
     const disk = await written();
-    // Some more terms.
+    // Each restart begins a new term.
     for (let life = 0; life < 3; life++) await (await open(disk)).close();
     const store = await open(disk);
     const { term } = store.status();

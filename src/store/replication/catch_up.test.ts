@@ -47,7 +47,7 @@ test("a member that has 100 000 entries to apply gives way after each thousand, 
     void opening.then(() => {
       isOver = true;
     });
-    // It is asked after each turn of the event loop, in between which others would get theirs.
+    // Called after each event-loop tick, so it measures the work done without yielding.
     const turn = () => {
       [mostEntries, mostBytes] = [Math.max(mostEntries, entries), Math.max(mostBytes, size)];
       [entries, size] = [0, 0];

@@ -59,7 +59,7 @@ describe("the states of members", () => {
     );
   const hashed = spyOn(StateMachine.prototype, "hashAt");
   afterAll(() => hashed.mockRestore());
-  /** How many states were hashed from now on. */
+  /** Returns a counter of the state hashes computed from now on. */
   function hashings(): () => number {
     const before = hashed.mock.calls.length;
     return () => hashed.mock.calls.length - before;
@@ -71,7 +71,9 @@ describe("the states of members", () => {
     return error instanceof StoreError ? `${error.code}: ${error.message}` : "none";
   }
 
-  /** A bit of a value turns over in the memory of one member: what it reads from there it hands out as it is. */
+  /**
+   * Flips a bit of a value in one member's memory. This works because reads return the stored bytes without copying.
+   */
   async function flipBit({ store }: StoreMachine, key: string): Promise<void> {
     const { kvs } = await store.range({ key: bytes(key), serializable: true });
     const value = kvs[0]?.value;

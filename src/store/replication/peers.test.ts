@@ -20,7 +20,7 @@ const place = { reject: false, index: 5, hintIndex: 0, hintTerm: 0 };
 const entries = [{ type: "normal" as const, term: 9, index: 6, data: new Uint8Array([1]) }];
 const raft = (message: Message): PeerFrame => ({ kind: "raft", message });
 
-/** What a witness says (raft/witness.ts, witness.ts). */
+/** The frames that a witness may send (raft/witness.ts, witness/witness.ts). */
 const words: readonly PeerFrame[] = [
   raft({ ...from, type: "requestVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
   raft({ ...from, type: "requestPreVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
@@ -29,10 +29,10 @@ const words: readonly PeerFrame[] = [
   { kind: "call", number: 1, call: { type: "update", member: member(3n, "witness") } },
   { kind: "call", number: 2, call: { type: "rejoin", member: member(3n, "witness") } },
 ];
-/** What would make a writer of it, a leader, or a reader. */
+/** Frames that would let it write, lead or read. */
 const powers: readonly PeerFrame[] = [
   raft({ ...from, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
-  // By another number, as one that has joined again.
+  // From a different ID, as if it had rejoined.
   raft({ ...from, from: 77n, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
   raft({ ...from, type: "heartbeat", commit: 6, context: 0, lease: false }),
   raft({ ...from, type: "timeoutNow" }),

@@ -7,7 +7,7 @@ setDefaultTimeout(60_000);
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-/** What is slow costs throughput, not leadership: an election time-out is 1.5 to 3 s. */
+/** The election timeout is 1.5 to 3 s, so slowness should reduce throughput but not cause an election. */
 describe("the leader stays the leader", () => {
   let cluster: StoreCluster | undefined;
   afterEach(async () => {
@@ -18,7 +18,9 @@ describe("the leader stays the leader", () => {
   const put = (store: Store, key: string) =>
     store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes("v") }], failure: [] });
 
-  /** Writes through the leader all the time. Returns how many were acknowledged, and checks that the leadership did not change hands. */
+  /**
+   * Writes continuously through the leader, and checks that leadership does not change. Returns the number of writes.
+   */
   async function undisturbed(
     seed: number,
     forMs: number,
@@ -41,7 +43,7 @@ describe("the leader stays the leader", () => {
     return done;
   }
 
-  /** SIGSTOP, for a second by default, and then a second of peace, again and again. */
+  /** Repeatedly pauses a member (SIGSTOP) for `forMs`, then lets it run for a second. */
   const stalls =
     (which: (cluster: StoreCluster) => StoreMachine, forMs = 1000) =>
     (all: StoreCluster) => {

@@ -91,7 +91,7 @@ describe("The watch over ticks", () => {
           sinceTick += Math.max(0, ms);
         }
         if (dice() < 0.4) continue;
-        // What was sent before a slip gives no lease any more.
+        // Heartbeats sent before a slip no longer grant a lease.
         if (watch.slipped()) marks = [];
         for (const mark of marks)
           expect(clock.monotonic - mark.atMs).toBeLessThanOrEqual((ticks - mark.ticks + 2) * 100 + 10.001);

@@ -17,7 +17,7 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const put = (store: Store, key: string) =>
   store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes("1") }], failure: [] });
 
-/** As if compaction were new in version 2. */
+/** Pretend that compaction was introduced in version 2. */
 const since = (kind: string) => (kind === "compact" ? 2 : 1);
 const [old, fresh]: EntryVersions[] = [1, 2].map((version) => ({ version, since }));
 
@@ -67,7 +67,7 @@ describe("a kind of entry that is new", () => {
       expect(text).toStartWith(`Unavailable: Member ${third.name} does not support "compact" yet`);
       await all.wait(put(machine.store, "a"));
     }
-    // The three writes, and nothing else.
+    // Only the three writes were applied.
     expect(leader.store.status().appliedIndex).toBe(before + 3);
     third.kill();
     await startAs(all, third, fresh);
@@ -110,7 +110,7 @@ test("a member whose program asks the others when it starts takes part also when
     machine.kill();
     machine.wrapLink = (link) => link;
     await cluster.wait(machine.start());
-    // Another one is away: it counts.
+    // Stop another member, so that the quorum depends on the restarted one.
     const [away, last] = cluster.machines.filter((other) => other !== machine);
     if (away === undefined || last === undefined) throw new Error("there are three");
     away.kill();
@@ -135,7 +135,7 @@ test("a member is asked again what it understands when its word may have got los
   versions.received(2n, { kind: "version", version: 2, asks: true });
   expect(sent.at(-1)).toEqual({ kind: "version", version: 2, asks: false });
   versions.check(entry, members, 1n);
-  // It comes back, and may be another program.
+  // After reconnecting, it may be running a different release.
   versions.found(2n);
   expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not support");
   // A witness reads no entries.

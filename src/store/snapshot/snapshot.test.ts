@@ -46,6 +46,6 @@ describe("A snapshot", () => {
   });
 });
 
-/** `state` as the first format has it. */
+/** `state` encoded in format version 1. */
 const formatOne =
   "574845525259534e0100000020000000e3beca550500000000000000070000000000000009020107000000000000000000030000010000001df722c600";

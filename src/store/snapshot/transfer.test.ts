@@ -41,7 +41,7 @@ async function senderDisk(): Promise<SimulatedDisk> {
   return disk;
 }
 
-/** A member that sends and one that receives; frames go from one to the other at once. */
+/** A sender and a receiver whose frames are delivered immediately. */
 class Exchange {
   readonly sending: SnapshotTransfer;
   receiving: SnapshotTransfer;
@@ -51,7 +51,7 @@ class Exchange {
   received = 0;
   readonly warnings: string[] = [];
   chunkBytes = 0;
-  /** May change a frame on its way, or lose it. */
+  /** Lets a test modify or drop a frame in transit. */
   onWay: (frame: Frame) => Frame | undefined = (frame) => frame;
 
   constructor(source: SimulatedDisk, target: SimulatedDisk) {
@@ -68,7 +68,7 @@ class Exchange {
     this.receiving = this.begin();
   }
 
-  /** The receiver starts anew, with what its disk has. */
+  /** Creates a new receiver on the same disk, as after a restart. */
   begin(): SnapshotTransfer {
     return new SnapshotTransfer({
       disk: this.target,
@@ -92,7 +92,7 @@ class Exchange {
     return true;
   }
 
-  /** Offers the snapshot, and again when it was refused, until it has arrived or nothing more happens. */
+  /** Offers the snapshot, and retries after a rejection, until it arrives or the attempts run out. */
   async run(): Promise<void> {
     for (let attempt = 0; attempt < 5 && this.received === 0; attempt++) {
       const answers = this.sent.length;
@@ -228,7 +228,7 @@ describe("A snapshot from a peer", () => {
     await other.run();
     expect(other.received).toBe(0);
     expect(other.sent).toEqual([false, false, false, false, false]);
-    // The sender has noticed that it is its own fault.
+    // The sender has detected that its own snapshot is corrupt.
     expect(other.rotten).toBe(5);
     await expect(other.receiving.install(index)).rejects.toThrow("no snapshot");
   });

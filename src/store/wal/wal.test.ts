@@ -41,7 +41,7 @@ describe("The log", () => {
       const { clock, disk, open } = setting(seed);
       const { wal } = await open();
       let index = 0;
-      // Until the segment is so full that the next record opens another one.
+      // Fill the segment, so that the next record starts a new one.
       for (; index < 5; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
       disk.syncMs = [10, 10];
       const under = wal.append({ hardState: hardState(index), entries: [entry(index + 1)] }).catch(() => undefined);

@@ -28,7 +28,7 @@ const Orders = z.object({
   directory: z.string(),
   port: z.number(),
   identity: z.object({ certificatePem: z.string(), privateKeyPem: z.string(), publicKeySha256: z.string() }),
-  /** Keys of this life begin with it. */
+  /** The number of this run, which is part of every key that it writes. */
   life: z.number(),
   place: PlaceText.optional(),
 });
@@ -37,9 +37,9 @@ type Orders = z.infer<typeof Orders>;
 const addressOf = (port: number) => `127.0.0.1:${port}`;
 const tell = (word: string, value: unknown = "") => process.stdout.write(`@${word} ${JSON.stringify(value)}\n`);
 
-/** A process of the test: a member that writes without end and says what was acknowledged, or a witness. */
+/** The child process: either a witness, or a member that writes continuously and reports each acknowledged write. */
 async function runMember({ name, role, directory, port, identity, life, place: text }: Orders): Promise<void> {
-  // With the test it ends too.
+  // Exit when the test process does.
   const words = createInterface({ input: process.stdin });
   words.on("close", () => process.exit(0));
   const place: MemberSlot | undefined =
@@ -107,7 +107,7 @@ if (given !== undefined) await runMember(Orders.parse(JSON.parse(given)));
 class MemberProcess {
   readonly orders: Orders;
   readonly acknowledged: Set<string>;
-  /** Since it was started. */
+  /** The writes acknowledged since the last start. */
   count = 0;
   #child: ReturnType<typeof MemberProcess.spawn> | undefined;
   #heard: { readonly word: string; readonly resolve: (value: string) => void }[] = [];
@@ -204,7 +204,7 @@ test("SIGKILL of either of two members, one after the other: the rest goes on wi
       }),
     );
   const record = () => statSync(witnessFilePath(w.orders.directory)).mtimeMs;
-  /** The leader needs the witness no longer: so the other one keeps up. */
+  /** Waits until the leader stops writing to the witness, which shows that the follower is in sync. */
   const settled = async () => {
     const [written, counted] = [record(), acknowledged.size];
     await until(() => acknowledged.size > counted + 300 && Date.now() - record() > 1000, "the witness's rest");
@@ -232,7 +232,7 @@ test("SIGKILL of either of two members, one after the other: the rest goes on wi
   const then = a.count;
   await until(() => a.count > then + 200, "writes without b");
 
-  // The witness may go too when both are there.
+  // The witness may also fail while both data members are up.
   await b.start(3);
   await until(() => b.count > 100, "writes through b, which is back");
   await settled();

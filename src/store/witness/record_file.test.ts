@@ -75,7 +75,7 @@ describe("A witness's record on a disk", () => {
         disk.restore();
         const after = await WitnessFile.open(disk, "/w");
         expect([acknowledged, acknowledged + 1]).toContain(after.record.term);
-        // And it stays that, whatever happens next.
+        // The recovered record is durable.
         disk.cutPower();
         disk.restore();
         expect((await WitnessFile.open(disk, "/w")).record).toEqual(after.record);
@@ -92,7 +92,7 @@ describe("A witness's record on a disk", () => {
         expect(repaired.record).toEqual(at(3, 30));
         expect(repaired.repaired).toBe(true);
         await repaired.close();
-        // It is whole again: the other copy may turn now.
+        // The repair makes it safe to corrupt the other copy.
         disk.flipBit(witnessFilePath("/w"), secondCopyOffset - copy + byte, byte % 8);
         expect((await WitnessFile.open(disk, "/w")).record).toEqual(at(3, 30));
         for (const each of [0, secondCopyOffset]) disk.flipBit(witnessFilePath("/w"), each + byte, byte % 8);

@@ -1,6 +1,6 @@
 import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
 
-/** A place with compare and swap that all members of a test share. */
+/** An in-memory compare-and-swap register that all members of a test share. */
 export class MemoryRegister implements WitnessRegister<number> {
   record: WitnessRecord = emptyWitnessRecord;
   #version = 0;

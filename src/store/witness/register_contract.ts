@@ -3,14 +3,14 @@ import { emptyWitnessRecord, stepWitnessOn, type WitnessRecord, type WitnessRegi
 import type { Message } from "../../raft/types.ts";
 
 export interface RegisterUnderTest<Version> {
-  /** Empty. */
+  /** An empty register. */
   readonly register: WitnessRegister<Version>;
-  /** As another process sees it, or this one after a restart. */
+  /** Opens the register again, as another process or a restart would. */
   reopen(): Promise<WitnessRegister<Version>>;
   dispose(): Promise<void>;
 }
 
-/** What every place for a witness's record must do. */
+/** The guarantees of every register that stores a witness's record. */
 export function witnessRegisterContract<Version>(name: string, open: () => Promise<RegisterUnderTest<Version>>): void {
   describe(name, () => {
     let opened: RegisterUnderTest<Version> | undefined;
@@ -38,7 +38,7 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
       const { version } = await register.read();
       expect(await register.swap(version, record(1, 1))).toBe(true);
       expect(await register.swap(version, record(2, 2))).toBe(false);
-      // Not even when the record is the same again: it is the state that is compared.
+      // The swap compares versions, so it fails even if the record returns to an earlier value.
       const second = await register.read();
       expect(await register.swap(second.version, emptyWitnessRecord)).toBe(true);
       expect(await register.swap(second.version, record(9, 9))).toBe(false);

@@ -31,7 +31,7 @@ describe("two members with data and a witness", () => {
     const witness = await cluster.addWitness();
     const { clock } = cluster;
     await cluster.until(() => witness.witness.connections().filter(({ connected }) => connected).length === 2);
-    // It is known to be there, and has said so.
+    // Wait until the witness has responded to the leader.
     await clock.advance(3000);
     const leader = cluster.leader();
     const [follower] = cluster.followers();
@@ -107,13 +107,13 @@ describe("two members with data and a witness", () => {
       first.kill();
       await cluster.until(() => second.store.status().isLeader);
       for (let count = 2; count <= 20; count++) await cluster.wait(put(second.store, "a", String(count)));
-      // The witness has a power cut in between, which it must survive.
+      // The witness's mark must survive a power cut.
       witness.cutPower();
       await cluster.wait(witness.start());
       second.kill();
       await cluster.wait(first.start());
       await cluster.until(() => first.store.connections().some(({ connected }) => connected));
-      // Alone with the witness it would be a quorum, if it had the data.
+      // It would form a quorum with the witness if it had the data.
       await cluster.clock.advance(30_000);
       expect(first.store.status().isLeader).toBe(false);
       expect(await refused(cluster, put(first.store, "a", "lost"))).toBe("Unavailable");
@@ -121,7 +121,7 @@ describe("two members with data and a witness", () => {
       await cluster.wait(second.store.ready);
       expect(await cluster.wait(get(first.store, "a"))).toBe("20");
       await cluster.wait(put(first.store, "a", "21"));
-      // Both have it all now: either may go.
+      // Both members have all the data now, so either may fail.
       await cluster.clock.advance(5000);
       second.kill();
       await cluster.until(() => first.store.status().isLeader);
@@ -140,7 +140,7 @@ describe("two members with data and a witness", () => {
     const back = witness.start();
     back.catch(() => undefined);
     await cluster.clock.advance(20_000);
-    // One member alone cannot say what the witness has promised.
+    // One member alone cannot replace the witness, whose promises are unknown.
     expect(witness.isUp).toBe(false);
     await cluster.wait(follower.start());
     await cluster.wait(back);
@@ -257,7 +257,7 @@ describe("two members with data and a witness", () => {
     expect(id).not.toBe(before);
     const witnesses = leader.store.members().filter(({ role }) => role === "witness");
     expect(witnesses.map((member) => member.id)).toEqual([id]);
-    // The one with the old number hears that it is not meant any more, and asks for its place again when it is started anew.
+    // The old process notices that its ID is obsolete, and rejoins when it is restarted.
     await cluster.until(() => witness.failure !== undefined);
     await cluster.until(() => {
       if (!witness.isRunning) witness.start().catch(() => undefined);
@@ -288,7 +288,7 @@ describe("two members with data and a witness on a register", () => {
       await cluster.until(() => other.store.status().isLeader);
       await cluster.wait(put(other.store, "a", "without the first"));
       expect(cluster.registers.swaps).toBeGreaterThan(0);
-      // The register remembers what the first one lacks.
+      // The register's mark keeps the first member, which lacks entries, from being elected.
       other.kill();
       await cluster.wait(leader.start());
       await cluster.clock.advance(20_000);

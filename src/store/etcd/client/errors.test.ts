@@ -8,7 +8,7 @@ const answered = (code: GrpcCode, message: string) => new GrpcCallError(code, me
 
 test("a change whose outcome is unknown to Wherry's etcd port is not sent again, whether a leader is known there or not", () => {
   for (const hasLeader of [true, false]) {
-    // What a store says of a proposal that was under way when its leader was lost.
+    // The store's error for a proposal that was in flight when the leader was lost.
     const { code, message } = toEtcdError(new StoreError("Unavailable", "the leader was lost"), () => hasLeader);
     const { error, again } = failureOf(answered(code, message), "execute a transaction");
     expect([error.code, again]).toEqual(["Unavailable", "reads"]);

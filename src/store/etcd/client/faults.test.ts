@@ -64,12 +64,12 @@ async function codeOf(work: Promise<unknown>): Promise<string> {
   }
 }
 
-/** Resolves when the condition holds; the test's time limits it. */
+/** Resolves when the condition holds. Only the test's timeout limits the wait. */
 async function until(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise<void>((resolve) => realClock.schedule(10, resolve));
 }
 
-/** The channel, whose streams' ends are told. */
+/** Wraps a channel so that `ended` is called whenever one of its streams ends. */
 function heard(channel: GrpcChannel, ended: (error: GrpcError | undefined) => void): GrpcChannel {
   return {
     unary: (path, request, options) => channel.unary(path, request, options),
@@ -119,7 +119,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
       const { revision } = await writer.txn(of(put(`k${at % 7}`, `${at}`), put("k", `${at}`), put("kx", `${at}`)));
       revisions.push(revision);
       if (at % 10 === 5) {
-        // Not before it has seen something: each cut is one into a stream that flows.
+        // Wait for events first, so that each cut interrupts an active stream.
         await until(() => (watched.batches.at(-1)?.revision ?? 0) > (revisions[at - 8] ?? 0));
         proxy.cut();
       }
@@ -148,7 +148,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const written = store.txn(of(put("k2", "2")));
     await etcd.launch();
     expect((await read).kvs.map((kv) => text(kv.value))).toContain("1");
-    // Surely never sent to the etcd that was gone: it is not in doubt.
+    // The write was never sent to the dead etcd, so it is safe to retry.
     await written;
     await until(() => watched.batches.length >= 2);
     expect(watched.batches.map(({ revision }) => revision)).toEqual([2, 3]);
@@ -280,13 +280,13 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     await mine.round();
     await theirs.round();
     expect(await readAt(2)).toBe("done");
-    // Nothing was written since: nothing is written now.
+    // With no writes since the last round, this round writes nothing.
     await mine.round();
     expect((await store.range(all)).revision).toBe(6);
     await store.txn(of(put("k1", "5")));
     await mine.round();
     expect([await readAt(5), await readAt(6)]).toEqual(["Compacted", "done"]);
-    // The other one sees that this round was done.
+    // The other server sees that this round is already done.
     const { revision } = await store.range(all);
     await theirs.round();
     expect((await store.range(all)).revision).toBe(revision);
@@ -351,7 +351,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd of three members (needs etc
     };
     const go = async (value: string) => {
       let answer: number | undefined;
-      // One that was in doubt is looked for.
+      // After an unknown outcome, read the key to see whether the write was applied.
       while (answer === undefined)
         try {
           answer = (await store.txn(of(put("k1", value)))).revision;
@@ -406,12 +406,12 @@ test.skipIf(Bun.which("etcd") === null)(
     ends.push(() => etcd.dispose());
     const store = await open(etcd.url, { statusEveryMs: 50 });
     let code = "done";
-    // etcd measures now and then.
+    // etcd checks its size only periodically.
     while (code === "done") code = await codeOf(store.txn(of(put("k1", new Uint8Array(200_000)))));
     expect(code).toBe("NoSpace");
     await until(() => store.status().alarm === "NOSPACE");
     expect(store.status().bytesOnDisk).toBeGreaterThan(200_000);
-    // Reads and deletions go on.
+    // Reads and deletions still work.
     expect((await store.range(all)).kvs).toHaveLength(1);
     await store.txn(of({ type: "deleteRange", ...all }));
   },

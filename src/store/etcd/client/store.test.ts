@@ -37,7 +37,7 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
   });
 });
 
-/** etcd's services as Wherry serves them, and the client of etcd: what either lacks, the other shows. */
+/** Runs Wherry's etcd client against Wherry's etcd server, so that each tests the other. */
 storeContract("The store on a Wherry's etcd port", async () => {
   const face = await serverUnderTest();
   const store = await openEtcdStore({

@@ -1,13 +1,13 @@
 import { connect, createServer, type Server, type Socket } from "node:net";
 
-/** A way to a server on this machine that can be cut. */
+/** A TCP proxy to a local server, for injecting network faults. */
 export class TcpProxy {
   readonly port: number;
-  /** Nothing passes, in either direction; connections stand. */
+  /** Drops data in both directions, but keeps the connections open. */
   isHeld = false;
-  /** Requests pass, answers do not. */
+  /** Forwards requests but drops responses. */
   losesAnswers = false;
-  /** Connections that were made through it. */
+  /** The number of connections accepted so far. */
   count = 0;
   readonly #server: Server;
   readonly #pairs = new Set<readonly [Socket, Socket]>();
@@ -50,7 +50,7 @@ export class TcpProxy {
     });
   }
 
-  /** Ends all connections; new ones are taken. */
+  /** Closes all open connections. New ones are still accepted. */
   cut(): void {
     for (const [near, far] of [...this.#pairs]) {
       near.destroy();

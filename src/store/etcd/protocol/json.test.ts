@@ -34,7 +34,7 @@ describe("messages as JSON", () => {
         sortTarget: "MOD",
       });
     expect(fromJson(cluster.leaseRevokeRequest, { ID: "9223372036854775807" })).toEqual({ id: 2n ** 63n - 1n });
-    // A revision beyond all that there are.
+    // A revision above the safe integer range is clamped.
     expect(fromJson(kv.rangeRequest, { revision: "9223372036854775807" })).toEqual({
       revision: Number.MAX_SAFE_INTEGER,
     });

@@ -19,7 +19,7 @@ function scalarName(of: FieldType): string {
   return of.type === "message" ? of.message().name : of.type;
 }
 
-/** Our tables as another implementation's types: what it writes we must read, and the reverse. */
+/** The same message types in protobufjs, to check that each implementation reads what the other writes. */
 const reference = new protobuf.Root();
 {
   const enums = new Set<string>();
@@ -39,7 +39,7 @@ const reference = new protobuf.Root();
   }
 }
 
-/** A message with every member set to something, two levels deep. */
+/** Generates messages with random fields, nested up to two levels deep. */
 function arbitraryOf(message: Message, depth = 0): fc.Arbitrary<Record<string, unknown>> {
   const entries = Object.entries(message.fields).flatMap(([member, field]) => {
     const value = arbitraryValue(field.of, depth);
@@ -70,7 +70,7 @@ function arbitraryValue(of: FieldType, depth: number): fc.Arbitrary<unknown> | u
   }
 }
 
-/** What a message means, whatever is left out: our form with text for everything that compares badly. */
+/** Normalizes a message for comparison: fills in defaults, and converts bytes and numbers to strings. */
 function plain(message: Message, value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;
   const given = new Map(Object.entries(value));
@@ -90,7 +90,7 @@ function plain(message: Message, value: unknown): unknown {
   });
 }
 
-/** The reference's form of our values: 64 bits as Long, enums as numbers. */
+/** Converts a value to protobufjs's form: 64-bit integers as Long, and enums as numbers. */
 function forReference(message: Message, value: unknown): Record<string, unknown> {
   if (typeof value !== "object" || value === null) throw new TypeError("want a message");
   return Object.fromEntries(

@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => face.close());
 
-/** A store that has these members, and refuses what it is told to refuse. */
+/** The test store with the given member list and overridden methods. */
 function storeOf(members: readonly Member[], change: Partial<ClusterStore> = {}): ClusterStore {
   const own = new Map(Object.entries({ members: () => members, ...change }));
   return new Proxy(face.store, {

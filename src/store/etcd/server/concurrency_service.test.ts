@@ -26,7 +26,7 @@ const keysUnder = async (name: Uint8Array) => {
   const [key, rangeEnd] = [`${text(name)}/`, `${text(name)}0`].map(bytes);
   return (await ask(face, methods.range, { key, rangeEnd })).kvs.map(({ key }) => text(key));
 };
-/** Until so many are in the queue for a name. */
+/** Waits until the lock's queue has this length. */
 async function queue(name: Uint8Array, length: number): Promise<void> {
   while ((await keysUnder(name)).length !== length);
 }
@@ -51,7 +51,7 @@ describe("Lock", () => {
     const [first, second] = [await grant(), await grant()];
     const { key } = await ask(face, methods.lock, { name, lease: first });
     expect(text(key)).toBe(`${text(name)}/${first.toString(16)}`);
-    // Who has it has it.
+    // Locking again with the same lease returns the same key.
     expect((await ask(face, methods.lock, { name, lease: first })).key).toEqual(key);
     let got = false;
     const waiting = ask(face, methods.lock, { name, lease: second }).then((answer) => {

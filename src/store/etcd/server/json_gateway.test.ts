@@ -20,7 +20,7 @@ const base64 = (text: string) => Buffer.from(text).toString("base64");
 const post = (path: string, body: unknown) =>
   fetch(url(path), { method: "POST", body: typeof body === "string" ? body : JSON.stringify(body) });
 
-/** The lines of a stream of answers, one by one. */
+/** Reads a streaming response one JSON line at a time. */
 class Lines {
   readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
   #text = "";

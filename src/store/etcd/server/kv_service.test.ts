@@ -12,7 +12,7 @@ beforeAll(async () => {
 afterAll(() => face.close());
 
 let names = 0;
-/** A prefix of its own, so that tests may run in any order. */
+/** A unique prefix, so that tests can run in any order. */
 const fresh = () => `t${++names}/`;
 const toTheEnd = new Uint8Array([0]);
 const put = (key: string, value: string, more: Partial<Encodable<typeof messages.putRequest>> = {}) =>

@@ -50,7 +50,7 @@ export async function serverOf(store: ClusterStore): Promise<ServerUnderTest> {
   return { store, server, channel, close };
 }
 
-/** Calls a method with one answer. */
+/** Calls a unary method. */
 export async function ask<Request, Response>(
   { channel }: Pick<ServerUnderTest, "channel">,
   method: Method<Message<unknown, Request>, Message<Response, never>>,
@@ -59,13 +59,13 @@ export async function ask<Request, Response>(
   return method.response.decode(await channel.unary(method.path, method.request.encode(request)));
 }
 
-/** A stream whose answers are read one by one. */
+/** A client stream whose responses are read one at a time. */
 export class TestStream<Request, Response> {
   readonly #method: Method<Message<unknown, Request>, Message<Response, never>>;
   readonly #stream: ClientStream;
   readonly #answers: Response[] = [];
   #wake: () => void = () => undefined;
-  /** How it ended; undefined while it goes on. */
+  /** How the stream ended, or undefined while it is open. */
   end: { readonly error: GrpcError | undefined } | undefined;
 
   constructor(
@@ -97,7 +97,7 @@ export class TestStream<Request, Response> {
     this.#stream.cancel();
   }
 
-  /** Rejects when the stream ends before. */
+  /** Returns the next response. Rejects if the stream ends first. */
   async next(): Promise<Response> {
     while (true) {
       const answer = this.#answers.shift();
@@ -107,7 +107,7 @@ export class TestStream<Request, Response> {
     }
   }
 
-  /** Every answer until the end, which must be a good one. */
+  /** Returns all remaining responses. Rejects if the stream ends with an error. */
   async rest(): Promise<Response[]> {
     while (this.end === undefined) await this.#change();
     if (this.end.error !== undefined) throw this.end.error;
@@ -121,7 +121,7 @@ export class TestStream<Request, Response> {
   }
 }
 
-/** The code and text with which a call was refused. */
+/** The code and text of a call's error, or undefined if it succeeds. */
 export async function errorFrom(work: Promise<unknown>): Promise<{ code: number; text: string } | undefined> {
   try {
     await work;

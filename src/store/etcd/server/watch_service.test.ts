@@ -156,7 +156,7 @@ describe("Watch", () => {
   });
 });
 
-/** The server's side of a stream, whose client is this test: it reads when it is told to. */
+/** A fake server stream whose client reads only when the test calls `read`. */
 class SlowClient implements ServerStream {
   queuedBytes = 0;
   readonly answers: Answer[] = [];
@@ -195,7 +195,7 @@ function openTo(
   };
 }
 
-/** All that was under way in the store and the stream has been told. */
+/** Waits until the store and the stream have delivered all pending events. */
 async function settled(): Promise<void> {
   await face.store.range({ key: bytes("x") });
   await new Promise<void>((resolve) => realClock.schedule(1, resolve));
