@@ -2,11 +2,11 @@ import { expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** Functions, methods and accessors, as Biome formats them, with more than one line in them. */
+/** Functions this short need no citation. `head` matches functions, methods and accessors as Biome formats them. */
 const trivialLines = 2;
 const head = /^(?:export )?(?:async )?function (\w+)|^ {2}(?:async )?(?:get )?(#?\w+)\((?:.*\{)?$/;
 
-/** The functions of a source that have neither in their comment nor in their body a section of the thesis. */
+/** Returns the functions that cite no section of the Raft thesis in their comment or body. */
 function withoutSection(source: string): string[] {
   const lines = source.split("\n");
   return lines.flatMap((line, start) => {

@@ -20,47 +20,47 @@ import {
   type SnapshotMeta,
 } from "./types.ts";
 
-/** Faults that a correct build does not have: each must be caught by the checks. They are made around Raft, not in it. */
+/** Injected bugs that the checks must catch. They wrap Raft rather than modify it. */
 export interface Mutations {
-  /** Neither the vote nor its term is on the disk when it is answered: a restart knows the term of the log. */
+  /** Does not persist the vote or its term, so a restart has only the log's term. */
   readonly forgetsVotes?: boolean;
   /** Acknowledges entries that it never wrote. */
   readonly skipsWrites?: boolean;
-  /** A leader takes an entry as acknowledged by whom it was only sent to. */
+  /** The leader treats an entry as acknowledged as soon as it is sent. */
   readonly commitsWithoutQuorum?: boolean;
-  /** Votes for everybody whose log is good enough, also a second time in a term. */
+  /** Votes for every candidate with an up-to-date log, even twice in a term. */
   readonly votesTwice?: boolean;
-  /** A leader counts who has an entry of an earlier term (§3.6.2). */
+  /** The leader commits an entry of an earlier term by counting replicas (§3.6.2). */
   readonly commitsEarlierTerms?: boolean;
   /** The witness's record keeps its old mark. */
   readonly witnessForgetsMark?: boolean;
-  /** A leader trusts its lease for ever. */
+  /** The leader's lease never expires. */
   readonly leaseForEver?: boolean;
   /** Voters forget that they have confirmed a lease. */
   readonly votersIgnoreLease?: boolean;
   /** Applies the entries of a Ready backwards. */
   readonly appliesOutOfOrder?: boolean;
-  /** A leader answers reads without asking anybody. */
+  /** The leader serves reads without consulting a quorum. */
   readonly readsWithoutAsking?: boolean;
-  /** Who starts takes part at once, as if the others had said that there is nothing. */
+  /** A starting member skips recovery, as if every response had been empty. */
   readonly startsWithoutAsking?: boolean;
 }
 
 export interface ClusterOptions {
-  /** All that there ever are; those that `conf` does not know may be added later. */
+  /** All member IDs. Those that are not in `conf` may be added later. */
   readonly ids: readonly MemberId[];
   readonly conf: ConfState;
   readonly random: () => number;
   readonly reads?: "readIndex" | "lease";
-  /** Who of them is, or may become, a witness, and whether it is a process or a register that anybody swaps. */
+  /** The IDs that are or may become witnesses. `witnessOn` selects a process or a shared register. */
   readonly witnesses?: readonly MemberId[];
   readonly witnessOn?: "process" | "register";
-  /** One entry a message, one message at a time. */
+  /** Sends one entry per message, and one message at a time. */
   readonly slow?: boolean;
   readonly mutations?: Mutations;
 }
 
-/** What is on one member's disk. */
+/** The contents of a member's disk. */
 export interface Durable {
   hardState: HardState;
   snapshot: SnapshotMeta;
@@ -71,9 +71,9 @@ class Member {
   readonly id: MemberId;
   readonly durable: Durable;
   raft: Raft | undefined;
-  /** A write that is under way. */
+  /** The write in flight. */
   writing: Ready | undefined;
-  /** Its disk does nothing any more. */
+  /** Whether its disk is hung. */
   hangs = false;
   appliedIndex = 0;
   lastVoteRequest: Message | undefined;
@@ -88,7 +88,9 @@ class Member {
   }
 }
 
-/** A witness, and what is being done with its record: in turn by a process, in any order by executors on a register. */
+/**
+ * A witness and its pending operations. A process runs them in order, and members run them on a register in any order.
+ */
 class Witness {
   record: WitnessRecord = emptyWitnessRecord;
   writes = 0;
@@ -108,19 +110,19 @@ function decodeChange(bytes: Uint8Array): ConfChange {
 }
 
 /**
- * Members in one process, whose messages and writes lie in the open until somebody lets them happen. Checks all the while: one
- * leader a term, the same entry at the same index everywhere, applied in order and once, reads that are not behind what was
- * acknowledged.
+ * An in-process cluster whose messages and writes stay pending until the test delivers or completes them. It
+ * continuously checks that there is one leader per term, that each index has the same entry on all members, that
+ * entries are applied once and in order, and that no read is stale.
  */
 export class Cluster {
   readonly members = new Map<MemberId, Member>();
   readonly witnesses = new Map<MemberId, Witness>();
   network: Message[] = [];
-  /** By index: what was applied there, by whomever first. */
+  /** The entry that was first applied at each index. */
   readonly committed: string[] = [];
   readonly #leaders = new Map<number, MemberId>();
   readonly #reads = new Map<number, { readonly atLeast: number; readonly by: MemberId }>();
-  /** Reads that were answered, for scripts. */
+  /** The completed reads, for the scripts' output. */
   readonly answered: string[] = [];
   #nextRead = 1;
   readonly #options: ClusterOptions;
@@ -198,7 +200,7 @@ export class Cluster {
     this.#pump(member);
   }
 
-  /** The process ends; what it was writing may or may not have reached the disk. */
+  /** Crashes a member. Its write in flight may or may not reach the disk. */
   crash(id: MemberId): void {
     const witness = this.witnesses.get(id);
     if (witness !== undefined) {
@@ -212,17 +214,17 @@ export class Cluster {
     member.writing = undefined;
   }
 
-  /** What its disk holds now. */
+  /** Returns a copy of the member's disk. */
   image(id: MemberId): Durable {
     return { ...this.#member(id).durable };
   }
 
-  /** A member that is down has the disk of an earlier time. */
+  /** Rolls back the disk of a member that is down. */
   goBack(id: MemberId, image: Durable): void {
     Object.assign(this.#member(id).durable, image);
   }
 
-  /** Its disk does nothing any more, or again what it should. */
+  /** Hangs or resumes the member's disk. */
   hang(id: MemberId, hangs: boolean): void {
     const member = this.members.get(id);
     if (member !== undefined) member.hangs = hangs;
@@ -232,7 +234,7 @@ export class Cluster {
     return this.witnesses.get(id)?.up ?? this.members.get(id)?.raft !== undefined;
   }
 
-  /** Lets a member do something, and carries out what follows at once. */
+  /** Runs an action on a member, then handles the resulting Ready. */
   act(id: MemberId, action: (raft: Raft) => void): void {
     const member = this.members.get(id);
     if (member?.raft === undefined) return;
@@ -244,7 +246,7 @@ export class Cluster {
     const member = this.members.get(id);
     if (member?.raft === undefined) return;
     const context = this.#nextRead++;
-    // Whatever was applied anywhere may have been acknowledged to a client.
+    // Any entry that was applied on any member may have been acknowledged to a client.
     this.#reads.set(context, { atLeast: this.committed.length - 1, by: id });
     if (this.#mutations.readsWithoutAsking && member.raft.role === "leader")
       this.#answer(context, member.raft.log.commit);
@@ -298,7 +300,7 @@ export class Cluster {
     }
   }
 
-  /** Somebody's next piece of writing is done: a member's Ready, or a step with a witness's record. */
+  /** Completes a member's write in flight, or runs a witness's next operation. */
   completeWrite(id: MemberId): void {
     const witness = this.witnesses.get(id);
     if (witness !== undefined) {
@@ -327,7 +329,7 @@ export class Cluster {
     }
     const step = stepWitness(id, operation.read, operation.message);
     if (step.record !== operation.read) {
-      // Swapped by another executor meanwhile: read again.
+      // Another member has swapped the record meanwhile, so read it again.
       if (operation.read !== witness.record) {
         operation.read = undefined;
         return;
@@ -398,7 +400,7 @@ export class Cluster {
     this.answered.push(`member ${read.by} reads at ${index}`);
   }
 
-  /** Makes a snapshot of what is applied, and gives up the log behind it. */
+  /** Takes a snapshot at the applied index and compacts the log. */
   compact(id: MemberId): void {
     const member = this.members.get(id);
     if (member?.raft === undefined) return;
@@ -415,7 +417,7 @@ export class Cluster {
     this.#pump(member);
   }
 
-  /** Delivers and writes until nothing is left to do. `cut` says which messages get lost. */
+  /** Delivers messages and completes writes until the cluster is idle. `cut` selects messages to drop. */
   settle(cut: (message: Message) => boolean = () => false): void {
     for (let round = 0; round < 10_000; round++) {
       const message = this.network.shift();
@@ -433,7 +435,7 @@ export class Cluster {
   }
 }
 
-/** A change that does not fit by the time that it is applied changes nothing, on each member alike. */
+/** Applies a membership change. An invalid change is ignored, consistently on all members. */
 function changed(conf: ConfState, data: Uint8Array): ConfState {
   try {
     return data.length === 0 ? leaveJoint(conf) : changeConf(conf, decodeChange(data));
@@ -443,7 +445,7 @@ function changed(conf: ConfState, data: Uint8Array): ConfState {
   }
 }
 
-/** What §3.6.2 forbids. */
+/** Commits by counting replicas regardless of the term, which §3.6.2 forbids. */
 function commitByCounting(raft: Raft): void {
   const matches = raft.conf.voters.map((id) => raft.progressOf(id)?.match ?? 0).sort((a, b) => b - a);
   const index = matches[Math.floor(matches.length / 2)] ?? 0;

@@ -19,7 +19,7 @@ test("the log keeps no more than so many entries, with so much data, and all tha
   log.keepAtMost(0, 0);
   expect(log.firstIndex).toBe(31);
 
-  // What another leader replaced counts no more.
+  // Truncated entries no longer count.
   log.truncateAfter(35);
   log.push(entry(36, 1000, 2));
   log.commit = log.stable = log.applied = 36;

@@ -3,8 +3,8 @@ import type { Mutations } from "./cluster.test_support.ts";
 import { type Loss, type Return, runLoss, runReturn, runTrial, type Trial } from "./random_runs.test_support.ts";
 
 /*
- * `bun test src/raft/raft_random.test.ts` tries some hundred seeds; `SEEDS=5000 bun test src/raft/raft_random.test.ts` that many of each
- * kind, `SEEDS=71..71` one. A seed that fails is in the error's first words.
+ * By default, each test runs 40 seeds. `SEEDS=5000 bun test src/raft/raft_random.test.ts` runs that many, and
+ * `SEEDS=71..71` runs one. A failure's message starts with its seed.
  */
 const [from, to] = seedRange(process.env.SEEDS);
 
@@ -13,7 +13,7 @@ function seedRange(range: string | undefined): readonly [number, number] {
   return last === undefined ? [1, Number(first)] : [Number(first), Number(last)];
 }
 
-/** Runs `of` for each seed, and adds up what it returns. */
+/** Runs `of` for each seed, and returns the mean result. */
 function tryAll(of: (seed: number) => number): number {
   let sum = 0;
   for (let seed = from; seed <= to; seed++) {
@@ -30,7 +30,7 @@ const steps = ({ lease }: { readonly lease?: boolean }) => (lease ? 6000 : 3000)
 const committed = (trial: Omit<Trial, "seed" | "steps">) =>
   tryAll((seed) => runTrial({ ...trial, seed, steps: steps(trial) }).committed.length);
 
-/** Messages and writes take as long as elections: leaders rarely finish what they begin. */
+/** Messages and writes take as long as elections, so leaders are usually replaced with work in progress. */
 const restless = {
   slow: true,
   often: { deliver: 25, tick: 60, write: 30, crash: 2, restart: 4, cut: 0, hang: 0, propose: 3, read: 0 },
@@ -144,7 +144,7 @@ describe("Members of which one has the disk of an earlier time", () => {
 });
 
 describe("A broken build", () => {
-  // What shows some faults soon was itself searched for by chance.
+  // These fault mixes expose particular bugs quickly. They were found by random search.
   const crashing = {
     often: { deliver: 80, tick: 200, write: 40, crash: 6, restart: 12, cut: 1, heal: 3, hang: 0, read: 0 },
   };
@@ -157,7 +157,7 @@ describe("A broken build", () => {
     often: { tick: 40, write: 120, crash: 0, cut: 1, heal: 0, read: 10, hang: 0, campaign: 0 },
   };
 
-  /** What is said of the first seed that shows it. */
+  /** Returns the error of the first seed that exposes the bug. */
   const caught = (mutations: Mutations, trial: Omit<Trial, "seed" | "steps"> = { members: 3 }): string => {
     for (let seed = 1; seed <= 500; seed++) {
       try {
@@ -178,7 +178,7 @@ describe("A broken build", () => {
     expect(caught({ votesTwice: true })).toContain("Two leaders of term");
   }, 120_000);
 
-  // Who asks the others when it starts is told of its vote as a rule.
+  // Startup recovery usually hides a forgotten vote, so it is disabled here.
   test("that does not write its vote before it answers, and does not ask, is caught", () => {
     const mutations = { forgetsVotes: true, startsWithoutAsking: true };
     expect(caught(mutations, { members: 3, cuts: "member", ...crashing })).toContain("Two leaders of term");

@@ -6,20 +6,23 @@ import type { ConfChange, ConfStep } from "./raft.ts";
 import { type ConfState, type MemberId, type Message, noConf } from "./types.ts";
 
 /*
- * Scripts in testdata/: commands, then `----`, then what they print, then an empty line. `REWRITE=1 bun test src/raft` writes
- * what is printed now into the files: read the difference before it is committed.
+ * Runs the scripts in testdata/. Each block has commands, then `----`, then the expected output, then an empty line.
+ * `REWRITE=1 bun test src/raft` updates the expected output. Review the diff before you commit it.
  *
- *   cluster voters=1,2,3 learners=4 witnesses=3 also=5 reads=lease   begins anew; a witness is one of the voters
- *   campaign 1                    propose 1 a b          read 1             transfer 1 2        tick 1 10
- *   change 1 add-learner 4        change 1 joint add-voter 4 remove 1      change 1 explicit remove 2      change 1 leave
- *   write 1 | compact 1 | crash 1 | restart 1 | hang 1 (its disk) | unhang 1 | unreachable 1 2 | snapshot-failed 1 2
- *   forget-lease 1 | cut 1 (no message from or to it) | cut 1 2 (nor between the two) | heal
- *   settle | settle tell          delivers and writes until nothing is left to do, and says what was sent
- *   settle first 8 [tell]         the first 8 messages; the rest are lost
- *   messages                      what lies in the open
- *   deliver 2 | drop 2            the first two of those; what is to be written then waits for `write`
- *   forget 1 3 (the log up to 3)  snapshot-arrived 1 2
- *   state | answers | members 1 | progress 1 | witness 3 | floor 1
+ *   cluster voters=1,2,3 learners=4 witnesses=3 also=5 reads=lease
+ *                               creates a new cluster; a witness is one of the voters
+ *   campaign 1 | propose 1 a b | read 1 | transfer 1 2 | tick 1 10
+ *   change 1 add-learner 4 | change 1 joint add-voter 4 remove 1 | change 1 explicit remove 2 | change 1 leave
+ *   write 1 | compact 1 | crash 1 | restart 1 | unreachable 1 2 | forget-lease 1
+ *   snapshot-arrived 1 2 | snapshot-failed 1 2 | snapshot-wanted 1
+ *   hang 1 | unhang 1           hangs or resumes a member's disk
+ *   cut 1 | cut 1 2 | heal      drops all of a member's messages, or those between two members
+ *   settle [tell]               delivers and writes until idle; `tell` prints the messages
+ *   settle first 8 [tell]       delivers the first 8 messages and drops the rest
+ *   messages                    prints the pending messages
+ *   deliver 2 | drop 2          handles the first two pending messages; the resulting writes wait for `write`
+ *   forget 1 3                  compacts the log up to 3 without a snapshot
+ *   state | answers | members 1 | progress 1 | witness 3
  */
 const folder = join(import.meta.dirname, "testdata");
 const rewrite = process.env.REWRITE === "1";
@@ -92,7 +95,7 @@ function parseChange(words: readonly string[]): ConfChange {
 class Script {
   #cluster = new Cluster({ ids: [], conf: noConf, random: () => 0.5 });
   readonly #mutations: Mutations;
-  /** "1" or "1-2". */
+  /** The cut members ("1") and links ("1-2"). */
   readonly #cut = new Set<string>();
 
   constructor(mutations: Mutations) {
@@ -104,7 +107,7 @@ class Script {
     return names.some((name) => this.#cut.has(name));
   }
 
-  /** Connections are there at once: who has just started is told what the others know before anything else is said. */
+  /** Completes startup recovery before any other message is delivered, as if members connected instantly. */
   #recover(): void {
     const cluster = this.#cluster;
     const isRecovery = ({ type }: Message) => type === "recovery" || type === "recoveryResponse";
@@ -182,7 +185,7 @@ class Script {
       case "snapshot-wanted":
         return [raft?.snapshotWanted ? "yes" : "no"];
       case "forget": {
-        // Gives up the log in memory, though no snapshot stands for it.
+        // Compacts the in-memory log without taking a snapshot.
         raft?.log.compactTo(Number(words[1]));
         return [];
       }
@@ -270,7 +273,7 @@ const listOf = (words: readonly string[], name: string): MemberId[] =>
     .filter(Boolean)
     .map(BigInt);
 
-/** Runs a script and gives it back with what it prints now. */
+/** Runs a script and returns it with the actual output filled in. */
 function carryOut(source: string, mutations: Mutations = {}): string {
   const script = new Script(mutations);
   const blocks = source.trimEnd().split(/\n\n+/);

@@ -6,18 +6,18 @@ import { type ConfState, type MemberId, type Message, noConf } from "./types.ts"
 
 export interface Trial {
   readonly seed: number;
-  /** Members with data. */
+  /** The number of data members. */
   readonly members: number;
   readonly steps: number;
-  /** One witness more, who votes. */
+  /** Adds a witness of this kind. */
   readonly witness?: "process" | "register";
-  /** Members come and go, one at a time or also by joint changes; three with data begin. */
+  /** Enables single-step membership changes, or joint ones too. The cluster then starts with three data members. */
   readonly changes?: "simple" | "joint";
-  /** Reads by lease; the members' clocks then differ by at most a third, and else they have nothing to do with each other. */
+  /** Enables lease reads. Clock rates then differ by at most about a third. Otherwise members tick independently. */
   readonly lease?: boolean;
-  /** One entry a message, one message at a time. */
+  /** Sends one entry per message, and one message at a time. */
   readonly slow?: boolean;
-  /** What happens more often, or less, than usual. */
+  /** Overrides the weights of actions. */
   readonly often?: Partial<Record<Action, number>>;
   /** Which links are cut. */
   readonly cuts?: CutKind;
@@ -26,7 +26,7 @@ export interface Trial {
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-/** Chooses by chance, repeatably. */
+/** Makes seeded random choices. */
 export class Dice {
   readonly #source: SeededRandom;
 
@@ -45,7 +45,7 @@ export class Dice {
   }
 }
 
-/** Clocks that run at speeds of their own between 0.85 and 1.15. */
+/** Clocks that each run at a different rate between 0.85 and 1.15. */
 export class DriftingClocks {
   readonly #clocks: { readonly id: MemberId; readonly speed: number; time: number }[];
 
@@ -65,7 +65,7 @@ function start({ members, witness, changes, lease, slow, mutations }: Trial, dic
   const data = Array.from({ length: members }, (_, at) => BigInt(at + 1));
   const witnesses = witness === undefined ? [] : [BigInt(members + 1)];
   const first = changes === undefined ? data : data.slice(0, 3);
-  // Where members change, the witness is one that comes.
+  // With membership changes, the witness is added later.
   const conf =
     changes === undefined ? { ...noConf, voters: [...first, ...witnesses], witnesses } : { ...noConf, voters: first };
   return new Cluster({
@@ -80,11 +80,11 @@ function start({ members, witness, changes, lease, slow, mutations }: Trial, dic
   });
 }
 
-/** How often things happen, and which faults there are, differs from seed to seed: rare mixtures find rare faults. */
+/** The weight of each action. Fault rates vary by seed, because unusual mixes find rare bugs. */
 function habits(trial: Trial, dice: Dice) {
   const some = (weight: number) => weight * (dice.pick([0, 0.3, 1, 2]) ?? 1);
   return {
-    // Leases are about time: much must happen in a tick, or they do not last.
+    // Lease runs need many events per tick, or the leases would expire before they are used.
     deliver: trial.lease ? 200 : 60,
     tick: trial.lease ? 25 : 18,
     write: trial.lease ? 60 : 20,
@@ -106,7 +106,9 @@ function habits(trial: Trial, dice: Dice) {
 
 type Action = keyof ReturnType<typeof habits>;
 
-/** Faults at random, then none: everything must hold all the while, and afterwards all must agree and go on. */
+/**
+ * Injects random faults while checking the invariants. Once the faults stop, all members must agree and make progress.
+ */
 export function runTrial(trial: Trial): Cluster {
   const dice = new Dice(trial.seed);
   const cluster = start(trial, dice);
@@ -124,13 +126,13 @@ export function runTrial(trial: Trial): Cluster {
   };
   const loss = dice.pick([0, 0.05, 0.15]) ?? 0;
   const doubling = dice.pick([0, 0.05]) ?? 0;
-  /** From whom to whom nothing gets through. */
+  /** The directed links that drop all messages. */
   let cuts = new Set<string>();
   let proposal = 0;
 
   const actions: Record<Action, (id: MemberId) => void> = {
     deliver: () => {
-      // Any message, so that they overtake each other; some are lost, some come twice.
+      // Deliver a random message, to reorder them. Some are dropped or duplicated.
       const { network } = cluster;
       const [message] = network.splice(Math.floor(dice.fraction() * Math.min(network.length, 8)), 1);
       if (message === undefined || cuts.has(`${message.from}-${message.to}`) || dice.chance(loss)) return;
@@ -143,7 +145,7 @@ export function runTrial(trial: Trial): Cluster {
     },
     write: (id) => cluster.completeWrite(id),
     propose: (id) => cluster.act(id, (raft) => raft.propose(bytes(`p${++proposal}`))),
-    // Those who lead, or believe so, have the most to answer.
+    // Prefer members that believe they are the leader, because stale reads would happen there.
     read: (id) => cluster.read(dice.pick(cluster.alive.filter(({ raft }) => raft?.role === "leader"))?.id ?? id),
     crash: (id) => cluster.crash(id),
     restart: (id) => {
@@ -186,7 +188,7 @@ export function runTrial(trial: Trial): Cluster {
 
 type CutKind = "any" | "member" | "pair";
 
-/** Any links, one way; or all of one member; or both ways between two. */
+/** Cuts random directed links, all links of one member, or both directions between two members. */
 function randomCuts(ids: readonly MemberId[], dice: Dice, wanted?: CutKind): Set<string> {
   const one = dice.pick(ids);
   const other = dice.pick(ids);
@@ -199,7 +201,7 @@ function randomCuts(ids: readonly MemberId[], dice: Dice, wanted?: CutKind): Set
   return new Set(ids.flatMap((from) => ids.filter((to) => cut(from, to)).map((to) => `${from}-${to}`)));
 }
 
-/** The faults end: who is left must agree, and commit something new. */
+/** Ends the faults, and checks that the remaining members agree and commit a new entry. */
 function goOn(cluster: Cluster, ids: readonly MemberId[]): void {
   for (const id of ids) if (!cluster.isUp(id)) cluster.restart(id);
   for (const id of ids) cluster.hang(id, false);
@@ -207,7 +209,7 @@ function goOn(cluster: Cluster, ids: readonly MemberId[]): void {
   for (let round = 0; round < 400; round++) {
     cluster.settle();
     for (const { id, raft } of cluster.alive) {
-      // A transport tells what came of a snapshot; here it has arrived or was lost by now.
+      // A real transport reports each snapshot's outcome. Here it has arrived or been lost by now.
       if (raft?.role === "leader") {
         for (const other of ids) if (raft.progressOf(other)?.state === "snapshot") raft.reportSnapshot(other, true);
         if (raft.snapshotWanted) cluster.compact(id);
@@ -246,7 +248,7 @@ function describe(cluster: Cluster): string {
   return [...members, ...witnesses].join("; ");
 }
 
-/** Something that may or may not make sense: what does not is refused, or changes nothing when it is applied. */
+/** A random change that may be invalid, in which case it is rejected or has no effect. */
 function randomChange(conf: ConfState, cluster: Cluster, dice: Dice, joint: boolean): ConfChange {
   const step = (): ConfStep => {
     const id = dice.pick([...cluster.members.keys(), ...cluster.witnesses.keys()]) ?? 1n;
@@ -263,15 +265,17 @@ export interface Loss {
   readonly seed: number;
   readonly members: number;
   readonly witness?: "process" | "register";
-  /** How many are lost for good, at one moment: any of them, the witness too. */
+  /** How many members are lost permanently at the same moment. The witness may be one of them. */
   readonly lost: number;
-  /** What becomes of those: they end, their disk hangs while they live on, nothing gets from or to them, or between them and the leader. */
+  /**
+   * How they are lost: a crash, a hung disk, a full partition ("cut"), or a partition from the leader only ("part").
+   */
   readonly how: "crash" | "hang" | "cut" | "part";
 }
 
 /**
- * Members that were well until now lose some of theirs in the midst of work; whoever is left must commit something new. Returns
- * how many ticks that took.
+ * Loses some members of a healthy cluster under load. The others must commit new entries. Returns how many ticks that
+ * took.
  */
 export function runLoss({ seed, members, witness, lost, how }: Loss): number {
   const dice = new Dice(seed);
@@ -285,7 +289,7 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
     return how === "part" && ((gone.has(from) && to === parted) || (gone.has(to) && from === parted));
   };
   let proposal = 0;
-  /** Some of what waits is done, in any order; a tick is long compared with that. */
+  /** Runs pending work in random order. Many such steps fit in one tick. */
   const work = (steps: number) => {
     for (let step = 0; step < steps; step++) {
       const { network } = cluster;
@@ -306,7 +310,7 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
   const writes = [...cluster.witnesses.values()].map((it) => it.writes);
   pass(Math.floor(20 * dice.fraction()));
   work(Math.floor(60 * dice.fraction()));
-  // While all is well the witness has nothing to write, whatever the others do.
+  // In a healthy cluster, the witness must not be written to.
   if ([...cluster.witnesses.values()].some((it, at) => it.writes !== writes[at]))
     throw new Error(`The witness was written to without need: ${describe(cluster)}`);
   if (how === "part") parted = cluster.leader?.id ?? 1n;
@@ -319,7 +323,7 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
   const before = cluster.committed.length;
   for (let ticks = 1; ticks <= 150; ticks++) {
     pass(1);
-    // Not what was under way: something of now, that is applied by who answers for it.
+    // Require several new entries, so that those already in flight are not enough.
     if (cluster.committed.length > before + 5) return ticks;
   }
   throw new Error(`Without ${[...gone]} (${how}) the others do not go on: ${describe(cluster)}`);
@@ -329,14 +333,15 @@ export interface Return {
   readonly seed: number;
   readonly members: number;
   readonly witness?: "process" | "register";
-  /** The power fails everywhere at that moment, or only the one member ends. */
+  /** Whether all members lose power at that moment, rather than only the rolled-back one. */
   readonly powerCut: boolean;
   readonly mutations?: Mutations;
 }
 
 /**
- * One member, the leader as often as not, is back with its disk of an earlier time, and another one was away until a moment before: what it lacks may
- * have been on the disk that went back. Nothing that was committed may be lost, and all must go on. Returns how many ticks that took.
+ * Rolls back one member's disk, often the leader's, just after another member was partitioned. The entries that the
+ * second member lacks may thus have been on the rolled-back disk. No committed entry may be lost, and the cluster must
+ * make progress. Returns how many ticks that took.
  */
 export function runReturn({ seed, members, witness, powerCut, mutations }: Return): number {
   const dice = new Dice(seed);
@@ -362,7 +367,7 @@ export function runReturn({ seed, members, witness, powerCut, mutations }: Retur
     for (let tick = 0; tick < ticks; tick++) {
       clocks.pass(cluster);
       work(60);
-      // A member that was in no term has promised nothing (§3.4): a disk of then is a new one, and no old one.
+      // Skip images from term 0, which look like a new member that has promised nothing (§3.4).
       for (const id of ids)
         if (dice.chance(0.02) && cluster.image(id).hardState.term > 0) old.set(id, cluster.image(id));
     }
@@ -381,7 +386,7 @@ export function runReturn({ seed, members, witness, powerCut, mutations }: Retur
   const before = cluster.committed.length;
   for (let ticks = 1; ticks <= 300; ticks++) {
     pass(1);
-    // It falls silent, and is replaced by the others.
+    // A member that detects its data loss stops, and the others continue without it.
     if (cluster.raft(back)?.hasForgotten === true) cluster.crash(back);
     if (cluster.committed.length > before + 5) return ticks;
   }

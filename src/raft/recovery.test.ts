@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { Raft } from "./raft.ts";
 import { type Message, noConf } from "./types.ts";
 
-/** Member 2 of three as it starts: in term 3, with entries 1 to 3 of term 1, of which 2 are known to be committed. */
+/** Starts member 2 of three in term 3, with entries 1 to 3 of term 1 and commit index 2. */
 function starts(witnesses: readonly bigint[] = []): Raft {
   const conf = { ...noConf, voters: [1n, 2n, 3n], witnesses };
   return new Raft({
@@ -27,7 +27,7 @@ function starts(witnesses: readonly bigint[] = []): Raft {
 
 type Answer = Partial<Extract<Message, { readonly type: "recoveryResponse" }>>;
 
-/** What is asked of `from` is answered; what is not said is as the member has it itself. */
+/** Responds to the recovery query to `from`. Omitted fields match the starting member's own state. */
 function told(raft: Raft, from: bigint, answer: Answer = {}): void {
   raft.reportReachable(from);
   const asked = raft.ready().messages.find(({ type, to }) => type === "recovery" && to === from);
@@ -37,7 +37,7 @@ function told(raft: Raft, from: bigint, answer: Answer = {}): void {
   raft.step({ type: "recoveryResponse", from, to: 2n, term: 3, context, vote: 0n, ...log, ...answer });
 }
 
-/** Whether it votes for member 3 in a term, with a log that ends there. */
+/** Whether the member votes for member 3 in `term`, given the candidate's last log position. */
 function votes(raft: Raft, term: number, lastIndex = 3, lastTerm = 1): boolean {
   const place = { lastIndex, lastTerm, commit: 0, commitTerm: 0 };
   raft.step({ type: "requestVote", from: 3n, to: 2n, term, ...place, transfer: true });

@@ -26,7 +26,7 @@ const heartbeat = (from: MemberId, term: number): Message => ({
   lease: false,
 });
 
-/** Takes steps one after the other. */
+/** Steps an empty witness through the messages. */
 function after(...messages: readonly Message[]) {
   let record: WitnessRecord = emptyWitnessRecord;
   let reply: Message | undefined;
@@ -67,7 +67,7 @@ describe("A witness", () => {
 
   test("is not set back by a message that was overtaken", () => {
     expect(after(append(1n, 3, 8), append(1n, 3, 5))).toMatchObject({ record: { lastIndex: 8 }, reply: { index: 8 } });
-    // A new leader's log may be shorter: what it replaces was never committed.
+    // A new leader's log may be shorter, because the entries that it replaces were never committed.
     expect(after(append(1n, 3, 8), append(2n, 4, 6))).toMatchObject({ record: { lastTerm: 4, lastIndex: 6 } });
   });
 
@@ -96,7 +96,9 @@ type End = Pick<WitnessRecord, "lastTerm" | "lastIndex">;
 const reaches = (log: End, mark: End): boolean =>
   log.lastTerm > mark.lastTerm || (log.lastTerm === mark.lastTerm && log.lastIndex >= mark.lastIndex);
 
-/** Answers in any order, now and then not at all though it did as it was told, and can be looked at. */
+/**
+ * A register that completes calls in random order, sometimes fails after a successful swap, and records its history.
+ */
 class ShakyRegister implements WitnessRegister<number> {
   record: WitnessRecord = emptyWitnessRecord;
   #version = 0;
@@ -112,7 +114,7 @@ class ShakyRegister implements WitnessRegister<number> {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  /** Somebody's call goes on. False: nobody waits. */
+  /** Resumes a random pending call. Returns false if there is none. */
   goOn(): boolean {
     const at = Math.floor(this.#dice.fraction() * this.#waiting.length);
     const [resume] = this.#waiting.splice(at, 1);
@@ -149,12 +151,12 @@ describe("A witness's register", () => {
         open++;
         stepWitnessOn(register, witness, message)
           .then((reply) => reply !== undefined && replies.push({ message, reply }))
-          // Lost: it may be sent again.
+          // A failure counts as a lost message.
           .catch(() => undefined)
           .finally(() => open--);
       };
       for (let count = 0; count < 30; count++) {
-        // Two executors, each in a member of its own. That a term has one leader is the others' affair: here terms tell them apart.
+        // Two members access the register. Each term has one leader, which is chosen here by the term's parity.
         const term = 1 + Math.floor(dice.fraction() * 6);
         const from = dice.chance(0.5) ? 1n : 2n;
         const index = Math.floor(dice.fraction() * 10);
@@ -166,7 +168,7 @@ describe("A witness's register", () => {
         await Promise.resolve();
         await Promise.resolve();
       }
-      // The register only ever moved forwards.
+      // The term and the mark never decreased.
       let before = emptyWitnessRecord;
       for (const record of register.history) {
         expect(record.term).toBeGreaterThanOrEqual(before.term);
@@ -185,7 +187,7 @@ describe("A witness's register", () => {
         }
         if (reply.type === "appendEntriesResponse" && !reply.reject) {
           acknowledgements++;
-          // What was acknowledged was in the register, and still is, or something newer.
+          // The register's mark is at or beyond every acknowledged entry.
           expect(reaches(register.record, { lastTerm: reply.term, lastIndex: reply.index })).toBe(true);
         }
       }
