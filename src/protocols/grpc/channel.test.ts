@@ -34,7 +34,7 @@ interface RawConnection {
   heard: Buffer;
 }
 
-/** A server that does what the test says with each connection. */
+/** A raw TCP server that passes each connection to `accept`. */
 async function rawServer(accept: (connection: RawConnection) => void, address = "127.0.0.1") {
   const connections: RawConnection[] = [];
   const server: Server = createServer((socket) => {
@@ -113,7 +113,7 @@ test("a server that says nothing is given up, and its calls were not sent", asyn
     code: grpcCodes.unavailable,
     sent: false,
   });
-  // A call's own time counts while it waits.
+  // A call's own timeout also runs while it waits for a connection.
   const slow = open({ endpoints: [silent.url], connectTimeoutMs: 5000 });
   expect(await failure(slow.unary("/t.T/Echo", bytes(""), { timeoutMs: 30 }))).toMatchObject({
     code: grpcCodes.deadlineExceeded,
@@ -129,7 +129,7 @@ test("a server that falls silent is asked, then given up", async () => {
   expect(error).toMatchObject({ code: grpcCodes.unavailable, sent: true });
   expect(error.message).toContain("silent for 100 ms");
   expect(connections[0]?.heard.includes(frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0")))).toBe(true);
-  // One that answers is not.
+  // A server that responds to pings stays connected.
   let pings = 0;
   const living = await rawServer(({ socket }) => {
     socket.write(settingsFrame);
@@ -189,7 +189,7 @@ test("no more calls are open than the server allows; the others wait, and may ex
   await until(() => hasAsked(connection, 5), "the third request");
   connection.socket.write(Buffer.concat([answer(1, "one"), answer(5, "five")]));
   expect((await Promise.all(calls)).map(text)).toEqual(["one", "three", "five"]);
-  // The one that expired is never sent.
+  // The expired call is never sent.
   const last = channel.unary("/t.T/Echo", bytes("last"));
   await until(() => hasAsked(connection, 7), "the last request");
   connection.socket.write(answer(7, "seven"));
@@ -291,7 +291,7 @@ test("attempts wait longer and longer, and no more after one that succeeded", as
   await channel.unary("/t.T/Echo", bytes(""));
   expect(waits()).toEqual([50, 100]);
   const before = connections.length;
-  // Cut off within a call: the next one finds no connection.
+  // Disconnect during a call, so that the next call has to reconnect.
   const cut = failure(channel.unary("/t.T/Other", bytes("")));
   connections.at(-1)?.socket.destroy();
   await cut;

@@ -28,13 +28,13 @@ export interface Credentials {
 export interface TestPki {
   readonly server: { readonly certificate: string; readonly key: string; readonly clientCa: string };
   readonly client: Credentials;
-  /** Of another authority; it trusts the server all the same. */
+  /** A client certificate from another CA. This client still trusts the server. */
   readonly stranger: Credentials;
 }
 
 let made: Promise<TestPki> | undefined;
 
-/** The same for all tests of a file. */
+/** Created once and shared by all tests in a file. */
 export function testPki(): Promise<TestPki> {
   made ??= (async () => {
     const [ours, foreign] = [await pki.createCa("ours", 1), await pki.createCa("foreign", 1)];
@@ -57,7 +57,7 @@ export function testPki(): Promise<TestPki> {
   return made;
 }
 
-/** What the methods below were told, and those that wait for the test. */
+/** The events that the test methods record, and the calls that are waiting for the test. */
 export interface CallRecord {
   readonly lines: string[];
   readonly log: string[];
@@ -69,9 +69,17 @@ export const text = (message: Uint8Array) => Buffer.from(message).toString();
 export const bytes = (message: string) => new Uint8Array(Buffer.from(message));
 
 /**
- * /t.T/Echo, EchoLater (asynchronously), Size (the request's), Fail (NOT_FOUND with the request as its text), Bug (throws), Hold
- * (waits for the test), Stream (echoes each message, ends at the half-close), Give (as many messages as the first one says), Keep
- * (a stream that is the test's), Reject (opens with an error), Trip (a stream whose receiver throws).
+ * The methods of the test service /t.T:
+ * - Echo, EchoLater: return the request, synchronously or asynchronously.
+ * - Size: returns the request's size.
+ * - Fail: fails with NOT_FOUND and the request as its text.
+ * - Bug: throws a TypeError.
+ * - Hold: waits for the test.
+ * - Stream: echoes each message, and ends at the half-close.
+ * - Give: sends as many messages as the request specifies.
+ * - Keep: passes the stream to the test.
+ * - Reject: throws when the stream is opened.
+ * - Trip: throws from its receiver.
  */
 export function testMethods(witness: CallRecord): GrpcMethods {
   return new Map<string, UnaryMethod | StreamMethod>([
@@ -179,7 +187,7 @@ export interface TestServer extends CallRecord {
   close(): Promise<void>;
 }
 
-/** Over plain text, unless told. */
+/** Starts a test server, without TLS unless `isSecure` is set. */
 export async function startServer(
   options: Partial<ServeGrpcOptions> & { readonly isSecure?: boolean } = {},
 ): Promise<TestServer> {

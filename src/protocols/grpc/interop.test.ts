@@ -54,7 +54,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(folder, { recursive: true }));
 
 describe("our server", () => {
-  /** A call by node:http2. */
+  /** Makes a call with node:http2. */
   function call(session: http2.ClientHttp2Session, path: string, parts: readonly Uint8Array[]) {
     return new Promise<{ headers: http2.IncomingHttpHeaders; trailers: http2.IncomingHttpHeaders; body: Buffer }>(
       (resolve, reject) => {
@@ -232,7 +232,7 @@ describe("our channel", () => {
     expect(text(await channel.unary("/x/Echo", bytes("still")))).toBe("still");
   });
 
-  /** Protobuf by hand: fields 1 and 2, bytes. */
+  /** Encodes the values as protobuf bytes fields 1, 2 and so on. */
   const fields = (...values: string[]) =>
     Buffer.concat(
       values.map((value, at) => Buffer.concat([Uint8Array.of((at + 1) * 8 + 2, value.length), bytes(value)])),

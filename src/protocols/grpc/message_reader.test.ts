@@ -45,7 +45,7 @@ test("what a message takes grows with what has come of it", () => {
   expect(budget.take(100_000 - 4096)).toBe(true);
   budget.give(100_000 - 4096);
   expect(reader.isWithin).toBe(true);
-  // 64 KB hold it, and the next step is beyond the budget.
+  // A 64 KB buffer holds these bytes, but the next size exceeds the budget.
   expect(() => readAll(reader, bytes.subarray(105), [1000])).not.toThrow();
   expect(() => readAll(reader, new Uint8Array(60_000), [1000])).toThrow("Too many large messages");
   reader.drop();

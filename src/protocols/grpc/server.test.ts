@@ -24,7 +24,7 @@ async function serve(...options: Parameters<typeof startServer>): Promise<TestSe
   return server;
 }
 
-/** A stream's messages and end. */
+/** Records a stream's messages and its end. */
 function listen() {
   const heard = { messages: [] as string[], error: undefined as GrpcError | undefined, ends: 0 };
   return {
@@ -190,7 +190,7 @@ test.each([false, true])(
     const [stream] = streams;
     if (stream === undefined) throw new Error("no stream");
     let sent = 0;
-    // In one turn, so that nobody can read meanwhile.
+    // Send within one tick, so that the client cannot read meanwhile.
     do sent++;
     while (stream.send(new Uint8Array(100_000)) && sent < 1000);
     expect(sent).toBeLessThan(200);
@@ -202,7 +202,7 @@ test.each([false, true])(
 );
 
 describe("who says nothing", () => {
-  /** What a raw connection hears until it is closed. */
+  /** Opens a raw connection, and returns all bytes received until it closes. */
   function hear(port: number, ...says: Uint8Array[]) {
     const socket = connect(port, "127.0.0.1");
     const all: Buffer[] = [];
@@ -216,7 +216,7 @@ describe("who says nothing", () => {
     const { server } = await serve({ clock: fastClock(100) });
     const [silent, halfway] = [hear(server.port), hear(server.port, preface.subarray(0, 10))];
     expect((await silent).length).toBe(0);
-    // It had our greeting, and then a GOAWAY.
+    // This client got the server's SETTINGS, and then GOAWAY.
     expect((await halfway).includes("no SETTINGS")).toBe(true);
   });
 
@@ -262,7 +262,7 @@ describe("who says nothing", () => {
     const port = await listener.listen();
     let lost = 0;
     for (let at = 0; at < 10; at++) {
-      // Known ones are not counted.
+      // Established connections do not count against the limit.
       const { authority: ca, certificate: cert, key } = client;
       const socket = isSecure
         ? connectTls({ host: "127.0.0.1", port, ca, cert, key, ALPNProtocols: ["h2"] })

@@ -14,7 +14,7 @@ test("grpc-timeout is read in all its units, and written so that it is read back
   expect(formatTimeout(Number.POSITIVE_INFINITY)).toBe("99999999S");
 });
 
-/** Time that is moved by hand. */
+/** A clock that the test advances manually. */
 class ManualClock implements Clock {
   #now = 0;
   readonly timers = new Set<{ at: number; callback: () => void }>();

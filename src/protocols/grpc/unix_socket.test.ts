@@ -46,7 +46,7 @@ test("a socket may lie deeper than the kernel's paths for sockets are long", asy
   const top = folder();
   const deep = join(top, "d".repeat(100), "e".repeat(100));
   mkdirSync(deep, { recursive: true });
-  // Its server names it from nearby, as a container does that has the folder mounted.
+  // The server binds a short path, as it would in a container that mounts the directory.
   const here = process.cwd();
   process.chdir(deep);
   await serve("a.sock").finally(() => process.chdir(here));

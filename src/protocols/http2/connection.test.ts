@@ -125,7 +125,7 @@ test("equal blocks mean what the table says at the time", () => {
   ];
   receive(...blocks.map((block, at) => frame(headers, endHeaders, at * 2 + 1, block)));
   expect(owner.headers.map(([name]) => name)).toEqual(["a", "a", "a", "b", "b", "b", "a", "c", "c"]);
-  // And the same list stands for the same block.
+  // While the table is unchanged, the same block yields the same list object.
   expect(owner.headers[2]).toBe(owner.headers[1]);
 });
 
@@ -198,7 +198,7 @@ describe("a broken peer is told GOAWAY", () => {
     expect(owner.endings).toHaveLength(1);
     expect(owner.endings[0]).toStartWith("fault: ");
     for (const { id } of owner.streams) expect(owner.lines.at(-1)).toBe(`${id} closed ${code} true`);
-    // Nothing more is said or heard.
+    // Later frames are ignored, and nothing more is sent.
     const written = wire.bytesWritten;
     receive(open(99));
     expect(wire.bytesWritten).toBe(written);
@@ -288,7 +288,7 @@ describe("a peer that costs more than it should is told to calm down", () => {
 
   test("headers that decode to more than is allowed are not kept", () => {
     const { receive, owner, wire } = greetedServer();
-    // One entry of 4000 bytes, then named by one byte each.
+    // One 4000-byte table entry, then many one-byte references to it.
     const bomb = Buffer.concat([
       Uint8Array.of(0x40, 1),
       Buffer.from("a"),
@@ -322,7 +322,7 @@ describe("a peer that costs more than it should is told to calm down", () => {
     wire.isStuck = true;
     const part = Buffer.alloc(16_384);
     for (let id = 1; id < 200; id += 2) receive(open(id), frame(data, 0, id, part), frame(data, endStream, id, part));
-    // Of 3 MB, messages wait in their streams from 512 KB on; what is no message goes on, up to 1 MB.
+    // Of the 3 MB, data beyond 512 KB is queued in its stream. Other frames are still written, up to 1 MB.
     expect(wire.bufferedAmount).toBeGreaterThan(500_000);
     expect(wire.bufferedAmount).toBeLessThan(600_000);
     expect(wire.isPaused).toBe(false);
@@ -353,7 +353,7 @@ describe("flow control", () => {
     expect(sizes()).toEqual([10]);
     receive(frame(windowUpdate, 0, 1, uint32(3)));
     expect(sizes()).toEqual([10, 3]);
-    // A smaller initial window makes what is left negative (RFC 9113, 6.9.2).
+    // A smaller initial window makes the remaining window negative (RFC 9113, 6.9.2).
     receive(
       frame(settings, 0, 0, settingsPayload([setting.initialWindowSize, 4])),
       frame(windowUpdate, 0, 1, uint32(6)),
@@ -450,7 +450,7 @@ describe("flow control", () => {
     };
     const first = read(0, 60_000);
     expect([opened(0) - before, opened(1)]).toEqual([60_000, 60_000]);
-    // The rest is given up with its stream.
+    // Resetting a stream releases its unread bytes.
     if (first) connection.reset(first, errorCode.cancel);
     for (let sent = 0; sent < 3; sent++) receive(frame(data, 0, 3, Buffer.alloc(10_000)));
     read(1, 30_000);
@@ -537,12 +537,12 @@ test("what a transport has not taken yet is not written over by what follows", (
   const has = ({ bytes }: typeof first, letter: string) => Buffer.from(bytes).includes(long(letter).subarray(0, 9000));
   expect([has(first, "a"), has(second, "b")]).toEqual([true, true]);
   first.taken?.();
-  // Its room is used again.
+  // The released buffer is reused.
   expect(sent("c").bytes.buffer).toBe(first.bytes.buffer);
   expect([has(first, "a"), has(first, "c"), has(second, "b")]).toEqual([false, true, true]);
 });
 
-/** Two connections and the bytes between them, which go in pieces and order that the test decides. */
+/** A client and a server connection. The test decides how their bytes are split and interleaved. */
 function pair(
   options: { serverWindow: number; clientWindow: number; connectionWindow: number },
   choose: (below: number) => number,
@@ -609,7 +609,7 @@ test("a client and a server understand each other, whatever the windows and howe
       fc.integer({ min: 1, max: 2 ** 31 }),
       fc.boolean(),
       (streams, windows, seed, isCoarse) => {
-        // Tiny windows make tiny frames: keep the sizes within what ends in time.
+        // Tiny windows cause tiny frames, so use small messages to keep the test fast.
         const isTiny = Math.min(windows.serverWindow, windows.clientWindow) < 1000;
         let state = seed;
         const choose = (below: number) => {
@@ -643,7 +643,7 @@ test("a client and a server understand each other, whatever the windows and howe
           );
           for (const size of sizes) {
             const message = new Uint8Array(isTiny ? size % 500 : size).fill(size);
-            // It comes back with its prefix.
+            // The echo includes the gRPC prefix.
             result.sent += message.length + 5;
             client.sendMessage(result.stream, message);
           }

@@ -157,7 +157,7 @@ test("the table evicts its oldest entries, and what it lost is unknown", () => {
   const large = Buffer.concat([hex("4001"), Buffer.from("d"), hex("64"), Buffer.alloc(100, "x")]);
   expect(decode(decoder, large)).toHaveLength(1);
   expect(() => decode(decoder, hex("be"))).toThrow(HpackError);
-  // So does a table of no bytes, by the encoder's wish; a larger one than was allowed is refused.
+  // So does a size update to 0. A size above the limit is rejected.
   decode(decoder, entry("e"));
   expect(decode(decoder, hex("203f45"))).toEqual([]);
   expect(() => decode(decoder, hex("be"))).toThrow(HpackError);

@@ -37,7 +37,7 @@ export function settingsPayload(...settings: [name: number, value: number][]): B
   return bytes;
 }
 
-/** With gRPC's prefix. */
+/** Adds gRPC's message prefix. */
 export function prefixed(message: Uint8Array): Buffer {
   return Buffer.concat([Uint8Array.of(0), uint32(message.length), message]);
 }
@@ -58,13 +58,13 @@ export interface Frame {
   readonly payload: Buffer;
 }
 
-/** What a connection writes, as frames; a wire of which the test decides how much it takes. */
+/** A fake transport that records the written frames. The test controls its buffering. */
 export class Wire implements ByteDuplex {
   readonly frames: Frame[] = [];
   writes = 0;
   bytesWritten = 0;
   bufferedAmount = 0;
-  /** How much of what is written stays in `bufferedAmount`. */
+  /** If true, written bytes stay in `bufferedAmount`. */
   isStuck = false;
   isEnded = false;
   isPaused = false;
@@ -105,7 +105,7 @@ export class Wire implements ByteDuplex {
     return this.frames.filter((frame) => frame.type === type);
   }
 
-  /** GOAWAY's code, once it was said. */
+  /** The error code of the last GOAWAY, if one was sent. */
   get goaway(): number | undefined {
     const [last] = this.of(frameType.goaway).slice(-1);
     return last === undefined ? undefined : readUint32(last.payload, 4);
@@ -116,7 +116,7 @@ export class Wire implements ByteDuplex {
   }
 }
 
-/** Callbacks that wait for the end of a turn. */
+/** Holds deferred callbacks until the test ends the tick. */
 export class TickQueue {
   #callbacks: (() => void)[] = [];
   readonly defer = (callback: () => void): void => void this.#callbacks.push(callback);
@@ -125,10 +125,10 @@ export class TickQueue {
   }
 }
 
-/** Echoes what comes on each stream, and keeps what it hears. */
+/** Echoes each stream's data, and records all events. */
 export class EchoOwner implements Http2ConnectionOwner {
   readonly streams: Http2Stream[] = [];
-  /** Of each stream that was opened. */
+  /** The headers of each opened stream. */
   readonly headers: HeaderList[] = [];
   readonly lines: string[] = [];
   readonly endings: string[] = [];
@@ -158,7 +158,7 @@ export class EchoOwner implements Http2ConnectionOwner {
   }
 }
 
-/** A server's connection whose client is the test. */
+/** A server connection for which the test acts as the client. */
 export function rawServer(options: Partial<Http2Options> = {}) {
   const wire = new Wire();
   const owner = new EchoOwner();
@@ -177,7 +177,7 @@ export function rawServer(options: Partial<Http2Options> = {}) {
   return { wire, owner, connection, receive, turns, time };
 }
 
-/** The same, after the client's preface and SETTINGS. */
+/** Like `rawServer`, after the client's preface and SETTINGS. */
 export function greetedServer(options: Partial<Http2Options> = {}, ...settings: [number, number][]) {
   const server = rawServer(options);
   server.receive(
