@@ -38,7 +38,7 @@ function ask(name: string, type: RecordType = "A"): string {
     .replaceAll(".default", "");
 }
 
-/** Each as CoreDNS 1.12 answered the same question, in a cluster of Kubernetes 1.34. */
+/** The expected answers are those of CoreDNS 1.12 in a Kubernetes 1.34 cluster. */
 describe("the cluster's names", () => {
   test("of a Service lead to its address, however they are written", () => {
     expect(ask("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");

@@ -116,7 +116,7 @@ const cases: [name: string, type: RecordType, expected: string][] = [
   ["b.own.wild.example", "A", "NXDOMAIN"],
 ];
 
-/** Knows every name under up.example. The last byte of an address is the length of the name. */
+/** A fake upstream server for all names under up.example. An address's last byte is the length of the name. */
 function upstream(query: Uint8Array): Buffer {
   const { id = 0, questions = [] } = decode(Buffer.from(query));
   const name = questions[0]?.name.toLowerCase() ?? "";

@@ -2,7 +2,7 @@
 import { type Answer, decode, encode, type OptAnswer, RECURSION_DESIRED, type RecordType } from "dns-packet";
 
 export interface QueryOptions {
-  /** EDNS, with so many bytes by UDP. */
+  /** Enables EDNS with this UDP size. */
   readonly udpBytes?: number;
   readonly id?: number;
 }
@@ -18,7 +18,7 @@ export function queryOf(name: string, type: RecordType, { udpBytes, id = 4711 }:
   });
 }
 
-/** "NOERROR web.default.svc.cluster.local A 10.43.0.5", with SOA for what is none, "+" before what is additional. */
+/** Formats a reply, such as "NOERROR, web.default.svc.cluster.local A 10.43.0.5". Additional records start with "+". */
 export function shown(reply: Uint8Array): string {
   const { answers = [], authorities = [], additionals = [], ...head } = decode(Buffer.from(reply));
   const code = "rcode" in head ? String(head.rcode) : "";

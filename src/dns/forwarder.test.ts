@@ -13,7 +13,7 @@ const [first = "", second = ""] = servers;
 describe("other servers", () => {
   let clock: VirtualClock;
   let forwarder: Forwarder;
-  /** When which one was asked, in ms. */
+  /** The time in ms and the server of each upstream query. */
   let asked: string[];
   let behaviour: Record<string, Behaviour>;
 
@@ -35,7 +35,7 @@ describe("other servers", () => {
     forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
   });
 
-  /** Who answered, and after how long. `clients` ask at the same time. */
+  /** Sends the query from `clients` clients at once, and returns which server responded and after how long. */
   async function ask(name = "a.example", clients = 1): Promise<string> {
     const query = readQuery(queryOf(name, "A"));
     if (query === undefined || "code" in query) throw new Error("the query cannot be read");

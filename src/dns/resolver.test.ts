@@ -32,7 +32,7 @@ const names: ClusterRecords = {
   ],
 };
 
-/** What the other server knows; the rest is denied for 60 s. */
+/** The upstream server's records. Other names get NXDOMAIN with a negative TTL of 60 s. */
 const known: Answer[] = [
   { name: "www.example.com", type: "CNAME", ttl: 300, data: "host.example.com" },
   { name: "host.example.com", type: "A", ttl: 100, data: "192.0.2.80" },
@@ -283,9 +283,9 @@ describe("the resolver", () => {
     expect(changed(set(2, 0x20))).toBe("NOTIMP");
     expect(changed(set(5, 2))).toBe("FORMERR");
     expect(changed(set(12, 0xff))).toBe("FORMERR");
-    // Chaosnet's class, by which people ask for versions.
+    // The CHAOS class, which is used for version queries.
     expect(changed((bytes) => set(bytes.length - 1, 3)(bytes))).toBe("REFUSED");
-    // A version of EDNS to come: code 16, whose upper bits stand in the last record.
+    // An unknown EDNS version gets BADVERS (16), whose upper bits are in the OPT record.
     expect(changed((bytes) => set(bytes.length - 5, 1)(bytes), 1232)).toBe("NOERROR, +OPT");
   });
 
