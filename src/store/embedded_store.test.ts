@@ -41,7 +41,7 @@ storeContract("The embedded store on a real disk", () => {
   return storeOn(realDisk, join(directory, "data"), () => rmSync(directory, { recursive: true }));
 });
 
-test("what one revision put and deleted is told from there on, also when that is where history begins", async () => {
+test("a put and a delete in one revision are both delivered, even at the compaction revision", async () => {
   const made = await storeOn(new SimulatedDisk({ random: new SeededRandom(7) }), "/data", () => {});
   let { store } = made;
   const key = new TextEncoder().encode("a");

@@ -97,7 +97,7 @@ const expected = (state: State) =>
   [...state].sort(([a], [b]) => (a < b ? -1 : 1)).map(([name, e]) => [name, e.value, e.create, e.mod, e.version]);
 
 describe("Keys, transactions, compaction and watches", () => {
-  test("agree with the plainest model of them, over any sequence and across restarts", async () => {
+  test("match a reference model for any sequence of operations and restarts", async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(action, { maxLength: 40 }), async (actions) => {
         const disk = new SimulatedDisk({ random: new SeededRandom(1) });

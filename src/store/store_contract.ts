@@ -59,7 +59,7 @@ async function expectRefused(promise: Promise<unknown>, code: StoreErrorCode): P
 
 /** The guarantees of every Store. Each implementation's tests call this with a factory for a new store. */
 export function storeContract(name: string, makeStore: () => Promise<StoreUnderTest>): void {
-  describe(`${name} keeps the store's contract`, () => {
+  describe(`${name} satisfies the store contract`, () => {
     let made: StoreUnderTest;
     let store: Store;
 
@@ -135,7 +135,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect([kv?.createRevision, kv?.modRevision, kv?.version]).toEqual([4, 4, 1]);
     });
 
-    test("a delete of nothing makes no revision", async () => {
+    test("deleting a missing key does not create a revision", async () => {
       const answer = await store.txn(txn([remove("a")]));
       expect(answer.revision).toBe(1);
       expect(answer.results).toMatchObject([{ type: "deleteRange", deleted: 0 }]);
@@ -149,7 +149,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(answer.kvs.map((kv) => [...kv.value])).toEqual(answer.kvs.map((kv) => [...kv.key]));
     });
 
-    test("a range has its first key and not its end, and an empty or reversed one has nothing", async () => {
+    test("a range includes its start but not its end, and an empty or reversed range has no keys", async () => {
       for (const key of ["a", "b", "c"]) await write(key, key);
       const between = async (from: string, to: string) =>
         (await store.range({ key: bytes(from), end: bytes(to) })).kvs.map(brief);
@@ -159,7 +159,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect((await store.range({ key: bytes("b"), end: Uint8Array.of(0) })).kvs.map(brief)).toEqual(["b=b", "c=c"]);
     });
 
-    test("limit bounds what is sent, and count tells how much there is", async () => {
+    test("limit bounds the results, and count is the total", async () => {
       for (const key of ["a", "b", "c"]) await write(key, key);
       const two = await store.range({ ...everything, limit: 2 });
       expect([two.kvs.map(brief), two.count, two.more]).toEqual([["a=a", "b=b"], 3, true]);
@@ -203,12 +203,12 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await list()).toEqual(["a=2"]);
     });
 
-    test("a revision that is not there yet is refused", async () => {
+    test("a future revision is rejected", async () => {
       await expectRefused(store.range({ ...everything, revision: 2 }), "FutureRevision");
       await expectRefused(store.compact(2), "FutureRevision");
     });
 
-    test("a compaction to where the store is compacted already is refused", async () => {
+    test("compacting to the current compaction revision is rejected", async () => {
       await write("a", "1");
       await write("a", "2");
       await store.compact(2);
@@ -267,7 +267,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect((await store.range(everything)).kvs.map((kv) => kv.modRevision)).toEqual([3, 3]);
     });
 
-    test("of two compare-and-swaps of the same revision one wins", async () => {
+    test("exactly one of several concurrent compare-and-swaps succeeds", async () => {
       await write("a", "0");
       const swap = (value: string) =>
         store.txn({
@@ -283,7 +283,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
         expect(answer.results).toMatchObject([{ type: "range", count: 1 }]);
     });
 
-    test("nested transactions choose by the state before the outer one", async () => {
+    test("nested comparisons see the state before the outer transaction", async () => {
       const inner: Operation = {
         type: "txn",
         request: {
@@ -309,7 +309,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect((await store.txn(txn([either]))).revision).toBe(2);
     });
 
-    test("of nested transactions side by side a later one may delete what an earlier one puts, and nothing else", async () => {
+    test("a nested transaction may delete a key that an earlier sibling puts, but other overlaps are rejected", async () => {
       const nested = (success: Operation[], failure: Operation[] = []): Operation => ({
         type: "txn",
         request: txn(success, { failure }),
@@ -340,7 +340,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect((await get("a"))?.version).toBe(1);
     });
 
-    test("a transaction of too many operations is refused, and one that is nested gives its result in its place", async () => {
+    test("a transaction with too many operations is rejected, and nested results keep their position", async () => {
       const many = Array.from({ length: 3000 }, (_, at) => put(`k${at}`, ""));
       await expectRefused(store.txn(txn(many)), "InvalidArgument");
       await expectRefused(store.txn(txn([], { failure: many })), "InvalidArgument");
@@ -367,7 +367,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       ]);
     });
 
-    test("a transaction that reads where nothing can be read is refused as a whole", async () => {
+    test("a transaction that reads an unavailable revision is rejected entirely", async () => {
       for (let at = 0; at < 4; at++) await write("a", `${at}`);
       await store.compact(3);
       const readAt = (revision: number): Operation => ({ type: "range", request: { ...everything, revision } });
@@ -380,7 +380,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await list()).toEqual(["a=3", "b=1"]);
     });
 
-    test("a put that keeps something must not bring it, and tells what was there", async () => {
+    test("ignoreValue and ignoreLease exclude a new value or lease, and the put returns the previous value", async () => {
       await expectRefused(store.txn(txn([put("a", "1", { ignoreValue: true })])), "InvalidArgument");
       await expectRefused(store.txn(txn([put("a", "1", { ignoreLease: true, lease: 7n })])), "InvalidArgument");
       await expectRefused(store.txn(txn([put("a", "1", { ignoreLease: true })])), "KeyNotFound");
@@ -390,7 +390,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(result?.type === "put" && result.previous && brief(result.previous)).toBe("a=1");
     });
 
-    test("limit comes after filters and sorting; count knows of neither", async () => {
+    test("limit applies after filtering and sorting, and count ignores filters", async () => {
       for (const [key, value] of [
         ["a", "3"],
         ["b", "1"],
@@ -418,7 +418,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await page({ revision: 5, limit: 1 })).toEqual(["a=3", 3, true]);
     });
 
-    test("a compaction of the present keeps it, one of the future is refused", async () => {
+    test("compacting to the current revision keeps it readable, and a future revision is rejected", async () => {
       for (let at = 0; at < 3; at++) await write("a", `${at}`);
       await expectRefused(store.compact(5), "FutureRevision");
       await store.compact(4);
@@ -426,12 +426,12 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await expectRefused(store.range({ ...everything, revision: 3 }), "Compacted");
     });
 
-    test("an empty key is refused", async () => {
+    test("an empty key is rejected", async () => {
       await expectRefused(store.txn(txn([put("", "1")])), "InvalidArgument");
       await expectRefused(store.range({ key: bytes("") }), "InvalidArgument");
     });
 
-    test("a put can keep the value or the lease of a key that is there, and of no other", async () => {
+    test("a put can keep the value or the lease only of an existing key", async () => {
       await expectRefused(store.txn(txn([put("a", "", { ignoreValue: true })])), "KeyNotFound");
       const { id } = await store.leaseGrant(60);
       await store.txn(txn([put("a", "1", { lease: id })]));
@@ -442,13 +442,13 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect([kv && brief(kv), kv?.lease, kv?.version]).toEqual(["a=2", 0n, 3]);
     });
 
-    test("a refused transaction changes nothing, its first operations included", async () => {
+    test("a rejected transaction changes nothing, even by its earlier operations", async () => {
       await expectRefused(store.txn(txn([put("a", "1"), put("b", "1", { lease: 4711n })])), "LeaseNotFound");
       expect(await list()).toEqual([]);
       expect(store.status().revision).toBe(1);
     });
 
-    test("a value of more than a megabyte is kept, and one that is far too large is refused", async () => {
+    test("a value over a megabyte is stored, and a much larger one is rejected", async () => {
       const large = new Uint8Array(1_400_000).fill(7);
       await store.txn(txn([{ type: "put", key: bytes("large"), value: large }]));
       expect((await get("large"))?.value).toEqual(large);
@@ -459,7 +459,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await get("larger")).toBeUndefined();
     });
 
-    test("a delete of a range tells what was deleted", async () => {
+    test("a range deletion returns the deleted values", async () => {
       for (const key of ["a1", "a2", "b1"]) await write(key, key);
       const answer = await store.txn(txn([{ type: "deleteRange", ...prefix("a"), previous: true }]));
       const [result] = answer.results;
@@ -467,7 +467,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await list()).toEqual(["b1=b1"]);
     });
 
-    test("what the caller does with its buffers afterwards does not matter", async () => {
+    test("the caller may modify its buffers after the call", async () => {
       const value = bytes("good");
       const key = bytes("a");
       const done = store.txn(txn([{ type: "put", key, value }]));
@@ -477,7 +477,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await list()).toEqual(["a=good"]);
     });
 
-    test("a watch sees changes from the next one on, in order, those of a revision together", async () => {
+    test("a watch delivers new changes in order, batched by revision", async () => {
       await write("a", "before");
       const w = watcher();
       await store.txn(txn([put("a", "1"), put("b", "1")]));
@@ -495,7 +495,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       w.cancel();
     });
 
-    test("a watch can start in the past, and goes on into the present without gap or repetition", async () => {
+    test("a watch can start in the past, and continues without gaps or duplicates", async () => {
       for (let at = 0; at < 5; at++) await write("a", `${at}`);
       const w = watcher({ startRevision: 3 });
       await Promise.all(["b", "c", "d"].map((key) => write(key, "5")));
@@ -514,7 +514,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       w.cancel();
     });
 
-    test("a watch tells only of its range, and as filtered", async () => {
+    test("a watch delivers only events that match its range and filters", async () => {
       const one = watcher({}, { key: bytes("b") });
       const single = watcher({ ...prefix("b") });
       const puts = watcher({ filter: { noDelete: true } });
@@ -536,7 +536,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       for (const w of [one, single, puts, deletes]) w.cancel();
     });
 
-    test("a watch gives previous values when asked", async () => {
+    test("a watch includes previous values on request", async () => {
       await write("a", "1");
       const w = watcher({ previous: true });
       await write("a", "2");
@@ -548,7 +548,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       w.cancel();
     });
 
-    test("a watch from a compacted revision ends with Compacted and says where to go on", async () => {
+    test("a watch from a compacted revision ends with Compacted and the revision to resume from", async () => {
       for (let at = 0; at < 4; at++) await write("a", `${at}`);
       await store.compact(4);
       const w = watcher({ startRevision: 2 });
@@ -560,7 +560,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       rest.cancel();
     });
 
-    test("a watch of an empty or reversed range is told nothing, and lives", async () => {
+    test("a watch of an empty or reversed range stays open and gets no events", async () => {
       const reversed = watcher({}, { key: bytes("b"), end: bytes("a") });
       const empty = watcher({}, { key: bytes("b"), end: bytes("b") });
       const all = watcher();
@@ -573,7 +573,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       for (const w of [reversed, empty, all]) w.cancel();
     });
 
-    test("a watch tells of its progress when asked, after all that was there", async () => {
+    test("a watch reports progress on request, after all earlier events", async () => {
       for (let at = 0; at < 50; at++) await write(at % 2 === 0 ? "a" : "z", `${at}`);
       const { revision } = await store.range(everything);
       const late = watcher({ startRevision: 2 }, prefix("a"));
@@ -601,7 +601,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       for (const w of all) w.cancel();
     });
 
-    test("a hundred watches at once each see their own", async () => {
+    test("a hundred concurrent watches each get their own events", async () => {
       const watches = Array.from({ length: 100 }, (_, at) => watcher({}, { key: bytes(`k${at}`) }));
       await Promise.all(watches.map((_, at) => write(`k${at}`, `${at}`)));
       await Promise.all(watches.map((w) => w.until(() => w.seen.length >= 1)));
@@ -611,7 +611,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       for (const w of watches) w.cancel();
     });
 
-    test("a cancelled watch is told nothing more", async () => {
+    test("a cancelled watch gets no more events", async () => {
       const w = watcher();
       w.cancel();
       const other = watcher();
@@ -648,13 +648,13 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await list()).toEqual(["a=2"]);
     });
 
-    test("a lease can have a chosen id, once", async () => {
+    test("a lease can have a chosen ID, which must be unique", async () => {
       const { id } = await store.leaseGrant(60, 77n);
       expect(id).toBe(77n);
       await expectRefused(store.leaseGrant(60, 77n), "LeaseExists");
     });
 
-    test("leases are listed, in the order of their ids, as long as they exist", async () => {
+    test("existing leases are listed in ID order", async () => {
       expect(await store.leaseList()).toEqual([]);
       for (const id of [30n, 10n, 20n]) await store.leaseGrant(60, id);
       expect(await store.leaseList()).toEqual([10n, 20n, 30n]);
@@ -662,13 +662,13 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await store.leaseList()).toEqual([10n, 30n]);
     });
 
-    test("a lease of no time, or of more than there is, is refused", async () => {
+    test("a lease with an invalid TTL or ID is rejected", async () => {
       for (const ttlSeconds of [0, -1, 9_000_000_001, 1.5])
         await expectRefused(store.leaseGrant(ttlSeconds), "InvalidArgument");
       await expectRefused(store.leaseGrant(60, -1n), "InvalidArgument");
     });
 
-    test("a lease that nobody keeps alive is over in time", async () => {
+    test("a lease expires if it is not renewed", async () => {
       const { id, ttlSeconds } = await store.leaseGrant(4);
       await store.txn(txn([put("a", "1", { lease: id })]));
       const w = watcher();
@@ -684,7 +684,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       w.cancel();
     });
 
-    test("a transaction of a term that is not the leader's is void", async () => {
+    test("a transaction for any term but the leader's is rejected", async () => {
       const terms: (number | undefined)[] = [];
       let wake = () => {};
       const forget = store.onLeadership((term) => {
@@ -725,14 +725,14 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       forget();
     });
 
-    test("many writers at once are all served, each with a revision of its own", async () => {
+    test("concurrent writes all succeed, each with a different revision", async () => {
       const revisions = await Promise.all(Array.from({ length: 200 }, (_, at) => write(`k${at}`, `${at}`)));
       expect(new Set(revisions).size).toBe(200);
       expect(Math.max(...revisions)).toBe(201);
       expect((await store.range({ ...everything, countOnly: true })).count).toBe(200);
     });
 
-    test("everything is there after the store was opened again", async () => {
+    test("all data survives reopening the store", async () => {
       if (made.reopen === undefined) return;
       const { id } = await store.leaseGrant(600);
       await store.txn(txn([put("a", "1", { lease: id }), put("b", "1")]));
@@ -750,7 +750,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       w.cancel();
     });
 
-    test("a closed store ends its watches and refuses everything", async () => {
+    test("a closed store ends its watches and rejects requests", async () => {
       const w = watcher();
       await store.close();
       expect(w.ends.map(({ code }) => code)).toEqual(["Unavailable"]);

@@ -185,68 +185,71 @@ async function history(store: Store, startRevision: number, upTo: number): Promi
 }
 
 for (const seed of [1, 2, 3])
-  test.skipIf(Bun.which("etcd") === null)(`random requests are answered alike, seed ${seed} (needs etcd)`, async () => {
-    const etcd = await supply.take();
-    ends.push(() => etcd.dispose());
-    const random = new SeededRandom(seed);
-    const disk = new SimulatedDisk({ random });
-    const theirs = await openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
-    ends.push(() => theirs.close());
-    const ours = await openEmbeddedStore({
-      ...realEffects,
-      clock: realClock,
-      disk,
-      directory: "/data",
-      compaction: "off",
-    });
-    ends.push(() => ours.close());
-    const requests = new Requests(seed);
-    let compacted = 0;
-    let refused = 0;
-    const both = async (what: unknown, work: (store: Store) => Promise<unknown>) => {
-      const [a, b] = [await outcome(work(theirs)), await outcome(work(ours))];
-      expect({ what, answer: b }).toEqual({ what, answer: a });
-      if (typeof a === "string") refused++;
-      requests.revision = ours.status().revision;
-      expect(theirs.status().revision).toBeLessThanOrEqual(requests.revision);
-      return a;
-    };
-    for (let step = 0; step < 600; step++) {
-      const kind = requests.below(20);
-      if (kind < 12) {
-        const request = requests.txn();
-        await both({ step, txn: plain(request) }, (store) => store.txn(request));
-      } else if (kind < 16) {
-        const request = requests.rangeRequest();
-        await both({ step, range: plain(request) }, (store) => store.range(request));
-      } else if (kind === 16) {
-        const id = requests.lease();
-        await both({ step, grant: `${id}` }, (store) => store.leaseGrant(3600, id));
-      } else if (kind === 17) {
-        const id = requests.lease();
-        await both({ step, revoke: `${id}` }, (store) => store.leaseRevoke(id));
-      } else if (kind === 18) {
-        const id = requests.lease();
-        await both({ step, lease: `${id}` }, async (store) => {
-          const { keys, grantedSeconds } = await store.leaseTimeToLive(id);
-          return { grantedSeconds, keys: keys.map((key) => Buffer.from(key).toString()).sort() };
-        });
-        await both({ step, leases: true }, (store) => store.leaseList());
-      } else if (requests.below(4) === 0) {
-        const revision = Math.max(1, requests.near() - 3);
-        if ((await both({ step, compact: revision }, (store) => store.compact(revision))) === undefined)
-          compacted = Math.max(compacted, revision);
+  test.skipIf(Bun.which("etcd") === null)(
+    `random requests get the same responses as from etcd, seed ${seed} (needs etcd)`,
+    async () => {
+      const etcd = await supply.take();
+      ends.push(() => etcd.dispose());
+      const random = new SeededRandom(seed);
+      const disk = new SimulatedDisk({ random });
+      const theirs = await openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
+      ends.push(() => theirs.close());
+      const ours = await openEmbeddedStore({
+        ...realEffects,
+        clock: realClock,
+        disk,
+        directory: "/data",
+        compaction: "off",
+      });
+      ends.push(() => ours.close());
+      const requests = new Requests(seed);
+      let compacted = 0;
+      let refused = 0;
+      const both = async (what: unknown, work: (store: Store) => Promise<unknown>) => {
+        const [a, b] = [await outcome(work(theirs)), await outcome(work(ours))];
+        expect({ what, answer: b }).toEqual({ what, answer: a });
+        if (typeof a === "string") refused++;
+        requests.revision = ours.status().revision;
+        expect(theirs.status().revision).toBeLessThanOrEqual(requests.revision);
+        return a;
+      };
+      for (let step = 0; step < 600; step++) {
+        const kind = requests.below(20);
+        if (kind < 12) {
+          const request = requests.txn();
+          await both({ step, txn: plain(request) }, (store) => store.txn(request));
+        } else if (kind < 16) {
+          const request = requests.rangeRequest();
+          await both({ step, range: plain(request) }, (store) => store.range(request));
+        } else if (kind === 16) {
+          const id = requests.lease();
+          await both({ step, grant: `${id}` }, (store) => store.leaseGrant(3600, id));
+        } else if (kind === 17) {
+          const id = requests.lease();
+          await both({ step, revoke: `${id}` }, (store) => store.leaseRevoke(id));
+        } else if (kind === 18) {
+          const id = requests.lease();
+          await both({ step, lease: `${id}` }, async (store) => {
+            const { keys, grantedSeconds } = await store.leaseTimeToLive(id);
+            return { grantedSeconds, keys: keys.map((key) => Buffer.from(key).toString()).sort() };
+          });
+          await both({ step, leases: true }, (store) => store.leaseList());
+        } else if (requests.below(4) === 0) {
+          const revision = Math.max(1, requests.near() - 3);
+          if ((await both({ step, compact: revision }, (store) => store.compact(revision))) === undefined)
+            compacted = Math.max(compacted, revision);
+        }
       }
-    }
-    // Check that the generator produced enough failures and enough successful writes.
-    expect(refused).toBeGreaterThan(30);
-    expect(requests.revision).toBeGreaterThan(80);
-    const from = compacted + 1;
-    const last = {
-      ...new Requests(0).txn(),
-      compare: [],
-      success: [{ type: "put", key: bytes("z"), value: bytes("") }],
-    } as const;
-    const [{ revision }] = [await theirs.txn(last), await ours.txn(last)];
-    expect(await history(ours, from, revision)).toEqual(await history(theirs, from, revision));
-  });
+      // Check that the generator produced enough failures and enough successful writes.
+      expect(refused).toBeGreaterThan(30);
+      expect(requests.revision).toBeGreaterThan(80);
+      const from = compacted + 1;
+      const last = {
+        ...new Requests(0).txn(),
+        compare: [],
+        success: [{ type: "put", key: bytes("z"), value: bytes("") }],
+      } as const;
+      const [{ revision }] = [await theirs.txn(last), await ours.txn(last)];
+      expect(await history(ours, from, revision)).toEqual(await history(theirs, from, revision));
+    },
+  );

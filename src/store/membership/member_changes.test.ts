@@ -5,14 +5,14 @@ import { bytes, get, idOf, membersOf, put } from "./members.test_support.ts";
 
 setDefaultTimeout(60_000);
 
-describe("who is a member of a store", () => {
+describe("membership changes", () => {
   let cluster: StoreCluster | undefined;
   afterEach(async () => {
     await cluster?.close();
     cluster = undefined;
   });
 
-  test("members that restart know of a promotion that they have applied, and do without who is lost then", async () => {
+  test("restarted members remember an applied promotion, and form a quorum without a lost member", async () => {
     for (let seed = 1; seed <= 5; seed++) {
       cluster = await membersOf(3, seed);
       await cluster.until(
@@ -30,7 +30,7 @@ describe("who is a member of a store", () => {
     }
   });
 
-  test("a follower that removes itself hears that it was done", async () => {
+  test("a follower that removes itself gets a response", async () => {
     for (let seed = 1; seed <= 7; seed++) {
       cluster = await membersOf(3, seed);
       const leader = cluster.leader();
@@ -44,7 +44,7 @@ describe("who is a member of a store", () => {
     }
   });
 
-  test("the only member, whose removal was refused, starts again", async () => {
+  test("the only member restarts after its removal was rejected", async () => {
     cluster = await membersOf(1);
     const [only] = cluster.machines;
     if (only === undefined) throw new Error("there is one");
@@ -57,7 +57,7 @@ describe("who is a member of a store", () => {
     expect(await cluster.wait(get(only.store, "a"))).toBe("2");
   });
 
-  test("who is left alone by a removal starts again", async () => {
+  test("the member that remains after a removal restarts alone", async () => {
     cluster = await membersOf(2);
     const leader = cluster.leader();
     const [other] = cluster.followers();
@@ -71,7 +71,7 @@ describe("who is a member of a store", () => {
     expect(await cluster.wait(get(leader.store, "a"))).toBe("2");
   });
 
-  test("a leader of this moment removes the one that led before and is gone", async () => {
+  test("a newly elected leader can remove its dead predecessor", async () => {
     cluster = await membersOf(3);
     const gone = cluster.leader();
     const [next] = cluster.followers();
@@ -82,23 +82,23 @@ describe("who is a member of a store", () => {
     expect(next.store.members().length).toBe(2);
   });
 
-  for (const when of ["by itself", "by another one", "while it was away"])
-    test(`one that was removed ${when} knows it, also when it is started again`, async () => {
+  for (const when of ["by itself", "by another member", "while it was offline"])
+    test(`a member that was removed ${when} detects it, even after a restart`, async () => {
       cluster = await membersOf(3);
       const leader = cluster.leader();
       const [gone, other] = cluster.followers();
       if (gone === undefined || other === undefined) throw new Error("there are two followers");
       const id = idOf(leader.store, gone.name);
       expect(gone.store.wasRemoved()).toBe(false);
-      if (when === "while it was away") gone.kill();
+      if (when === "while it was offline") gone.kill();
       await cluster.wait((when === "by itself" ? gone : leader).store.memberRemove(id));
-      if (when !== "while it was away") {
+      if (when !== "while it was offline") {
         await cluster.until(() => gone.store.wasRemoved());
         gone.kill();
       }
       await cluster.clock.advance(2000);
       // A rejection by a single peer proves nothing, because that peer may be out of date.
-      if (when === "while it was away") {
+      if (when === "while it was offline") {
         other.kill();
         await cluster.wait(gone.start());
         await cluster.clock.advance(20_000);
@@ -119,7 +119,7 @@ describe("who is a member of a store", () => {
     ["the log", 1_000_000],
     ["a snapshot", 2000],
   ] as const)
-    test(`one that joins is never taken for removed, though ${first} begins before its own entry`, async () => {
+    test(`a joining member never considers itself removed, although ${first} starts before its own entry`, async () => {
       cluster = await membersOf(2, 1, { snapshotBytes });
       const { store } = cluster.leader();
       for (let at = 0; at < 100; at++) await cluster.wait(put(store, `k${at}`, "x".repeat(20_000)));
@@ -135,7 +135,7 @@ describe("who is a member of a store", () => {
       expect(lackedItself).toBe(true);
     });
 
-  test("one whose place another has taken with its key was not removed: it joins again", async () => {
+  test("a member that was replaced under the same key rejoins instead of considering itself removed", async () => {
     cluster = await membersOf(3);
     const old = cluster.leader();
     const [via] = cluster.followers();
@@ -150,7 +150,7 @@ describe("who is a member of a store", () => {
     expect(old.failure?.message).toContain("it is rejoining the cluster");
   });
 
-  test("a follower that removes itself is not told that it is none, when the leader that did it has died", async () => {
+  test('a follower that removes itself gets no "no such member" error if the leader dies meanwhile', async () => {
     for (let seed = 1; seed <= 10; seed++) {
       cluster = await membersOf(3, seed);
       const leader = cluster.leader();
@@ -172,7 +172,7 @@ describe("who is a member of a store", () => {
     }
   });
 
-  test("who is no member cannot be removed", async () => {
+  test("removing an unknown member fails", async () => {
     cluster = await membersOf(3);
     const [follower] = cluster.followers();
     const refused = follower?.store.memberRemove(77n).catch(String);
@@ -181,7 +181,7 @@ describe("who is a member of a store", () => {
     );
   });
 
-  test("a member is removed, and another one takes its place", async () => {
+  test("a member is removed, and a new one replaces it", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
     const [gone] = cluster.followers();
@@ -195,7 +195,7 @@ describe("who is a member of a store", () => {
     expect(await cluster.wait(get(leader.store, "a"))).toBe("1");
   });
 
-  test("a learner that does not answer gets no vote: the only other member could not go on without it", async () => {
+  test("an unresponsive learner is not promoted, because the cluster would lose quorum", async () => {
     cluster = await membersOf(1);
     const { store } = cluster.leader();
     const fresh = await cluster.machine();
@@ -216,7 +216,7 @@ describe("who is a member of a store", () => {
     await cluster.wait(put(fresh.store, "a", "2"));
   });
 
-  test("a member that was away learns of a leader that it has never heard of", async () => {
+  test("a member that was offline accepts a leader that joined meanwhile", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
     const [away] = cluster.followers();
@@ -231,7 +231,7 @@ describe("who is a member of a store", () => {
     expect(fresh.store.status().isLeader).toBe(true);
   });
 
-  test("nobody is removed while of those that stay too few answer, though they are connected", async () => {
+  test("a removal is rejected if too few remaining members respond, even if they are connected", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
     const [silent, gone] = cluster.followers();

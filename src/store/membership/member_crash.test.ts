@@ -107,8 +107,8 @@ async function atEveryOperation(one: (cut: number) => Promise<boolean>): Promise
   throw new Error("It does not end");
 }
 
-describe("A power cut at every operation of a member that", () => {
-  test("joins leaves one that asks again or goes on, and is in the same cluster", async () => {
+describe("After a power cut at any disk operation, a member that", () => {
+  test("was joining either joins again or continues, and ends up in the same cluster", async () => {
     let [empty, begun] = [0, 0];
     const operations = await atEveryOperation(async (cut) => {
       const cluster = await clusterOf(2, cut);
@@ -131,7 +131,7 @@ describe("A power cut at every operation of a member that", () => {
     expect(begun).toBeGreaterThan(20);
   });
 
-  test("takes over a peer's snapshot leaves it with the old state or the new one, and the transfer goes on", async () => {
+  test("was installing a peer's snapshot has the old or the new state, and the transfer resumes", async () => {
     let partial = 0;
     const operations = await atEveryOperation(async (cut) => {
       const cluster = await clusterOf(3, cut, 64 * 1024);
@@ -156,7 +156,7 @@ describe("A power cut at every operation of a member that", () => {
     expect(partial).toBeGreaterThan(1);
   });
 
-  test("is damaged and asks for a new place leaves one that asks again, or has it; it never founds a cluster", async () => {
+  test("was rejoining after corruption either retries or has its new ID, and never bootstraps a cluster", async () => {
     const operations = await atEveryOperation(async (cut) => {
       const cluster = await clusterOf(3, cut);
       await fill(cluster, cluster.leader(), keys);
@@ -181,8 +181,8 @@ async function damageLog({ disk }: StoreMachine): Promise<void> {
   for (const name of names) for (const bit of [1, 2, 3]) disk.flipBit(`${directory}/wal/${name}`, 20, bit);
 }
 
-describe("Bit rot in the list of the other members", () => {
-  test("in any bit is found, or gives another list that can be read", async () => {
+describe("Bit rot in members.json", () => {
+  test("in any bit is detected, or yields another readable list", async () => {
     const cluster = await clusterOf(3, 1);
     const [machine] = cluster.machines;
     if (machine === undefined) throw new Error("there are machines");
@@ -198,7 +198,7 @@ describe("Bit rot in the list of the other members", () => {
     await cluster.close();
   });
 
-  test("does not matter to a member that is sound, and a damaged one refuses, waits, or is in the same cluster", async () => {
+  test("does not affect a healthy member, and a damaged member fails, waits, or rejoins the same cluster", async () => {
     let [refused, waiting, back] = [0, 0, 0];
     const path = `${directory}/members.json`;
     for (let offset = 0; ; offset += 23) {

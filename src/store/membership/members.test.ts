@@ -19,7 +19,7 @@ describe("a store of several members", () => {
     cluster = undefined;
   });
 
-  test("three members share what is written through any of them", async () => {
+  test("a write through any of three members is visible on all of them", async () => {
     cluster = await membersOf(3);
     const [first, second, third] = cluster.machines;
     if (!first || !second || !third) throw new Error("three machines are expected");
@@ -32,7 +32,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("the leader is killed: the others go on, and it comes back", async () => {
+  test("the cluster continues when the leader is killed, and the leader catches up after a restart", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
     await cluster.wait(put(leader.store, "a", "1"));
@@ -44,7 +44,7 @@ describe("a store of several members", () => {
     expect(await cluster.wait(get(leader.store, "a"))).toBe("2");
   });
 
-  test("a leader whose process ends is replaced within a second, one that falls silent within seven", async () => {
+  test("a leader whose process exits is replaced within a second, and a silent one within seven", async () => {
     for (let seed = 1; seed <= 10; seed++)
       for (const [how, limitMs] of [
         ["kill", 1000],
@@ -63,7 +63,7 @@ describe("a store of several members", () => {
       }
   });
 
-  test("without a quorum requests wait as long as an election may take; later ones are refused at once, until there is a leader", async () => {
+  test("without a quorum, requests wait as long as an election may take, and later ones fail immediately", async () => {
     cluster = await membersOf(3);
     const { clock } = cluster;
     const [left, ...others] = cluster.machines;
@@ -86,7 +86,7 @@ describe("a store of several members", () => {
     expect(await cluster.wait(get(store, "a"))).toBe("1");
   });
 
-  test("a request in the very moment in which the leader is lost waits for the next one", async () => {
+  test("a request made just as the leader is lost waits for the next leader", async () => {
     cluster = new StoreCluster({ clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog });
     let lost: (name: string) => void = () => {};
     await cluster.found(3, (machine) => {
@@ -119,7 +119,7 @@ describe("a store of several members", () => {
     expect(await cluster.wait(asked)).toBe("1");
   });
 
-  test("what a follower had only in its page cache when it was killed is on its disk before it acknowledges that", async () => {
+  test("a killed follower syncs entries that were only in its page cache before it acknowledges them", async () => {
     for (let seed = 1; seed <= 6; seed++) {
       cluster = await membersOf(3, seed, { snapshotBytes: 2000 });
       const leader = cluster.leader();
@@ -146,7 +146,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("a write that a follower has forwarded survives the death of the leader that had it", async () => {
+  test("a forwarded write survives the death of the leader that received it", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       cluster = await membersOf(3, seed);
       const leader = cluster.leader();
@@ -164,7 +164,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("more writes at once through a follower than the leader's log has room for are all carried out", async () => {
+  test("forwarded writes all succeed even if together they exceed the leader's free log space", async () => {
     cluster = await membersOf(3, 1, { segmentBytes: 8192 });
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error("there are followers");
@@ -173,7 +173,7 @@ describe("a store of several members", () => {
     expect((await cluster.wait(store.range({ key: bytes("k"), end: bytes("l"), countOnly: true }))).count).toBe(40);
   });
 
-  test("a refusal that the leader sends late does not hit what the follower writes since its restart", async () => {
+  test("a delayed rejection from the leader does not affect writes that the follower makes after a restart", async () => {
     const held: (() => void)[] = [];
     let isHeld = true;
     const holding = (link: PeerLink): PeerLink => ({
@@ -228,7 +228,7 @@ describe("a store of several members", () => {
     expect(leader.store.status()).toMatchObject({ term, revision: revision + 40 });
   });
 
-  test("a write that is lost with the connection to the leader is offered again, soon after there is another one", async () => {
+  test("a write that is lost with the connection to the leader is resent soon after reconnecting", async () => {
     let isLost = false;
     const losing = (link: PeerLink): PeerLink => ({
       open: async (opening, handler) => {
@@ -261,7 +261,7 @@ describe("a store of several members", () => {
     expect(follower.store.status()).toMatchObject({ term, revision: 2 });
   });
 
-  test("a write that reaches its leader a second time when another one leads is carried out once", async () => {
+  test("a write that reaches its former leader a second time is applied only once", async () => {
     let deafKey: string | undefined;
     let sendAgain: (() => void) | undefined;
     /** Allows a forwarded proposal to be replayed, and drops log entries (but not heartbeats) for one member. */
@@ -306,7 +306,7 @@ describe("a store of several members", () => {
     expect(after.store.status().revision).toBe(3);
   });
 
-  test("a founder that was killed after it made room, and before it had a snapshot that says so, lets the newcomer in", async () => {
+  test("a first member that is killed after adding a learner, but before its next snapshot, still accepts it", async () => {
     cluster = await membersOf(1);
     const [founder] = cluster.machines;
     if (founder === undefined) throw new Error("there is one");
@@ -330,7 +330,7 @@ describe("a store of several members", () => {
     await cluster.wait(put(newcomer.store, "a", "1"));
   });
 
-  test("a leader that reads by lease answers at once, and not after it was stopped", async () => {
+  test("a leader serves lease reads immediately, but not after it was paused", async () => {
     cluster = await membersOf(3, 1, { reads: "lease", requestTimeoutMs: 5000 });
     await cluster.clock.advance(3000);
     const { clock } = cluster;
@@ -361,7 +361,7 @@ describe("a store of several members", () => {
     await quorum.close();
   });
 
-  test("without a quorum nothing is written, and reads that must be fresh fail", async () => {
+  test("without a quorum, writes and linearizable reads fail", async () => {
     cluster = await membersOf(3, 1, { requestTimeoutMs: 5000 });
     const leader = cluster.leader();
     await cluster.wait(put(leader.store, "a", "1"));
@@ -380,7 +380,7 @@ describe("a store of several members", () => {
     expect(await get(leader.store, "a", true)).toBe("1");
   });
 
-  test("a member that was away for long gets a snapshot, and its watchers miss nothing", async () => {
+  test("a member that was partitioned for long gets a snapshot, and its watchers miss nothing", async () => {
     cluster = await membersOf(3, 1, { snapshotBytes: 50_000, compaction: "off" });
     const leader = cluster.leader();
     const [away] = cluster.followers();
@@ -408,7 +408,7 @@ describe("a store of several members", () => {
     expect(away.store.status().revision).toBe(before.revision);
   }, 120_000);
 
-  test("a member that gives its disk back what was deleted while a peer's snapshot comes keeps the newer one", async () => {
+  test("a member that is writing a smaller snapshot when a peer's snapshot arrives keeps the newer one", async () => {
     const errors: string[] = [];
     const log: Log = { ...silentLog, error: (message) => errors.push(message), with: () => log };
     const store = { snapshotBytes: 1000, compaction: "off" } as const;
@@ -461,7 +461,7 @@ describe("a store of several members", () => {
     expect(await cluster.wait(get(away.store, "a"))).toStartWith("199 ");
   });
 
-  test("a member whose log is damaged is rebuilt by the others, under another number, and its files are kept", async () => {
+  test("a member with a damaged log rejoins with a new ID, and its old files are kept", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
     const [broken] = cluster.followers();
@@ -488,7 +488,7 @@ describe("a store of several members", () => {
     await cluster.wait(put(broken.store, "after", "2"));
   });
 
-  test("a member whose disk went back in time is rebuilt under another number, and counts and votes no more under its own", async () => {
+  test("a member whose disk was rolled back rejoins with a new ID, and never votes under the old one", async () => {
     for (let seed = 1; seed <= 6; seed++) {
       cluster = await membersOf(3, seed, seed % 2 === 0 ? { snapshotBytes: 2000 } : {});
       const leader = cluster.leader();
@@ -526,7 +526,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("a leader whose disk is full hands over, and writes go on", async () => {
+  test("a leader whose disk is full transfers leadership, and writes continue", async () => {
     for (let seed = 1; seed <= 4; seed++) {
       cluster = await membersOf(3, seed, { segmentBytes: 8192 });
       const full = cluster.leader();
@@ -550,7 +550,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("every member says whose disk is full, and when too few have room each refuses writes at once by those names", async () => {
+  test("all members report full disks, and reject writes immediately, naming those members, if too few have space", async () => {
     cluster = await membersOf(3, 1, { segmentBytes: 8192 });
     const { clock, machines } = cluster;
     const leader = cluster.leader();
@@ -581,7 +581,7 @@ describe("a store of several members", () => {
     for (const { store } of machines) expect(await cluster.wait(get(store, "a"))).toBe("1");
   });
 
-  test("a follower whose disk is full refuses what it cannot see, at once and by its name, until there is room", async () => {
+  test("a follower whose disk is full rejects requests immediately, with its name, until space is freed", async () => {
     cluster = await membersOf(3, 1, { segmentBytes: 8192 });
     const { clock } = cluster;
     const leader = cluster.leader();
@@ -598,7 +598,7 @@ describe("a store of several members", () => {
     expect(await cluster.wait(get(full.store, "a"))).toBe("39".padEnd(1000));
   });
 
-  test("a damaged member waits while the others have no leader, and a lone one is refused as before", async () => {
+  test("a damaged member waits until the others have a leader, then rejoins", async () => {
     cluster = await membersOf(3);
     const [first, second, third] = cluster.machines;
     if (!first || !second || !third) throw new Error("three machines are expected");
@@ -614,7 +614,7 @@ describe("a store of several members", () => {
     expect(await cluster.wait(get(third.store, "k49"))).toBe("x".repeat(100));
   });
 
-  test("who comes back with its key and without its data gets another number", async () => {
+  test("a member that returns with its key but without its data gets a new ID", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
     const [wiped] = cluster.followers();
@@ -628,7 +628,7 @@ describe("a store of several members", () => {
     expect(leader.store.members().length).toBe(3);
   });
 
-  test("the lead is handed over on demand, asked of any member", async () => {
+  test("a leadership transfer can be requested through any member", async () => {
     cluster = await membersOf(3);
     const [target, asked] = cluster.followers();
     if (target === undefined || asked === undefined) throw new Error("there are followers");
@@ -636,7 +636,7 @@ describe("a store of several members", () => {
     await cluster.until(() => target.store.status().isLeader);
   });
 
-  test("the lead is not handed to who does not answer, and writes go on", async () => {
+  test("leadership is not transferred to an unresponsive member, and writes continue", async () => {
     for (const how of ["kill", "pause"] as const) {
       cluster = await membersOf(3);
       const leader = cluster.leader();
@@ -658,7 +658,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("an alarm is the same everywhere, and cleared through any member; what is still wrong raises it again", async () => {
+  test("alarms are replicated and can be cleared through any member, and are raised again if the cause remains", async () => {
     cluster = await membersOf(3, 1, { quotaBytes: 20_000, compaction: "off" });
     const leader = cluster.leader();
     const [follower] = cluster.followers();
@@ -687,7 +687,7 @@ describe("a store of several members", () => {
     expect(follower.store.alarms()).toEqual([]);
   });
 
-  test("a leader that was cut off and let a lease end does not end it for its successor, who has kept it alive", async () => {
+  test("a partitioned leader cannot expire a lease that its successor has renewed", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
     const others = cluster.followers();
@@ -708,7 +708,7 @@ describe("a store of several members", () => {
     expect(await cluster.wait(leader.store.leaseList())).toEqual([id]);
   });
 
-  test("a leader that was stopped for long does not judge by its own clock whether a lease is over", async () => {
+  test("a leader that was paused for long does not use its own clock to expire a lease", async () => {
     for (let seed = 1; seed <= 5; seed++) {
       cluster = await membersOf(3, seed);
       const leader = cluster.leader();
@@ -729,7 +729,7 @@ describe("a store of several members", () => {
     }
   });
 
-  test("leases are kept alive through followers, and end when nobody does", async () => {
+  test("leases can be renewed through followers, and expire without renewal", async () => {
     cluster = await membersOf(3);
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error("there are followers");

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { IntervalIndex } from "./interval_index.ts";
 
-test("An index of intervals knows which hold a name, over any sequence of additions and removals", () => {
+test("An interval index finds the intervals that contain a key after any sequence of additions and removals", () => {
   const name = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 4 });
   const step = fc.record({ low: name, high: name, remove: fc.boolean(), asked: name });
   fc.assert(
@@ -33,7 +33,7 @@ test("An index of intervals knows which hold a name, over any sequence of additi
   );
 });
 
-test("An index of ten thousand intervals looks at some dozens of them for a name", () => {
+test("An index of ten thousand intervals visits fewer than a hundred per lookup", () => {
   let looks = 0;
   const index = new IntervalIndex();
   for (let at = 0; at < 10_000; at++) {

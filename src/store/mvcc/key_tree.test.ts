@@ -68,7 +68,7 @@ describe("A tree of keys", () => {
     );
   });
 
-  test("of many names is right when they come in order, in reverse, scattered, and when all go again", () => {
+  test("handles many keys inserted in ascending, descending or scattered order, and then removed", () => {
     const orders: ((at: number) => number)[] = [(at) => at, (at) => 9999 - at, (at) => (at * 7919) % 10_000];
     for (const order of orders) {
       const pair = new Pair();
@@ -90,7 +90,7 @@ describe("A tree of keys", () => {
     }
   });
 
-  test("that was filled at once can be changed like any other", () => {
+  test("can be modified after a bulk load", () => {
     for (const count of [0, 1, 47, 49, 3000]) {
       const names = Array.from({ length: count }, (_, at) => `key-${String(at).padStart(5, "0")}`);
       const pair = new Pair();
@@ -108,7 +108,7 @@ describe("A tree of keys", () => {
     }
   });
 
-  test("stops a scan when it is told to", () => {
+  test("stops a scan when the visitor returns false", () => {
     const pair = new Pair();
     for (let at = 0; at < 1000; at++) pair.put(`k${at}`, { number: at, live: true });
     let seen = 0;

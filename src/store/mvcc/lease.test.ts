@@ -31,7 +31,7 @@ function setting() {
 }
 
 describe("Leases", () => {
-  test("that end all at once are revoked a thousand a second, and each but once", async () => {
+  test("that expire together are revoked at a thousand per second, each exactly once", async () => {
     const { clock, leases, revoked } = setting();
     for (let id = 1n; id <= 3000n; id++) leases.grant(id, 10);
     leases.lead();
@@ -45,7 +45,7 @@ describe("Leases", () => {
     expect(new Set(revoked.map(({ id }) => id)).size).toBe(3000);
   });
 
-  test("end when they should, whatever was granted before or after, and whoever is kept alive", async () => {
+  test("expire on time, regardless of grant order and of other leases' keep-alives", async () => {
     const { clock, leases, revoked } = setting();
     leases.lead();
     leases.grant(1n, 60);
@@ -65,7 +65,7 @@ describe("Leases", () => {
     ]);
   });
 
-  test("are tried again when they could not be revoked, and never by who does not lead", async () => {
+  test("are revoked only by the leader, which retries after a failure", async () => {
     const { clock, leases, revoked, refuse } = setting();
     leases.grant(1n, 5);
     await clock.advance(20_000);
@@ -87,7 +87,7 @@ describe("Leases", () => {
     expect(revoked.length).toBe(2);
   });
 
-  test("do not change what is replicated before the log says so", async () => {
+  test("change replicated state only through the log", async () => {
     const { clock, leases, refuse, checkpoints } = setting();
     leases.lead();
     leases.grant(1n, 3600);
@@ -104,7 +104,7 @@ describe("Leases", () => {
     expect(checkpoints.length).toBe(2);
   });
 
-  test("are kept alive for whoever leads next: not before the log knows that the rest which was noted holds no more", async () => {
+  test("acknowledge a keep-alive only after the checkpoint has been cleared in the log", async () => {
     const clock = new VirtualClock();
     const log: { rest: number; commit: () => void }[] = [];
     const leases: Leases = new Leases(clock, {
@@ -139,7 +139,7 @@ describe("Leases", () => {
     expect([leases.list()[0]?.remainingSeconds, answered]).toEqual([0, true]);
   });
 
-  test("that were put in place by a snapshot are all that there are", async () => {
+  test("are replaced entirely by a snapshot's leases", async () => {
     const { clock, leases, revoked } = setting();
     leases.lead();
     leases.grant(1n, 5);

@@ -81,8 +81,8 @@ function fill(machine: Machine, compactions: readonly number[]): void {
   }
 }
 
-describe("The state of members that applied the same", () => {
-  test("has the same hash, whoever began from a snapshot, at whatever moment, and whatever is yet to be freed", async () => {
+describe("The state after the same entries", () => {
+  test("has the same hash, even if restored from a snapshot or with compacted versions not yet freed", async () => {
     const one = new Machine();
     fill(one, [100, 250, 399]);
     const hash = await one.hash();
@@ -110,7 +110,7 @@ describe("The state of members that applied the same", () => {
     expect(restored.snapshot()).toEqual(same.snapshot());
   });
 
-  test("has another hash as soon as one value, lease, revision or deletion differs", async () => {
+  test("has a different hash if any value, lease, revision or deletion differs", async () => {
     const hashes = new Set<number>();
     const variants: Command[][] = [
       [txn(put("a", "1"))],
@@ -130,7 +130,7 @@ describe("The state of members that applied the same", () => {
     expect(hashes.size).toBe(variants.length);
   });
 
-  test("is hashed at a revision that is there, and at no other", async () => {
+  test("can be hashed only at a revision that is available", async () => {
     const machine = new Machine();
     for (let at = 0; at < 10; at++) machine.apply(txn(put("a", `${at}`)));
     machine.apply({ type: "compact", revision: 5 });
@@ -148,7 +148,7 @@ describe("The state of members that applied the same", () => {
 });
 
 describe("A snapshot", () => {
-  test("made while writes and compactions go on is the state of the moment when it was begun", () => {
+  test("is a point-in-time view, even while writes and compactions continue", () => {
     const machine = new Machine();
     for (let at = 0; at < 2000; at++) machine.apply(txn(put(`k${at % 700}`, "v".repeat(400))));
     machine.apply({ type: "compact", revision: 900 });
@@ -167,7 +167,7 @@ describe("A snapshot", () => {
     expect(pieces).toEqual(expected);
   });
 
-  test("of two members at the same index differs by its first bytes only, which say whose it is", () => {
+  test("differs between members at the same index only in its header", () => {
     const [one, two] = [new Machine(), new Machine()];
     for (const machine of [one, two]) fill(machine, [300]);
     const [first, ...rest] = one.snapshot(1n);
@@ -176,7 +176,7 @@ describe("A snapshot", () => {
     expect(rest).toEqual(same);
   });
 
-  test("put in place of another state leaves nothing of that: keys, leases, alarms, members", () => {
+  test("replaces all previous keys, leases, alarms and members when it is restored", () => {
     const one = new Machine();
     fill(one, [300]);
     const two = new Machine();
@@ -195,7 +195,7 @@ describe("A snapshot", () => {
 });
 
 describe("A large compaction", () => {
-  test("counts at once, gives its memory back bit by bit, and changes nothing for a reader meanwhile", async () => {
+  test("takes effect immediately, and frees memory incrementally without affecting reads", async () => {
     const machine = new Machine();
     const { mvcc } = machine.state;
     for (let at = 0; at < 30_000; at++)
@@ -222,7 +222,7 @@ describe("A large compaction", () => {
     expect(mvcc.bytesInUse).toBe(fresh.state.mvcc.bytesInUse);
   });
 
-  test("after heavy overwriting leaves no more on the heap than the keys that are there", async () => {
+  test("after heavy overwriting leaves only the live keys on the heap", async () => {
     const machine = new Machine();
     const heap = () => {
       Bun.gc(true);
@@ -246,7 +246,7 @@ describe("An alarm", () => {
     member,
   });
 
-  test("NOSPACE refuses what adds, and lets deletions, compactions and ends of leases pass", () => {
+  test("NOSPACE rejects puts and lease grants, but allows deletions, compactions and revocations", () => {
     const machine = new Machine();
     machine.apply({ type: "leaseGrant", id: 7n, ttlSeconds: 60 });
     machine.apply(txn(put("a", "1", 7n), put("b", "1")));
@@ -265,7 +265,7 @@ describe("An alarm", () => {
     expect(machine.apply(txn(put("a", "2")))).toBe("txn");
   });
 
-  test("CORRUPT refuses every change, and is part of a snapshot", () => {
+  test("CORRUPT rejects deletions too, and is stored in snapshots", () => {
     const machine = new Machine();
     machine.apply(txn(put("a", "1")));
     machine.apply(alarm(true, "CORRUPT", anyMember));
@@ -275,7 +275,7 @@ describe("An alarm", () => {
     expect(other.state.alarms.list()).toEqual([{ alarm: "CORRUPT", member: anyMember }]);
   });
 
-  test("CORRUPT goes with the member that it is about, and is not raised about one that has gone", () => {
+  test("CORRUPT is cleared when its member is removed, and is not raised for a removed member", () => {
     const member = (id: bigint): Member => ({
       id,
       name: `n${id}`,
@@ -295,7 +295,7 @@ describe("An alarm", () => {
     expect(machine.apply(txn(put("a", "1")))).toBe("txn");
   });
 
-  test("about the quota is raised once by who leads, and cleared with room to spare, also by another leader", () => {
+  test("for the quota is raised once, and any leader clears it when usage is well below the quota", () => {
     const machine = new Machine();
     const ask = (bytesInUse: number, member = 1n) => {
       const changes = quotaChanges(machine.state.alarms, { bytesInUse, quotaBytes: 1000, member });
@@ -312,7 +312,7 @@ describe("An alarm", () => {
 });
 
 describe("An entry", () => {
-  test("is applied in its turn, once", () => {
+  test("is applied once and in order", () => {
     const machine = new Machine();
     const data = encodeProposal({ session: 1n, number: 1, command: txn(put("a", "1")) });
     machine.state.apply({ index: 1, term: 1, type: "normal", data });
@@ -323,7 +323,7 @@ describe("An entry", () => {
 });
 
 describe("The hash of a large state", () => {
-  test("is made in pieces, whether it is of many keys, of large values or of a long history, and is the same", async () => {
+  test("is computed in slices with the same result, for many keys, large values or a long history", async () => {
     const piece = 50_000;
     const states = {
       "many keys": Array.from({ length: 1000 }, (_, at) => put(`k${at}`, "x")),

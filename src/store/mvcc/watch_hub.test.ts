@@ -44,7 +44,7 @@ const microtasks = async () => {
 };
 
 describe("Watchers", () => {
-  test("of overlapping ranges and of single keys are each told of what is theirs, once, and together what is of one revision", async () => {
+  test("of overlapping ranges and single keys each get their events once, batched by revision", async () => {
     const hub = new Hub();
     const all = hub.watch();
     const ab = hub.watch({ from: "a", to: "c" });
@@ -61,7 +61,7 @@ describe("Watchers", () => {
     expect(none.seen).toEqual([]);
   });
 
-  test("of one range share the lists of events that they are given", async () => {
+  test("of the same range share their event arrays", async () => {
     const hub = new Hub();
     const watchers = [hub.watch(), hub.watch(), hub.watch({ previous: true })];
     await microtasks();
@@ -73,7 +73,7 @@ describe("Watchers", () => {
     expect(one?.[0]?.previous).toBeUndefined();
   });
 
-  test("that start far in the past catch up bit by bit, without gap or repetition, while writes go on", async () => {
+  test("that start far in the past catch up in slices, without gaps or duplicates, while writes continue", async () => {
     const hub = new Hub();
     for (let at = 0; at < 60_000; at++) hub.put(`k${at % 7}`);
     const late = hub.watch({ startRevision: 2 });
@@ -110,7 +110,7 @@ describe("Watchers", () => {
     expect(present.seen.length).toBe(turns + 1);
   });
 
-  test("that are overtaken by a compaction while they catch up are told so", async () => {
+  test("that are overtaken by a compaction while catching up end with Compacted", async () => {
     const hub = new Hub();
     for (let at = 0; at < 60_000; at++) hub.put("k");
     const late = hub.watch({ startRevision: 2 });
@@ -124,7 +124,7 @@ describe("Watchers", () => {
     expect(hub.hub.size).toBe(0);
   });
 
-  test("go on in the history of a state that was put in place of the one they knew, or are told that it is gone", async () => {
+  test("continue in the history of a restored snapshot, or end with Compacted", async () => {
     const hub = new Hub();
     hub.put("a");
     const watcher = hub.watch();
@@ -158,7 +158,7 @@ describe("Watchers", () => {
     expect(ahead.ends.map(({ compactRevision }) => compactRevision)).toEqual([15]);
   });
 
-  test("may watch and cancel from inside their own calls", async () => {
+  test("may create and cancel watches from inside their listeners", async () => {
     const hub = new Hub();
     const inner: string[] = [];
     const other = hub.watch();
@@ -181,7 +181,7 @@ describe("Watchers", () => {
     expect(other.seen).toEqual(["2 a"]);
   });
 
-  test("in their thousands hear only of what concerns them", async () => {
+  test("get only their own events, even with ten thousand of them", async () => {
     const hub = new Hub();
     let calls = 0;
     for (let at = 0; at < 10_000; at++) {

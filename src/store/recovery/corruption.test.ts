@@ -56,7 +56,7 @@ async function written(): Promise<{ disk: SimulatedDisk; content: RangeResponse 
 }
 
 describe("Bit rot", () => {
-  test("in any byte of the log or the snapshot is refused by file and offset, or is harmless", async () => {
+  test("in any byte of the log or a snapshot is either reported with file and offset, or harmless", async () => {
     const { disk, content } = await written();
     const snapshots = ["/data/snapshot", "/data/snapshot.previous"];
     const paths = [...snapshots, ...(await disk.list("/data/wal")).map((name) => `/data/wal/${name}`)];
@@ -86,7 +86,7 @@ describe("Bit rot", () => {
     expect(harmless).toBeGreaterThan(10);
   }, 240_000);
 
-  test("is told from a file that was cut short, which is refused too, wherever the end is", async () => {
+  test("is detected when it truncates a file at any point", async () => {
     const { disk, content } = await written();
     const paths = ["/data/snapshot", ...(await disk.list("/data/wal")).map((name) => `/data/wal/${name}`)];
     for (const path of paths) {
@@ -106,7 +106,7 @@ describe("Bit rot", () => {
     expect(content.count).toBe(6);
   }, 120_000);
 
-  test("that is refused leaves the files as they were", async () => {
+  test("leaves the files unchanged when it is detected", async () => {
     const { disk } = await written();
     const [name] = await disk.list("/data/wal");
     disk.flipBit(`/data/wal/${name}`, firstRecordOffset + 40, 3);
@@ -115,7 +115,7 @@ describe("Bit rot", () => {
     expect(disk.bytesWritten).toBe(before);
   });
 
-  test("a missing segment, snapshot or log is refused", async () => {
+  test("a missing snapshot or log is reported", async () => {
     const { disk } = await written();
     const withoutSnapshot = disk.copy(new SeededRandom(1));
     await withoutSnapshot.remove("/data/snapshot");
@@ -128,7 +128,7 @@ describe("Bit rot", () => {
 });
 
 describe("A full disk", () => {
-  test("refuses writes, answers reads, loses nothing, and recovers by itself when there is room", async () => {
+  test("rejects writes, serves reads, loses nothing, and recovers automatically when space is freed", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(5) });
     const clock = new VirtualClock();
     const store = await open(disk, { clock });
@@ -169,7 +169,7 @@ describe("A full disk", () => {
     await again.close();
   });
 
-  test("that fills while many wait for the next segment admits no more of them than have room", async () => {
+  test("admits only as many waiting writes as fit in the last segment", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(5) });
     const store = await open(disk);
     await put(store, "first", bytes("1"));
@@ -187,7 +187,7 @@ describe("A full disk", () => {
     await store.close();
   });
 
-  test("at the start is an error of the disk, and a later start succeeds", async () => {
+  test("fails the first start, and a later start succeeds", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(5), capacityBytes: 100 });
     let failed = false;
     await open(disk).catch(() => {
@@ -200,7 +200,7 @@ describe("A full disk", () => {
     await store.close();
   });
 
-  test("under a store over its quota refuses puts, allows deletes, and says so", async () => {
+  test("is treated like an exceeded quota, which rejects puts, allows deletes, and is logged", async () => {
     const said: string[] = [];
     const note = (message: string) => said.push(message);
     const disk = new SimulatedDisk({ random: new SeededRandom(5) });
@@ -233,7 +233,7 @@ describe("A full disk", () => {
 });
 
 describe("A failed sync", () => {
-  test("stops the store for good, and a restart has all that was acknowledged", async () => {
+  test("stops the store permanently, and a restart has all acknowledged writes", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(9) });
     let failure: Error | undefined;
     const store = await open(disk, {
@@ -262,7 +262,7 @@ describe("A failed sync", () => {
 });
 
 describe("An idle store", () => {
-  test("writes nothing, however long it is left alone", async () => {
+  test("writes nothing for a day", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(9) });
     const clock = new VirtualClock();
     const store = await open(disk, { clock });

@@ -150,7 +150,7 @@ function outcomes(count: number, limit: number, random: SeededRandom): ((thing: 
 }
 
 describe("A power cut", () => {
-  test("before every single operation, whatever of the unsynced survives, loses nothing that was acknowledged", async () => {
+  test("before any disk operation loses no acknowledged write, whichever unsynced changes survive", async () => {
     const random = new SeededRandom(11);
     const disk = new SimulatedDisk({ random });
     const history: History = { next: 1, acknowledged: new Map(), tried: new Map(), revision: 1 };
@@ -195,13 +195,13 @@ describe("A power cut", () => {
     expect(images.length).toBeGreaterThan(2000);
   }, 120_000);
 
-  test("at any operation of a first life loses nothing that was acknowledged, and leaves nothing half done", async () => {
+  test("at any operation of the first run loses no acknowledged write and leaves no partial transaction", async () => {
     const operations = await live(1, []);
     expect(operations).toBeGreaterThan(40);
     for (let cut = 1; cut <= operations; cut++) for (const seed of [1, 2, 3]) await live(seed, [cut]);
   }, 120_000);
 
-  test("at random operations of several lives in a row loses nothing either", async () => {
+  test("at random operations of several consecutive runs loses nothing", async () => {
     for (let seed = 1; seed <= 150; seed++) {
       const random = new SeededRandom(seed * 7919);
       const cuts = Array.from({ length: 4 }, () => 1 + Math.floor(random.fraction() * 90));
@@ -213,7 +213,7 @@ describe("A power cut", () => {
     }
   }, 120_000);
 
-  test("after a sync that failed, and a life that went on from what the page cache had, loses nothing either", async () => {
+  test("after a failed sync and a restart from the page cache loses nothing", async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const random = new SeededRandom(seed);
       const disk = new SimulatedDisk({ random });
@@ -229,7 +229,7 @@ describe("A power cut", () => {
     }
   }, 120_000);
 
-  test("after a kill between the naming of a segment and the sync of its folder loses nothing that is written there", async () => {
+  test("after a kill between renaming a segment and syncing its directory loses nothing written to that segment", async () => {
     for (let cut = 1; cut <= 60; cut++)
       for (let seed = 1; seed <= 3; seed++) {
         const random = new SeededRandom(cut * 10 + seed);
@@ -257,7 +257,7 @@ describe("A power cut", () => {
       }
   }, 120_000);
 
-  test("after a start that was itself cut short, by a sync that failed or a kill, when it had cut off a torn write, loses nothing either", async () => {
+  test("loses nothing after a start whose truncation of a torn write was interrupted by a failed sync or a kill", async () => {
     for (let seed = 1; seed <= 200; seed++) {
       const random = new SeededRandom(seed);
       const disk = new SimulatedDisk({ random });
@@ -283,7 +283,7 @@ describe("A power cut", () => {
     }
   }, 120_000);
 
-  test("on a disk whose syncs do nothing is caught by these very checks", async () => {
+  test("on a disk that ignores syncs loses data, which these checks detect", async () => {
     let caught = 0;
     for (let seed = 1; seed <= 20; seed++) {
       try {

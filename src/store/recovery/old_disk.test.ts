@@ -12,7 +12,7 @@ const put = (store: Store, key: string, value: string) =>
   store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes(value) }], failure: [] });
 const get = async (store: Store, key: string) => text((await store.range({ key: bytes(key) })).kvs[0]?.value);
 
-describe("a disk that went back in time loses nothing that was acknowledged", () => {
+describe("rolling back a disk loses no acknowledged write", () => {
   let cluster: StoreCluster | undefined;
   afterEach(async () => {
     await cluster?.close();
@@ -55,11 +55,11 @@ describe("a disk that went back in time loses nothing that was acknowledged", ()
 
   for (const how of ["kill", "power cut"] as const)
     for (const when of ["before its election", "in its term"] as const)
-      test(`a leader's, as it was ${when}, while another member lags; ${how}`, async () => {
+      test(`the leader's disk is rolled back to a point ${when} while another member lags (${how})`, async () => {
         for (let seed = 1; seed <= 8; seed++) await lastWordAfter(seed, when, how);
       });
 
-  test("an old disk that knows two members gets another number among three", async () => {
+  test("a member whose old disk lists only two of the three members gets a new ID", async () => {
     cluster = await membersOf(2);
     const leader = cluster.leader();
     const [old] = cluster.followers();
@@ -77,7 +77,7 @@ describe("a disk that went back in time loses nothing that was acknowledged", ()
     expect(await cluster.wait(get(old.store, "last"))).toBe("1");
   });
 
-  test("of two members one whose disk went back is given again what it lacks", async () => {
+  test("in a two-member cluster, a rolled-back member is resent the missing data", async () => {
     for (const isLeader of [true, false]) {
       cluster = await membersOf(2);
       const [old, other] = isLeader ? cluster.machines : cluster.machines.toReversed();

@@ -81,8 +81,8 @@ async function recovered(disk: SimulatedDisk): Promise<Recovery> {
   return recoverFromSnapshot(optionsOf(disk));
 }
 
-describe("A store that was alone and is damaged", () => {
-  test("goes on with all that it had when only its newest snapshot is: from the one before, and the log", async () => {
+describe("A damaged single-member store", () => {
+  test("recovers everything from the previous snapshot and the log if only the newest snapshot is corrupt", async () => {
     const disk = await written();
     const revision = (await readSnapshot(disk, directory))?.state.revision ?? 0;
     expect(revision).toBeGreaterThan(10);
@@ -99,7 +99,7 @@ describe("A store that was alone and is damaged", () => {
     await again.close();
   });
 
-  test("goes on with what stands before the damage in its log, and says which entries are lost", async () => {
+  test("recovers the entries before the damage in its log, and reports the lost ones", async () => {
     const sound = await written();
     const { index } = (await readSnapshot(sound, directory))?.state ?? { index: 0 };
     for (const damagedWrite of [writes, writes - 1, writes - 2]) {
@@ -132,7 +132,7 @@ describe("A store that was alone and is damaged", () => {
     }
   });
 
-  test("loses nothing by damage to entries that its snapshot has", async () => {
+  test("loses nothing if the snapshot covers the damaged entries", async () => {
     const disk = await written();
     const [oldest] = await segments(disk);
     if (oldest === undefined) throw new Error("there is a log");
@@ -144,7 +144,7 @@ describe("A store that was alone and is damaged", () => {
     await store.close();
   });
 
-  test("does not use a term again that it has seen, nor votes twice in it", async () => {
+  test("does not reuse a term", async () => {
     const disk = await written();
     // Each restart begins a new term.
     for (let life = 0; life < 3; life++) await (await open(disk)).close();
@@ -159,7 +159,7 @@ describe("A store that was alone and is damaged", () => {
     await again.close();
   });
 
-  test("without its log, or without a whole snapshot, says so", async () => {
+  test("reports a missing log as data loss, and fails if no snapshot is intact", async () => {
     const disk = await written();
     const withoutLog = disk.copy(new SeededRandom(1));
     for (const path of await segments(withoutLog)) await withoutLog.remove(path);
@@ -179,7 +179,7 @@ describe("A store that was alone and is damaged", () => {
     expect(await disk.list("/data")).toEqual(["store"]);
   });
 
-  test("but was not alone is refused, and left as it is", async () => {
+  test("is not recovered, and is left unchanged, if its snapshot lists other voters", async () => {
     const disk = await written();
     const snapshot = await readSnapshot(disk, directory);
     if (snapshot === undefined) throw new Error("there is a snapshot");
@@ -198,7 +198,7 @@ describe("A store that was alone and is damaged", () => {
     expect(await disk.list("/data")).toEqual(["store"]);
   });
 
-  test("is recovered whole, or not yet, wherever the power goes meanwhile", async () => {
+  test("is recovered completely or not at all, whenever the power is cut", async () => {
     const sound = await written();
     const disk = sound.copy(new SeededRandom(1));
     await damageWrite(disk, writes - 1);
@@ -227,8 +227,8 @@ describe("A store that was alone and is damaged", () => {
   }, 120_000);
 });
 
-describe("A store that is sound", () => {
-  test("has no damage, is left as it is, and a recovery that never was is not completed", async () => {
+describe("An intact store", () => {
+  test("reports no damage, and is not changed by recovery", async () => {
     const disk = await written();
     expect(await findDamage(disk, directory)).toEqual([]);
     const before = disk.bytesWritten;

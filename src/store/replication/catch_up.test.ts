@@ -10,7 +10,7 @@ setDefaultTimeout(60_000);
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-test("a member that has 100 000 entries to apply gives way after each thousand, or each megabyte", async () => {
+test("a member with 100,000 entries to apply yields after every 1,000 entries or megabyte", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   const clock = new VirtualClock();
   const open = () =>

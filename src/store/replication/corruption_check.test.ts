@@ -11,10 +11,10 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const put = (store: Store, key: string, value: string) =>
   store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes(value) }], failure: [] });
 
-describe("Of hashes", () => {
+describe("Comparing hashes", () => {
   const of = (...hashes: number[]) => new Map(hashes.map((hash, at) => [BigInt(at + 1), hash]));
 
-  test("those that are not most of the members' are wrong; without most of them nobody can tell", () => {
+  test("finds the members that differ from the majority, or reports an unknown member without a majority", () => {
     expect(inconsistentMembers(of(7, 7, 7), 3)).toEqual([]);
     expect(inconsistentMembers(of(7, 8, 7), 3)).toEqual([2n]);
     expect(inconsistentMembers(of(7, 8), 2)).toEqual([0n]);
@@ -25,7 +25,7 @@ describe("Of hashes", () => {
     expect(inconsistentMembers(of(7), 3)).toEqual([]);
   });
 
-  test("an alarm is raised once, named as soon as it can be, and goes when its member is well again", () => {
+  test("raises an alarm once, names the member as soon as possible, and clears the alarm when it matches again", () => {
     const words = (standing: readonly bigint[], hashes: ReadonlyMap<bigint, number>, members: number) =>
       corruptAlarmChanges(
         standing.map((member) => ({ alarm: "CORRUPT", member })),
@@ -43,7 +43,7 @@ describe("Of hashes", () => {
   });
 });
 
-describe("the states of members", () => {
+describe("the corruption check", () => {
   let cluster: StoreCluster | undefined;
   afterEach(async () => {
     await cluster?.close();
@@ -90,7 +90,7 @@ describe("the states of members", () => {
     return [cluster, leader, second, third];
   }
 
-  test("a member whose memory has rotted is named, nothing is written any more, and all is well when it was replaced", async () => {
+  test("names a member with corrupt memory, and blocks writes until that member is replaced", async () => {
     for (const at of [1, 2]) {
       const [all, leader, ...followers] = await three();
       const victim = [leader, ...followers][at - 1];
@@ -118,7 +118,7 @@ describe("the states of members", () => {
     }
   });
 
-  test("a restart is enough when what is on its disk is whole", async () => {
+  test("clears the alarm after a restart if the member's disk is intact", async () => {
     const [all, , victim] = await three();
     await flipBit(victim, "k7");
     await all.until(everywhere(`CORRUPT ${victim.store.status().memberId}`), 30_000);
@@ -129,7 +129,7 @@ describe("the states of members", () => {
     expect(await refusal(victim.store)).toBe("none");
   });
 
-  test("of two nobody can tell which one is wrong, and the alarm says so, until the third is back", async () => {
+  test("cannot name the faulty one of two members until the third returns", async () => {
     const [all, , victim, away] = await three();
     const { memberId } = victim.store.status();
     away.kill();
@@ -142,7 +142,7 @@ describe("the states of members", () => {
     await all.until(everywhere(`CORRUPT ${memberId}`), 60_000);
   });
 
-  test("a member that lags, one that compacts later, and one that began from a snapshot are no different", async () => {
+  test("raises no false alarm for a member that lags, compacts later or started from a snapshot", async () => {
     cluster = await membersOf(2, 1, { compareStatesMs: 300, snapshotBytes: 20_000 });
     cluster.network.slow("n1", "n2", [1, 400]);
     const leader = cluster.leader();
@@ -159,7 +159,7 @@ describe("the states of members", () => {
     expect(compared()).toBeGreaterThan(5);
   });
 
-  test("are not compared while nothing is written", async () => {
+  test("does not run while nothing is written", async () => {
     const [all] = await three();
     const compared = hashings();
     await all.clock.advance(60_000);

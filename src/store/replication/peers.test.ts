@@ -89,7 +89,7 @@ async function peersOf(members: readonly Member[], carriedOut?: Promise<void>) {
 const nameOf = (frame: PeerFrame) =>
   frame.kind === "raft" ? frame.message.type : frame.kind === "call" ? frame.call.type : frame.kind;
 
-test("a witness is heard as one, and neither writes, leads nor reads", async () => {
+test("a witness's own frames are accepted, but it cannot write, lead or read", async () => {
   const { say, taken, sent } = await peersOf([member(1n, "voter"), member(2n, "voter"), member(3n, "witness")]);
   for (const frame of [...words, ...powers]) say(frame);
   await Promise.resolve();
@@ -97,13 +97,13 @@ test("a witness is heard as one, and neither writes, leads nor reads", async () 
   expect(sent.filter((frame) => frame.kind === "answer" && frame.number > 2)).toEqual([]);
 });
 
-test("a member with data is heard in all of that", async () => {
+test("all of those frames are accepted from a data member", async () => {
   const { say, taken } = await peersOf([member(1n, "voter"), member(2n, "voter"), member(3n, "voter")]);
   for (const frame of [...words, ...powers]) say(frame);
   expect(taken).toEqual([...words, ...powers].map(nameOf));
 });
 
-test("an answer that took longer than the connection is not given to the next one, which may be of a later life", async () => {
+test("a response is dropped if the peer has reconnected since its call, because it may have restarted", async () => {
   const { promise, resolve } = Promise.withResolvers<void>();
   const { say, sent, connect } = await peersOf([member(1n, "voter"), member(3n, "voter")], promise);
   const call = { type: "hashState", revision: 1, compactRevision: 0 } as const;

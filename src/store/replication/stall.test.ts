@@ -72,7 +72,7 @@ describe("the leader stays the leader", () => {
       ).toBeGreaterThan(8);
   });
 
-  test("when a follower's does, for a second or for ten", async () => {
+  test("when a follower's event loop stalls for one or ten seconds", async () => {
     for (let seed = 1; seed <= 5; seed++)
       expect(await undisturbed(seed, 40_000, stalls(follower, 10_000))).toBeGreaterThan(2);
     for (let seed = 1; seed <= 10; seed++) expect(await undisturbed(seed, 20_000, stalls(follower))).toBeGreaterThan(8);
@@ -83,7 +83,7 @@ describe("the leader stays the leader", () => {
     return async () => all.clock.advance(1);
   };
 
-  test("when its disk takes half a second to sync, or a follower's, or all of them", async () => {
+  test("when syncs take half a second on its own disk, a follower's, or all disks", async () => {
     for (let seed = 1; seed <= 3; seed++) {
       expect(
         await undisturbed(
@@ -109,7 +109,7 @@ describe("the leader stays the leader", () => {
     }
   });
 
-  test("when a follower's link is slow, or both are", async () => {
+  test("when its links to both followers are slow", async () => {
     const slowLink = (all: StoreCluster) => {
       const leader = all.leader().name;
       for (const { name } of all.followers()) all.network.slow(leader, name, [300, 600]);

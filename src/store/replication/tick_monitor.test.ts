@@ -23,8 +23,8 @@ function begin() {
   return { clock, watch, tick };
 }
 
-describe("The watch over ticks", () => {
-  test("is content with ticks that come in time, and a little late", () => {
+describe("The tick monitor", () => {
+  test("accepts ticks that are on time or slightly late", () => {
     const { clock, watch, tick } = begin();
     for (let count = 0; count < 1000; count++) {
       tick(100);
@@ -35,7 +35,7 @@ describe("The watch over ticks", () => {
     expect(watch.slipped()).toBe(false);
   });
 
-  test("tells before the next tick that time has passed, once", () => {
+  test("reports a stall once, without waiting for the next tick", () => {
     const { clock, watch, tick } = begin();
     tick(100);
     clock.pass(250);
@@ -45,7 +45,7 @@ describe("The watch over ticks", () => {
     expect(watch.slipped()).toBe(false);
   });
 
-  test("adds up what each tick is late", () => {
+  test("accumulates the delays of late ticks", () => {
     const { watch, tick } = begin();
     let slips = 0;
     for (let count = 0; count < 100; count++) {
@@ -56,7 +56,7 @@ describe("The watch over ticks", () => {
     expect(slips).toBeLessThan(15);
   });
 
-  test("notices a machine that slept, and clocks that were set", () => {
+  test("detects a suspended host and clock changes", () => {
     const { clock, watch, tick } = begin();
     tick(100);
     clock.wall += 5000;
@@ -68,7 +68,7 @@ describe("The watch over ticks", () => {
     expect(watch.slipped()).toBe(false);
   });
 
-  test("between two moments with n ticks between them no more than n + 2 ticks' time passes unnoticed", () => {
+  test("never lets n ticks last longer than n + 2 tick periods unnoticed", () => {
     let state = 12345;
     const dice = () => {
       state = (state * 1103515245 + 12345) % 2 ** 31;

@@ -20,8 +20,8 @@ function setting(compaction: CompactionPolicy | "off" = "off", snapshotBytes = 1
   return { disk, clock, open };
 }
 
-describe("The bytes on the disk", () => {
-  test("are those of all files that the store has there, the snapshot before the newest included, also after a restart", async () => {
+describe("Disk usage", () => {
+  test("counts all of the store's files, including the previous snapshot, before and after a restart", async () => {
     const { disk, clock, open } = setting("off", 1000);
     let store = await open();
     const snapshots = async () => (await disk.list("/data")).filter((name) => name.startsWith("snapshot"));
@@ -36,7 +36,7 @@ describe("The bytes on the disk", () => {
     await store.close();
   });
 
-  test("come back when most keys were deleted and compacted, with the next writes", async () => {
+  test("shrinks with the next writes after most keys were deleted and compacted", async () => {
     const { disk, clock, open } = setting("off", 1000);
     const store = await open();
     const snapshotBytes = async () => {
@@ -64,7 +64,7 @@ describe("The bytes on the disk", () => {
 });
 
 describe("A lease", () => {
-  test("does not get all of its time again by a restart: what is left is noted at half-time, and in snapshots", async () => {
+  test("does not get its full TTL back after a restart, because its remaining time is checkpointed", async () => {
     for (const snapshotBytes of [1_000_000, 500]) {
       const { clock, open } = setting("off", snapshotBytes);
       let store = await open();
@@ -83,7 +83,7 @@ describe("A lease", () => {
     }
   });
 
-  test("that is kept alive after half-time has all of its time, also after a restart", async () => {
+  test("that is renewed after a checkpoint has its full TTL, even after a restart", async () => {
     const { clock, open } = setting();
     let store = await open();
     const { id } = await store.leaseGrant(3600);
@@ -110,7 +110,7 @@ describe("A lease", () => {
     await store.close();
   });
 
-  test("ends although the disk is full at that time, once there is room", async () => {
+  test("that expires while the disk is full is revoked once there is space", async () => {
     const { clock, disk, open } = setting();
     const store = await open();
     const { id } = await store.leaseGrant(5);
@@ -132,7 +132,7 @@ describe("A lease", () => {
 });
 
 describe("History", () => {
-  test("older than the policy's age goes with the next write, and not before", async () => {
+  test("older than the maximum age is compacted at the next write, and not before", async () => {
     const { clock, open } = setting({ maxAgeMs: 300_000, maxRevisions: 0 });
     const store = await open();
     for (let at = 0; at < 10; at++) await put(store, "a");
@@ -146,7 +146,7 @@ describe("History", () => {
     await store.close();
   });
 
-  test("of a few revisions goes once an hour, so that it is not most of what is written", async () => {
+  test("of only a few revisions is compacted once an hour, to limit idle writes", async () => {
     const { clock, open } = setting({ maxAgeMs: 300_000, maxRevisions: 10_000 });
     const store = await open();
     const compactions = new Set<number>();
@@ -176,7 +176,7 @@ describe("History", () => {
     await store.close();
   });
 
-  test("is the same for a reader whether a snapshot was taken in between or not", async () => {
+  test("is the same after a restart, with or without an intermediate snapshot", async () => {
     const contents: unknown[] = [];
     for (const snapshotBytes of [300, 1_000_000]) {
       const { open } = setting({ maxAgeMs: 0, maxRevisions: 20 }, snapshotBytes);

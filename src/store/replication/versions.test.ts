@@ -21,7 +21,7 @@ const put = (store: Store, key: string) =>
 const since = (kind: string) => (kind === "compact" ? 2 : 1);
 const [old, fresh]: EntryVersions[] = [1, 2].map((version) => ({ version, since }));
 
-describe("a kind of entry that is new", () => {
+describe("a new entry kind", () => {
   let cluster: StoreCluster | undefined;
   afterEach(async () => {
     await cluster?.close();
@@ -56,7 +56,7 @@ describe("a kind of entry that is new", () => {
     return error instanceof StoreError ? `${error.code}: ${error.message}` : "done";
   };
 
-  test("waits until every member understands it, whoever asks; all else goes on", async () => {
+  test("is rejected through any member until all members support it, while other writes continue", async () => {
     const [all, leader, second, third] = await three();
     expect(await compacted(all, leader, 2)).toBe("done");
     third.kill();
@@ -74,7 +74,7 @@ describe("a kind of entry that is new", () => {
     expect(await compacted(all, second, 4)).toBe("done");
   });
 
-  test("waits for a member that is away since before the leader started: it may come back as it was", async () => {
+  test("is rejected while a member has been offline since before the leader started, because it may be outdated", async () => {
     const [all, leader, second, third] = await three();
     third.kill();
     leader.kill();
@@ -89,7 +89,7 @@ describe("a kind of entry that is new", () => {
   });
 });
 
-test("a member whose program asks the others when it starts takes part also when theirs do not understand it", async () => {
+test("a starting member participates even if the others' release ignores its recovery query", async () => {
   const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
   const cluster = await new StoreCluster(options).found(3, (machine) => {
     const plain = machine.wrapLink;
@@ -121,7 +121,7 @@ test("a member whose program asks the others when it starts takes part also when
   await cluster.close();
 });
 
-test("a member is asked again what it understands when its word may have got lost", () => {
+test("a member's version is requested again if its report may have been lost", () => {
   if (fresh === undefined) throw new Error("there are two versions");
   const sent: PeerFrame[] = [];
   const versions = new PeerVersions(fresh, (_, frame) => sent.push(frame) > 0);
@@ -146,7 +146,7 @@ test("a member is asked again what it understands when its word may have got los
   );
 });
 
-test("an entry of a kind or form that this program does not know says that a newer one has written it", () => {
+test("an unknown entry kind or format is reported as coming from a newer release", () => {
   const entry = encodeProposal({ session: 1n, number: 1, command: { type: "compact", revision: 3 } });
   expect([kindOfProposal(entry), ownVersions.since("compact")]).toEqual(["compact", 1]);
   expect(() => kindOfProposal(Uint8Array.of(1, 200))).toThrow("a newer release of Wherry wrote it");

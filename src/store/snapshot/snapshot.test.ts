@@ -39,7 +39,7 @@ describe("A snapshot", () => {
     expect((await readSnapshot(disk, "/data"))?.state.conf).toEqual(conf);
   });
 
-  test("of format 1, from before members had names, is read", async () => {
+  test("in format version 1, which had no member names, can be read", async () => {
     const disk = await emptyDisk();
     await disk.writeFileAtomic("/data/snapshot", Buffer.from(formatOne, "hex"));
     expect((await readSnapshot(disk, "/data"))?.state).toEqual(state);

@@ -116,7 +116,7 @@ async function receiverDisk(seed: number): Promise<SimulatedDisk> {
 setDefaultTimeout(60_000);
 
 describe("A snapshot from a peer", () => {
-  test("is in place, whole, after a power cut at any step of the way, and the sender's is untouched", async () => {
+  test("is installed intact after a power cut at any step of the transfer", async () => {
     const source = await senderDisk();
     const expected = await readSnapshot(source, directory);
     const trial = await receiverDisk(1);
@@ -145,7 +145,7 @@ describe("A snapshot from a peer", () => {
     }
   }, 120_000);
 
-  test("whose sync failed is fetched anew: what a second sync says of it proves nothing", async () => {
+  test("is fetched again after a failed sync, because a second sync would prove nothing", async () => {
     const source = await senderDisk();
     for (let seed = 1; seed <= 8; seed++) {
       const target = await receiverDisk(seed);
@@ -160,7 +160,7 @@ describe("A snapshot from a peer", () => {
     }
   });
 
-  test("that fails again and again for one reason is told of once", async () => {
+  test("that fails repeatedly for the same reason is logged once", async () => {
     const exchange = new Exchange(await senderDisk(), await receiverDisk(1));
     exchange.target.capacityBytes = 100_000;
     await exchange.run();
@@ -171,7 +171,7 @@ describe("A snapshot from a peer", () => {
     expect(exchange.warnings).toEqual(["snapshot transfer failed; retrying"]);
   });
 
-  test("whose receiver's last word got lost is asked about after five seconds: it has arrived, or begins anew", async () => {
+  test("is offered again after five seconds if the receiver's final reply is lost", async () => {
     for (const refuses of [false, true]) {
       const exchange = new Exchange(await senderDisk(), await receiverDisk(1));
       let lost = 0;
@@ -189,7 +189,7 @@ describe("A snapshot from a peer", () => {
     }
   });
 
-  test("goes on where it was when the receiver was killed, without fetching what it has", async () => {
+  test("resumes after the receiver is killed, without fetching any chunk twice", async () => {
     const source = await senderDisk();
     const { length } = await source.readFile(`${directory}/snapshot`);
     const exchange = new Exchange(source, await receiverDisk(1));
@@ -206,7 +206,7 @@ describe("A snapshot from a peer", () => {
     expect((await exchange.receiving.install(index)).versions.length).toBe(60);
   });
 
-  test("with a bit that flipped on the way, on either disk, is fetched anew and never installed", async () => {
+  test("is never installed with a bit that flipped in transit or on the sender's disk", async () => {
     const source = await senderDisk();
     let flipped = false;
     const exchange = new Exchange(source, await receiverDisk(1));

@@ -49,7 +49,7 @@ describe("A record of the log", () => {
     }
   });
 
-  test("is not taken for one at another place", () => {
+  test("is not valid at another offset or with another salt", () => {
     const record = seal(batchOf(new Uint8Array(10)), 512);
     const segment = new Uint8Array(4096);
     segment.set(record, 512);
@@ -59,7 +59,7 @@ describe("A record of the log", () => {
     expect(decodeRecordHeader(segment, 512, 98)).toBeUndefined();
   });
 
-  test("has the batch that went in", () => {
+  test("round-trips its batch", () => {
     const batch: Batch = {
       hardState: { term: 2 ** 40, vote: 1n, commit: 2 ** 45 },
       entries: [
@@ -74,7 +74,7 @@ describe("A record of the log", () => {
 });
 
 describe("Numbers in the store's formats", () => {
-  test("survive over their whole range", () => {
+  test("round-trip over their entire range", () => {
     const numbers = [0, 1, 127, 128, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 49, Number.MAX_SAFE_INTEGER];
     const writer = new ByteWriter(1);
     for (const number of numbers) writer.varint(number);

@@ -36,7 +36,7 @@ const entry = (index: number, bytes = 600): Entry => ({
 const hardState = (commit: number) => ({ term: 3, vote: 9n, commit });
 
 describe("The log", () => {
-  test("keeps term and vote when the power goes between a release and the first record of a new segment", async () => {
+  test("keeps the term and vote after a power cut between a release and a new segment's first record", async () => {
     for (let seed = 1; seed <= 30; seed++) {
       const { clock, disk, open } = setting(seed);
       const { wal } = await open();
@@ -58,7 +58,7 @@ describe("The log", () => {
     }
   });
 
-  test("gives up segments only when a later one holds something, and then all that the snapshot has", async () => {
+  test("deletes the segments that the snapshot covers, except the one with the last record", async () => {
     const { disk, open } = setting(1);
     const { wal } = await open();
     let index = 0;
@@ -74,7 +74,7 @@ describe("The log", () => {
     await again.wal.close();
   });
 
-  test("whose newest segments are gone is refused, and nothing is removed", async () => {
+  test("fails to open if its newest records' segment is missing, and deletes nothing", async () => {
     const { disk, open } = setting(1);
     const { wal } = await open();
     for (let index = 0; index < 40; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
@@ -92,7 +92,7 @@ describe("The log", () => {
     expect(await disk.list(directory)).toEqual(left);
   });
 
-  test("tells how often, how much and how long it syncs, and of a sync that hangs", async () => {
+  test("reports the count, size and duration of its syncs, including one in progress", async () => {
     const { clock, disk, open } = setting(1, 64 * 1024);
     const { wal } = await open();
     const { syncs } = wal;

@@ -59,7 +59,7 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
   });
 });
 
-test("two members with data whose witness is a key of a third store survive the loss of either", async () => {
+test("two data members whose witness is a key in a third store survive the loss of either member", async () => {
   const third = await openStore();
   const witness = witnessRegisters((id) => new WitnessKey(third, `/witness/${id}`));
   const cluster = await membersOf(2, 1, {}, witness);
@@ -90,7 +90,7 @@ test("two members with data whose witness is a key of a third store survive the 
   await third.close();
 });
 
-test("a key that somebody else has written is no record, and never taken for an empty one", async () => {
+test("a key with foreign content is reported as corrupt, not treated as an empty record", async () => {
   const store = await openStore();
   const key = new TextEncoder().encode("/witness/9");
   await store.txn({ compare: [], success: [{ type: "put", key, value: new TextEncoder().encode("{}") }], failure: [] });

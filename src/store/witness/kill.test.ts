@@ -177,7 +177,7 @@ afterEach(async () => {
   for (const each of cleanup.splice(0).reverse()) await each();
 });
 
-test("SIGKILL of either of two members, one after the other: the rest goes on with the witness, and nothing is lost", async () => {
+test("after SIGKILL of each data member in turn, the other continues with the witness and nothing is lost", async () => {
   const directory = mkdtempSync(join(tmpdir(), "wherry-witness-"));
   cleanup.push(() => rmSync(directory, { recursive: true }));
   const pki = realPki(realClock, realRandom);

@@ -59,7 +59,7 @@ describe("A witness's record on a disk", () => {
       (error: unknown) => (error instanceof StoreError ? error.code : String(error)),
     );
 
-  test("after a power cut at any moment it is what was acknowledged, or what was being written", async () => {
+  test("is the acknowledged or the in-flight version after a power cut at any point", async () => {
     for (let seed = 1; seed <= 40; seed++)
       for (let cut = 1; cut <= 12; cut++) {
         const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
@@ -82,7 +82,7 @@ describe("A witness's record on a disk", () => {
       }
   });
 
-  test("any bit of one copy may turn, and none of both", async () => {
+  test("survives a flipped bit in one copy, but not in both", async () => {
     for (let byte = 0; byte < 65; byte++)
       for (const copy of [0, secondCopyOffset]) {
         const disk = new SimulatedDisk({ random: new SeededRandom(byte) });
@@ -100,13 +100,13 @@ describe("A witness's record on a disk", () => {
       }
   });
 
-  test("no record is one that is lost", async () => {
+  test("is reported as corrupt if its file is missing", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(1) });
     await disk.makeDirectory("/w");
     expect(await codeOf(WitnessFile.open(disk, "/w"))).toBe("Corrupt");
   });
 
-  test("after a failed sync nothing is said any more", async () => {
+  test("rejects all calls after a failed sync", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(1) });
     const file = await written(disk);
     const { version } = await file.read();
@@ -116,7 +116,7 @@ describe("A witness's record on a disk", () => {
     expect(await codeOf(file.read())).toBe("Unavailable");
   });
 
-  test("an update is two small writes and one sync, and nothing grows", async () => {
+  test("is updated with two small writes and one sync, without growing", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(1) });
     const file = await written(disk);
     const [writtenBefore, syncsBefore, usedBefore] = [disk.bytesWritten, disk.syncs, disk.usedBytes()];

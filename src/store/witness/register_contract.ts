@@ -24,7 +24,7 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
     });
     const record = (term: number, lastIndex: number): WitnessRecord => ({ term, vote: 7n, lastTerm: term, lastIndex });
 
-    test("begins empty, and keeps what is swapped in", async () => {
+    test("starts empty, and stores what is swapped in", async () => {
       const { register, reopen } = await begin();
       const empty = await register.read();
       expect(empty.record).toEqual(emptyWitnessRecord);
@@ -33,7 +33,7 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
       expect((await (await reopen()).read()).record).toEqual(record(3, 2 ** 40));
     });
 
-    test("swaps nothing for who has read an older state", async () => {
+    test("rejects a swap that is based on an older version", async () => {
       const { register } = await begin();
       const { version } = await register.read();
       expect(await register.swap(version, record(1, 1))).toBe(true);
@@ -45,7 +45,7 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
       expect((await register.read()).record).toEqual(emptyWitnessRecord);
     });
 
-    test("of two who swap at once one wins", async () => {
+    test("lets exactly one of two concurrent swaps succeed", async () => {
       const { register } = await begin();
       for (let round = 1; round <= 20; round++) {
         const { version } = await register.read();
@@ -58,7 +58,7 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
       }
     });
 
-    test("lets two members take the witness's part", async () => {
+    test("grants only one vote when two members step the witness concurrently", async () => {
       const { register } = await begin();
       const vote = (from: bigint, lastIndex: number): Message => ({
         type: "requestVote",

@@ -19,7 +19,7 @@ interface Trio {
   readonly witness: WitnessMachine;
 }
 
-describe("two members with data and a witness", () => {
+describe("two data members and a witness", () => {
   let cluster: StoreCluster | undefined;
   afterEach(async () => {
     await cluster?.close();
@@ -47,7 +47,7 @@ describe("two members with data and a witness", () => {
       ),
     );
 
-  test("while both are well the witness writes nothing, however much is written to them", async () => {
+  test("the witness writes nothing while both members are healthy", async () => {
     const { cluster, leader, follower, witness } = await trio();
     const before = [witness.disk.operations, witness.disk.bytesWritten];
     for (let count = 0; count < 200; count++)
@@ -67,7 +67,7 @@ describe("two members with data and a witness", () => {
     ["kill", 1500],
     ["cutPower", 8000],
   ] as const)
-    test(`the leader is lost (${how}): the other one goes on with the witness`, async () => {
+    test(`if the leader is lost (${how}), the follower continues with the witness`, async () => {
       for (let seed = 1; seed <= 10; seed++) {
         const { cluster, leader, follower } = await trio(seed);
         await cluster.wait(put(leader.store, "a", "1"));
@@ -87,7 +87,7 @@ describe("two members with data and a witness", () => {
       }
     });
 
-  test("the follower is lost, or the witness: the leader goes on", async () => {
+  test("if the follower or the witness is lost, the leader continues", async () => {
     const { cluster, leader, follower, witness } = await trio();
     follower.kill();
     await cluster.wait(put(leader.store, "a", "1"));
@@ -100,7 +100,7 @@ describe("two members with data and a witness", () => {
     expect(await cluster.wait(get(follower.store, "a"))).toBe("2");
   });
 
-  test("a member that lacks what the other one and the witness have acknowledged is not elected, and loses nothing", async () => {
+  test("a member that lacks entries committed with the witness is not elected, and nothing is lost", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       const { cluster, leader: first, follower: second, witness } = await trio(seed);
       await cluster.wait(put(first.store, "a", "1"));
@@ -130,7 +130,7 @@ describe("two members with data and a witness", () => {
     }
   });
 
-  test("a witness whose record is lost comes back under a new number, when both members have everything", async () => {
+  test("a witness whose record is lost rejoins with a new ID once both members have all the data", async () => {
     const { cluster, leader, follower, witness } = await trio();
     const before = witness.witness.memberId;
     follower.kill();
@@ -154,7 +154,7 @@ describe("two members with data and a witness", () => {
     expect(await cluster.wait(get(left.store, "a"))).toBe("1");
   });
 
-  test("a witness is told of the members, finds them again, and tells them of its new address", async () => {
+  test("a witness receives the member list, reconnects after a restart, and reports its new address", async () => {
     const { cluster, leader, follower, witness } = await trio();
     const third = await cluster.machine();
     await cluster.join(third);
@@ -171,7 +171,7 @@ describe("two members with data and a witness", () => {
     await cluster.wait(put(leader.store, "a", "1"));
   });
 
-  test("it does not take the word of a newcomer that knows nothing yet for its removal", async () => {
+  test("a witness does not mistake a new member's empty list for its own removal", async () => {
     const { cluster, leader, follower, witness } = await trio();
     const newcomer = await cluster.machine();
     const { clusterId } = leader.store.status();
@@ -195,7 +195,7 @@ describe("two members with data and a witness", () => {
     expect(witness.isUp).toBe(true);
   });
 
-  test("one that is removed stops, and the members go on as two", async () => {
+  test("a removed witness stops, and the two members continue", async () => {
     const { cluster, leader, follower, witness } = await trio();
     await cluster.wait(leader.store.memberRemove(witness.witness.memberId));
     await cluster.until(() => witness.failure !== undefined);
@@ -205,7 +205,7 @@ describe("two members with data and a witness", () => {
     expect(await refused(cluster, put(leader.store, "a", "2"))).toBe("Unavailable");
   });
 
-  test("a leader that is removed while only it has the newest data leaves when the other one has it too", async () => {
+  test("the removal of a leader with the only copy of the newest data waits until the follower has it", async () => {
     const { cluster, leader, follower } = await trio();
     follower.disk.syncMs = [60_000, 60_000];
     await cluster.wait(put(leader.store, "a", "1"));
@@ -221,7 +221,7 @@ describe("two members with data and a witness", () => {
     expect(await cluster.wait(get(follower.store, "a"))).toBe("1");
   });
 
-  test("there is at most one, not beside a single member, and none becomes a member with data", async () => {
+  test("a second witness, a witness beside a single member, and role changes are rejected", async () => {
     cluster = await membersOf(1);
     const add = (publicKey: string, role: "witness" | "learner") => {
       const [machine] = cluster?.machines ?? [];
@@ -237,7 +237,7 @@ describe("two members with data and a witness", () => {
     expect(await add(three.machines[1]?.identity.publicKeySha256 ?? "", "witness")).toBe("InvalidArgument");
   });
 
-  test("one whose place another takes with its key is removed before the other one is added", async () => {
+  test("a witness that is re-added with the same key is removed before the new one is added", async () => {
     const { cluster, leader, follower, witness } = await trio();
     const before = witness.witness.memberId;
     const { publicKeySha256: publicKey } = witness.identity;
@@ -267,14 +267,14 @@ describe("two members with data and a witness", () => {
   });
 });
 
-describe("two members with data and a witness on a register", () => {
+describe("two data members and a register-backed witness", () => {
   let cluster: StoreCluster | undefined;
   afterEach(async () => {
     await cluster?.close();
     cluster = undefined;
   });
 
-  test("either of the two may be lost; while both are well nothing is swapped", async () => {
+  test("either member may be lost, and the register is not written while both are healthy", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       cluster = await membersOf(2, seed, { requestTimeoutMs: 5000 });
       await cluster.addRegister();

@@ -6,7 +6,7 @@ import { failureOf } from "./errors.ts";
 
 const answered = (code: GrpcCode, message: string) => new GrpcCallError(code, message, { sent: true });
 
-test("a change whose outcome is unknown to Wherry's etcd port is not sent again, whether a leader is known there or not", () => {
+test("a write with an unknown outcome on Wherry's etcd port is not retried, with or without a leader", () => {
   for (const hasLeader of [true, false]) {
     // The store's error for a proposal that was in flight when the leader was lost.
     const { code, message } = toEtcdError(new StoreError("Unavailable", "the leader was lost"), () => hasLeader);
@@ -15,7 +15,7 @@ test("a change whose outcome is unknown to Wherry's etcd port is not sent again,
   }
 });
 
-test("what etcd refuses before it is put forward is sent again, and so is what was never sent", () => {
+test("a request is retried if etcd rejected it before proposing it, or if it was never sent", () => {
   for (const error of [
     answered(grpcCodes.unavailable, "etcdserver: not leader"),
     answered(grpcCodes.resourceExhausted, "etcdserver: too many requests"),

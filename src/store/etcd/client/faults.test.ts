@@ -108,7 +108,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     ends.push(() => etcd.dispose());
   });
 
-  test("a watch over a connection that is cut again and again has no gap and no repetition", async () => {
+  test("a watch has no gaps or duplicates when its connection is cut repeatedly", async () => {
     const proxy = await TcpProxy.to(etcd.port);
     ends.push(() => proxy.close());
     const writer = await open(etcd.url);
@@ -135,7 +135,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(proxy.count).toBeGreaterThan(15);
   });
 
-  test("what is read waits for an etcd that is started again; what was acknowledged is there", async () => {
+  test("reads wait for etcd to restart, and acknowledged writes survive", async () => {
     let losses = 0;
     const store = await open(etcd.url, {
       openChannel: (options) => heard(openChannel(options), () => losses++),
@@ -154,7 +154,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(watched.batches.map(({ revision }) => revision)).toEqual([2, 3]);
   });
 
-  test("an etcd that is missed for a while is told of once, with the reason, and so is its return", async () => {
+  test("an outage is logged once with its reason, and so is the recovery", async () => {
     const said: string[] = [];
     const note = (message: string, fields?: Readonly<Record<string, unknown>>) =>
       said.push(`${message} ${fields?.reason ?? ""}`);
@@ -170,7 +170,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(said.slice(1)).toEqual([expect.stringMatching(/^etcd is responding again/)]);
   });
 
-  test("a write whose answer is lost is in doubt, and not done twice; a read is asked again", async () => {
+  test("a write whose response is lost has an unknown outcome and is not repeated; a read is retried", async () => {
     const proxy = await TcpProxy.to(etcd.port);
     ends.push(() => proxy.close());
     const direct = await open(etcd.url);
@@ -188,7 +188,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(kv?.version).toBe(1);
   });
 
-  test("a write whose answer is too large to be taken is in doubt, a read and a write that are too large are not", async () => {
+  test("a write with an oversized response has an unknown outcome; an oversized read or request fails with TooLarge", async () => {
     const maxAnswerBytes = 100_000;
     const store = await open(etcd.url, { openChannel: (options) => openChannel({ ...options, maxAnswerBytes }) });
     await store.txn(of(put("k1", new Uint8Array(200_000))));
@@ -200,7 +200,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect((await store.range({ key: bytes("k3") })).kvs).toHaveLength(0);
   });
 
-  test("events that fill several answers come together, revision by revision", async () => {
+  test("fragmented events are reassembled by revision", async () => {
     const store = await open(etcd.url);
     const large = new Uint8Array(350_000).fill(1);
     const revisions: number[] = [];
@@ -212,7 +212,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(watched.batches.every(({ events }) => events.length === 4)).toBe(true);
   });
 
-  test("of two servers one leads; the other takes over at once when it stops, with a higher term", async () => {
+  test("one of two servers leads, and the other takes over immediately with a higher term when it stops", async () => {
     const [first, second] = [await open(etcd.url, { name: "first" }), await open(etcd.url, { name: "second" })];
     const terms: (number | undefined)[][] = [[], []];
     first.onLeadership((term) => terms[0]?.push(term));
@@ -232,7 +232,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect((await second.range({ key: bytes("k1") })).kvs.map((kv) => kv.version)).toEqual([2]);
   });
 
-  test("a leader that is cut off knows that it leads no longer before another one does, and what it writes is void", async () => {
+  test("a partitioned leader steps down before another is elected, and its term's writes are rejected", async () => {
     const proxy = await TcpProxy.to(etcd.port);
     ends.push(() => proxy.close());
     const leaderTtlSeconds = 2;
@@ -253,7 +253,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect((await second.range(all)).kvs).toEqual([]);
   });
 
-  test("a leader whose key is deleted by hand leads anew, in another term", async () => {
+  test("a leader whose key is deleted manually is re-elected in a new term", async () => {
     const store = await open(etcd.url);
     const terms: (number | undefined)[] = [];
     store.onLeadership((term) => terms.push(term));
@@ -265,7 +265,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(await codeOf(store.txn({ ...of(put("k1", "1")), term: first ?? 0 }))).toBe("Unavailable");
   });
 
-  test("history is forgotten where somebody leads, a round later, and by one of several", async () => {
+  test("only one leader compacts, to the revision of the previous round", async () => {
     const [store, other] = [await open(etcd.url), await open(etcd.url)];
     let leads = true;
     const make = (of: Store) =>
@@ -297,7 +297,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(await readAt(6)).toBe("done");
   });
 
-  test("a watch that compaction has overtaken while it was away is told so", async () => {
+  test("a watch that is compacted while disconnected ends with Compacted", async () => {
     const proxy = await TcpProxy.to(etcd.port);
     ends.push(() => proxy.close());
     const direct = await open(etcd.url);
@@ -315,7 +315,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(watched.batches).toHaveLength(1);
   });
 
-  test("what others write is seen, and its revision known", async () => {
+  test("writes by other clients are watched and advance the known revision", async () => {
     const store = await open(etcd.url);
     const watched = follow(store, 2);
     const revision = await putFromElsewhere(etcd, "k1", "theirs");
@@ -336,7 +336,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd of three members (needs etc
   const openAll = (more: Partial<EtcdStoreOptions> = {}) =>
     open(members[0]?.url ?? "", { endpoints: members.map(({ url }) => url), ...more });
 
-  test("is used through another member when one dies or stands still", async () => {
+  test("fails over to another member when one is killed or paused", async () => {
     const store = await openAll({ requestTimeoutMs: 2000 });
     const watched = follow(store, 2);
     const revisions = [(await store.txn(of(put("k1", "0")))).revision];
@@ -379,7 +379,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd of three members (needs etc
     for (const revision of revisions) expect(seen).toContain(revision);
   });
 
-  test("ends the watches of a member that has lost the others; they go on when it has them again", async () => {
+  test("closes the watch stream of a member without quorum, and watches resume when quorum returns", async () => {
     const [first, ...others] = members;
     const reasons: string[] = [];
     const store = await open(first?.url ?? "", {
@@ -400,7 +400,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd of three members (needs etc
 });
 
 test.skipIf(Bun.which("etcd") === null)(
-  "an etcd without space refuses writes with NoSpace, and the status says so (needs etcd)",
+  "a full etcd rejects writes with NoSpace and reports the alarm in its status (needs etcd)",
   async () => {
     const etcd = await RealEtcd.start({ flags: ["--quota-backend-bytes", "1000000"] });
     ends.push(() => etcd.dispose());
@@ -417,14 +417,14 @@ test.skipIf(Bun.which("etcd") === null)(
   },
 );
 
-test("an etcd that cannot be reached is named, with the reason", async () => {
+test("the error for an unreachable etcd gives its URL and the reason", async () => {
   const url = `http://127.0.0.1:${await freePort()}`;
   await expect(open(url, { startTimeoutMs: 300 })).rejects.toThrow(
     new RegExp(`Cannot use the etcd at ${url}: Cannot connect: .*ECONNREFUSED`),
   );
 });
 
-test("an etcd that is too old is refused", async () => {
+test("an etcd that is too old is rejected", async () => {
   const { request, response, path } = methods.status;
   const handle = (message: Uint8Array) => {
     request.decode(message);
@@ -474,7 +474,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () 
     rmSync(directory, { recursive: true, force: true });
   });
 
-  test("lets in who has a certificate", async () => {
+  test("accepts a client with a certificate", async () => {
     const tls = {
       authority: authority.certificatePem,
       certificate: client.certificatePem,
@@ -485,12 +485,12 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () 
     expect((await store.range(all)).kvs).toHaveLength(1);
   });
 
-  test("is not believed when its authority is another one, and that is said at once", async () => {
+  test("fails immediately if its certificate is from another CA", async () => {
     const other = await pki.createCa("other-ca", 30);
     await expect(open(etcd.url, { tls: { authority: other.certificatePem } })).rejects.toThrow(/certificate/);
   });
 
-  test("refuses who has no certificate", async () => {
+  test("rejects a client without a certificate", async () => {
     const tls = { authority: authority.certificatePem };
     await expect(open(etcd.url, { tls, startTimeoutMs: 1000 })).rejects.toThrow(`Cannot use the etcd at ${etcd.url}`);
   });

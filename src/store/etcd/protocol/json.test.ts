@@ -8,7 +8,7 @@ import * as kv from "./kv_messages.ts";
 const bytes = (text: string) => new Uint8Array(Buffer.from(text));
 
 describe("messages as JSON", () => {
-  test("names are those of the .proto files, 64 bits are strings, bytes base64, defaults absent", () => {
+  test("uses the .proto field names, strings for 64-bit integers and base64 for bytes, and omits defaults", () => {
     const header = { clusterId: 2n ** 64n - 1n, memberId: 0n, revision: 7, raftTerm: 2 };
     const value = { header, kvs: [{ key: bytes("a"), value: bytes(""), lease: -1n }], more: true, count: 1 };
     expect(JSON.stringify(toJson(kv.rangeResponse, value))).toBe(
@@ -21,7 +21,7 @@ describe("messages as JSON", () => {
     });
   });
 
-  test("requests may spell names, numbers and enums in each way that proto3 has", () => {
+  test("accepts every proto3 spelling of names, numbers and enums", () => {
     for (const json of [
       { key: "YQ==", range_end: "Yg==", limit: "3", sort_order: "DESCEND", sort_target: "MOD" },
       { key: "YQ==", rangeEnd: "Yg==", limit: 3, sortOrder: 2, sortTarget: 3, revision: null },
@@ -40,7 +40,7 @@ describe("messages as JSON", () => {
     });
   });
 
-  test("what is no such message is refused, and the text says where", () => {
+  test("rejects an invalid message and names the field", () => {
     const cases: readonly [unknown, string][] = [
       [[], "RangeRequest must be an object"],
       ["x", "RangeRequest must be an object"],
@@ -62,7 +62,7 @@ describe("messages as JSON", () => {
     expect(() => fromJson(kv.txnRequest, { compare: {} })).toThrow("compare must be a list");
   });
 
-  test("what is written is read as it was", () => {
+  test("a message round-trips through JSON", () => {
     const value = { success: [{ requestTxn: { failure: [{ requestPut: { key: bytes("a"), lease: 3n } }] } }] };
     const read = fromJson(kv.txnRequest, JSON.parse(JSON.stringify(toJson(kv.txnRequest, value))));
     expect(kv.txnRequest.encode(read)).toEqual(kv.txnRequest.encode(value));
@@ -70,7 +70,7 @@ describe("messages as JSON", () => {
 });
 
 describe("a stream of objects", () => {
-  test("is cut into them, wherever its pieces end", () => {
+  test("is split into objects, wherever the chunk boundaries are", () => {
     const object = fc.dictionary(
       fc.string({ unit: "binary" }),
       fc.oneof(fc.string(), fc.dictionary(fc.string(), fc.nat())),
@@ -92,7 +92,7 @@ describe("a stream of objects", () => {
     );
   });
 
-  test("one that is cut off, too large, or no object is refused", () => {
+  test("is rejected if an object is truncated or too large, or a value is not an object", () => {
     const splitter = new JsonSplitter(10);
     expect(splitter.push(Buffer.from('{"a":1'))).toEqual([]);
     expect(() => splitter.end()).toThrow("the body ends in the middle of an object");

@@ -109,7 +109,7 @@ function forReference(message: Message, value: unknown): Record<string, unknown>
 
 describe("messages", () => {
   for (const message of tables) {
-    test(`${message.name} is written and read as another implementation does`, () => {
+    test(`${message.name} is encoded and decoded as protobufjs does`, () => {
       const type = reference.lookupType(message.name);
       fc.assert(
         fc.property(arbitraryOf(message), (value) => {
@@ -123,7 +123,7 @@ describe("messages", () => {
       );
     });
 
-    test(`${message.name} cut off or disturbed is refused or read, and never runs over its end`, () => {
+    test(`a truncated or corrupted ${message.name} either decodes or throws MalformedMessage`, () => {
       fc.assert(
         fc.property(arbitraryOf(message), fc.nat(), fc.nat(255), (value, seed, change) => {
           const bytes = message.encode(value);
@@ -143,7 +143,7 @@ describe("messages", () => {
     });
   }
 
-  test("members that are absent have their defaults, and unknown fields are passed over", () => {
+  test("absent fields have their defaults, and unknown fields are skipped", () => {
     const decoded: Decoded<typeof kv.rangeRequest> = kv.rangeRequest.decode(
       // Fields 100 (varint), 101 (8 bytes), 102 (bytes), 103 (4 bytes), and key.
       new Uint8Array([
@@ -168,14 +168,14 @@ describe("messages", () => {
     });
   });
 
-  test("a member of a oneof is sent even when it is the default, for what is unset means something else", () => {
+  test("a oneof field is encoded even with its default value, because unset means something else", () => {
     const bytes = kv.compare.encode({ target: "VALUE", key: text("a"), value: new Uint8Array() });
     expect([...bytes]).toEqual([0x10, 3, 0x1a, 1, 0x61, 0x3a, 0]);
     expect(kv.compare.decode(bytes).value).toEqual(new Uint8Array());
     expect(kv.compare.decode(bytes).version).toBeUndefined();
   });
 
-  test("a negative int64 takes ten bytes, and one beyond 2^53 is read as the nearest number", () => {
+  test("a negative int64 takes ten bytes, and a value beyond 2^53 is rounded", () => {
     expect([...kv.watchCancelRequest.encode({ watchId: -1 })]).toEqual([8, ...Array(9).fill(0xff), 1]);
     expect(kv.watchCancelRequest.decode(kv.watchCancelRequest.encode({ watchId: -1 })).watchId).toBe(-1);
     const largest = new Uint8Array([8, ...Array(8).fill(0xff), 0x7f]);
@@ -183,7 +183,7 @@ describe("messages", () => {
     expect(() => kv.watchCancelRequest.encode({ watchId: 2 ** 53 })).toThrow(RangeError);
   });
 
-  test("a failed encoding leaves nothing behind for the next", () => {
+  test("a failed encoding does not affect the next one", () => {
     expect(() => kv.rangeRequest.encode({ limit: 0.5, maxCreateRevision: 7 })).toThrow(RangeError);
     expect([...kv.putRequest.encode({ key: text("a") })]).toEqual([0x0a, 1, 0x61]);
   });
@@ -195,7 +195,7 @@ describe("messages", () => {
     expect(kv.putRequest.decode(large.subarray(5)).value).toEqual(new Uint8Array(3_000_000).fill(7));
   });
 
-  test("transactions nested without end are refused", () => {
+  test("transactions that are nested too deeply are rejected", () => {
     let request: kv.TxnRequestInput = {};
     for (let depth = 0; depth < 60; depth++) request = { success: [{ requestTxn: request }] };
     expect(() => kv.txnRequest.decode(kv.txnRequest.encode(request))).toThrow(MalformedMessage);
@@ -214,7 +214,7 @@ describe("etcd's .proto files", () => {
     http += source;
   }
 
-  test("say the same of every message as our tables", () => {
+  test("match the message tables", () => {
     for (const message of [kv, cluster].flatMap((module) => Object.values(module))) {
       const type = root.lookupType(message.name);
       const published = type.fieldsArray.map(({ name, id, type: of, repeated }) => [
@@ -238,7 +238,7 @@ describe("etcd's .proto files", () => {
     }
   });
 
-  test("say the same of every method and path as our table", () => {
+  test("match the method table and its gateway paths", () => {
     const services = ["KV", "Watch", "Lease", "Cluster", "Maintenance"];
     const published = services.flatMap((name) => root.lookupService(`etcdserverpb.${name}`).methodsArray);
     for (const method of published) {

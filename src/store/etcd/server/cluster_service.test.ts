@@ -63,13 +63,13 @@ describe("Cluster", () => {
     ]);
   });
 
-  test("a member is not added here, and the answer says how it is", async () => {
+  test("MemberAdd is rejected with instructions for joining", async () => {
     const refused = await errorFrom(ask(face, methods.memberAdd, { peerUrls: ["https://192.0.2.9:2380"] }));
     expect(refused?.code).toBe(grpcCodes.failedPrecondition);
     expect(refused?.text).toContain("wherry token create");
   });
 
-  test("a member is removed, renamed where it listens, and promoted; what cannot be is refused in etcd's words", async () => {
+  test("members can be removed, updated and promoted, and invalid changes fail with etcd's errors", async () => {
     const done: string[] = [];
     const cannot = () => Promise.reject(new StoreError("InvalidArgument", "it cannot be"));
     const members = [member(1n, "voter"), member(2n, "learner")];
@@ -113,7 +113,7 @@ describe("Cluster", () => {
 });
 
 describe("Maintenance", () => {
-  test("the status has the store's figures, and what is wrong", async () => {
+  test("the status reports the store's statistics and errors", async () => {
     const status = await ask(face, methods.status, {});
     const own = face.store.status();
     expect(status).toMatchObject({
@@ -171,7 +171,7 @@ describe("Maintenance", () => {
     expect((await ask(face, methods.defragment, {})).header?.memberId).toBe(face.store.status().memberId);
   });
 
-  test("a snapshot is the store's backup, whole sectors of it, and their SHA-256", async () => {
+  test("a snapshot is the store's backup, padded to a sector and followed by its SHA-256", async () => {
     const stream = new TestStream(face, methods.snapshot);
     stream.send({});
     stream.halfClose();
@@ -187,7 +187,7 @@ describe("Maintenance", () => {
     expect(backup.length - expected.length).toBeLessThan(512);
   });
 
-  test("the lead goes to who has a vote, and to nobody else", async () => {
+  test("leadership can be moved only to a data voter", async () => {
     let to = 0n;
     const store = storeOf([member(1n, "voter"), member(2n, "learner"), member(3n, "witness")], {
       moveLeader: async (id) => {

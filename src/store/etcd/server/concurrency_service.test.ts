@@ -32,7 +32,7 @@ async function queue(name: Uint8Array, length: number): Promise<void> {
 }
 
 describe("Lock", () => {
-  test("who has the lock, asks again and goes away in the middle of that still has it", async () => {
+  test("the holder keeps the lock if it requests it again and cancels that request", async () => {
     const name = fresh();
     const lease = await grant();
     const { key } = await ask(face, methods.lock, { name, lease });
@@ -46,7 +46,7 @@ describe("Lock", () => {
     expect(await keysUnder(name)).toEqual([text(key)]);
   });
 
-  test("one holds the lock, the next waits until it is let go", async () => {
+  test("a second client waits until the holder unlocks", async () => {
     const name = fresh();
     const [first, second] = [await grant(), await grant()];
     const { key } = await ask(face, methods.lock, { name, lease: first });
@@ -64,7 +64,7 @@ describe("Lock", () => {
     expect(text((await waiting).key)).toBe(`${text(name)}/${second.toString(16)}`);
   });
 
-  test("who gives up waiting leaves the queue, and a lease that ends lets go", async () => {
+  test("a waiter that times out leaves the queue, and revoking a lease releases its lock", async () => {
     const name = fresh();
     const [first, second] = [await grant(), await grant()];
     await ask(face, methods.lock, { name, lease: first });
@@ -80,7 +80,7 @@ describe("Lock", () => {
 });
 
 describe("Election", () => {
-  test("a leader is elected, speaks, is observed, resigns, and is followed by who waited", async () => {
+  test("a leader is elected, proclaims, is observed and resigns, and the next candidate takes over", async () => {
     const name = fresh();
     expect(await errorFrom(ask(face, methods.leader, { name }))).toEqual({
       code: grpcCodes.unknown,
@@ -108,7 +108,7 @@ describe("Election", () => {
   });
 });
 
-test("health: serving while there is a leader; other services are not known", async () => {
+test("health is SERVING while there is a leader, and other service names are unknown", async () => {
   expect((await ask(face, methods.healthCheck, {})).status).toBe("SERVING");
   expect(await errorFrom(ask(face, methods.healthCheck, { service: "x" }))).toMatchObject({ code: grpcCodes.notFound });
   const stream = new TestStream(face, methods.healthWatch);

@@ -45,7 +45,7 @@ class Lines {
   }
 }
 
-test("a key is put and got, by either spelling of the path", async () => {
+test("put and range work under both /v3 and /v3beta", async () => {
   const [key, value] = [base64("a"), base64("1")];
   const put = await post("/v3/kv/put", { key, value });
   expect([put.status, put.headers.get("content-type")]).toEqual([200, "application/json"]);
@@ -58,7 +58,7 @@ test("a key is put and got, by either spelling of the path", async () => {
   ]);
 });
 
-test("refusals have etcd's code and text, and the status that belongs to it", async () => {
+test("errors have etcd's code and text, and the matching HTTP status", async () => {
   for (const [path, body, status, code, text] of [
     ["/v3/kv/put", {}, 400, 3, "etcdserver: key is not provided"],
     [
@@ -79,7 +79,7 @@ test("refusals have etcd's code and text, and the status that belongs to it", as
   expect((await fetch(url("/v3/kv/range"))).status).toBe(405);
 });
 
-test("a body that is too large is refused before it is all read", async () => {
+test("an oversized body is rejected before it is fully read", async () => {
   const socket = connect(face.server.port, "127.0.0.1");
   let heard = "";
   const answered = new Promise<void>((resolve) => {
@@ -97,7 +97,7 @@ test("a body that is too large is refused before it is all read", async () => {
   socket.destroy();
 });
 
-test("a watch is lines, goes on while the client listens, and ends with it", async () => {
+test("a watch streams JSON lines until the client disconnects", async () => {
   const lines = new Lines(await post("/v3/watch", { create_request: { key: base64("w") } }));
   expect(await lines.next()).toMatchObject({ result: { created: true } });
   await ask(face, methods.put, { key: bytes("w"), value: bytes("1") });
@@ -107,7 +107,7 @@ test("a watch is lines, goes on while the client listens, and ends with it", asy
   await lines.cancel();
 });
 
-test("several requests on one stream, as they come", async () => {
+test("several requests on one stream are handled as they arrive", async () => {
   const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
   const writer = writable.getWriter();
   const send = (request: unknown) => writer.write(bytes(`${JSON.stringify(request)}\n`));
@@ -120,7 +120,7 @@ test("several requests on one stream, as they come", async () => {
   await lines.cancel();
 });
 
-test("a stream with one answer ends, and one that cannot be read says so", async () => {
+test("finite streams end, and a malformed stream request gets an error", async () => {
   const { id } = await ask(face, methods.leaseGrant, { ttl: 60 });
   const kept = await post("/v3/lease/keepalive", { ID: String(id) });
   expect(JSON.parse(await kept.text()).result).toMatchObject({ ID: String(id), TTL: "60" });
@@ -140,7 +140,7 @@ test("health and version are open to GET", async () => {
   expect(await (await fetch(url("/version"))).json()).toEqual({ etcdserver: "3.4.31", etcdcluster: "3.4.0" });
 });
 
-test("who asks by HTTP/2 is told to ask by HTTP/1.1", async () => {
+test("an HTTP/2 request is reset with HTTP_1_1_REQUIRED", async () => {
   const session = connectHttp2(url("/"));
   const stream = session.request({ ":path": "/version" });
   const code = await new Promise<number>((resolve) => {
@@ -151,7 +151,7 @@ test("who asks by HTTP/2 is told to ask by HTTP/1.1", async () => {
   session.destroy();
 });
 
-test("a store that is gone is not healthy", async () => {
+test("a closed store is not healthy", async () => {
   const other = await serverUnderTest();
   await other.store.close();
   const response = await fetch(`http://127.0.0.1:${other.server.port}/health`);
@@ -159,7 +159,7 @@ test("a store that is gone is not healthy", async () => {
   await other.close();
 });
 
-test("who waits for a lock by JSON and goes away leaves the queue", async () => {
+test("a client that disconnects while waiting for a lock leaves the queue", async () => {
   const { key: held } = await ask(face, methods.lock, { name: bytes("l") });
   const leaving = new AbortController();
   const waiting = fetch(url("/v3/lock/lock"), {
@@ -178,7 +178,7 @@ test("who waits for a lock by JSON and goes away leaves the queue", async () => 
   await ask(face, methods.unlock, { key: held });
 });
 
-test("who waits for a slow client costs no listener a time, and is woken when it reads or goes away", async () => {
+test("waiting for a slow client does not accumulate listeners, and ends when it reads or disconnects", async () => {
   let stream: ServerStream | undefined;
   const open = (call: ServerStream) => {
     stream = call;

@@ -23,7 +23,7 @@ const under = (prefix: string) => ({ rangeEnd: bytes(`${prefix.slice(0, -1)}0`) 
 const keys = (kvs: readonly { readonly key: Uint8Array }[]) => kvs.map(({ key }) => text(key));
 
 describe("KV", () => {
-  test("what is put is got, with its revisions, and a header that says of whom", async () => {
+  test("a range returns what was put, with its revisions and a header with the cluster and member IDs", async () => {
     const name = fresh();
     const first = await put(name, "1");
     const second = await put(name, "2", { prevKv: true });
@@ -65,7 +65,7 @@ describe("KV", () => {
     expect((await get(`${name}b`, { rangeEnd: toTheEnd })).count).toBeGreaterThanOrEqual(2);
   });
 
-  test("a deletion says how many, and what was there", async () => {
+  test("a deletion returns the count and the previous values", async () => {
     const name = fresh();
     await put(`${name}a`, "1");
     await put(`${name}b`, "2");
@@ -75,7 +75,7 @@ describe("KV", () => {
     expect((await ask(face, methods.deleteRange, { key: bytes(name) })).deleted).toBe(0);
   });
 
-  test("a transaction takes one branch, nested ones too, and answers each operation", async () => {
+  test("a transaction runs one branch, including nested transactions, and returns each operation's result", async () => {
     const name = fresh();
     await put(name, "1");
     const answer = await ask(face, methods.txn, {
@@ -110,7 +110,7 @@ describe("KV", () => {
     expect(other.responses[0]?.responseRange?.count).toBe(1);
   });
 
-  test("what etcd refuses is refused, with its code and its words", async () => {
+  test("invalid requests fail with etcd's codes and texts", async () => {
     const name = fresh();
     const key = bytes(name);
     const { header } = await put(name, "1");
@@ -153,7 +153,7 @@ describe("KV", () => {
     });
   });
 
-  test("what is compacted cannot be read, and is not compacted twice", async () => {
+  test("a compacted revision cannot be read or compacted again", async () => {
     const name = fresh();
     const { header } = await put(name, "1");
     const old = header?.revision ?? 0;
@@ -167,7 +167,7 @@ describe("KV", () => {
   });
 });
 
-test("a store over its quota and one that has stopped say so", async () => {
+test("writes fail with etcd's errors if the store is over its quota or closed", async () => {
   const small = await serverUnderTest({ quotaBytes: 20_000 });
   const value = new Uint8Array(10_000);
   const write = (key: string) => ask(small, methods.put, { key: bytes(key), value });

@@ -40,7 +40,7 @@ describe("Lease", () => {
     expect((await ask(face, methods.leaseLeases, {})).leases).not.toContainEqual({ id });
   });
 
-  test("one that is not there: no time to live, and refused where something is to be done with it", async () => {
+  test("a missing lease has TTL -1, and invalid revocations and grants are rejected", async () => {
     expect(await ask(face, methods.leaseTimeToLive, { id: 999n })).toMatchObject({ id: 999n, ttl: -1, grantedTtl: 0 });
     expect(await errorFrom(ask(face, methods.leaseRevoke, { id: 999n }))).toEqual(notFound);
     await grant(60, 77n);
@@ -55,7 +55,7 @@ describe("Lease", () => {
     expect((await grant(0)).ttl).toBe(2);
   });
 
-  test("leases are kept alive in the order in which that was asked; one that is gone has no time", async () => {
+  test("keep-alive responses come in request order, with TTL 0 for a missing lease", async () => {
     const { id } = await grant(60);
     const stream = new TestStream(face, methods.leaseKeepAlive);
     for (const asked of [id, 999n, id]) stream.send({ id: asked });
@@ -69,7 +69,7 @@ describe("Lease", () => {
     expect(answers[0]?.header?.revision).toBe(face.store.status().revision);
   });
 
-  test("who asks for ever and never reads the answers is let go", async () => {
+  test("a client that keeps sending and never reads is disconnected", async () => {
     const { id } = await grant(60);
     const call = etcdServices(face.store, realClock).get(methods.leaseKeepAlive.path);
     if (call?.kind !== "stream") throw new Error("keep-alives are a stream");

@@ -51,7 +51,7 @@ function setting() {
   return { clock, state, methods, open };
 }
 
-test("a stream that wants a leader ends when there was none for three seconds; others go on", async () => {
+test("a stream that requires a leader ends after three seconds without one, and other streams continue", async () => {
   const { clock, state, open } = setting();
   const wanting = open("true");
   const other = open();
@@ -68,7 +68,7 @@ test("a stream that wants a leader ends when there was none for three seconds; o
   expect(state.cancelled).toBe(1);
 });
 
-test("a stream that is opened during an election goes on with the new leader, and ends when there is none after three seconds", async () => {
+test("a stream opened during an election survives it, but ends if there is no leader after three seconds", async () => {
   const { clock, state, open } = setting();
   state.hasLeader = false;
   const duringElection = open("true");
@@ -83,7 +83,7 @@ test("a stream that is opened during an election goes on with the new leader, an
   expect(cutOff.ends).toEqual([expect.objectContaining(noLeader)]);
 });
 
-test("a stream that is over is looked after no more", async () => {
+test("the leader checks stop when all streams have ended", async () => {
   const { clock, state, open } = setting();
   const answered = open("true");
   const cancelled = open("true");
@@ -97,7 +97,7 @@ test("a stream that is over is looked after no more", async () => {
   expect(state.cancelled).toBe(1);
 });
 
-test("a request that wants a leader is refused without one", () => {
+test("a unary call that requires a leader is rejected without one", () => {
   const { state, methods } = setting();
   const get = methods.get("/get");
   if (get?.kind !== "unary") throw new Error("one answer");

@@ -3,7 +3,7 @@ import { grpcCodes } from "../../../protocols/grpc/grpc.ts";
 import { methods } from "../protocol/services.ts";
 import { ask, bytes, errorFrom, serverUnderTest, TestStream } from "./server.test_support.ts";
 
-test("a face that closes tells its streams so, as etcd does, and lets calls end", async () => {
+test("a closing server ends its streams with etcd's error, and lets unary calls finish", async () => {
   const face = await serverUnderTest();
   const { key } = await ask(face, methods.lock, { name: bytes("l") });
   const waiting = ask(face, methods.lock, { name: bytes("l") });

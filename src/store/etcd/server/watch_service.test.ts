@@ -41,7 +41,7 @@ async function events(stream: { next(): Promise<Answer> }, count: number): Promi
 }
 
 describe("Watch", () => {
-  test("a watch is made, tells what changes, and is cancelled", async () => {
+  test("a watch is created, delivers changes, and is cancelled", async () => {
     const name = fresh();
     const stream = open();
     stream.send({ createRequest: { ...under(name) } });
@@ -71,7 +71,7 @@ describe("Watch", () => {
     stream.cancel();
   });
 
-  test("from a revision of the past, with what was before, without what is not wanted", async () => {
+  test("a watch can start at a past revision, with previous values and filters", async () => {
     const name = fresh();
     const start = await put(name, "1");
     await put(name, "2");
@@ -91,7 +91,7 @@ describe("Watch", () => {
     stream.cancel();
   });
 
-  test("the changes of a transaction come in one answer, and many of the past in few", async () => {
+  test("a transaction's changes come in one response, and past revisions are batched", async () => {
     const name = fresh();
     const puts = (from: number) =>
       Array.from({ length: 50 }, (_, at) => ({ requestPut: { key: bytes(`${name}${from + at}`) } }));
@@ -105,7 +105,7 @@ describe("Watch", () => {
     stream.cancel();
   });
 
-  test("the client may choose the id; one that is taken, and an empty range, are refused", async () => {
+  test("the client may choose the ID; a duplicate ID or an empty range is rejected", async () => {
     const stream = open();
     stream.send({ createRequest: { key: bytes("a"), watchId: 7 } });
     expect(await stream.next()).toMatchObject({ watchId: 7, created: true });
@@ -123,7 +123,7 @@ describe("Watch", () => {
     stream.cancel();
   });
 
-  test("progress is told once all watches know what there is", async () => {
+  test("progress is reported once all watches have caught up", async () => {
     const name = fresh();
     const stream = open();
     stream.send({ progressRequest: {} });
@@ -140,7 +140,7 @@ describe("Watch", () => {
     stream.cancel();
   });
 
-  test("what is compacted ends the watch, and says from where on it may begin again", async () => {
+  test("a watch from a compacted revision is cancelled with the compaction revision", async () => {
     const name = fresh();
     const old = await put(name, "1");
     const revision = await put(name, "2");
@@ -202,7 +202,7 @@ async function settled(): Promise<void> {
 }
 
 describe("a watch's stream", () => {
-  test("a client that does not read holds a bounded amount, and misses nothing once it reads", async () => {
+  test("a client that does not read uses bounded memory, and misses nothing once it reads", async () => {
     const name = fresh();
     const client = new SlowClient();
     const stream = openTo(client);
@@ -228,7 +228,7 @@ describe("a watch's stream", () => {
     stream.end();
   });
 
-  test("so it is over a real connection, whose client has stopped reading", async () => {
+  test("the same holds over a real connection whose client has stopped reading", async () => {
     const name = fresh();
     const [call] = watchService({ store: face.store, clock: realClock });
     if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
@@ -278,7 +278,7 @@ describe("a watch's stream", () => {
     await server.close(0);
   });
 
-  test("a client that asks and asks and never reads is let go", async () => {
+  test("a client that keeps sending and never reads is disconnected", async () => {
     const client = new SlowClient();
     const stream = openTo(client);
     client.queuedBytes = 17 * 1024 * 1024;
@@ -288,7 +288,7 @@ describe("a watch's stream", () => {
     expect(client.answers).toEqual([]);
   });
 
-  test("who takes fragments gets them, and all but the last say that more follows", async () => {
+  test("responses are fragmented on request, and all but the last have the fragment flag", async () => {
     const name = fresh();
     const client = new SlowClient();
     const stream = openTo(client, { fragmentBytes: 1000 });
@@ -304,7 +304,7 @@ describe("a watch's stream", () => {
     stream.end();
   });
 
-  test("a watch that wants it hears of the revision when there is nothing new", async () => {
+  test("an idle watch with progressNotify is sent the current revision", async () => {
     const name = fresh();
     const clock = new VirtualClock();
     const client = new SlowClient();
@@ -330,7 +330,7 @@ describe("a watch's stream", () => {
     stream.end();
   });
 
-  test("the store's end ends the stream", async () => {
+  test("closing the store ends the stream", async () => {
     const other = await serverUnderTest();
     const stream = new TestStream(other, methods.watch);
     stream.send({ createRequest: { key: bytes("a") } });
@@ -341,7 +341,7 @@ describe("a watch's stream", () => {
   });
 });
 
-test("events are told in order under load, whoever writes", async () => {
+test("the events of concurrent writes are all delivered", async () => {
   const name = fresh();
   const stream = open();
   stream.send({ createRequest: { ...under(name) } });
