@@ -21,7 +21,7 @@ function withoutSection(source: string): string[] {
   });
 }
 
-test("every function of consensus that does more than look something up says which section it carries out", () => {
+test("every non-trivial Raft function cites a section of the thesis", () => {
   const files = readdirSync(import.meta.dirname).filter((name) => /^\w+\.ts$/.test(name));
   expect(files).toContain("raft.ts");
   const missing = files.flatMap((name) =>

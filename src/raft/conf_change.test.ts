@@ -17,13 +17,13 @@ describe("A simple change", () => {
     expect(simple(voter, "addLearner", 4n)).toEqual(learner);
   });
 
-  test("takes a witness in and out again", () => {
+  test("adds and removes a witness", () => {
     const two = { ...noConf, voters: [1n, 2n] };
     expect(simple(two, "addWitness", 9n)).toEqual(withWitness);
     expect(simple(withWitness, "remove", 9n)).toEqual(two);
   });
 
-  test("leaves nobody without data in charge", () => {
+  test("requires a data member in every quorum", () => {
     expect(() => simple({ ...noConf, voters: [1n] }, "remove", 1n)).toThrow(ConfChangeError);
     expect(() => simple({ ...noConf, voters: [1n, 9n], witnesses: [9n] }, "remove", 1n)).toThrow(
       "member with data must remain",
@@ -34,19 +34,19 @@ describe("A simple change", () => {
     expect(() => simple(withWitness, "addWitness", 8n)).toThrow("at most one is allowed");
   });
 
-  test("turns no witness into a member with data, and no such member into a witness", () => {
+  test("does not turn a witness into a data member, or the reverse", () => {
     expect(() => simple(withWitness, "addVoter", 9n)).toThrow("it is a witness");
     expect(() => simple(withWitness, "addLearner", 9n)).toThrow("it is a witness");
     expect(() => simple(three, "addWitness", 3n)).toThrow("it holds data");
   });
 
-  test("removes only who is there", () => {
+  test("cannot remove an unknown member", () => {
     expect(() => simple(three, "remove", 7n)).toThrow("it is not a member");
   });
 });
 
 describe("A joint change", () => {
-  test("keeps both halves until it is left; who loses the vote is a learner only then", () => {
+  test("keeps both halves until it is left, and only then demotes voters to learners", () => {
     const steps = [step("addVoter", 4n), step("addLearner", 1n), step("remove", 2n), step("addLearner", 5n)];
     const joint = changeConf(three, { type: "joint", steps, autoLeave: true });
     expect(joint).toEqual({
@@ -68,7 +68,7 @@ describe("A joint change", () => {
     expect(leaveJoint(joint)).toEqual({ ...noConf, voters: [1n, 2n, 8n], witnesses: [8n] });
   });
 
-  test("is left before anything else changes", () => {
+  test("must be left before any other change", () => {
     const joint = changeConf(three, { type: "joint", steps: [step("remove", 1n)], autoLeave: false });
     expect(() => simple(joint, "addVoter", 5n)).toThrow("must finish first");
     expect(() => changeConf(joint, { type: "joint", steps: [], autoLeave: true })).toThrow("must finish first");

@@ -5,7 +5,7 @@ import { noConf } from "./types.ts";
 const entry = (index: number, bytes: number, term = 1) =>
   ({ index, term, type: "normal", data: new Uint8Array(bytes) }) as const;
 
-test("the log keeps no more than so many entries, with so much data, and all that is not applied", () => {
+test("keepAtMost limits entries and bytes, but keeps all unapplied entries", () => {
   const log = new RaftLog({ index: 10, term: 1 }, [entry(11, 50), entry(12, 50)]);
   for (let index = 13; index <= 40; index++) log.push(entry(index, index));
   log.commit = log.stable = 35;

@@ -38,20 +38,20 @@ const restless = {
 
 const patient = 3_600_000;
 
-describe("Members whose messages get lost, doubled and reordered, and that crash, hang and are cut off", () => {
+describe("Under message loss, duplication, reordering, crashes, hung disks and partitions, members", () => {
   for (const members of [1, 2, 3, 5])
-    test(`agree and go on: ${members}`, () => expect(committed({ members })).toBeGreaterThan(10), patient);
+    test(`agree and make progress: ${members}`, () => expect(committed({ members })).toBeGreaterThan(10), patient);
 
   for (const witness of ["process", "register"] as const)
     for (const members of [2, 4])
       test(
-        `agree and go on: ${members} and a witness that is a ${witness}`,
+        `agree and make progress: ${members} and a witness that is a ${witness}`,
         () => expect(committed({ members, witness })).toBeGreaterThan(10),
         patient,
       );
 
   test(
-    "agree and go on though leaders change all the time",
+    "agree and make progress despite constant leader changes",
     () => {
       expect(committed({ members: 3, ...restless })).toBeGreaterThan(10);
       expect(committed({ members: 2, witness: "register", ...restless })).toBeGreaterThan(5);
@@ -60,7 +60,7 @@ describe("Members whose messages get lost, doubled and reordered, and that crash
   );
 
   test(
-    "agree and go on while members come and go one at a time",
+    "agree and make progress during single-step membership changes",
     () => {
       expect(committed({ members: 5, changes: "simple" })).toBeGreaterThan(10);
     },
@@ -68,7 +68,7 @@ describe("Members whose messages get lost, doubled and reordered, and that crash
   );
 
   test(
-    "agree and go on while members and a witness come and go, also several at once",
+    "agree and make progress during joint membership changes with a witness",
     () => {
       expect(committed({ members: 5, witness: "process", changes: "joint" })).toBeGreaterThan(10);
     },
@@ -76,7 +76,7 @@ describe("Members whose messages get lost, doubled and reordered, and that crash
   );
 
   test(
-    "read by lease no less than what was acknowledged, though their clocks drift",
+    "serve no stale lease reads despite clock drift",
     () => {
       expect(committed({ members: 3, lease: true })).toBeGreaterThan(10);
     },
@@ -84,7 +84,7 @@ describe("Members whose messages get lost, doubled and reordered, and that crash
   );
 
   test(
-    "read by lease with a witness, also while members change",
+    "serve no stale lease reads with a witness, even during membership changes",
     () => {
       expect(committed({ members: 2, witness: "register", lease: true })).toBeGreaterThan(10);
       expect(committed({ members: 5, witness: "process", changes: "joint", lease: true })).toBeGreaterThan(10);
@@ -93,7 +93,7 @@ describe("Members whose messages get lost, doubled and reordered, and that crash
   );
 });
 
-describe("Members that were well", () => {
+describe("A healthy cluster", () => {
   const cases: Omit<Loss, "seed">[] = [
     { members: 3, lost: 1, how: "crash" },
     { members: 3, lost: 1, how: "hang" },
@@ -112,13 +112,13 @@ describe("Members that were well", () => {
   ];
   for (const loss of cases)
     test(
-      `go on without any ${loss.lost} of ${loss.members}${loss.witness ? ` and a witness (${loss.witness})` : ""}: ${loss.how}`,
+      `survives the loss of any ${loss.lost} of ${loss.members}${loss.witness ? ` and a witness (${loss.witness})` : ""}: ${loss.how}`,
       () => expect(tryAll((seed) => runLoss({ ...loss, seed }))).toBeLessThan(60),
       patient,
     );
 });
 
-describe("Members of which one has the disk of an earlier time", () => {
+describe("A cluster with one rolled-back disk", () => {
   const cases: Omit<Return, "seed" | "powerCut">[] = [
     { members: 2 },
     { members: 3 },
@@ -129,12 +129,12 @@ describe("Members of which one has the disk of an earlier time", () => {
   for (const returning of cases)
     for (const powerCut of [false, true])
       test(
-        `lose nothing and go on: ${returning.members}${returning.witness ? ` and a witness (${returning.witness})` : ""}${powerCut ? ", after a power cut of all" : ""}`,
+        `loses nothing and makes progress: ${returning.members}${returning.witness ? ` and a witness (${returning.witness})` : ""}${powerCut ? ", after a cluster-wide power cut" : ""}`,
         () => expect(tryAll((seed) => runReturn({ ...returning, powerCut, seed }))).toBeLessThan(60),
         patient,
       );
 
-  test("are caught when it takes part without asking the others", () => {
+  test("fails the checks if startup recovery is skipped", () => {
     const mutations = { startsWithoutAsking: true };
     for (const powerCut of [false, true])
       expect(() => tryAll((seed) => runReturn({ members: 3, powerCut, seed, mutations }))).toThrow(
@@ -143,7 +143,7 @@ describe("Members of which one has the disk of an earlier time", () => {
   });
 });
 
-describe("A broken build", () => {
+describe("An implementation", () => {
   // These fault mixes expose particular bugs quickly. They were found by random search.
   const crashing = {
     often: { deliver: 80, tick: 200, write: 40, crash: 6, restart: 12, cut: 1, heal: 3, hang: 0, read: 0 },
@@ -179,7 +179,7 @@ describe("A broken build", () => {
   }, 120_000);
 
   // Startup recovery usually hides a forgotten vote, so it is disabled here.
-  test("that does not write its vote before it answers, and does not ask, is caught", () => {
+  test("that does not persist its vote and skips recovery is caught", () => {
     const mutations = { forgetsVotes: true, startsWithoutAsking: true };
     expect(caught(mutations, { members: 3, cuts: "member", ...crashing })).toContain("Two leaders of term");
   }, 120_000);
@@ -196,7 +196,7 @@ describe("A broken build", () => {
     expect(caught({ witnessForgetsMark: true }, { members: 2, witness: "process" })).toMatch(diverges);
   }, 120_000);
 
-  test("that reads by a lease that does not end is caught", () => {
+  test("whose lease never expires is caught", () => {
     expect(caught({ leaseForEver: true }, { members: 3, lease: true })).toContain("was applied before it began");
   }, 120_000);
 
@@ -210,7 +210,7 @@ describe("A broken build", () => {
     expect(caught({ appliesOutOfOrder: true })).toMatch(/applies \d+ after/);
   }, 120_000);
 
-  test("whose leader reads without asking is caught", () => {
+  test("whose leader serves reads without a quorum is caught", () => {
     expect(caught({ readsWithoutAsking: true })).toContain("was applied before it began");
   }, 120_000);
 });

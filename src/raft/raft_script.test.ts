@@ -288,7 +288,7 @@ function carryOut(source: string, mutations: Mutations = {}): string {
 
 describe("The script", () => {
   for (const name of readdirSync(folder).filter((file) => file.endsWith(".txt")))
-    test(`${name} prints what it says`, () => {
+    test(`${name} produces its expected output`, () => {
       const path = join(folder, name);
       const source = readFileSync(path, "utf8");
       const printed = carryOut(source);

@@ -50,7 +50,7 @@ function votes(raft: Raft, term: number, lastIndex = 3, lastTerm = 1): boolean {
   return false;
 }
 
-test("who starts votes only once all others have answered, and then in no term in which it may have", () => {
+test("a starting member votes only after all others have responded, and not in a term in which it may have voted", () => {
   const raft = starts();
   told(raft, 1n, { term: 5 });
   expect([raft.isRecovering, votes(raft, 6)]).toEqual([true, false]);
@@ -63,7 +63,7 @@ test("who starts votes only once all others have answered, and then in no term i
   expect([other.term, votes(other, 5), votes(other, 6)]).toEqual([5, false, true]);
 });
 
-test("one that does not answer is waited for as long as an election takes, if anybody answers", () => {
+test("recovery waits one election timeout for a silent member, counted from the first response", () => {
   const raft = starts();
   for (let tick = 0; tick < 100; tick++) raft.tick();
   expect(raft.isRecovering).toBe(true);
@@ -74,7 +74,7 @@ test("one that does not answer is waited for as long as an election takes, if an
   expect(raft.isRecovering).toBe(false);
 });
 
-test("an acknowledgement or a candidacy that the disk does not know proves that it has forgotten", () => {
+test("an acknowledgement or a candidacy that is missing from the disk proves data loss", () => {
   const proofs: readonly Answer[] = [
     { match: 4, matchTerm: 1 },
     { match: 3, matchTerm: 2 },
@@ -94,7 +94,7 @@ test("an acknowledgement or a candidacy that the disk does not know proves that 
   }
 });
 
-test("who lacks what another one knows to be committed is never voted for, who lacks the end of a log not for some elections", () => {
+test("a candidate never gets a vote without the reported commits, and only after a delay without the longest log", () => {
   const raft = starts();
   told(raft, 1n, { lastIndex: 6, lastTerm: 3, commit: 5, commitTerm: 3 });
   told(raft, 3n);
@@ -103,7 +103,7 @@ test("who lacks what another one knows to be committed is never voted for, who l
   expect([votes(raft, 50), votes(raft, 51, 5, 3)]).toEqual([false, true]);
 });
 
-test("what a witness has marked is not applied before the leader knows that it is committed", () => {
+test("a witness's mark does not advance the commit index, but still restricts votes", () => {
   const raft = starts([3n]);
   raft.ready();
   told(raft, 3n, { commit: 3, commitTerm: 1 });

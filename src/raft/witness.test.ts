@@ -35,7 +35,7 @@ function after(...messages: readonly Message[]) {
 }
 
 describe("A witness", () => {
-  test("votes once a term, and says so again when asked again", () => {
+  test("votes once per term, and repeats its vote to the same candidate", () => {
     expect(after(vote(1n, 3, 0, 0))).toMatchObject({
       record: { term: 3, vote: 1n },
       reply: { reject: false, term: 3 },
@@ -45,7 +45,7 @@ describe("A witness", () => {
     expect(after(vote(1n, 3, 0, 0), vote(2n, 2, 5, 50)).reply).toMatchObject({ reject: true, term: 3 });
   });
 
-  test("votes only for who has what it acknowledged", () => {
+  test("votes only for a log that reaches its mark", () => {
     const acknowledged = [vote(1n, 3, 0, 0), append(1n, 3, 8)];
     expect(after(...acknowledged)).toMatchObject({
       record: { term: 3, lastTerm: 3, lastIndex: 8 },
@@ -57,7 +57,7 @@ describe("A witness", () => {
     expect(after(...acknowledged, vote(2n, 5, 4, 1)).reply).toMatchObject({ reject: false });
   });
 
-  test("acknowledges no leader of an earlier term, and none but one in a term gets its vote", () => {
+  test("rejects a leader of an earlier term, and does not vote against the leader of its term", () => {
     expect(after(vote(1n, 4, 0, 0), append(2n, 3, 8))).toMatchObject({
       record: { lastIndex: 0 },
       reply: { reject: true, term: 4 },
@@ -65,13 +65,13 @@ describe("A witness", () => {
     expect(after(append(1n, 4, 8), vote(2n, 4, 4, 9)).reply).toMatchObject({ reject: true });
   });
 
-  test("is not set back by a message that was overtaken", () => {
+  test("does not move its mark back for a reordered message", () => {
     expect(after(append(1n, 3, 8), append(1n, 3, 5))).toMatchObject({ record: { lastIndex: 8 }, reply: { index: 8 } });
     // A new leader's log may be shorter, because the entries that it replaces were never committed.
     expect(after(append(1n, 3, 8), append(2n, 4, 6))).toMatchObject({ record: { lastTerm: 4, lastIndex: 6 } });
   });
 
-  test("has nothing to write for a heartbeat, a pre-vote, a refusal, or what it knows already", () => {
+  test("does not change its record for a heartbeat, a pre-vote, a rejection or a duplicate", () => {
     const { record } = after(vote(1n, 3, 0, 0), append(1n, 3, 8));
     for (const message of [
       heartbeat(1n, 3),
@@ -139,7 +139,7 @@ class ShakyRegister implements WitnessRegister<number> {
 }
 
 describe("A witness's register", () => {
-  test("that executors race on gives one vote a term, and never a vote without what was acknowledged", async () => {
+  test("under concurrent access grants one vote per term, and only to a log that reaches the mark", async () => {
     let votes = 0;
     let acknowledgements = 0;
     for (let seed = 1; seed <= 300; seed++) {
