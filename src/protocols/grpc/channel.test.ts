@@ -68,7 +68,7 @@ const answer = (id: number, message: string) =>
 const hasAsked = ({ heard }: RawConnection, id: number) =>
   heard.includes(Buffer.concat([Uint8Array.of(1, 4), uint32(id)]));
 
-test("endpoints are tried in turn, and again when the connection was lost", async () => {
+test("endpoints are tried in order, and again after the connection is lost", async () => {
   const [first, second] = [await serve(), await serve()];
   const dead = (await rawServer(({ socket }) => socket.destroy())).url;
   const channel = open({ endpoints: [dead, first.url, second.url] });
@@ -87,7 +87,7 @@ test("endpoints are tried in turn, and again when the connection was lost", asyn
   for (const url of [dead, first.url, second.url]) expect(error.message).toContain(url);
 });
 
-test("an IPv6 address is an endpoint, and what is none is refused", async () => {
+test("an IPv6 endpoint works, and invalid endpoints are rejected", async () => {
   const { server } = await serve({ listen: { address: "::1", port: 0 } });
   const channel = open({ endpoints: [`http://[::1]:${server.port}`] });
   expect(text(await channel.unary("/t.T/Echo", bytes("six")))).toBe("six");
@@ -106,7 +106,7 @@ test("an IPv6 address is an endpoint, and what is none is refused", async () => 
   expect(() => openChannel({ endpoints: [], log: silentLog, clock: realClock })).toThrow("without an endpoint");
 });
 
-test("a server that says nothing is given up, and its calls were not sent", async () => {
+test("connecting to a silent server times out, and the calls are reported as not sent", async () => {
   const silent = await rawServer(() => undefined);
   const channel = open({ endpoints: [silent.url], connectTimeoutMs: 50 });
   expect(await failure(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
@@ -122,7 +122,7 @@ test("a server that says nothing is given up, and its calls were not sent", asyn
   expect(silent.connections.every(({ heard }) => !heard.includes("/t.T/Echo"))).toBe(true);
 });
 
-test("a server that falls silent is asked, then given up", async () => {
+test("a server that goes silent is pinged, then disconnected", async () => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const channel = open({ endpoints: [url], keepAliveMs: 40, keepAliveTimeoutMs: 60 });
   const error = await failure(channel.unary("/t.T/Echo", bytes("")));
@@ -143,7 +143,7 @@ test("a server that falls silent is asked, then given up", async () => {
   expect(pings).toBe(5);
 });
 
-test("what a leaving server has not seen is said so, and later calls go over a new connection", async () => {
+test("calls beyond GOAWAY's last stream are reported as not sent, and later calls use a new connection", async () => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const channel = open({ endpoints: [url] });
   const calls = [1, 2].map((at) => channel.unary("/t.T/Echo", bytes(`${at}`)));
@@ -173,7 +173,7 @@ test.each<[string, number, number, boolean]>([
   expect(await call).toMatchObject({ code, sent });
 });
 
-test("no more calls are open than the server allows; the others wait, and may expire meanwhile", async () => {
+test("calls beyond the server's stream limit wait, and can time out while waiting", async () => {
   const { url, connections } = await rawServer(({ socket }) =>
     socket.write(frame(frameType.settings, 0, 0, settingsPayload([setting.maxConcurrentStreams, 2]))),
   );
@@ -237,7 +237,7 @@ test.each<[string, Uint8Array, number, string]>([
     grpcCodes.unimplemented,
     "compressed",
   ],
-])("an answer with %s is an error", async (_, sent, code, message) => {
+])("a response with %s is an error", async (_, sent, code, message) => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const call = failure(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")));
   await until(() => connections[0] !== undefined && hasAsked(connections[0], 1), "the request");
@@ -247,7 +247,7 @@ test.each<[string, Uint8Array, number, string]>([
   expect(error.message).toContain(message);
 });
 
-test("calls that wait for room go over the next connection when theirs is lost", async () => {
+test("calls that are waiting for a stream use the next connection if the current one is lost", async () => {
   const { url, connections } = await rawServer(({ socket }) =>
     socket.write(frame(frameType.settings, 0, 0, settingsPayload([setting.maxConcurrentStreams, 1]))),
   );
@@ -262,7 +262,7 @@ test("calls that wait for room go over the next connection when theirs is lost",
   expect(text(await second)).toBe("two");
 });
 
-test("attempts wait longer and longer, and no more after one that succeeded", async () => {
+test("reconnecting backs off exponentially, and a success resets the backoff", async () => {
   let isGood = false;
   const { url, connections } = await rawServer(({ socket }) => {
     if (!isGood) socket.destroy();
@@ -300,7 +300,7 @@ test("attempts wait longer and longer, and no more after one that succeeded", as
   expect(waits()).toEqual([50, 100]);
 });
 
-test("a server that ends a stream first is told that nothing more comes", async () => {
+test("the client resets a stream that the server ends first", async () => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const ends: (GrpcError | undefined)[] = [];
   const stream = open({ endpoints: [url] }).stream("/t.T/Stream", {
@@ -315,7 +315,7 @@ test("a server that ends a stream first is told that nothing more comes", async 
   expect(ends).toEqual([undefined]);
 });
 
-test("a TLS server that does not speak HTTP/2 is no server", async () => {
+test("a TLS server without HTTP/2 is unavailable", async () => {
   const { server: pem, client } = await testPki();
   const server = createTlsServer({ cert: pem.certificate, key: pem.key }, (socket) =>
     socket.on("error", () => undefined),
@@ -330,7 +330,7 @@ test("a TLS server that does not speak HTTP/2 is no server", async () => {
   expect(error.message).toContain("does not support HTTP/2");
 });
 
-test("a stream may be used before there is a connection, and hears of its end once", async () => {
+test("a stream can be used before it is connected, and `ended` is called once", async () => {
   const { url } = await serve();
   const channel = open({ endpoints: [url] });
   const heard: string[] = [];
@@ -356,7 +356,7 @@ test("a stream may be used before there is a connection, and hears of its end on
   expect(ends[2]).toMatchObject({ code: grpcCodes.cancelled });
 });
 
-test("a channel that is closed ends its calls, and takes no more", async () => {
+test("closing a channel fails its calls and rejects new ones", async () => {
   const { url, held } = await serve();
   const channel = open({ endpoints: [url] });
   const running = failure(channel.unary("/t.T/Hold", bytes("")));
@@ -373,7 +373,7 @@ test("a channel that is closed ends its calls, and takes no more", async () => {
   expect(await waiting).toMatchObject({ code: grpcCodes.unavailable, sent: false });
 });
 
-test("the client's first bytes are HTTP/2's preface, and its requests name host and method", async () => {
+test("the client starts with the HTTP/2 preface, and sends the gRPC request headers", async () => {
   const { url, port, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const channel = open({ endpoints: [url] });
   const call = failure(channel.unary("/t.T/Echo", bytes("x"), { timeoutMs: 60_000 }));

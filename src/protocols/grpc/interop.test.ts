@@ -193,7 +193,7 @@ describe("our server", () => {
 });
 
 describe("our channel", () => {
-  test("calls a node:http2 server, and sees what it does to calls", async () => {
+  test("calls a node:http2 server, and maps its invalid responses to errors", async () => {
     const server = http2.createServer();
     server.on("stream", (stream, headers) => {
       stream.on("error", () => undefined);

@@ -21,7 +21,7 @@ function readAll(reader: MessageReader, bytes: Uint8Array, sizes: readonly numbe
   return messages;
 }
 
-test("messages come out whole however their bytes come in, and give their memory back", () => {
+test("messages are reassembled from any chunking, and their memory is released", () => {
   const message = fc.oneof(fc.uint8Array({ maxLength: 50 }), fc.uint8Array({ minLength: 4000, maxLength: 9000 }));
   const sizes = fc.array(fc.oneof(fc.integer({ min: 1, max: 7 }), fc.integer({ min: 1, max: 6000 })), { minLength: 1 });
   fc.assert(
@@ -36,7 +36,7 @@ test("messages come out whole however their bytes come in, and give their memory
   );
 });
 
-test("what a message takes grows with what has come of it", () => {
+test("a message's buffer grows with the bytes received, not with the declared length", () => {
   const budget = new ByteBudget(100_000);
   const reader = new MessageReader(1 << 30, budget);
   const bytes = prefixed(new Uint8Array(60_000));
@@ -52,7 +52,7 @@ test("what a message takes grows with what has come of it", () => {
   expect(budget.take(100_000)).toBe(true);
 });
 
-test("compressed and too large messages are refused by their prefix", () => {
+test("compressed and oversized messages are rejected by their prefix", () => {
   const codeOf = (bytes: Uint8Array) => {
     try {
       new MessageReader(100, new ByteBudget(1000)).read(bytes, 0, 5, () => true);
@@ -67,7 +67,7 @@ test("compressed and too large messages are refused by their prefix", () => {
   expect(codeOf(prefixed(new Uint8Array(100)))).toBeUndefined();
 });
 
-test("a reader stops where its owner wants no more", () => {
+test("reading stops when the callback returns false", () => {
   const reader = new MessageReader(100, new ByteBudget(1000));
   const bytes = Buffer.concat([prefixed(Uint8Array.of(1)), prefixed(Uint8Array.of(2))]);
   const messages: number[] = [];
@@ -78,7 +78,7 @@ test("a reader stops where its owner wants no more", () => {
   expect(messages).toEqual([1]);
 });
 
-test("one whole message is told from a part, from several, and from a compressed one", () => {
+test("isOneMessage rejects partial, multiple and compressed messages", () => {
   const one = prefixed(Uint8Array.of(1, 2, 3));
   expect(isOneMessage(one, 0, one.length)).toBe(true);
   expect(isOneMessage(prefixed(new Uint8Array()), 0, 5)).toBe(true);

@@ -40,7 +40,7 @@ function listen() {
 }
 
 describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
-  test("unary calls are answered, at once and later, in any number", async () => {
+  test("synchronous and asynchronous unary calls work, including many at once", async () => {
     const channel = (await serve({ isSecure })).open();
     expect(text(await channel.unary("/t.T/Echo", bytes("hello")))).toBe("hello");
     expect(text(await channel.unary("/t.T/Echo", bytes("")))).toBe("");
@@ -71,7 +71,7 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
     expect(text(await channel.unary("/t.T/Echo", bytes("still there")))).toBe("still there");
   });
 
-  test("large messages pass both ways, and too large ones are refused", async () => {
+  test("large messages work in both directions, and oversized ones are rejected", async () => {
     const channel = (await serve({ isSecure, maxRequestBytes: 3_000_000 })).open({ maxAnswerBytes: 2_999_999 });
     const large = new Uint8Array(2_999_999).fill(7);
     expect(await channel.unary("/t.T/Echo", large)).toEqual(large);
@@ -85,7 +85,7 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
     });
   });
 
-  test("streams carry messages both ways, and end with what the server says", async () => {
+  test("streams carry messages in both directions, and end with the server's status", async () => {
     const channel = (await serve({ isSecure })).open();
     const { heard, receiver } = listen();
     const stream = channel.stream("/t.T/Stream", receiver);
@@ -111,7 +111,7 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
   });
 });
 
-test("a stream whose receiver throws ends with `unknown`, and its receiver hears of it", async () => {
+test("a stream whose receiver throws ends with `unknown`, and the receiver is cancelled", async () => {
   const { open, lines, log } = await serve();
   const { heard, receiver } = listen();
   open().stream("/t.T/Trip", receiver).send(bytes("x"));
@@ -121,7 +121,7 @@ test("a stream whose receiver throws ends with `unknown`, and its receiver hears
   expect(log.filter((line) => line.includes("tripped"))).toHaveLength(1);
 });
 
-test("a call that the client gives up is cancelled at the server", async () => {
+test("a call that the client abandons is cancelled on the server", async () => {
   const { open, lines, held, streams } = await serve();
   const channel = open();
   await channel.unary("/t.T/Echo", bytes(""));
@@ -147,7 +147,7 @@ test("a call that the client gives up is cancelled at the server", async () => {
   expect(lines[0]).toBe("unary cancelled");
 });
 
-test("work that goes on for nobody counts as a call", async () => {
+test("a cancelled call counts against the limit until its handler finishes", async () => {
   const { open, held, lines } = await serve({ maxConcurrentCalls: 2 });
   const channel = open();
   await channel.unary("/t.T/Echo", bytes(""));
@@ -165,7 +165,7 @@ test("work that goes on for nobody counts as a call", async () => {
   for (let at = 0; at < 3; at++) expect(text(await channel.unary("/t.T/Echo", bytes("again")))).toBe("again");
 });
 
-test("a unary call has one message, neither more nor less", async () => {
+test("a unary call must have exactly one request message", async () => {
   const channel = (await serve()).open();
   for (const messages of [[], ["one", "two"]]) {
     const { heard, receiver } = listen();
@@ -178,7 +178,7 @@ test("a unary call has one message, neither more nor less", async () => {
 });
 
 test.each([false, true])(
-  "a slow reader makes `send` say so, and `drained` waits for it (TLS: %p)",
+  "`send` returns false for a slow reader, and `drained` waits for it (TLS: %p)",
   async (isSecure) => {
     const { open, streams } = await serve({ isSecure });
     const channel = open();
@@ -201,7 +201,7 @@ test.each([false, true])(
   },
 );
 
-describe("who says nothing", () => {
+describe("a silent client", () => {
   /** Opens a raw connection, and returns all bytes received until it closes. */
   function hear(port: number, ...says: Uint8Array[]) {
     const socket = connect(port, "127.0.0.1");
@@ -212,7 +212,7 @@ describe("who says nothing", () => {
     return new Promise<Buffer>((resolve) => socket.on("close", () => resolve(Buffer.concat(all))));
   }
 
-  test("has ten seconds for a greeting", async () => {
+  test("has ten seconds to complete the handshake", async () => {
     const { server } = await serve({ clock: fastClock(100) });
     const [silent, halfway] = [hear(server.port), hear(server.port, preface.subarray(0, 10))];
     expect((await silent).length).toBe(0);
@@ -220,7 +220,7 @@ describe("who says nothing", () => {
     expect((await halfway).includes("no SETTINGS")).toBe(true);
   });
 
-  test("is asked after half a minute, and given up after most of one; who answers is not", async () => {
+  test("is pinged after 30 s and disconnected after 50 s, unless it responds", async () => {
     const { server } = await serve({ clock: fastClock(100) });
     const greeting = Buffer.concat([preface, frame(frameType.settings, 0, 0)]);
     const question = frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0"));
@@ -244,7 +244,7 @@ describe("who says nothing", () => {
     socket.destroy();
   });
 
-  test.each([false, true])("does not hold a place for long when many come (TLS: %p)", async (isSecure) => {
+  test.each([false, true])("is disconnected if too many others are in their handshake (TLS: %p)", async (isSecure) => {
     const { server, client } = await testPki();
     const accepted: ByteDuplex[] = [];
     const listener = new Listener({
@@ -284,7 +284,7 @@ describe("who says nothing", () => {
 });
 
 describe("TLS", () => {
-  test("without a certificate of the authority's nobody is served", async () => {
+  test("a client without a certificate from the CA is not served", async () => {
     const { server, lines } = await serve({ isSecure: true });
     const { stranger, client } = await testPki();
     for (const credentials of [stranger, { ...client, certificate: undefined, key: undefined }]) {
@@ -305,7 +305,7 @@ describe("TLS", () => {
     expect(lines).toEqual([]);
   });
 
-  test("a client refuses a server of another authority, or of another name", async () => {
+  test("a client rejects a server certificate from another CA or for another name", async () => {
     const { open, url, server } = await serve({ isSecure: true });
     const { client } = await testPki();
     const foreign = (await pki.createCa("unknown", 1)).certificatePem;
@@ -323,7 +323,7 @@ describe("TLS", () => {
     expect(text(await local.unary("/t.T/Echo", bytes("x")))).toBe("x");
   });
 
-  test("a renewed certificate counts for new connections, and old ones go on", async () => {
+  test("a renewed certificate applies to new connections, and existing ones continue", async () => {
     const { server, open } = await serve({ isSecure: true });
     const { client } = await testPki();
     const old = open();
@@ -351,7 +351,7 @@ describe("TLS", () => {
 });
 
 describe("TLS and HTTP/1.1", () => {
-  test("without a certificate of the authority's nobody is served by HTTP/1.1 either, also once the server's was renewed", async () => {
+  test("a client without a certificate from the CA is not served, even after a certificate renewal", async () => {
     const { server } = await serve({ isSecure: true, http1: (_request, response) => response.end("served") });
     const { server: tls, client, stranger } = await testPki();
     const heardBy = ({ certificate, key }: Partial<Credentials>, protocols: string[] | undefined) =>
@@ -379,7 +379,7 @@ describe("TLS and HTTP/1.1", () => {
 });
 
 describe("HTTP/1.1 on the same port", () => {
-  test("a handler that throws ends its connection, and nothing else", async () => {
+  test("a handler that throws closes only its own connection", async () => {
     const { url, open, log } = await serve({
       http1: () => {
         throw new TypeError("a bug");
@@ -395,7 +395,7 @@ describe("HTTP/1.1 on the same port", () => {
       response.end(`got ${request.url}`),
   };
 
-  test("ends with the server: idle connections at once, running requests when they are done", async () => {
+  test("closes with the server: idle connections immediately, and others after their requests", async () => {
     const waiting: { end(text: string): void }[] = [];
     const { server } = await serve({
       http1: (request, response) => {
@@ -423,7 +423,7 @@ describe("HTTP/1.1 on the same port", () => {
     expect(heard.join("")).toContain("at last");
   });
 
-  test("is chosen by ALPN, and by the first bytes where there is none", async () => {
+  test("is selected by ALPN, or else by the first bytes", async () => {
     const { server } = await serve({ ...options, isSecure: true });
     const { client } = await testPki();
     const { authority: ca, certificate: cert, key } = client;
@@ -443,7 +443,7 @@ describe("HTTP/1.1 on the same port", () => {
     }
   });
 
-  test("is refused when nobody serves it", async () => {
+  test("is rejected if there is no HTTP/1.1 handler", async () => {
     const { server } = await serve();
     const heard = await new Promise<string>((resolve) => {
       let all = "";
@@ -459,7 +459,7 @@ describe("HTTP/1.1 on the same port", () => {
   });
 });
 
-test("random frames harm nobody but their own connection", async () => {
+test("random frames affect only their own connection", async () => {
   const { server, open, log } = await serve();
   const block = (list: string[][]) => encodeHeaders(list.map(([name = "", value = ""]) => [name, value] as const));
   const name = fc.constantFrom(":path", ":method", ":scheme", "content-type", "grpc-timeout", "te", "connection", "A");
@@ -513,7 +513,7 @@ test("random frames harm nobody but their own connection", async () => {
 });
 
 describe("close", () => {
-  test("lets unary calls end, ends streams, and takes no more", async () => {
+  test("lets unary calls finish, ends streams, and rejects new calls", async () => {
     const { server, open, held, streams, lines, url } = await serve();
     const channel = open();
     const running = channel.unary("/t.T/Hold", bytes(""));
@@ -533,7 +533,7 @@ describe("close", () => {
     await closing;
   });
 
-  test("cuts off what is not done within its grace", async () => {
+  test("aborts calls that outlast the grace period", async () => {
     const { server, open, held, lines } = await serve();
     const running = failure(open().unary("/t.T/Hold", bytes("")));
     await until(() => held.length === 1, "the call");

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { decodeMessage, encodeMessage } from "./status_message.ts";
 
-test("a status text goes over the wire as printable ASCII and comes back", () => {
+test("a status message is encoded as printable ASCII and round-trips", () => {
   fc.assert(
     fc.property(fc.string({ unit: "grapheme", maxLength: 200 }), (text) => {
       const encoded = encodeMessage(text);
@@ -15,7 +15,7 @@ test("a status text goes over the wire as printable ASCII and comes back", () =>
   expect(encodeMessage("x".repeat(10_000))).toHaveLength(4096);
 });
 
-test("a broken status text is shown as it is", () => {
+test("invalid escapes in a status message are left unchanged", () => {
   expect(decodeMessage("100% of %zz and %4")).toBe("100% of %zz and %4");
   expect(decodeMessage("%ff")).toBe("\ufffd");
 });

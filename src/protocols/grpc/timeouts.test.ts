@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { Clock, Timer } from "../../env/clock.ts";
 import { Deadlines, formatTimeout, parseTimeout } from "./timeouts.ts";
 
-test("grpc-timeout is read in all its units, and written so that it is read back", () => {
+test("grpc-timeout is parsed in all units, and round-trips", () => {
   expect(["2H", "3M", "4S", "5m", "6u", "7n", "99999999S"].map(parseTimeout)).toEqual([
     7_200_000, 180_000, 4000, 5, 0.006, 0.000007, 99_999_999_000,
   ]);
@@ -38,7 +38,7 @@ class ManualClock implements Clock {
   }
 }
 
-test("calls expire in time, those that are forgotten never, and one timer is enough for all", () => {
+test("calls expire on time with a single timer, and forgotten calls never expire", () => {
   const clock = new ManualClock();
   const deadlines = new Deadlines(clock);
   const expired: [number, number][] = [];

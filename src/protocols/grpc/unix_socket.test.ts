@@ -35,14 +35,14 @@ function open(path: string) {
   return channel;
 }
 
-test("calls go over a Unix socket, from several clients at once", async () => {
+test("several clients can call over a Unix socket concurrently", async () => {
   const path = join(folder(), "a.sock");
   await serve(path);
   const answers = await Promise.all(["a", "b", "c"].map((name) => open(path).unary("/t.T/Echo", bytes(name))));
   expect(answers.map(text)).toEqual(["a", "b", "c"]);
 });
 
-test("a socket may lie deeper than the kernel's paths for sockets are long", async () => {
+test("a socket path may exceed the kernel's length limit", async () => {
   const top = folder();
   const deep = join(top, "d".repeat(100), "e".repeat(100));
   mkdirSync(deep, { recursive: true });
@@ -59,7 +59,7 @@ test("a socket may lie deeper than the kernel's paths for sockets are long", asy
   });
 });
 
-test("a socket that nobody serves is unavailable, and works once somebody does", async () => {
+test("a socket is unavailable until a server listens on it", async () => {
   const path = join(folder(), "a.sock");
   const channel = open(path);
   expect(await failure(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({

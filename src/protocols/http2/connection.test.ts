@@ -28,7 +28,7 @@ const { data, headers, priority, rstStream, settings, pushPromise, ping, goaway,
 const { endStream, endHeaders, padded } = flag;
 const open = (id: number, flags = 0) => frame(headers, flags | endHeaders, id, requestHeaders);
 
-test("a server greets, and answers the client's settings and pings", () => {
+test("a server sends its SETTINGS, and acknowledges the client's SETTINGS and PING", () => {
   const { wire, receive } = rawServer({ maxStreams: 7 });
   receive(preface, frame(settings, 0, 0), frame(ping, 0, 0, Buffer.from("12345678")));
   expect(wire.frames.map(({ type, flags }) => [type, flags])).toEqual([
@@ -45,7 +45,7 @@ test("a server greets, and answers the client's settings and pings", () => {
   expect(values.get(setting.maxHeaderListSize)).toBe(defaultHeaderListBytes);
 });
 
-test("what one turn sends goes out in one write", () => {
+test("the output of one tick is sent in one write", () => {
   const { wire, receive, connection, turns } = greetedServer();
   const before = wire.writes;
   receive(
@@ -63,7 +63,7 @@ test("what one turn sends goes out in one write", () => {
   expect(wire.writes).toBe(before + 2);
 });
 
-test("a stream's life: opened, data, the end, an answer with trailers", () => {
+test("a stream is opened, receives data, ends, and gets a response with trailers", () => {
   const { wire, receive, owner, connection } = greetedServer();
   receive(open(1), frame(data, 0, 1, Buffer.from("ab")), frame(data, endStream, 1));
   expect(owner.lines).toEqual(["1 opened 6", "1 data 2", "1 data 0 end"]);
@@ -74,7 +74,7 @@ test("a stream's life: opened, data, the end, an answer with trailers", () => {
   expect(wire.resets().size).toBe(0);
 });
 
-test("an answer that is whole before the request tells the client to stop", () => {
+test("a response that completes before the request resets the stream with NO_ERROR", () => {
   const { wire, receive, owner, connection } = greetedServer();
   receive(open(1));
   const [stream] = owner.streams;
@@ -89,7 +89,7 @@ test("an answer that is whole before the request tells the client to stop", () =
   expect(wire.goaway).toBeUndefined();
 });
 
-test("padding and priorities are passed over", () => {
+test("padding and priorities are ignored", () => {
   const { receive, owner, wire } = greetedServer();
   const padding = Buffer.alloc(4);
   const dependency = Buffer.alloc(5);
@@ -108,7 +108,7 @@ test("padding and priorities are passed over", () => {
   expect(wire.goaway).toBeUndefined();
 });
 
-test("equal blocks mean what the table says at the time", () => {
+test("identical header blocks are decoded with the current dynamic table", () => {
   const { receive, owner } = greetedServer();
   const insert = (letter: string) => Buffer.concat([Uint8Array.of(0x40, 1), Buffer.from(letter), Uint8Array.of(0)]);
   const newest = Uint8Array.of(0xbe);
@@ -129,7 +129,7 @@ test("equal blocks mean what the table says at the time", () => {
   expect(owner.headers[2]).toBe(owner.headers[1]);
 });
 
-test("a header block may come in parts", () => {
+test("a header block may span CONTINUATION frames", () => {
   const { receive, owner } = greetedServer();
   receive(
     frame(headers, endStream, 1, requestHeaders.subarray(0, 10)),
@@ -139,12 +139,12 @@ test("a header block may come in parts", () => {
   expect(owner.lines).toEqual(["1 opened 6 end"]);
 });
 
-describe("a broken peer is told GOAWAY", () => {
+describe("a connection error causes GOAWAY", () => {
   const { protocolError, frameSizeError, flowControlError, compressionError } = errorCode;
   test.each<[string, number, Uint8Array[]]>([
     ["DATA on an idle stream", protocolError, [frame(data, 0, 5, Buffer.from("x"))]],
     ["DATA on stream 0", protocolError, [frame(data, 0, 0, Buffer.from("x"))]],
-    ["DATA on a stream of the server's", protocolError, [frame(data, 0, 2, Buffer.from("x"))]],
+    ["DATA on a server-initiated stream", protocolError, [frame(data, 0, 2, Buffer.from("x"))]],
     ["more padding than payload", protocolError, [open(1), frame(data, padded, 1, Uint8Array.of(3, 0, 0))]],
     ["padding without its length", protocolError, [open(1), frame(data, padded, 1)]],
     ["HEADERS on stream 0", protocolError, [open(0)]],
@@ -165,7 +165,7 @@ describe("a broken peer is told GOAWAY", () => {
       protocolError,
       [frame(headers, 0, 1, requestHeaders), frame(continuation, 0, 3)],
     ],
-    ["CONTINUATION from nowhere", protocolError, [frame(continuation, endHeaders, 1, requestHeaders)]],
+    ["CONTINUATION without HEADERS", protocolError, [frame(continuation, endHeaders, 1, requestHeaders)]],
     ["RST_STREAM on an idle stream", protocolError, [frame(rstStream, 0, 1, uint32(8))]],
     ["RST_STREAM of another length", frameSizeError, [open(1), frame(rstStream, 0, 1, Buffer.alloc(5))]],
     ["SETTINGS on a stream", protocolError, [frame(settings, 0, 1)]],
@@ -204,7 +204,7 @@ describe("a broken peer is told GOAWAY", () => {
     expect(wire.bytesWritten).toBe(written);
   });
 
-  test("and so is one that speaks no HTTP/2, or no SETTINGS first", () => {
+  test("an invalid preface, or a first frame other than SETTINGS", () => {
     const http1 = rawServer();
     http1.receive(Buffer.from("GET / HTTP/1.1\r\n\r\n"));
     expect(http1.wire.goaway).toBe(protocolError);
@@ -214,7 +214,7 @@ describe("a broken peer is told GOAWAY", () => {
   });
 });
 
-describe("a broken stream is reset, and the others go on", () => {
+describe("a stream error resets only that stream", () => {
   test.each<[string, number, Uint8Array[]]>([
     ["DATA after the end", errorCode.streamClosed, [frame(data, endStream, 1), frame(data, 0, 1, Buffer.from("x"))]],
     ["HEADERS after the end", errorCode.streamClosed, [frame(data, endStream, 1), open(1)]],
@@ -233,7 +233,7 @@ describe("a broken stream is reset, and the others go on", () => {
   });
 });
 
-describe("a peer that costs more than it should is told to calm down", () => {
+describe("abusive peers are limited", () => {
   const empty = new Uint8Array();
   const block = (id: number) => open(id, endStream);
   test.each<[string, (at: number) => Uint8Array[]]>([
@@ -245,11 +245,11 @@ describe("a peer that costs more than it should is told to calm down", () => {
     ["frames of an unknown type", () => [frame(99, 0, 0)]],
     ["GOAWAY", () => [frame(goaway, 0, 0, Buffer.alloc(8))]],
     [
-      "DATA on a stream that is over",
+      "DATA on a closed stream",
       (at) => (at === 0 ? [frame(rstStream, 0, 1, uint32(8))] : [frame(data, 0, 1, Buffer.from("x"))]),
     ],
-    ["requests that are taken back", (at) => [block(at * 2 + 3), frame(rstStream, 0, at * 2 + 3, uint32(8))]],
-  ])("%s without end", (_, frames) => {
+    ["cancelled requests", (at) => [block(at * 2 + 3), frame(rstStream, 0, at * 2 + 3, uint32(8))]],
+  ])("a flood of %s", (_, frames) => {
     const { wire, receive, owner, time } = greetedServer();
     owner.isEcho = false;
     receive(open(1));
@@ -261,7 +261,7 @@ describe("a peer that costs more than it should is told to calm down", () => {
     expect(time.now).toBe(0);
   });
 
-  test("the same, spread over time, is nothing", () => {
+  test("the same frames are allowed at a low rate", () => {
     const { wire, receive, time } = greetedServer();
     for (let sent = 0; sent < 10_000; sent++) {
       time.now += 5;
@@ -271,7 +271,7 @@ describe("a peer that costs more than it should is told to calm down", () => {
     expect(wire.goaway).toBeUndefined();
   });
 
-  test("a header block of too many bytes or parts", () => {
+  test("a header block with too many bytes or frames", () => {
     const parts = greetedServer();
     parts.receive(
       frame(headers, 0, 1, requestHeaders),
@@ -286,7 +286,7 @@ describe("a peer that costs more than it should is told to calm down", () => {
     expect(large.wire.goaway).toBe(errorCode.enhanceYourCalm);
   });
 
-  test("headers that decode to more than is allowed are not kept", () => {
+  test("headers that decode to more than the limit are not stored", () => {
     const { receive, owner, wire } = greetedServer();
     // One 4000-byte table entry, then many one-byte references to it.
     const bomb = Buffer.concat([
@@ -303,7 +303,7 @@ describe("a peer that costs more than it should is told to calm down", () => {
     expect(wire.goaway).toBeUndefined();
   });
 
-  test("streams beyond the limit are refused, those too whose work goes on after a reset", () => {
+  test("streams beyond the limit are refused, counting reset streams whose handler is still running", () => {
     const { receive, owner, wire, connection } = greetedServer({ maxStreams: 2 });
     receive(open(1), open(3), open(5));
     expect(wire.resets()).toEqual(new Map([[5, errorCode.refusedStream]]));
@@ -316,7 +316,7 @@ describe("a peer that costs more than it should is told to calm down", () => {
     expect(owner.streams.map(({ id }) => id)).toEqual([1, 3, 9]);
   });
 
-  test("a peer that does not read is not read from", () => {
+  test("the server stops reading from a peer that does not read", () => {
     const { receive, wire, connection } = greetedServer({}, [setting.initialWindowSize, 2 ** 31 - 1]);
     receive(frame(windowUpdate, 0, 0, uint32(2 ** 30)));
     wire.isStuck = true;
@@ -369,7 +369,7 @@ describe("flow control", () => {
     expect(wire.of(headers)).toHaveLength(1);
   });
 
-  test("what is left of the connection's window is used to the last byte", () => {
+  test("the connection's window is used to the last byte", () => {
     const { receive, wire, owner, connection } = greetedServer({}, [setting.initialWindowSize, 1 << 20]);
     owner.isEcho = false;
     receive(open(1), open(3));
@@ -389,7 +389,7 @@ describe("flow control", () => {
     ).toEqual([[1, 4]]);
   });
 
-  test("nobody overtakes those who wait for the transport", () => {
+  test("new data does not overtake data that is waiting for the transport", () => {
     const { receive, wire, owner, connection } = greetedServer();
     owner.isEcho = false;
     receive(open(1), open(3));
@@ -403,7 +403,7 @@ describe("flow control", () => {
     expect(wire.of(data).map(({ streamId }) => streamId)).toEqual([1, 3]);
   });
 
-  test("streams that wait for the connection's window take turns", () => {
+  test("streams that wait for the connection's window are served round-robin", () => {
     const { receive, wire, owner, connection } = greetedServer({}, [setting.initialWindowSize, 1 << 20]);
     owner.isEcho = false;
     receive(open(1), open(3));
@@ -416,7 +416,7 @@ describe("flow control", () => {
     expect(wire.of(data).reduce((sum, { payload }) => sum + payload.length, 0)).toBe(200_010);
   });
 
-  test("a peer that sends more than it may is stopped", () => {
+  test("a peer that exceeds a stream's window is reset", () => {
     const small = greetedServer({ streamWindowBytes: 1000 });
     small.owner.isEcho = false;
     small.receive(open(1), frame(data, 0, 1, Buffer.alloc(400)), frame(data, 0, 1, Buffer.alloc(600)));
@@ -430,7 +430,7 @@ describe("flow control", () => {
     expect(small.wire.resets()).toEqual(new Map([[1, errorCode.flowControlError]]));
   });
 
-  test("what nobody has read is not made room for, until its stream is over", () => {
+  test("unread data keeps the windows closed until it is read or its stream ends", () => {
     const limits = { isPaced: true, streamWindowBytes: 100_000, connectionWindowBytes: 100_000 };
     const { receive, wire, owner, connection, turns } = greetedServer(limits);
     owner.isEcho = false;
@@ -469,14 +469,14 @@ describe("flow control", () => {
   });
 });
 
-test("a table that the peer made smaller is acknowledged once, before the next headers", () => {
+test("a smaller header table size is acknowledged once, before the next headers", () => {
   const { receive, wire } = greetedServer({}, [setting.headerTableSize, 0]);
   receive(open(1), frame(data, endStream, 1), open(3), frame(data, endStream, 3));
   expect(wire.of(headers).map(({ payload }) => payload[0] === 0x20)).toEqual([true, false]);
   expect(wire.of(headers).map(headersOf)).toEqual([["grpc-status: 0"], ["grpc-status: 0"]]);
 });
 
-test("headers larger than a frame go out in parts", () => {
+test("headers larger than a frame are split into CONTINUATION frames", () => {
   const { receive, wire, owner, connection } = greetedServer({}, [setting.headerTableSize, 0]);
   owner.isEcho = false;
   receive(open(1));
@@ -491,8 +491,8 @@ test("headers larger than a frame go out in parts", () => {
   ]);
 });
 
-describe("leaving", () => {
-  test("a server that leaves ends what is open and ignores what comes", () => {
+describe("shutdown", () => {
+  test("after GOAWAY, a server finishes its open streams and ignores new ones", () => {
     const { receive, wire, owner, connection } = greetedServer();
     receive(open(1));
     connection.leave("over");
@@ -506,7 +506,7 @@ describe("leaving", () => {
     expect(owner.endings).toEqual(["no stream is left"]);
   });
 
-  test("a transport that ends tells all streams, then the owner", () => {
+  test("a closed transport notifies all streams, then the owner", () => {
     const { receive, owner, connection } = greetedServer();
     receive(open(1), open(3));
     connection.lost("reset");
@@ -516,7 +516,7 @@ describe("leaving", () => {
   });
 });
 
-test("what a transport has not taken yet is not written over by what follows", () => {
+test("an output buffer is not reused until the transport has released it", () => {
   const written: { readonly bytes: Uint8Array; readonly taken: (() => void) | undefined }[] = [];
   const { receive, wire, owner, connection } = greetedServer({}, [setting.initialWindowSize, 1 << 20]);
   wire.write = (bytes: Uint8Array, taken?: () => void) => void written.push({ bytes, taken });
@@ -599,7 +599,7 @@ function pair(
   return { server, client, serverOwner, run };
 }
 
-test("a client and a server understand each other, whatever the windows and however the bytes are cut", () => {
+test("a client and a server interoperate with any windows and any split of the bytes", () => {
   const size = fc.oneof(fc.integer({ min: 0, max: 200 }), fc.integer({ min: 0, max: 60_000 }));
   const window = fc.oneof(fc.integer({ min: 1, max: 300 }), fc.constant(65_535), fc.constant(1 << 20));
   fc.assert(
@@ -697,7 +697,7 @@ describe("a client", () => {
     return { wire, connection, told, start, receive };
   }
 
-  test("sends a request as two frames, and hears the answer", () => {
+  test("sends a request as two frames, and receives the response", () => {
     const { wire, told, start, receive, connection } = rawClient();
     start("a");
     receive(frame(settings, 0, 0, settingsPayload([setting.maxConcurrentStreams, 2])));
@@ -708,7 +708,7 @@ describe("a client", () => {
     expect(told).toEqual(["changed true true", "a headers", "a data 6", "a headers end", "changed true true"]);
   });
 
-  test("knows which requests a server that leaves has not seen", () => {
+  test("reports the requests that the server did not process before GOAWAY", () => {
     const { told, start, receive, wire } = rawClient();
     for (const name of ["a", "b", "c"]) start(name);
     receive(frame(settings, 0, 0), frame(rstStream, 0, 5, uint32(errorCode.refusedStream)));
@@ -724,11 +724,11 @@ describe("a client", () => {
   });
 
   test.each<[string, Uint8Array]>([
-    ["a stream of the server's own", frame(headers, endHeaders, 2, requestHeaders)],
+    ["a server-initiated stream", frame(headers, endHeaders, 2, requestHeaders)],
     ["HEADERS on an idle stream", frame(headers, endHeaders, 9, requestHeaders)],
     ["a push", frame(pushPromise, endHeaders, 1, Buffer.concat([uint32(2), requestHeaders]))],
-    ["a wish for pushes", frame(settings, 0, 0, settingsPayload([setting.enablePush, 1]))],
-  ])("refuses %s", (_, bytes) => {
+    ["SETTINGS_ENABLE_PUSH of 1", frame(settings, 0, 0, settingsPayload([setting.enablePush, 1]))],
+  ])("rejects %s", (_, bytes) => {
     const { start, receive, wire, told } = rawClient();
     start("a");
     receive(frame(settings, 0, 0), bytes);
@@ -737,7 +737,7 @@ describe("a client", () => {
   });
 });
 
-describe("any bytes", () => {
+describe("arbitrary bytes", () => {
   const type = fc.integer({ min: 0, max: 11 });
   const anyFrame = fc
     .tuple(
@@ -757,7 +757,7 @@ describe("any bytes", () => {
     frame(windowUpdate, 0, 0, uint32(1000)),
   );
 
-  test("neither throw nor grow without bound", () => {
+  test("never make a server throw or produce unbounded output", () => {
     fc.assert(
       fc.property(
         fc.array(fc.oneof(usual, anyFrame, fc.uint8Array({ maxLength: 30 })), { maxLength: 40 }),
@@ -779,7 +779,7 @@ describe("any bytes", () => {
     );
   });
 
-  test("nor to a client", () => {
+  test("never make a client throw", () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(usual, anyFrame), { maxLength: 40 }), (frames) => {
         const wire = new Wire(preface.length);

@@ -111,7 +111,7 @@ describe("RFC 7541, Appendix C", () => {
   });
 });
 
-test("Huffman's code comes back as what it was made of", () => {
+test("Huffman-coded strings round-trip", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (input) => {
       const text = Buffer.from(input).toString("latin1");
@@ -125,11 +125,11 @@ test.each([
   ["the end-of-string symbol", "ffffffff"],
   ["padding that is not all ones", "18"],
   ["padding of eight bits", "1fff"],
-])("%s is no Huffman code", (_, code) => {
+])("%s is an invalid Huffman code", (_, code) => {
   expect(decodeHuffman(hex(code), 0, code.length / 2)).toBeUndefined();
 });
 
-test("the encoder's blocks are read back, and touch no table", () => {
+test("the encoder's blocks round-trip without changing the dynamic table", () => {
   const name = fc.stringMatching(/^[a-z-]{1,40}$/);
   const value = fc.stringMatching(/^[ -~]{0,300}$/);
   const headers = fc.array(fc.tuple(fc.oneof(name, fc.constantFrom(":path", ":status", "content-type")), value));
@@ -143,7 +143,7 @@ test("the encoder's blocks are read back, and touch no table", () => {
   expect(encodeHeaders([[":status", "200"]])).toEqual(hex("88"));
 });
 
-test("the table evicts its oldest entries, and what it lost is unknown", () => {
+test("the table evicts its oldest entries, and references to them fail", () => {
   const decoder = new HpackDecoder(100);
   const entry = (text: string) => Buffer.concat([hex("4001"), Buffer.from(text), hex("01"), Buffer.from(text)]);
   for (const letter of ["a", "b", "c"]) decode(decoder, entry(letter));
@@ -174,11 +174,11 @@ test.each([
   ["no value", "400161"],
   ["a size update after a header", "8220"],
   ["a broken Huffman string", "4081ff0161"],
-])("a block with %s is refused", (_, block) => {
+])("a block with %s is rejected", (_, block) => {
   expect(() => decode(new HpackDecoder(), hex(block))).toThrow(HpackError);
 });
 
-test("any bytes are decoded or refused, and the table stays within its bounds", () => {
+test("arbitrary bytes are decoded or rejected, and the table stays within its limit", () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 20 }), (blocks) => {
       const decoder = new HpackDecoder(128);

@@ -185,13 +185,13 @@ describe("floods", () => {
     ["DATA after END_STREAM", (id) => [open(id, endStream), body(id, 1)]],
     ["HEADERS after END_STREAM", (id) => [open(id, endStream), open(id)]],
     ["a wrong Content-Length", (id) => [openWithLength(id, 1), body(id, 2)]],
-  ])("streams that the client has the server reset by %s count as rapid resets", (_, frames) => {
+  ])("server resets that the client provokes with %s count as rapid resets", (_, frames) => {
     const { wire, receive, owner } = server({ maxStreams: 100 });
     for (let id = 1; id < 2000; id += 2) receive(...frames(id));
     expect([wire.goaway, owner.streams.length]).toEqual([enhanceYourCalm, 101]);
   });
 
-  test("so do requests that the owner resets as malformed", () => {
+  test("requests that the owner resets as malformed count as rapid resets", () => {
     const { wire, receive, connection, latest } = server({ maxStreams: 100 });
     for (let id = 1; id < 2000; id += 2) {
       receive(open(id));
@@ -213,7 +213,7 @@ describe("floods", () => {
 });
 
 describe("memory", () => {
-  test("a client that opens no window holds one budget for all its streams, and each resumes when it drains", () => {
+  test("the streams of a client with no window share one buffer budget, and each resumes when it drains", () => {
     const { receive, connection, owner, latest } = server({}, [setting.initialWindowSize, 0]);
     const piece = new Uint8Array(16_384);
     for (let id = 1; id < 256; id += 2) {

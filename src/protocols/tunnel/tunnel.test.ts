@@ -35,7 +35,7 @@ test("either side opens streams, which deliver far more than one window in order
   }
 });
 
-test("a short request is one write with its end, and a long one still arrives complete", async () => {
+test("a short request and its end share one write, and a long request still arrives complete", async () => {
   const { dialer, raw, now } = connect(echo);
   const writes = spyOn(raw, "write");
   for (const length of [0, 100, 3_000_000]) {
@@ -48,7 +48,7 @@ test("a short request is one write with its end, and a long one still arrives co
   }
 });
 
-test("a stream that is not read stops its writer, and holds up no other stream", async () => {
+test("an unread stream blocks its writer but no other stream", async () => {
   let written = 0;
   const { dialer, clock, now } = connect(async (header, stream) => {
     if (header !== "flood") return echo(header, stream);
