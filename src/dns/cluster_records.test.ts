@@ -21,7 +21,7 @@ const slice = (name: string, endpoints: Endpoint[], addressType = "IPv4"): Live<
   ports: [{ name: "sql", port: 5432 }],
 });
 
-test("only what is ready has a name, and a change of order is none", () => {
+test("only ready endpoints get records, and the input order does not matter", () => {
   const services = [
     service("db", { clusterIP: "None", clusterIPs: ["None"], ports: [{ name: "sql", port: 1 }] }),
     service("away", { type: "ExternalName", externalName: "DB.Example.com." }),

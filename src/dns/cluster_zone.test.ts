@@ -39,14 +39,14 @@ function ask(name: string, type: RecordType = "A"): string {
 }
 
 /** The expected answers are those of CoreDNS 1.12 in a Kubernetes 1.34 cluster. */
-describe("the cluster's names", () => {
-  test("of a Service lead to its address, however they are written", () => {
+describe("the cluster zone", () => {
+  test("resolves a Service to its cluster IP, ignoring case", () => {
     expect(ask("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
     expect(ask("WEB.Default.svc.CLUSTER.local")).toContain("A 10.43.0.5");
     expect(ask("six.default.svc.cluster.local", "AAAA")).toBe("NOERROR, six AAAA fd00::5");
   });
 
-  test("of a headless Service lead to its ready endpoints, and each of those has one", () => {
+  test("resolves a headless Service to its ready endpoints, each of which also has a name", () => {
     expect(ask("head.default.svc.cluster.local")).toBe("NOERROR, head A 10.42.0.14, head A 10.42.0.15");
     expect(ask("front.head.default.svc.cluster.local")).toBe("NOERROR, front.head A 10.42.0.14");
     expect(ask("10-42-0-15.head.default.svc.cluster.local")).toBe("NOERROR, 10-42-0-15.head A 10.42.0.15");
@@ -54,7 +54,7 @@ describe("the cluster's names", () => {
     expect(ask("portless.default.svc.cluster.local")).toBe("NOERROR, portless A 10.42.0.14, portless A 10.42.0.15");
   });
 
-  test("have SRV records by port, with the addresses beside them", () => {
+  test("has SRV records by port, with addresses in the additional section", () => {
     expect(ask("_http._tcp.web.default.svc.cluster.local", "SRV")).toBe("NOERROR, SRV 100 80 web, +web A 10.43.0.5");
     expect(ask("web.default.svc.cluster.local", "SRV")).toBe("NOERROR, SRV 50 80 web, SRV 50 53 web, +web A 10.43.0.5");
     expect(ask("_http._tcp.head.default.svc.cluster.local", "SRV")).toBe(
@@ -64,7 +64,7 @@ describe("the cluster's names", () => {
     expect(ask("portless.default.svc.cluster.local", "SRV")).toBe("NOERROR, SOA");
   });
 
-  test("that are there without the type are no error, others are", () => {
+  test("answers NOERROR for a name without the requested type, and NXDOMAIN for a missing name", () => {
     for (const name of ["web.default.svc", "default.svc", "empty.svc", "svc", "pod", "default.pod"])
       expect([name, ask(`${name}.cluster.local`, "AAAA")]).toEqual([name, "NOERROR, SOA"]);
     expect(ask("cluster.local")).toBe("NOERROR, SOA");
@@ -72,14 +72,14 @@ describe("the cluster's names", () => {
       expect([name, ask(`${name}.cluster.local`)]).toEqual([name, "NXDOMAIN, SOA"]);
   });
 
-  test("of pods are their addresses with dashes", () => {
+  test("resolves pod names, which are addresses with dashes", () => {
     expect(ask("1-2-3-4.default.pod.cluster.local")).toContain("A 1.2.3.4");
     expect(ask("fd00--1.default.pod.cluster.local", "AAAA")).toContain("AAAA fd00::1");
     expect(ask("1-2-3.default.pod.cluster.local")).toBe("NXDOMAIN, SOA");
     expect(ask("1-2-3-4.none.pod.cluster.local")).toBe("NXDOMAIN, SOA");
   });
 
-  test("are found by address: a Service's, an endpoint's own name first, and none beyond the cluster", () => {
+  test("has PTR records for Services and endpoints, with pod hostnames first, and forwards other addresses", () => {
     expect(ask("5.0.43.10.in-addr.arpa", "PTR")).toContain("PTR web");
     expect(ask("14.0.42.10.in-addr.arpa", "PTR")).toMatch(/^NOERROR, [^ ]+ PTR front.head, /);
     expect(ask("99.0.42.10.in-addr.arpa", "PTR")).toBe("NXDOMAIN, SOA");
@@ -87,7 +87,7 @@ describe("the cluster's names", () => {
     expect(ask("example.com")).toBe("elsewhere");
   });
 
-  test("say which version of the specification they keep, and who serves them", () => {
+  test("serves its schema version, NS and SOA records, and refuses zone transfers", () => {
     expect(ask("dns-version.cluster.local", "TXT")).toBe("NOERROR, dns-version.cluster.local TXT 1.1.0");
     expect(ask("cluster.local", "NS")).toContain("ns.dns.cluster.local A 10.43.0.10");
     expect(ask("cluster.local", "SOA")).toBe("NOERROR, SOA");

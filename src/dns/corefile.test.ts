@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { hostServers } from "./cluster_records.ts";
 import { hostsFileRecords, noRecords, overrideRecords, serverRecords } from "./corefile.ts";
 
-test("hosts, zones and single names that people write for CoreDNS are understood, and the rest is named", () => {
+test("hosts, forward and rewrite directives are parsed, and unsupported lines are reported", () => {
   const names = overrideRecords(`
     log
     hosts /etc/coredns/more {   # comes first
@@ -37,7 +37,7 @@ test("hosts, zones and single names that people write for CoreDNS are understood
   ]);
 });
 
-test("a server block holds for its zones, and one that asks nobody knows all of their names", () => {
+test("a server block applies to its zones, and a zone without `forward` has no upstream servers", () => {
   const { forwards, hosts } = serverRecords(`
     one.example:53, two.example { errors
       forward . 192.0.2.53
@@ -123,7 +123,7 @@ test.each([
   ]);
 });
 
-test("a hosts file's comments and nonsense are passed over", () => {
+test("comments and invalid lines in a hosts file are skipped", () => {
   expect(hostsFileRecords("# nodes\n192.0.2.1 boat\n\nno address\n192.0.2.2\n")).toEqual([
     { address: "192.0.2.1", names: ["boat"] },
   ]);

@@ -10,7 +10,7 @@ type Behaviour = "answers" | "silent" | "refuses" | "fails" | "truncates";
 const servers = ["192.0.2.1:53", "192.0.2.2:53"];
 const [first = "", second = ""] = servers;
 
-describe("other servers", () => {
+describe("upstream servers", () => {
   let clock: VirtualClock;
   let forwarder: Forwarder;
   /** The time in ms and the server of each upstream query. */
@@ -47,12 +47,12 @@ describe("other servers", () => {
     return `${who} after ${clock.monotonicMs() - from}`;
   }
 
-  test("are asked in their order, the same question once", async () => {
+  test("are tried in order, and identical queries are sent once", async () => {
     expect(await ask("a.example", 3)).toBe("1 after 10");
     expect(asked).toEqual(["0 1"]);
   });
 
-  test("are asked no more than 256 questions at a time", async () => {
+  test("get at most 256 concurrent queries", async () => {
     behaviour = { [first]: "silent", [second]: "silent" };
     const query = readQuery(queryOf("a.example", "A"));
     if (query === undefined || "code" in query) throw new Error("the query cannot be read");
@@ -63,7 +63,7 @@ describe("other servers", () => {
     expect(await ask("one too many")).toBe("1 after 10");
   });
 
-  test("make room for the next one when they are silent, and are left alone for a while then", async () => {
+  test("are skipped for a while after they fail to respond", async () => {
     behaviour[first] = "silent";
     expect(await ask()).toBe("2 after 410");
     expect(await ask()).toBe("2 after 10");
@@ -72,7 +72,7 @@ describe("other servers", () => {
     expect(await ask()).toBe("1 after 10");
   });
 
-  test("are asked again when a datagram was lost, long before a pod's resolver would", async () => {
+  test("are retried after a lost datagram, long before a pod's resolver would retry", async () => {
     behaviour = { [first]: "silent", [second]: "silent" };
     clock.schedule(1000, () => {
       behaviour[first] = "answers";
@@ -81,7 +81,7 @@ describe("other servers", () => {
     expect(asked).toEqual(["0 1", "400 2", "1200 1"]);
   });
 
-  test("that refuse or fail are passed over at once; when all do, that is the answer", async () => {
+  test("that refuse or fail are skipped immediately, and the error is returned if all do", async () => {
     behaviour[first] = "refuses";
     expect(await ask()).toBe("2 after 20");
     behaviour[first] = "fails";
@@ -90,13 +90,13 @@ describe("other servers", () => {
     expect(await ask()).toBe("code 2 after 20");
   });
 
-  test("that cut their answer are asked over TCP", async () => {
+  test("that truncate their response are queried over TCP", async () => {
     behaviour[first] = "truncates";
     expect(await ask()).toBe("1 after 20");
     expect(asked).toEqual(["0 1", "10 1 tcp"]);
   });
 
-  test("that are all away cost a client 3 s once, then little, until one is back", async () => {
+  test("that are all unreachable delay the first query by 3 s and later ones by 0.3 s, until one returns", async () => {
     behaviour = { [first]: "silent", [second]: "silent" };
     expect(await ask()).toBe("code undefined after 3000");
     expect(await ask()).toBe("code undefined after 300");

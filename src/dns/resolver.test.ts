@@ -127,7 +127,7 @@ describe("the resolver", () => {
   const answer = async (...question: Parameters<typeof ask>) =>
     shown(await ask(...question)).replaceAll(".default.svc.cluster.local", "");
 
-  test("answers with the query's own number and letters, also when it has answered the like before", async () => {
+  test("echoes each query's ID and letter case, even from the cache", async () => {
     for (const [id, name] of [
       [1, "Web.default.svc.cluster.local"],
       [2, "Web.default.svc.cluster.local"],
@@ -141,7 +141,7 @@ describe("the resolver", () => {
     expect(asked).toEqual(["192.0.2.53:53 WWW.example.com"]);
   });
 
-  test("sends what fits into a datagram and says that there is more, which TCP brings", async () => {
+  test("truncates a response to the UDP size limit, and sends all records over TCP", async () => {
     const name = "crowd.default.svc.cluster.local";
     for (const [options, count, isWhole] of [
       [{}, 28, false],
@@ -163,7 +163,7 @@ describe("the resolver", () => {
     );
   });
 
-  test("lets the endpoints of a headless Service take turns in the first place", async () => {
+  test("rotates the endpoints of a headless Service", async () => {
     const first = async () =>
       (await answer("few.default.svc.cluster.local"))
         .match(/10\.42\.0\.\d/g)
@@ -172,14 +172,14 @@ describe("the resolver", () => {
     expect([await first(), await first(), await first(), await first()]).toEqual(["1 2 3", "2 3 1", "3 1 2", "1 2 3"]);
   });
 
-  test("knows new names at once", async () => {
+  test("applies record changes immediately", async () => {
     expect(await answer("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
     expect(await answer("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
     resolver.use({ ...names, services: [] }, []);
     expect(await answer("web.default.svc.cluster.local")).toBe("NXDOMAIN, SOA");
   });
 
-  test("follows an ExternalName, within the cluster and beyond, but not in a circle", async () => {
+  test("follows an ExternalName inside and outside the cluster, but fails on a loop", async () => {
     expect(await answer("inner.default.svc.cluster.local")).toBe("NOERROR, inner CNAME web, web A 10.43.0.5");
     const outer = "outer CNAME www.example.com";
     const found = `NOERROR, ${outer}, www.example.com CNAME host.example.com, host.example.com A 192.0.2.80`;
@@ -190,7 +190,7 @@ describe("the resolver", () => {
     expect(asked).toHaveLength(1);
   });
 
-  test("keeps what others say for as long as they say, denials too, and counts the time down", async () => {
+  test("caches positive and negative upstream responses for their TTL, and counts the TTL down", async () => {
     const ttl = async (name: string) => {
       const { answers = [], authorities = [] } = decode(Buffer.from(await ask(name)));
       return [...answers, ...authorities].map((record) => ("ttl" in record ? record.ttl : undefined));
@@ -206,7 +206,7 @@ describe("the resolver", () => {
     expect(asked).toHaveLength(4);
   });
 
-  test("asks other servers for the zones that are theirs, and nobody for one that is closed", async () => {
+  test("forwards each zone to its own servers, and does not forward a zone without servers", async () => {
     const forwards = [
       { zone: "example.com", servers: ["192.0.2.1:53"] },
       { zone: "deep.example.com", servers: ["192.0.2.2:5353"] },
@@ -270,7 +270,7 @@ describe("the resolver", () => {
       expect(await bare.lookup(name)).toEqual({ addresses: [], ttlSeconds: 0 });
   });
 
-  test("says what is wrong with a query, and nothing to what is none", async () => {
+  test("returns error codes for invalid queries, and ignores messages that are not queries", async () => {
     const changed = (change: (bytes: Uint8Array) => void, udpBytes?: number) => {
       const query = queryOf("web.default.svc.cluster.local", "A", udpBytes === undefined ? {} : { udpBytes });
       change(query);
@@ -289,7 +289,7 @@ describe("the resolver", () => {
     expect(changed((bytes) => set(bytes.length - 5, 1)(bytes), 1232)).toBe("NOERROR, +OPT");
   });
 
-  test("survives any bytes, from clients and from other servers", async () => {
+  test("survives arbitrary bytes from clients and upstream servers", async () => {
     const query = queryOf("www.example.com", "A", { udpBytes: 1232 });
     const mangled = (whole: Uint8Array) =>
       uint8Array({ minLength: 3, maxLength: 3 }).map(([place = 0, value = 0, length = 0]) => {
