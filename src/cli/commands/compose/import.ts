@@ -4,7 +4,7 @@ import type { Cli } from "../../cli.ts";
 import { checkedProjectName, findDefinition, requireDefinition } from "../../compose/definition.ts";
 import { localNodeName } from "../../compose/files.ts";
 import { allowOption } from "../../compose/hazards.ts";
-import { type DockerContainer, projectContainers } from "../../compose/import/docker_project.ts";
+import { type DockerContainer, listProjectsHint, projectContainers } from "../../compose/import/docker_project.ts";
 import { describePlan, importedServices, planImport } from "../../compose/import/plan.ts";
 import { type ImportRecord, RecordStore } from "../../compose/import/record.ts";
 import {
@@ -130,9 +130,7 @@ async function findSource(
     .filter(({ isOneOff }) => !isOneOff)
     .reduce<DockerContainer | undefined>((a, b) => (a && a.createdMs >= b.createdMs ? a : b), undefined);
   if (latest === undefined && flags.file === undefined && (await findDefinition(cli, flags)) === undefined)
-    throw new Error(
-      `Docker has no containers of the project ${projectName}. To list its projects, run: docker compose ls -a`,
-    );
+    throw new Error(`Docker has no containers of the project ${projectName}. ${await listProjectsHint(cli)}`);
   const projectDirectory = flags.projectDirectory ?? latest?.directory;
   const inProject = (path: string) => absolutePath(projectDirectory ?? cli.env.workingDirectory, path);
   const file = flags.file ?? latest?.files?.map(inProject);

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { sleep } from "../../../env/clock.ts";
 import type { Cli } from "../../cli.ts";
+import { type DockerHost, localDockerFlags, localDockerHost, shellDockerHost } from "../../images/docker_hosts.ts";
 import { readOutput } from "../../ssh.ts";
 import { dockerOutput } from "../node_images.ts";
 import { Config, HostConfig } from "./settings.ts";
@@ -82,10 +83,13 @@ const Volume = z.object({
 });
 export type DockerVolume = z.infer<typeof Volume>;
 
-/** Runs a program without a shell, and resolves to its output. Only Docker can hang: the others work on local files. */
-export function run(cli: Cli, doing: string, program: string, ...args: readonly string[]): Promise<string> {
-  const running = cli.env.programs.start(program, args);
-  if (program !== "docker") return readOutput(running, doing);
+/**
+ * Runs a program without a shell, and resolves to its output. `docker` uses the node's daemon. Only Docker can hang:
+ * the others work on local files.
+ */
+export async function run(cli: Cli, doing: string, program: string, ...args: readonly string[]): Promise<string> {
+  if (program !== "docker") return readOutput(cli.env.programs.start(program, args), doing);
+  const running = (await localDockerHost(cli)).docker(args);
   return dockerOutput(cli, running, doing, args[0] === "stop" ? stopTimeoutMs : undefined);
 }
 
@@ -93,13 +97,13 @@ const stopTimeoutMs = 3_600_000;
 
 const lines = (text: string) => text.split("\n").filter((line) => line !== "");
 
-/** Also stopped ones. `filter` is as for `docker ps`. */
-export async function dockerContainers(cli: Cli, filter: string): Promise<DockerContainer[]> {
-  const ids = lines(
-    await run(cli, "list Docker's containers", "docker", "ps", "-aq", "--no-trunc", `--filter=${filter}`),
-  );
+/** Also stopped ones. `filter` is as for `docker ps`. `host` defaults to the node's daemon. */
+export async function dockerContainers(cli: Cli, filter: string, host?: DockerHost): Promise<DockerContainer[]> {
+  const { docker } = host ?? (await localDockerHost(cli));
+  const listing = docker(["ps", "-aq", "--no-trunc", `--filter=${filter}`]);
+  const ids = lines(await dockerOutput(cli, listing, "list Docker's containers"));
   if (ids.length === 0) return [];
-  const text = await run(cli, "inspect Docker's containers", "docker", "container", "inspect", ...ids);
+  const text = await dockerOutput(cli, docker(["container", "inspect", ...ids]), "inspect Docker's containers");
   return z
     .array(Inspected)
     .parse(JSON.parse(text))
@@ -108,8 +112,11 @@ export async function dockerContainers(cli: Cli, filter: string): Promise<Docker
 }
 
 /** Containers inherit the labels of an image that Compose has built, but only Compose's own have a number. */
-export const projectContainers = async (cli: Cli, project: string) =>
-  (await dockerContainers(cli, `label=${label("container-number")}`)).filter((one) => one.project === project);
+export const projectContainers = async (cli: Cli, project: string, host?: DockerHost) =>
+  (await dockerContainers(cli, `label=${label("container-number")}`, host)).filter((one) => one.project === project);
+
+export const listProjectsHint = async (cli: Cli) =>
+  `To list its projects, run: ${["docker", ...(await localDockerFlags(cli))].join(" ")} compose ls -a`;
 
 export async function dockerVolumes(cli: Cli, names: readonly string[]): Promise<DockerVolume[]> {
   const known = lines(await run(cli, "list Docker's volumes", "docker", "volume", "ls", "--quiet"));
@@ -150,7 +157,10 @@ export async function checkNotWrittenByDocker(
   directories: readonly string[],
 ): Promise<void> {
   if (directories.length === 0 || (await cli.env.runningNode()) === undefined) return;
-  for (const { name, isRunning, mounts } of await projectContainers(cli, project).catch(() => [])) {
+  // Any daemon on this host can mount the directories.
+  const hosts = [await localDockerHost(cli), shellDockerHost(cli)];
+  const lists = await Promise.all(hosts.map((host) => projectContainers(cli, project, host).catch(() => [])));
+  for (const { name, isRunning, mounts } of lists.flat()) {
     const shared = mounts.find(({ RW, Source }) => RW && directories.includes(Source));
     if (isRunning && shared !== undefined)
       throw new Error(

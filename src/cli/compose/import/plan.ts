@@ -16,7 +16,7 @@ import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
-import { inspectImage, shellDockerHost } from "../../images/docker_hosts.ts";
+import { inspectImage, localDockerHost } from "../../images/docker_hosts.ts";
 import { readOutput } from "../../ssh.ts";
 import { dockerName, environmentOf, serviceSpec } from "../canonical_form.ts";
 import { checkDeployment, type Deployment, planDeployment, withReplicas } from "../deployment.ts";
@@ -25,7 +25,14 @@ import { allowHint, unconfirmed } from "../hazards.ts";
 import type { DefinedTarget } from "../target.ts";
 import { serviceNamesIn } from "../workload_fields.ts";
 import { type Copy, describeDestination, planCopies } from "./copies.ts";
-import { type DockerContainer, dockerContainers, dockerVolumes, projectVolumeNames, run } from "./docker_project.ts";
+import {
+  type DockerContainer,
+  dockerContainers,
+  dockerVolumes,
+  listProjectsHint,
+  projectVolumeNames,
+  run,
+} from "./docker_project.ts";
 import type { ImportRecord } from "./record.ts";
 import { Config, differencesOf } from "./settings.ts";
 
@@ -123,7 +130,7 @@ export async function planImport(
   problems.push(...planned.problems);
   if (all.length + planned.copies.length === 0)
     throw new Error(
-      `Docker has no containers or volumes of the project ${target.name}. To list its projects, run: docker compose ls -a`,
+      `Docker has no containers or volumes of the project ${target.name}. ${await listProjectsHint(cli)}`,
     );
   if (all.length === 0)
     notes.push("the containers were removed, so their anonymous volumes cannot be found, and start empty");
@@ -195,7 +202,7 @@ async function checkImages(
   for (const service of services) {
     const spec = serviceSpec(project, service);
     const image = imageOf({ project }, service, spec);
-    const id = (await inspectImage(shellDockerHost(cli), image))?.Id;
+    const id = (await inspectImage(await localDockerHost(cli), image))?.Id;
     const own = containers.filter((one) => one.service === service);
     const other = own.find(({ imageId }) => imageId !== id);
     if (id === undefined && own[0] !== undefined && spec.build !== undefined) tags.set(image, own[0].imageId);

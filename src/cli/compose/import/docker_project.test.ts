@@ -1,0 +1,27 @@
+import { expect, test } from "bun:test";
+import type { CommandRunner } from "../../../env/command_runner.ts";
+import { wherry } from "../../cluster.test_support.ts";
+import { storedObjects } from "../stored_objects.test_support.ts";
+
+test("import looks for the project in the node's Docker, whatever the shell uses", async () => {
+  const lines: string[] = [];
+  const programs: CommandRunner = {
+    start(program, args) {
+      lines.push([program, ...args].join(" "));
+      return { output: (async function* () {})(), ended: Promise.resolve({ code: 0, errors: "" }) };
+    },
+  };
+  // The test's clock lets the first request time out at once.
+  await wherry(["compose", "import", "shop", "--dry-run"], {
+    programs,
+    answer: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).answer,
+    runningNode: "/data",
+    environment: {
+      KUBECONFIG: "/home/me/config",
+      DOCKER_HOST: "unix:///shell.sock",
+      WHERRY_DOCKER_HOST: "unix:///node.sock",
+    },
+    files: { "/home/me/compose.yaml": "name: shop\nservices: {web: {image: 'shop:2'}}" },
+  });
+  expect(lines).toEqual([expect.stringMatching(/^docker --host unix:\/\/\/node\.sock ps /)]);
+});
