@@ -1,19 +1,32 @@
 import type { Composed } from "../../compose/objects.ts";
+import { goArchitecture } from "../../lib/images/platform.ts";
 import type { Cli } from "../cli.ts";
-import { nodeDockerHosts } from "../images/docker_hosts.ts";
+import { type DockerHost, nodeDockerHosts, shellDockerHost } from "../images/docker_hosts.ts";
+import { describeDaemon } from "../images/load_archive.ts";
 import { type PushResult, pushImage } from "../images/push_image.ts";
 import { shellQuote } from "../ssh.ts";
+
+/** The flags of `docker build` that select a node's platform, if no node has the local Docker's. */
+async function platformFlags(cli: Cli, nodes: readonly DockerHost[]): Promise<string[]> {
+  if (nodes.length === 0 || cli.env.environment.DOCKER_DEFAULT_PLATFORM) return [];
+  const architectures: string[] = [];
+  for (const host of [shellDockerHost(cli), ...nodes])
+    architectures.push(goArchitecture((await describeDaemon(host)).architecture));
+  const [local = "", ...others] = architectures;
+  return others.includes(local) ? [] : ["--platform", `linux/${others[0]}`];
+}
 
 /** Builds images with the local Docker, and pushes the missing layers to the nodes. */
 export async function buildImages(cli: Cli, builds: Composed["builds"]): Promise<ReadonlyMap<string, PushResult>> {
   const built = new Map<string, PushResult>();
   const engines = builds.length === 0 ? [] : await nodeDockerHosts(cli);
+  const platform = await platformFlags(cli, engines);
   for (const { image, build } of builds) {
     const { context, dockerfile, target, args = {} } = build;
     // Docker wants the file's own path; compose has it in the context.
     const file = dockerfile === undefined || dockerfile.startsWith("/") ? dockerfile : `${context}/${dockerfile}`;
     const words = [
-      ...["docker", "build", "--tag", image],
+      ...["docker", "build", "--tag", image, ...platform],
       ...(file === undefined ? [] : ["--file", file]),
       ...(target === undefined ? [] : ["--target", target]),
       ...Object.entries(args).flatMap(([name, value]) => ["--build-arg", value === null ? name : `${name}=${value}`]),

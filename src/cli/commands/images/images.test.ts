@@ -272,3 +272,26 @@ test("apply --build builds a compose file's images, brings them to the nodes, an
   const patches = requests.filter(({ method }) => method === "PATCH").map(({ body }) => JSON.stringify(body));
   expect(patches.at(-1)).toContain("kubectl.kubernetes.io/restartedAt");
 });
+
+test.each([
+  [{}, ["linux/amd64"]],
+  [{ DOCKER_DEFAULT_PLATFORM: "linux/386" }, []],
+])(
+  "a build on an arm64 laptop is for the node's platform, unless the shell selects one: %j",
+  async (more, expected) => {
+    const platforms: string[] = [];
+    const run = async (line: string) => {
+      platforms.push(...(/'--platform' '(\S+)'/.exec(line)?.slice(1) ?? []));
+      return 0;
+    };
+    const compose = "name: shop\nservices: {web: {image: 'shop:2', build: app}}";
+    const { code } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
+      programs: machines([[/^docker info/, info("laptop", "aarch64")]]).programs,
+      machine: { inspect: () => Promise.reject(new Error("no machine here")), run },
+      answer: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).answer,
+      environment: { ...environment, ...more },
+      files: { "/home/me/.kube/config": connected, "/home/me/compose.yaml": compose },
+    });
+    expect([code, platforms]).toEqual([0, expected]);
+  },
+);
