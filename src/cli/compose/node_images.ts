@@ -42,7 +42,7 @@ export async function reachableHosts(cli: Cli): Promise<DockerHost[]> {
   }
 }
 
-/** Docker's ID of the container's image. For a pulled image, the pod's status has the registry's digest instead. */
+/** Docker's ID of the container's image. An injected sidecar's status can have the registry's digest instead. */
 export async function localImageId(host: DockerHost, { id, imageId }: Container): Promise<string | undefined> {
   if (!imageId.includes("@")) return imageId;
   const inspection = host.docker(["container", "inspect", "--format", "{{.Image}}", "--", id]);

@@ -14,7 +14,7 @@ const LastImages = z.object({
 });
 type LastImages = z.infer<typeof LastImages>;
 
-const NodeImages = z.array(z.object({ id: z.string(), digests: z.array(z.string()) }));
+const NodeImages = z.array(z.object({ id: z.string(), digests: z.array(z.string()), pulledAs: z.string().optional() }));
 type NodeImage = z.infer<typeof NodeImages>[number];
 
 /** Resolves to undefined if the node does not have the image, and to "unknown" if the node cannot be queried. */
@@ -77,8 +77,8 @@ export async function pinnedImages(
       if (tagged === "unknown" || tagged?.id === id) continue;
       const ran = await inspect(node, id);
       if (ran === "unknown" || (ran !== undefined && ran.id === tagged?.id)) continue;
-      // A pod's status has the registry's digest for a pulled image, and Docker's ID for any other.
-      const digest = id.includes("@") ? id : undefined;
+      // A service's status has Docker's ID, but an injected sidecar's can have the registry's digest.
+      const digest = id.includes("@") ? id : ran?.pulledAs;
       // Other nodes can pull a digest, but not an ID.
       const pinned = ran?.digests[0] ?? (isPulled ? digest : (ran?.id ?? digest));
       if (pinned === undefined && isPulled) continue;

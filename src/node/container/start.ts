@@ -4,6 +4,7 @@ import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { imagePulledReason, imagePullLabel } from "../../kinds/meta/compose_label.ts";
+import { platformProblem } from "../../lib/images/platform.ts";
 import { withDevices } from "../devices/choice.ts";
 import type { ImageEvent } from "../images/puller.ts";
 import { type ContainerStart, instancesOf } from "../pod/actions.ts";
@@ -113,6 +114,11 @@ export class ContainerStarts {
     if (!("image" in outcome)) return this.#waitFor(name, outcome.waiting, outcome.againMs);
     if (pod.metadata.labels?.[imagePullLabel] !== undefined)
       return this.#waitFor(name, { reason: imagePulledReason, message: "this pod only pulls images" }, undefined);
+    // The container is still started, because the host may emulate the architecture through binfmt_misc.
+    const platform = { os: "linux", architecture: outcome.image.architecture ?? "" };
+    const mismatch = platformProblem(container.image ?? "", [platform], hostInfo.architecture);
+    if (mismatch !== undefined)
+      event("Warning", "ImagePlatformMismatch", `This container needs emulation: ${mismatch}`);
     const volumeStorage = new Map(storage);
     for (const volume of imageVolumesOf(pod, container)) {
       const path = await this.#imageVolume(pod, volume, event);
@@ -146,7 +152,8 @@ export class ContainerStarts {
       profileRoot,
       seccompDefault: settings.seccompDefault,
       imageUser: compose?.user ?? outcome.image.user,
-      imageDigest: await puller.digestOf(container.image ?? "", outcome.image),
+      // `compose up` of earlier releases replaces a container unless its `imageID` is Docker's ID.
+      imageDigest: compose ? undefined : await puller.digestOf(container.image ?? "", outcome.image),
       overrides: compose,
       accounts,
       runtimeHandler,

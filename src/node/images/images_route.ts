@@ -22,7 +22,7 @@ export async function handleImagesRequest(
   const { tags, sizeBytes, id } = image;
   const digests: string[] = [];
   for (const digest of image.digests ?? []) if ((await origins.policy(image, digest)).isPullable) digests.push(digest);
-  return Response.json([{ names: tags, sizeBytes, id, digests }]);
+  return Response.json([{ names: tags, sizeBytes, id, digests, pulledAs: await origins.digestOf(image) }]);
 }
 
 async function inspect(name: string, runtime: Runtime): Promise<ObservedImage | undefined> {

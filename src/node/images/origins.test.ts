@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { contentOf, ImageInspection, sourcesOf } from "../../lib/images/inspection.ts";
 import { SimPodFiles } from "../../sim/devices/host.ts";
 import type { ObservedImage } from "../container/runtime.ts";
+import { handleImagesRequest } from "./images_route.ts";
 import { ImageOrigins } from "./origins.ts";
 
 const image = (tags: readonly string[], more: Partial<ObservedImage> = {}): ObservedImage => ({
@@ -96,4 +97,13 @@ test("an image's content depends on its layers and settings, but not on the stor
   expect(content("2", older)).toBe(expected);
   expect(content("1", { ...older, Cmd: ["bash"] })).not.toBe(expected);
   expect(content("1", older, ["b"])).not.toBe(expected);
+});
+
+test("the node reports the digest of a pulled image that has lost its tag and Docker's digests", async () => {
+  const origins = open();
+  await origins.record("shop:1", { id: "sha256:1" }, { ...pull(true), digest: "shop@sha256:a" });
+  await origins.record("shop:1", { id: "sha256:2" }, { ...pull(true), digest: "shop@sha256:b" });
+  const runtime = { imageStatus: async () => image([]), listImages: async () => [] };
+  const response = await handleImagesRequest("GET", new URLSearchParams({ name: "sha256:1" }), runtime, origins);
+  expect(await response.json()).toMatchObject([{ digests: [], pulledAs: "shop@sha256:a" }]);
 });

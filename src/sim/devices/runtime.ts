@@ -122,12 +122,19 @@ export class SimDocker {
     for (const name of options.images ?? []) this.addImage(name);
   }
 
-  addImage(name: string, isPulled = false, user = ""): void {
+  addImage(name: string, isPulled = false, user = "", architecture?: string): void {
     const tag = name.includes(":") ? name : `${name}:latest`;
     const id = `sha256:${Buffer.from(tag).toString("hex").padEnd(64, "0").slice(0, 64)}`;
     const repository = tag.replace(/@.*|:[^:/]*$/, "");
     const origin = isPulled ? { sources: [repository], digests: [`${repository}@${id}`] } : { sources: [] };
-    this.#images.set(tag, { id, tags: [tag], sizeBytes: 1_000_000, ...origin, user });
+    this.#images.set(tag, {
+      id,
+      tags: [tag],
+      sizeBytes: 1_000_000,
+      ...origin,
+      user,
+      ...(architecture && { architecture }),
+    });
   }
 
   /** As `docker tag` does. */

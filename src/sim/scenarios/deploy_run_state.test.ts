@@ -119,7 +119,6 @@ scenario("the console's Start keeps the image that ran, and can confirm a hazard
   for (const command of ["up -d", "stop", "run -d db"]) await shop.must(`compose ${command}`);
   expect(await start()).toContain('"hazards":[{"id":"writer:db:run"');
   const ran = cluster.node.engine.image(image)?.digests?.[0] ?? "";
-  expect(await shop.must("get pods -n shop -o jsonpath={.items[0].status.containerStatuses[0].imageID}")).toBe(ran);
   cluster.node.engine.moveTag(image);
   expect(await start({ allow: ["writer:db:run"] })).toMatch(/db keeps its image.*"isOk":true/s);
   expect(await shop.must("get deployment db -n shop -o jsonpath={.spec.template.spec.containers[0].image}")).toBe(ran);

@@ -1,0 +1,33 @@
+/** What a pod's status and events report about its image. */
+import { expect } from "bun:test";
+import { checkout, composeFile, image, type Shop, scenario, service } from "./shop.test_support.ts";
+
+const imageIds = (shop: Shop, namespace: string) =>
+  shop.must(`get pods -n ${namespace} -o jsonpath={.items[*].status.containerStatuses[*].imageID}`);
+
+scenario(
+  "a service's imageID is Docker's ID, which earlier releases compare; a pod's is a digest",
+  async (shop, cluster) => {
+    await cluster.checkOut(checkout, composeFile(service("db")));
+    await shop.must("compose up -d");
+    await shop.must(`run plain -n default --image ${image}`);
+    await cluster.sleep(5000);
+    const { id, digests } = cluster.node.engine.image(image) ?? {};
+    expect([await imageIds(shop, "shop"), await imageIds(shop, "default")]).toEqual([
+      `docker://${id}`,
+      `${digests?.[0]}`,
+    ]);
+  },
+);
+
+scenario("a pod whose image is for another architecture gets an event that names both", async (shop, cluster) => {
+  for (const architecture of ["amd64", "arm64"]) {
+    cluster.node.engine.addImage(`${architecture}:1`, false, "", architecture);
+    await shop.must(`run ${architecture} -n default --image ${architecture}:1`);
+  }
+  await cluster.sleep(5000);
+  const events = "get events -n default --field-selector reason=ImagePlatformMismatch -o jsonpath={.items[*].message}";
+  expect(await shop.must(events)).toBe(
+    "This container needs emulation: the image arm64:1 is built for linux/arm64, but the node's architecture is linux/amd64. Build or pull it with --platform linux/amd64",
+  );
+});
