@@ -8,8 +8,8 @@ import type { Observed } from "../kinds/kind.ts";
 import type { GatewayObjects } from "./gateway/gateway_objects.ts";
 import { type ForwardedPort, type GatewayRoutes, gatewayRoutes } from "./gateway/gateway_routes.ts";
 import type { HttpState } from "./http_state.ts";
+import { ingressHostsOf } from "./ingress_hosts.ts";
 import { type IngressRoutes, ingressRoutes } from "./ingress_routes.ts";
-import { tlsOf } from "./managed_tls.ts";
 import { mergedState } from "./merged_state.ts";
 import { NamedObjects, NamedSecrets, type WatchOptions } from "./named_secrets.ts";
 import { ObservedHosts } from "./owners/observed_hosts.ts";
@@ -32,6 +32,7 @@ export interface RoutesOptions extends RouteSources {
   /** Absent: nobody asks which pods answer. */
   readonly slices?: Informer<EndpointSlice>;
   readonly portProblem?: NonNullable<GatewayObjects["portProblem"]>;
+  readonly outdatedNodes?: () => readonly string[];
 }
 
 /** Ingresses, Gateways and all that they name, as they are now. */
@@ -64,7 +65,7 @@ export class ObservedRoutes {
   }
 
   routes(): { readonly ingresses: IngressRoutes; readonly gateways: GatewayRoutes } {
-    const { services, slices, clock, clusterDomain, portProblem } = this.#options;
+    const { services, slices, clock, clusterDomain, portProblem, outdatedNodes } = this.#options;
     this.#secretUses.clear();
     const named = {
       clusterDomain,
@@ -81,14 +82,15 @@ export class ObservedRoutes {
     const { hosts } = this;
     const ofIngresses = { ingresses: hosts.ingresses.list(), classes: hosts.classes.list() };
     const ingresses = ingressRoutes({ ...named, ...ofIngresses }, clock.now(), hosts.owners());
-    const { ofRules, withTls } = hostsOf(ingresses);
+    const { all, withTls } = ingressHostsOf(ingresses);
     const objects = {
       ...named,
       ...hosts.gateways.objects(),
       ingressTlsHosts: withTls,
+      outdatedNodes: outdatedNodes?.() ?? [],
       ...(portProblem && { portProblem }),
     };
-    const gateways = gatewayRoutes(objects, hosts.owners(), ofRules);
+    const gateways = gatewayRoutes(objects, hosts.owners(), all);
     this.#secrets.forgetOthers();
     this.#configMaps.forgetOthers();
     return { ingresses, gateways };
@@ -117,17 +119,4 @@ export class ObservedRoutes {
     this.#hasServed ||= ingresses.served.length > 0;
     return { http: mergedState(ingresses, gateways, this.#hasServed), forwardedPorts: gateways.forwardedPorts };
   }
-}
-
-/** The hosts of Ingresses that TLSRoutes must leave alone. An Ingress counts only for the hosts that it may use. */
-function hostsOf({ served, owners, reservedHosts }: IngressRoutes) {
-  const usable = (namesOf: (ingress: IngressRoutes["served"][number]) => readonly string[]) =>
-    served.flatMap((ingress) =>
-      namesOf(ingress)
-        .map((host) => host.toLowerCase())
-        .filter((host) => owners.allows(ingress.metadata.namespace ?? "", host)),
-    );
-  const ofRules = usable(({ spec }) => (spec.rules ?? []).flatMap(({ host }) => host || []));
-  const withTls = new Set(usable((ingress) => tlsOf(ingress).flatMap(({ hosts = [] }) => hosts)));
-  return { ofRules: [...ofRules, ...reservedHosts], withTls: withTls.union(new Set(reservedHosts)) };
 }

@@ -76,4 +76,11 @@ test("a listener is Programmed only if it got its port, which no other namespace
     await setListeners("first", "HTTP-8080");
     expect(services.list("first")).toEqual([]);
     expect(programmed("second")).toEqual(["TCP-5432", "UDP-5432", "HTTP-7000"]);
+
+    // Without a pool, a forwarded port cannot be restricted to one address, so it is closed.
+    const spec = { addresses: [{ value: "192.0.2.1" }] };
+    await client.patch(gatewayKind, { namespace: "second", name: "edge" }, merge, { spec });
+    await clock.advance(3000);
+    expect(programmed("second")).toEqual(["HTTP-7000"]);
+    expect(services.list("second")).toEqual([]);
   }));

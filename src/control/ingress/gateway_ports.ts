@@ -41,6 +41,10 @@ export function serviceKeyOf(
   return `${gateway.metadata.namespace}/${hasAddressPool ? gatewayServiceName(gateway) : portServiceName(gateway, port, transport)}`;
 }
 
+/** Without a pool, a port opens on every address of every node. That would expose one that was meant to be private. */
+export const needsAddressPool = ({ gateway }: GatewayPort): boolean =>
+  gateway.spec.addresses?.some(({ value }) => value) === true;
+
 export class GatewayPorts {
   readonly #view: GatewayPortsView;
   readonly #services: ReadonlyMap<string | undefined, Observed<Service>>;
@@ -60,6 +64,14 @@ export class GatewayPorts {
   }
 
   problem(port: GatewayPort): PortProblem | undefined {
+    if (this.#view.hasAddressPool || !needsAddressPool(port)) return this.#portProblem(port);
+    const cause = "without --load-balancer-pool, spec.addresses cannot restrict a port to some of the nodes' addresses";
+    if (port.nodePort === undefined) return unavailable(`${cause}: remove spec.addresses to open the port on all`);
+    // Earlier releases served these listeners, so they stay up.
+    return this.#portProblem(port) ?? { state: "partial", message: `${cause}, so this port is open on all` };
+  }
+
+  #portProblem(port: GatewayPort): PortProblem | undefined {
     const { nodePort } = port;
     const ofService = this.#serviceProblem(port);
     if (ofService !== undefined) return ofService;

@@ -18,12 +18,12 @@ import { same } from "../same.ts";
 import { hostPortsOf } from "../services/load_balancer_plan.ts";
 import { ensureClasses } from "./built_in_classes.ts";
 import { reconcileGatewayService, reconcilePortService, unusedPortServices } from "./gateway_addresses.ts";
-import { GatewayPorts, serviceKeyOf } from "./gateway_ports.ts";
+import { GatewayPorts, needsAddressPool, serviceKeyOf } from "./gateway_ports.ts";
 import { writeGatewayStatuses } from "./gateway_status_writer.ts";
 import { HostReleases, writeHostRecords } from "./host_records.ts";
 import type { HttpPorts } from "./http_ports.ts";
 import { IngressStatusWriter } from "./ingress_status_writer.ts";
-import { servingAddresses, shadowedPorts } from "./serving_nodes.ts";
+import { outdatedNodes, servingAddresses, shadowedPorts } from "./serving_nodes.ts";
 
 /** The only queue key. All objects are reconciled together, because they can conflict with each other. */
 const everything = "all";
@@ -56,7 +56,12 @@ export async function runIngressController(context: IngressContext, signal: Abor
   };
   let ports: GatewayPorts | undefined;
   const routes = new ObservedRoutes(
-    { ...context, services, portProblem: (port) => ports?.problem(port) },
+    {
+      ...context,
+      services,
+      portProblem: (port) => ports?.problem(port),
+      outdatedNodes: () => outdatedNodes(nodes.list()),
+    },
     changed,
     signal,
   );
@@ -92,7 +97,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
       );
     const forwarded = hasAddressPool
       ? []
-      : gateways.flatMap((one) => one.ports).filter(({ nodePort }) => nodePort === undefined);
+      : gateways.flatMap((one) => one.ports).filter((port) => port.nodePort === undefined && !needsAddressPool(port));
     for (const { metadata } of unusedPortServices(services.list(), forwarded))
       await failures.attempt(() => client.delete(serviceKind, metadata));
     for (const port of forwarded) await write(port, () => reconcilePortService(client, port));
@@ -153,6 +158,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
 const servingOf = (node: Observed<Node>) => [
   servingAddresses([node]),
   portProblem(node),
+  outdatedNodes([node]),
   node.status.conditions?.filter(({ type }) => type === "Ready" || type === ingressReady).map(({ status }) => status),
 ];
 const routingFields = ({ metadata, spec, status }: Observed<Service>) => [

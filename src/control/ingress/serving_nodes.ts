@@ -3,6 +3,7 @@ import type { Node } from "../../kinds/core/node.ts";
 import { publishedPortsOf } from "../../kinds/core/service/held_ports.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { isOlderRelease } from "../../lib/version.ts";
 
 /** Kubernetes' label for nodes that receive no external traffic. */
 const excludedLabel = "node.kubernetes.io/exclude-from-external-load-balancers";
@@ -22,6 +23,17 @@ export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
     return ofType("ExternalIP") ?? ofType("InternalIP") ?? [];
   });
   return [...new Set(addresses)].sort();
+}
+
+/**
+ * The nodes that serve Gateways without TCP, UDP and TLS listeners, client certificates and BackendTLSPolicies. These
+ * came with Kubernetes 1.37, which also tells development builds of one release apart. Sorted.
+ */
+export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
+  const isOutdated = ({ status: { nodeInfo, conditions } }: Observed<Node>) =>
+    conditions?.some(({ type }) => type === ingressReady) &&
+    isOlderRelease(nodeInfo?.kubeletVersion?.replace(/^v/, "") ?? "", "1.37.0");
+  return nodes.flatMap((node) => (isOutdated(node) ? node.metadata.name : [])).sort();
 }
 
 /** Which of the ports for Ingresses lead to a Service of type LoadBalancer that had them before. */

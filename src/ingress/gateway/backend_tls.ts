@@ -3,7 +3,15 @@ import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { HttpBackend } from "../http_state.ts";
-import { type Finding, fails, type GatewayObjects, holds, olderFirst, withRemark } from "./gateway_objects.ts";
+import {
+  type Finding,
+  fails,
+  type GatewayObjects,
+  holds,
+  olderFirst,
+  outdatedNodesMessage,
+  withRemark,
+} from "./gateway_objects.ts";
 import { resolveCas } from "./tls_references.ts";
 
 type Policy = Observed<BackendTLSPolicy>;
@@ -71,13 +79,15 @@ export class BackendTlsPolicies {
 
   /** Every policy, also one without ancestors: it may have had some. */
   reports(): PolicyReport[] {
+    const unapplied = outdatedNodesMessage(this.#objects, "connects to the backend without this policy");
+    const outdated = unapplied === undefined ? undefined : fails("Accepted", "Pending", unapplied);
     return this.#all.map((policy) => {
       const uses = [...(this.#uses.get(policy) ?? [])].sort(([a], [b]) => olderFirst(a, b)).slice(0, maxAncestors);
       const ancestors = uses.map(([gateway, applied]) => {
         const { accepted, resolvedRefs } = this.#resolve(policy);
         const remark = "the policy does not apply to TCPRoutes, UDPRoutes and TLS passthrough";
         const verdict = applied.has(true)
-          ? withRemark(this.#targetProblem(policy) ?? accepted, applied.has(false) ? remark : undefined)
+          ? withRemark(this.#targetProblem(policy) ?? outdated ?? accepted, applied.has(false) ? remark : undefined)
           : fails("Accepted", "Invalid", remark);
         return { gateway, findings: [verdict, resolvedRefs] };
       });

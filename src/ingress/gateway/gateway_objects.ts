@@ -34,6 +34,8 @@ export interface GatewayObjects extends ServiceObjects {
   readonly ingressTlsHosts?: ReadonlySet<string>;
   /** Why clients cannot reach the port. Only the leader knows this, and it affects only statuses. */
   portProblem?(port: GatewayPort): PortProblem | undefined;
+  /** The nodes whose release serves only HTTP and HTTPS listeners, without their TLS settings. Affects only statuses. */
+  readonly outdatedNodes?: readonly string[];
   configMap?(namespace: string, name: string): Observed<ConfigMap> | undefined;
   readonly grants: readonly Observed<ReferenceGrant>[];
   namespaceLabels(name: string): Readonly<Record<string, string>> | undefined;
@@ -53,6 +55,12 @@ export interface PortProblem {
   /** "partial": some nodes serve the port. */
   readonly state: "pending" | "unavailable" | "partial";
   readonly message: string;
+}
+
+/** A message about the `outdatedNodes`, if there are any. `effect` completes "an earlier release, which". */
+export function outdatedNodesMessage({ outdatedNodes = [] }: GatewayObjects, effect: string): string | undefined {
+  if (outdatedNodes.length === 0) return undefined;
+  return `these nodes run an earlier release, which ${effect}: ${outdatedNodes.join(", ")}. Upgrade them`;
 }
 
 /** A condition without its time: whoever writes it knows when it began. */

@@ -8,7 +8,7 @@ import { HostOwners } from "../owners/host_owners.ts";
 import type { OfferedCertificate } from "../owners/owned_certificates.ts";
 import { attachments, type ServedGateway, servedGateways } from "./attachment.ts";
 import type { PolicyReport } from "./backend_tls.ts";
-import type { Finding, GatewayObjects, PortProblem } from "./gateway_objects.ts";
+import { type Finding, type GatewayObjects, outdatedNodesMessage, type PortProblem } from "./gateway_objects.ts";
 import { gatewayServiceName, portServiceName } from "./gateway_service.ts";
 import { type LiveListener, portProtocol } from "./listeners.ts";
 import { Placements, type RouteReport } from "./placement.ts";
@@ -41,7 +41,7 @@ export interface GatewayRoutes {
 
 /**
  * Translates Gateways and their routes to ports and statuses. The order of the input does not matter. By default,
- * `owners` are those of a cluster without records. `ingressHosts` are the hosts of Ingress rules.
+ * `owners` are those of a cluster without records. `ingressHosts` are the hosts of Ingresses.
  */
 export function gatewayRoutes(
   objects: GatewayObjects,
@@ -67,13 +67,25 @@ export function gatewayRoutes(
     gateways: gateways.map((served) =>
       gatewayReport(served, {
         attachedRoutes: (listener) => placements.attachedRoutes(listener),
-        portProblem: (listener) => refused.get(listener) ?? objects.portProblem?.(listener),
+        portProblem: (listener) => refused.get(listener) ?? portProblem(listener, objects),
         clientCertificateProblem: client.problems.get(served.gateway),
       }),
     ),
     routes,
     policies: placements.policies.reports(),
   };
+}
+
+function portProblem(listener: LiveListener, objects: GatewayObjects): PortProblem | undefined {
+  const problem = objects.portProblem?.(listener);
+  if (problem !== undefined && problem.state !== "partial") return problem;
+  const { clientValidation, parent, gateway, spec } = listener;
+  const unverified = clientValidation && outdatedNodesMessage(objects, "does not verify client certificates");
+  if (unverified !== undefined) return { state: "pending", message: unverified };
+  const isNew = parent !== gateway || !spec.protocol.startsWith("HTTP");
+  const unserved = isNew ? outdatedNodesMessage(objects, "does not serve this listener") : undefined;
+  if (unserved === undefined) return problem;
+  return { state: "partial", message: problem === undefined ? unserved : `${problem.message}; ${unserved}` };
 }
 
 function proxyListener(

@@ -5,7 +5,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import { hostTakenReason } from "../../kinds/networking/host_record.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
+import { isChallengePath } from "../managed_tls.ts";
 import type { HostOwners } from "../owners/host_owners.ts";
+import { pathClaim, staysInSegment } from "../owners/hostless_paths.ts";
 import { type AttachedRoute, coversHost } from "./attachment.ts";
 import { BackendTlsPolicies, type PolicyTarget } from "./backend_tls.ts";
 import { type Finding, fails, type GatewayObjects, holds, withRemark } from "./gateway_objects.ts";
@@ -67,10 +69,17 @@ export class Placements {
         const refused = this.#refusal(one, listener, host);
         refusal ??= refused;
         if (refused !== undefined) continue;
+        const routes = read.routes.filter((route) => {
+          const taken = host === "" ? this.#foreignPath(namespace, listener, route) : undefined;
+          if (taken === undefined) return true;
+          refusal ??= { reason: hostTakenReason, message: this.#owners.refusal(namespace, taken) };
+          return false;
+        });
+        if (routes.length === 0 && read.routes.length > 0) continue;
         isPlaced = true;
         this.#attached.set(listener, (this.#attached.get(listener) ?? new Set<string>()).add(`${one.kind} ${uid}`));
         const placement = { listener, host, declaredHost: declared.find((name) => coversHost(name, host)) ?? "" };
-        for (const route of read.routes) this.routes.push({ ...placement, route });
+        for (const route of routes) this.routes.push({ ...placement, route });
         if (one.kind === "HTTPRoute" || one.kind === "GRPCRoute") {
           if (listener.isProgrammed) this.#httpHosts.add(`${listener.nodePort} ${host}`);
           continue;
@@ -90,6 +99,17 @@ export class Placements {
       withRemark(verdict ?? accepted, isShadowed ? "an older route on the same listener gets the traffic" : undefined),
       ofType("ResolvedRefs", "False") ?? holds("ResolvedRefs"),
     ];
+  }
+
+  /** The claim of another namespace that a rule without a host would take requests from. */
+  #foreignPath(namespace: string, { gateway, port, nodePort }: LiveListener, { path }: HttpRoute): string | undefined {
+    // A Gateway with a dedicated address shares its port with no other.
+    if (nodePort !== port || (path.type !== "regex" && isChallengePath(path.value))) return undefined;
+    const claim = pathClaim(path.value, port);
+    const { uid } = gateway.metadata;
+    if (!this.#owners.allows(namespace, claim, uid)) return claim;
+    const isBroad = path.type === "regex" && !staysInSegment(path.value);
+    return isBroad ? this.#owners.foreignPath(namespace, port, uid) : undefined;
   }
 
   #refusal({ kind, route }: AttachedRoute, { id, nodePort }: LiveListener, host: string) {

@@ -25,13 +25,18 @@ export interface ListenerStream extends Placement {
 const width = (host: string) => (host === "" ? 2 : host.startsWith("*.") ? 1 : 0);
 export const byExactness = (a: string, b: string) => width(a) - width(b) || b.length - a.length;
 
-/** Of each Gateway's listeners, the one whose hostname matches `name` best. */
-function bestListeners(listeners: readonly LiveListener[], name: string): Set<LiveListener> {
+/**
+ * Of each Gateway's listeners, the one whose hostname matches `name` best. The wildcard of another namespace's
+ * ListenerSet does not count for a host that it may not serve, because it would hide the owner's routes.
+ */
+function bestListeners(listeners: readonly LiveListener[], name: string, owners: HostOwners): Set<LiveListener> {
   const bestOf = new Map<string, LiveListener>();
   for (const listener of listeners) {
     const { uid } = listener.gateway.metadata;
     const best = bestOf.get(uid);
     if (!coversHost(listener.hostname, name)) continue;
+    const { namespace = "" } = listener.parent.metadata;
+    if (namespace !== listener.gateway.metadata.namespace && !owners.reaches(namespace, name, listener.id)) continue;
     if (best === undefined || byExactness(listener.hostname, best.hostname) < 0) bestOf.set(uid, listener);
   }
   return new Set(bestOf.values());
@@ -57,7 +62,7 @@ export function gatewayHosts(
   );
   // Hosts without routes here are included, so that a table with another namespace's routes does not serve them.
   return [...new Set([...names, ...owners.hosts()])].sort().flatMap((name) => {
-    const asked = bestListeners(ofHttp, name);
+    const asked = bestListeners(ofHttp, name, owners);
     const covering = [...(exact.get(name) ?? []), ...broad].filter(
       ({ listener, host }) => asked.has(listener) && coversHost(host, name),
     );
@@ -93,7 +98,7 @@ export function tlsRoutesOf(
   const others = [...listeners.map(({ hostname }) => hostname), ...https, ...owners.hosts()];
   const covered = others.filter((name) => broad.some(({ host }) => coversHost(host, name)));
   return [...new Set([...byHost.keys(), ...covered])].sort().map((name) => {
-    const asked = bestListeners(listeners, name);
+    const asked = bestListeners(listeners, name, owners);
     const [best] = [...(byHost.get(name) ?? []), ...(https.has(name) ? [] : broad)]
       .filter(
         ({ listener, host, namespace }) =>

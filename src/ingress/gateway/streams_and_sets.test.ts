@@ -232,3 +232,33 @@ test("client validation guards every route of an HTTPS listener, which is not se
     "NoValidCACertificate,Invalid,InvalidCACertificateRef",
   ]);
 });
+
+test("a ListenerSet's wildcard does not hide the routes of another namespace's host", () => {
+  const found = read({
+    gateways: [gatewayOf("shop", [{}], { allowedListeners: { namespaces: { from: "All" } } })],
+    httpRoutes: [
+      routeOf("shop", "shop", ["shop.a.test"]),
+      routeOf("team", "team", [], { kind: "ListenerSet", name: "set" }),
+    ],
+    listenerSets: [setOf("team", [{ hostname: "*.test" }])],
+  });
+  const responses = ["shop.a.test", "b.test"].map((host) => responseFor(found.listeners[0]?.hosts ?? [], host, "/"));
+  expect(responses).toEqual(["shop", "team"]);
+});
+
+test("statuses name the nodes whose release does not verify certificates or serve a listener", () => {
+  const frontend = { default: { validation: { caCertificateRefs: caRef("ca") } } };
+  const spec = {
+    targetRefs: [{ group: "", kind: "Service", name: "web" }],
+    validation: { hostname: "pod.internal", caCertificateRefs: caRef("ca") },
+  };
+  const found = read({
+    gateways: [gatewayOf("shop", [{}, https, { port: 5432, protocol: "TCP" }], { tls: { frontend } })],
+    httpRoutes: [routeOf("shop", "web")],
+    backendTlsPolicies: [stored<BackendTLSPolicy>({ metadata: { name: "web" }, spec })],
+    outdatedNodes: ["old-node"],
+  });
+  const reports = [...(found.gateways[0]?.listeners ?? []), ...(found.policies[0]?.ancestors ?? [])];
+  expect(reports.map(failures)).toEqual(["", "Pending", "", "Pending"]);
+  expect(reports.map((one) => JSON.stringify(one.findings).includes("old-node"))).toEqual([false, true, true, true]);
+});

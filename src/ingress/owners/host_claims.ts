@@ -6,8 +6,9 @@ import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
 import { Annotations } from "../annotations/reader.ts";
 import { wwwAlias } from "../annotations/redirects.ts";
-import { attachments, servedGateways } from "../gateway/attachment.ts";
+import { type AttachedRoute, attachments, servedGateways } from "../gateway/attachment.ts";
 import type { GatewayObjects } from "../gateway/gateway_objects.ts";
+import { grpcRules, httpRules } from "../gateway/rules.ts";
 import { servedIngresses } from "../ingress_classes.ts";
 import { isChallengePath, tlsOf } from "../managed_tls.ts";
 import { defaultBackendClaim, type HostClaim } from "./host_owners.ts";
@@ -71,14 +72,25 @@ export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices"
   for (const { parent, hostname, id, isAccepted, nodePort } of [...listeners.values()].flat())
     if (isAccepted && nodePort !== undefined)
       claims.push({ ...claimsBy(parent.metadata)(hostname, "route"), isDeep: true, listener: id });
-  for (const { kind: routeKind, route, parents } of attachments(unresolved, listeners)) {
+  for (const attached of attachments(unresolved, listeners)) {
+    const { kind: routeKind, route, parents } = attached;
     if (routeKind === "TCPRoute" || routeKind === "UDPRoute") continue;
     const claim = claimsBy(route.metadata);
     for (const { listener, hosts } of parents.flatMap((parent) => parent.listeners))
       for (const host of hosts) {
         const kind = host === listener.hostname ? "secondary" : "route";
         claims.push({ ...claim(host, kind), isDeep: true, listener: listener.id });
+        // All listeners of a Gateway share its paths, so that a redirect to HTTPS does not reserve them.
+        for (const path of host === "" ? pathsOf(attached, unresolved) : [])
+          claims.push({ ...claim(pathClaim(path, listener.port), "route"), listener: listener.gateway.metadata.uid });
       }
   }
   return claims;
+}
+
+function pathsOf({ kind, route }: AttachedRoute, objects: GatewayObjects): string[] {
+  const noPolicy = () => undefined;
+  if (kind !== "HTTPRoute" && kind !== "GRPCRoute") return [];
+  const { routes } = kind === "HTTPRoute" ? httpRules(route, noPolicy, objects) : grpcRules(route, noPolicy, objects);
+  return routes.map(({ path }) => path.value).filter((path) => !isChallengePath(path));
 }

@@ -68,8 +68,8 @@ class Cluster {
     return this;
   }
 
-  gateway(namespace: string, hostname?: string): this {
-    const listener = { name: "http", port: 80, protocol: "HTTP", allowedRoutes: { namespaces: { from: "All" } } };
+  gateway(namespace: string, hostname?: string, port = 80): this {
+    const listener = { name: "http", port, protocol: "HTTP", allowedRoutes: { namespaces: { from: "All" } } };
     const spec = { gatewayClassName: "wherry", listeners: [{ ...listener, ...(hostname && { hostname }) }] };
     this.gateways.push(stored<Gateway>({ metadata: { name: "gateway", ...this.#metadata(namespace) }, spec }));
     return this;
@@ -389,4 +389,29 @@ test("a refused HTTP-01 solver and a narrowed wildcard certificate say what to d
   const tls = [{ secretName: "tls", hosts: ["*.example.com"] }];
   cluster.put("blog", ["blog.example.com/"], { annotations: { [tlsAnnotation]: "internal" }, tls });
   expect(messages(cluster)).toContain('*.example.com would cover a host of namespace "shop"');
+});
+
+describe("HTTPRoutes without hostnames own their paths as Ingress rules do", () => {
+  const ownGateway = (cluster: Cluster, namespace: string, path: string, port?: number) =>
+    cluster.gateway(namespace, undefined, port).route(namespace, namespace, path).record();
+
+  test("against an Ingress, in either order", () => {
+    const cluster = ownGateway(new Cluster().put("shop", ["/app"]).record(), "thief", "/app/login");
+    cluster.expect({ "ip/app/login": "shop" });
+    expect(cluster.translate().ofGateways.routes[0]?.parents[0]?.findings[0]).toMatchObject({ status: "False" });
+    ownGateway(new Cluster(), "shop", "/app").put("thief", ["/app/login"]).expect({ "ip/app/login": "shop" });
+  });
+
+  test("against another Gateway on the same port, but not on another", () => {
+    const cluster = ownGateway(ownGateway(new Cluster(), "shop", "/", 8080), "thief", "/login", 8080);
+    ownGateway(cluster, "blog", "/").expect({ "ip/login": "blog" });
+    const hosts = cluster.translate().state.listeners.find(({ port }) => port === 8080)?.hosts ?? [];
+    expect(responseFor(hosts, "ip", "/login")).toBe("shop");
+  });
+
+  test("the routes of one Gateway share them, and an upgrade keeps what was served", () => {
+    const both = { "ip/": "shop", "ip/blog": "blog" };
+    new Cluster().gateway("infra").route("shop", "infra", "/").record().route("blog", "infra", "/blog").expect(both);
+    new Cluster(true).put("shop", ["/"]).gateway("blog").route("blog", "blog", "/blog").expect(both);
+  });
 });

@@ -7,7 +7,7 @@ import {
   recordedHosts,
   shareHostsAnnotation,
 } from "../../kinds/networking/host_record.ts";
-import { describePathClaim, isPathClaim, rootPathClaim } from "./hostless_paths.ts";
+import { describePathClaim, isPathClaim, isPathClaimOn, rootPathClaim } from "./hostless_paths.ts";
 
 /** An object's use of a hostname. */
 export interface HostClaim {
@@ -20,7 +20,7 @@ export interface HostClaim {
   readonly since: string;
   /** A wildcard of the Gateway API, which matches more than one label. */
   readonly isDeep?: boolean;
-  /** Identifies the Gateway listener through which the host is served. */
+  /** Identifies the Gateway listener through which the host is served. For a path, it identifies the Gateway. */
   readonly listener?: string;
   readonly sharedWith?: readonly string[] | undefined;
 }
@@ -93,8 +93,10 @@ export class HostOwners {
   }
 
   /** The claim of a path without a host that a regular expression of `namespace` must not match. */
-  foreignPath(namespace: string): string | undefined {
-    return [...this.#byHost.keys()].find((name) => isPathClaim(name) && !this.reaches(namespace, name));
+  foreignPath(namespace: string, port = 80, listener?: string): string | undefined {
+    return [...this.#byHost.keys()].find(
+      (name) => isPathClaimOn(name, port) && !this.reaches(namespace, name, listener),
+    );
   }
 
   /** The namespace that owns `host`, or else a wildcard that covers it. */

@@ -1,20 +1,25 @@
 /**
  * Rules without a host are owned by the first segment of their path. Each segment is claimed and recorded like a host,
- * and "/" like the wildcard over those hosts. Pure.
+ * and "/" like the wildcard over those hosts. Ports 80 and 443 share their claims, and every other port has its own. Pure.
  */
 const suffix = ".no-host.(path)";
 
 export const rootPathClaim = `*${suffix}`;
 export const isPathClaim = (name: string): boolean => name.endsWith(suffix);
 
-export function pathClaim(path: string): string {
+const suffixOf = (port: number) => (port === 80 || port === 443 ? suffix : `.${port}${suffix}`);
+
+export const isPathClaimOn = (name: string, port: number): boolean => name.slice(name.indexOf(".")) === suffixOf(port);
+
+export function pathClaim(path: string, port = 80): string {
   const segment = /^\/*([\w.~%-]*)/.exec(path.toLowerCase())?.[1]?.replace(/\.+$/, "");
-  return segment ? `${segment.replaceAll(".", ":")}${suffix}` : rootPathClaim;
+  return `${segment ? segment.replaceAll(".", ":") : "*"}${suffixOf(port)}`;
 }
 
 export function describePathClaim(name: string): string {
-  const segment = name === rootPathClaim ? "" : name.slice(0, -suffix.length).replaceAll(":", ".");
-  return `the path /${segment} of rules without a host`;
+  const [label = "", port] = name.slice(0, -suffix.length).split(".");
+  const segment = label === "*" ? "" : label.replaceAll(":", ".");
+  return `the path /${segment} of rules without a host${port === undefined ? "" : ` on port ${port}`}`;
 }
 
 /** Whether a regular expression matches only below its first segment, as "/app/.*" and "/app(/|$)(.*)" do. */
