@@ -46,6 +46,7 @@ describe("a rule that is newer than stored objects", () => {
     spec: { podSelector: {}, ingress: [{ from: cidrs.map((cidr) => ({ ipBlock: { cidr } })) }] },
   });
   const resizePolicy = [{ resourceName: "cpu", restartPolicy: "RestartContainer" }];
+  const projecting = (source: object) => ({ containers, volumes: [{ name: "v", projected: { sources: [source] } }] });
   const cases = [
     ["networkpolicies", policy("10.0.0.1/8").spec, "must not have bits set beyond the prefix length"],
     ["services", { ports: [{ port: 80 }], externalIPs: ["::ffff:192.0.2.1"] }, "must not be an IPv4-mapped"],
@@ -60,6 +61,8 @@ describe("a rule that is newer than stored objects", () => {
       { template: { spec: { containers, restartPolicy: "Never", volumes: [{ name: "v", image: {} }] } } },
       "image.reference: Required value",
     ],
+    ["pods", projecting({ podCertificate: { signerName: "mesh", keyType: "ED25519", keyPath: "k" } }), "signerName"],
+    ["pods", projecting({ clusterTrustBundle: { path: "ca" } }), "either name or signerName"],
   ] as const;
 
   test.each(cases)("rejects new %s, but not a restore or an unrelated update (%#)", async (plural, spec, message) => {
@@ -76,6 +79,12 @@ describe("a rule that is newer than stored objects", () => {
     await cluster.update("networkpolicies", "a", policy("192.0.2.0/24", "10.0.0.1/8"));
     const message = await messageOf(cluster.update("networkpolicies", "a", policy("10.0.0.1/8", "10.0.0.2/8")));
     expect([message.includes("10.0.0.1/8"), message.includes("10.0.0.2/8")]).toEqual([false, true]);
+  });
+
+  test("rejects a file path outside a volume also in a restore", async () => {
+    const cluster = await TestCluster.started();
+    const spec = projecting({ clusterTrustBundle: { name: "a", path: "../ca" } });
+    expect(await messageOf(cluster.create("pods", { metadata, spec }, restored))).toContain("must not contain '..'");
   });
 
   test("lets a controller create pods from a stored template, and older rules still apply", async () => {

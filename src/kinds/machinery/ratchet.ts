@@ -6,11 +6,23 @@ import type { AnyKind, KubeObject } from "../kind.ts";
 import type { FieldError } from "../meta/status_error.ts";
 
 const marked = new WeakSet<FieldError>();
+const rejectsEveryCreate = new WeakSet<FieldError>();
 
 /** Marks errors as those of a newer rule. */
 export function ratcheted(errors: FieldError[]): FieldError[] {
   for (const error of errors) marked.add(error);
   return errors;
+}
+
+/** Marks the errors of a newer rule that protects the node. Any client can claim that a new object is restored. */
+export function ratchetedOnUpdate(errors: FieldError[]): FieldError[] {
+  for (const error of errors) rejectsEveryCreate.add(error);
+  return ratcheted(errors);
+}
+
+/** The errors that reject an object that an earlier release may have accepted. */
+export function withoutRatcheted(errors: readonly FieldError[]): readonly FieldError[] {
+  return errors.filter((error) => !marked.has(error) || rejectsEveryCreate.has(error));
 }
 
 /** Kinds that controllers create from the template of a stored object. */
@@ -25,9 +37,7 @@ export function errorsOfCreate(
 ): readonly FieldError[] {
   if (errors.length === 0) return errors;
   const isControlled = metadata?.ownerReferences?.some(({ controller }) => controller);
-  return isRestored || (isControlled && templated.includes(`${group}/${plural}`))
-    ? errors.filter((error) => !marked.has(error))
-    : errors;
+  return isRestored || (isControlled && templated.includes(`${group}/${plural}`)) ? withoutRatcheted(errors) : errors;
 }
 
 /** The errors that reject an update. A violation that the stored object has too is allowed, also at another index. */

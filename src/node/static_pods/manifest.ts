@@ -2,10 +2,12 @@
 import { createHash } from "node:crypto";
 import { rfc3339 } from "../../env/clock.ts";
 import { qosClass } from "../../kinds/core/pod/admission.ts";
+import { defaultPodLevelResources } from "../../kinds/core/pod/pod_level_defaults.ts";
 import { podReferences } from "../../kinds/core/pod/references.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { checkObject } from "../../kinds/machinery/check.ts";
+import { withoutRatcheted } from "../../kinds/machinery/ratchet.ts";
 import { validateMetadata } from "../../kinds/meta/metadata_validation.ts";
 import { yamlDocuments } from "../../lib/yaml/documents.ts";
 
@@ -51,6 +53,7 @@ function staticPod(value: unknown, origin: string, nodeName: string, nowMs: numb
   const { metadata = {}, spec = { containers: [] } } = pod;
   const name = `${metadata.name ?? ""}-${nodeName}`;
   const namespace = metadata.namespace || "default";
+  defaultPodLevelResources(spec);
   spec.nodeName = nodeName;
   // The node's own troubles do not drive away what the node itself wants.
   spec.tolerations = [...(spec.tolerations ?? []), { operator: "Exists", effect: "NoExecute" }];
@@ -58,10 +61,16 @@ function staticPod(value: unknown, origin: string, nodeName: string, nowMs: numb
     ...validateMetadata(podKind, { ...metadata, name, namespace }),
     ...(podKind.validate?.({ ...pod, spec }, { nowMs }) ?? []),
   ];
-  const [error] = errors;
+  // A newer rule must not stop a pod that ran before an upgrade.
+  const [error] = withoutRatcheted(errors);
   if (error !== undefined) throw new Error(`${error.field}: ${error.message}`);
   const { secrets, configMaps, claims } = podReferences(spec, name);
-  const needed = [...secrets, ...configMaps, ...claims];
+  const signersAndBundles = (spec.volumes ?? [])
+    .flatMap(({ projected }) => projected?.sources ?? [])
+    .flatMap(
+      ({ clusterTrustBundle: bundle, podCertificate }) => bundle?.name ?? (bundle ?? podCertificate)?.signerName ?? [],
+    );
+  const needed = [...secrets, ...configMaps, ...claims, ...signersAndBundles];
   if (needed.length > 0 || spec.serviceAccountName)
     throw new Error(
       `it refers to ${needed[0] === undefined ? "a service account" : `"${needed[0]}"`}, but static pods cannot refer to API objects`,

@@ -89,3 +89,21 @@ test("a file is read as people save it, and refused where it needs what only the
   const volume = "  volumes:\n  - name: v\n    secret: {secretName: s}\n";
   expect(await problems(manifest("web", "nginx", volume))).toContain('"s"');
 });
+
+test("a pod that breaks a newer validation rule still runs, with the defaults of its pod-level resources", async () => {
+  const more = `  hostAliases: [{ ip: "::ffff:192.0.2.1", hostnames: [a] }]\n  resources: { limits: { memory: 1Gi } }\n`;
+  await started({ "web.yaml": manifest("web", "nginx", more) });
+  await node.until(() => node.isReady("web-boat"), "a mirror pod that is ready");
+  expect(node.pod("web-boat")?.spec.resources?.requests).toEqual({ memory: "1Gi" });
+});
+
+test.each([
+  "clusterTrustBundle: { name: a, path: ca }",
+  "podCertificate: { signerName: example.com/a, keyType: ED25519, keyPath: key }",
+])("a pod with the source %s is rejected, because the API would reject its mirror pod", async (source) => {
+  await started({
+    "web.yaml": manifest("web", "nginx", `  volumes: [{ name: v, projected: { sources: [{ ${source} }] } }]`),
+  });
+  await node.until(() => node.events("boat").some((event) => event.includes("cannot refer to API")), "an event");
+  expect(node.containers()).toEqual([]);
+});

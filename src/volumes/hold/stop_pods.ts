@@ -104,7 +104,7 @@ async function recreate(
     }
     await sleep(clock, pollMs);
   }
-  await client.create(podKind, structuredClone(pod)).catch((error: unknown) => {
+  await client.create(podKind, structuredClone(pod), { restored: true }).catch((error: unknown) => {
     if (!isAlreadyExists(error) && !isNamespaceTerminating(error) && !isNotFound(error)) throw error;
   });
 }

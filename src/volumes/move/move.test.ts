@@ -48,6 +48,18 @@ test("a move includes the last writes, re-creates a pod without a controller, an
   });
 });
 
+test("a move re-creates a pod that breaks a validation rule that is newer than the pod", async () => {
+  await withShop(async (shop) => {
+    const { client } = shop.cluster;
+    const { spec } = editable(await shop.run(client.get(podKind, dbPod)));
+    await shop.run(client.delete(podKind, dbPod, { gracePeriodSeconds: 0 }));
+    spec.hostAliases = [{ ip: "::ffff:192.0.2.1", hostnames: ["a"] }];
+    await shop.run(client.create(podKind, { metadata: dbPod, spec }, { restored: true }));
+    expect(await shop.run(moveVolume(shop.cluster, shop.name, "n2", quiet))).toBe(true);
+    await expectSettled(shop, "n2");
+  });
+});
+
 test.each(["finished", "cancelled"])("after a power cut at any step, a move can be %s", async (how) => {
   await withShop(async (shop) => {
     let from: "n1" | "n2" = "n1";

@@ -242,7 +242,7 @@ async function applyRepins({ client, log }: Pick<TakeoverOptions, "client" | "lo
 async function createPods({ client, log }: Pick<TakeoverOptions, "client" | "log">, manifests: readonly Manifest[]) {
   // The API server validates the manifest.
   for (const manifest of manifests)
-    await client.create(podKind, structuredClone(manifest) as Pod).catch((error: unknown) => {
+    await client.create(podKind, structuredClone(manifest) as Pod, { restored: true }).catch((error: unknown) => {
       if (!isAlreadyExists(error))
         log.warn("cannot re-create a pod of a replaced node", { error: describeError(error) });
     });

@@ -1,6 +1,6 @@
 import { dnsLabelProblems } from "../../machinery/names.ts";
 import { parseQuantity } from "../../machinery/quantity.ts";
-import { ratcheted } from "../../machinery/ratchet.ts";
+import { ratcheted, ratchetedOnUpdate } from "../../machinery/ratchet.ts";
 import { checkLocalPath, checkNoBacksteps, checkOneOf, type Errors, requireName } from "../../machinery/validation.ts";
 import { duplicateValue, forbiddenValue, invalidValue, requiredValue } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
@@ -165,7 +165,7 @@ function validateProjected({ defaultMode, sources = [] }: DeepReadonly<Projected
       );
     errors.push(...checkFilePath(serviceAccountToken.path, `${token}.path`));
   }
-  return [...errors, ...checkCertificatePaths(sources, path)];
+  return [...errors, ...ratcheted(checkCertificatePaths(sources, path))];
 }
 
 function validateCertificateSources(
@@ -176,15 +176,16 @@ function validateCertificateSources(
   if (clusterTrustBundle !== undefined) {
     const at = `${path}.clusterTrustBundle`;
     errors.push(
-      ...validateBundleProjection(clusterTrustBundle, at),
-      ...checkFilePath(clusterTrustBundle.path, `${at}.path`),
+      ...ratcheted(validateBundleProjection(clusterTrustBundle, at)),
+      ...ratchetedOnUpdate(checkFilePath(clusterTrustBundle.path, `${at}.path`)),
     );
   }
   if (podCertificate === undefined) return errors;
   const at = `${path}.podCertificate`;
-  errors.push(...validateCertificateProjection(podCertificate, at));
+  errors.push(...ratcheted(validateCertificateProjection(podCertificate, at)));
   for (const field of certificatePathFields)
-    if (podCertificate[field]) errors.push(...checkFilePath(podCertificate[field], `${at}.${field}`));
+    if (podCertificate[field])
+      errors.push(...ratchetedOnUpdate(checkFilePath(podCertificate[field], `${at}.${field}`)));
   return errors;
 }
 
