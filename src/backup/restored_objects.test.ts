@@ -56,3 +56,20 @@ describe("of a namespace in a backup", () => {
     expect(job?.metadata).toMatchObject({ labels: { app: "j" } });
   });
 });
+
+test.each([
+  ["True", 1],
+  ["False", 0],
+])("with ScaledToZero=%s, an autoscaler's target at zero is restored with %d replicas", (status, replicas) => {
+  const deployment = { apiVersion: "apps/v1", kind: "Deployment" };
+  const autoscaler = {
+    spec: { scaleTargetRef: { ...deployment, name: "worker" } },
+    status: { conditions: [{ type: "ScaledToZero", status }] },
+  };
+  const [worker, stopped] = restorableObjects([
+    { plural: "deployments", object: object("worker", { ...deployment, spec: { replicas: 0 } }) },
+    { plural: "deployments", object: object("stopped", { ...deployment, spec: { replicas: 0 } }) },
+    { plural: "horizontalpodautoscalers", object: object("worker", autoscaler) },
+  ]);
+  expect([worker?.object.spec, stopped?.object.spec]).toEqual([{ replicas }, { replicas: 0 }]);
+});

@@ -34,6 +34,9 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
   const services = new Set(
     objects.filter(({ plural }) => plural === "services").map(({ object }) => record(object.metadata).name),
   );
+  const idle = new Set(objects.flatMap(idleTarget));
+  const isIdle = ({ apiVersion, kind, metadata, spec }: AnyRecord) =>
+    record(spec).replicas === 0 && idle.has(targetKey({ apiVersion, kind, name: record(metadata).name }));
   const rank = (plural: string) => {
     const early = first.indexOf(plural);
     return early >= 0 ? early - first.length : last.indexOf(plural) + 1;
@@ -60,9 +63,28 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
         hasEnded(plural, record(object.status))
       );
     })
-    .map(({ plural, object }) => ({ plural, object: renewed(plural, object) }))
+    .map(({ plural, object }) => ({
+      plural,
+      object: renewed(plural, isIdle(object) ? withOneReplica(object) : object),
+    }))
     .sort((a, b) => rank(a.plural) - rank(b.plural));
 }
+
+/** The target of an autoscaler that has scaled it to zero. */
+function idleTarget({ plural, object: { spec, status } }: BackedUpObject): string[] {
+  const { conditions } = record(status);
+  if (plural !== "horizontalpodautoscalers" || !Array.isArray(conditions)) return [];
+  const isAtZero = conditions.map(record).some(({ type, status }) => type === "ScaledToZero" && status === "True");
+  return isAtZero ? [targetKey(record(record(spec).scaleTargetRef))] : [];
+}
+
+function targetKey({ apiVersion, kind, name }: AnyRecord): string {
+  const [, group = ""] = String(apiVersion).split("/").reverse();
+  return `${group}/${kind}/${name}`;
+}
+
+/** A new autoscaler has no status, so it would take zero replicas for a user's pause and never scale up. */
+const withOneReplica = (object: AnyRecord): AnyRecord => ({ ...object, spec: { ...record(object.spec), replicas: 1 } });
 
 /** A finished workload is skipped, because it would run again if it were re-created. */
 function hasEnded(plural: string, { phase, conditions }: AnyRecord): boolean {
