@@ -3,7 +3,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { realClock } from "../env/real/clock.ts";
 import { realHttpClient } from "../env/real/http/client.ts";
-import { deliver, type Sent } from "./deliver.ts";
+import { type AlertPayload, deliver } from "./deliver.ts";
 import type { WebhookTarget } from "./settings.ts";
 
 const received: { readonly request: string; readonly body: string }[] = [];
@@ -26,7 +26,7 @@ afterAll(() => {
   server.close();
 });
 
-const message: Sent = {
+const message: AlertPayload = {
   cluster: "c",
   status: "test",
   isHighSeverity: false,

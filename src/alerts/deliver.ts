@@ -14,7 +14,7 @@ export interface DeliveryContext {
 }
 
 /** A message as text and as data. */
-export interface Sent extends MessageText {
+export interface AlertPayload extends MessageText {
   readonly cluster: string;
   readonly status: "firing" | "resolved" | "test";
   readonly isHighSeverity: boolean;
@@ -41,12 +41,13 @@ export class DeliveryRejected extends Error {
 
 /** The timeout of a whole delivery, including retries. */
 const limitMs = 20_000;
-const [ntfyMost, discordMost, teamsMost] = [3500, 1900, 10_000];
+const [ntfyMaxLength, discordMaxLength, teamsMaxLength] = [3500, 1900, 10_000];
 
-const cut = (text: string, most: number) => (text.length > most ? `${text.slice(0, most)}...` : text);
+const truncate = (text: string, maxLength: number) =>
+  text.length > maxLength ? `${text.slice(0, maxLength)}...` : text;
 
 /** Errors name the target's host, but never the rest of its URL, which may be secret. */
-export async function deliver(target: Target, message: Sent, context: DeliveryContext): Promise<void> {
+export async function deliver(target: Target, message: AlertPayload, context: DeliveryContext): Promise<void> {
   if ("mail" in target) {
     const { mail, from, server, user, password, ca, plain } = target;
     const { title: subject, body: text } = message;
@@ -102,7 +103,7 @@ async function call(
     throw new DeliveryRejected(
       `${host} redirects to a URL at ${new URL(location, url).origin} (HTTP status ${status}): put the final URL in alerts.yaml`,
     );
-  const text = cut((await response.text()).trim(), 200);
+  const text = truncate((await response.text()).trim(), 200);
   throw new DeliveryRejected(
     `${host} responded with HTTP status ${status}: ${text}`,
     retryAfterMs(headers, clock.now()),
@@ -113,29 +114,29 @@ type Request = readonly [url: string, headers: Readonly<Record<string, string>>,
 
 function ntfyRequest(
   { ntfy, token, user, password = "" }: NtfyTarget,
-  { title, body, status, isHighSeverity }: Sent,
+  { title, body, status, isHighSeverity }: AlertPayload,
 ): Request {
   const { origin, pathname } = new URL(ntfy);
   const basic = user === undefined ? undefined : `Basic ${Buffer.from(`${user}:${password}`).toString("base64")}`;
   const authorization = token === undefined ? basic : `Bearer ${token}`;
   const [priority, tag] =
     status === "firing" ? (isHighSeverity ? [5, "rotating_light"] : [3, "warning"]) : [2, "white_check_mark"];
-  const sent = { topic: pathname.slice(1), title, message: cut(body, ntfyMost), priority, tags: [tag] };
-  return [origin, authorization === undefined ? {} : { authorization }, sent];
+  const payload = { topic: pathname.slice(1), title, message: truncate(body, ntfyMaxLength), priority, tags: [tag] };
+  return [origin, authorization === undefined ? {} : { authorization }, payload];
 }
 
-function webhookRequest({ webhook, format, headers }: WebhookTarget, message: Sent): Request {
+function webhookRequest({ webhook, format, headers }: WebhookTarget, message: AlertPayload): Request {
   const text = `${message.title}\n\n${message.body}`;
   if (format === "slack") return [webhook, headers, { text }];
-  if (format === "discord") return [webhook, headers, { content: cut(text, discordMost) }];
+  if (format === "discord") return [webhook, headers, { content: truncate(text, discordMaxLength) }];
   if (format === "teams") return [webhook, headers, teamsCard(message)];
   const { isHighSeverity: _, ...all } = message;
   return [webhook, headers, { version: 1, ...all, text }];
 }
 
 /** Teams Workflows accept only Adaptive Cards. A TextRun, unlike a TextBlock, is not interpreted as Markdown. */
-function teamsCard({ title, body }: Sent): unknown {
-  const lines = cut(body, teamsMost)
+function teamsCard({ title, body }: AlertPayload): unknown {
+  const lines = truncate(body, teamsMaxLength)
     .split("\n")
     .filter((line) => line !== "");
   const paragraph = (text: string, weight: string) => ({

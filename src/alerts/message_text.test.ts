@@ -3,7 +3,7 @@ import { messageText } from "./message_text.ts";
 import type { Alert } from "./state.ts";
 
 const nowMs = Date.parse("2026-12-20T02:20:00Z");
-const telling = { cluster: "harbour", nowMs, timeZone: "Europe/Berlin" };
+const context = { cluster: "harbour", nowMs, timeZone: "Europe/Berlin" };
 const alert = (key: string, finding: string): Alert => ({
   key,
   gravity: "high",
@@ -16,7 +16,7 @@ const alert = (key: string, finding: string): Alert => ({
 const web = alert("AppDown shop/web", "shop/web is down: 0 of 2 pods ready: CrashLoopBackOff");
 
 test("a message has the problem, its start time, its impact and a command to run", () => {
-  const { title, body } = messageText({ begun: [web], lasting: [], over: [] }, telling);
+  const { title, body } = messageText({ firing: [web], reminders: [], resolved: [] }, context);
   expect(title).toBe("harbour: shop/web is down");
   expect(body).toBe(
     [
@@ -29,12 +29,12 @@ test("a message has the problem, its start time, its impact and a command to run
 });
 
 test("a resolution includes the duration, and alerts beyond the first few are only counted", () => {
-  const ended = { ...web, sinceMs: nowMs - 2 * 3_600_000, goneMs: nowMs - 3_600_000 };
-  const over = messageText({ begun: [], lasting: [], over: [ended] }, telling);
-  expect(over.title).toBe("harbour: resolved: shop/web is down");
-  expect(over.body).toEndWith("It lasted 60m, until 02:20 today (Europe/Berlin).");
+  const cleared = { ...web, sinceMs: nowMs - 2 * 3_600_000, goneMs: nowMs - 3_600_000 };
+  const resolved = messageText({ firing: [], reminders: [], resolved: [cleared] }, context);
+  expect(resolved.title).toBe("harbour: resolved: shop/web is down");
+  expect(resolved.body).toEndWith("It lasted 60m, until 02:20 today (Europe/Berlin).");
   const many = Array.from({ length: 30 }, (_, at) => alert(`AppDown shop/${at}`, `shop/${at} is down`));
-  const { title, body } = messageText({ begun: many, lasting: [], over: [] }, telling);
+  const { title, body } = messageText({ firing: many, reminders: [], resolved: [] }, context);
   expect(title).toBe("harbour: shop/0 is down, and 29 more");
   expect(body).toEndWith("\n\nAnd 22 more: run wherry doctor");
 });

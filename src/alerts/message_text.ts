@@ -16,29 +16,33 @@ export interface MessageContext {
 }
 
 /** Alerts beyond this number are only counted. */
-const most = 8;
+const maxListed = 8;
 
 const sentence = (text: string) => text.slice(0, 1).toUpperCase() + text.slice(1);
 
-export function messageText(message: Message, telling: MessageContext): MessageText {
-  const { cluster } = telling;
-  const { begun, lasting, over } = message;
-  const wrong = [...begun, ...lasting];
+export function messageText(message: Message, context: MessageContext): MessageText {
+  const { cluster } = context;
+  const { firing, reminders, resolved } = message;
+  const active = [...firing, ...reminders];
   const body = [
-    ...wrong.slice(0, most).map((alert) => wrongText(alert, lasting.includes(alert), telling)),
-    ...(wrong.length > most ? [`And ${wrong.length - most} more: run wherry doctor`] : []),
-    ...over.slice(0, most).map((alert) => overText(alert, telling)),
-    ...(over.length > most ? [`And ${over.length - most} more are resolved.`] : []),
+    ...active.slice(0, maxListed).map((alert) => activeText(alert, reminders.includes(alert), context)),
+    ...(active.length > maxListed ? [`And ${active.length - maxListed} more: run wherry doctor`] : []),
+    ...resolved.slice(0, maxListed).map((alert) => resolvedText(alert, context)),
+    ...(resolved.length > maxListed ? [`And ${resolved.length - maxListed} more are resolved.`] : []),
   ].join("\n\n");
-  return { title: `${cluster}: ${titleOf(wrong, over)}`, body };
+  return { title: `${cluster}: ${titleOf(active, resolved)}`, body };
 }
 
-function titleOf(wrong: readonly Alert[], over: readonly Alert[]): string {
-  const [first] = wrong;
+function titleOf(active: readonly Alert[], over: readonly Alert[]): string {
+  const [first] = active;
   if (first !== undefined)
-    return wrong.length === 1 ? shortened(first.finding) : `${shortened(first.finding)}, and ${wrong.length - 1} more`;
-  const [ended] = over;
-  return over.length === 1 && ended ? `resolved: ${shortened(ended.finding)}` : `${over.length} problems resolved`;
+    return active.length === 1
+      ? shortened(first.finding)
+      : `${shortened(first.finding)}, and ${active.length - 1} more`;
+  const [firstResolved] = over;
+  return over.length === 1 && firstResolved
+    ? `resolved: ${shortened(firstResolved.finding)}`
+    : `${over.length} problems resolved`;
 }
 
 /** Shortens a finding for the title, by dropping the details after the first colon. */
@@ -47,18 +51,18 @@ function shortened(text: string): string {
   return head.length > 100 ? `${head.slice(0, 97)}...` : head;
 }
 
-function wrongText({ finding, risk, command, sinceMs }: Alert, lasts: boolean, telling: MessageContext): string {
+function activeText({ finding, risk, command, sinceMs }: Alert, isReminder: boolean, context: MessageContext): string {
   return [
     `${sentence(finding)}.`,
-    `${lasts ? "Ongoing since" : "Since"} ${when(sinceMs, telling)}.`,
+    `${isReminder ? "Ongoing since" : "Since"} ${when(sinceMs, context)}.`,
     `Impact: ${risk}.`,
     `Run on a server: ${command}`,
   ].join("\n");
 }
 
-function overText({ finding, sinceMs, goneMs = sinceMs }: Alert, telling: MessageContext): string {
+function resolvedText({ finding, sinceMs, goneMs = sinceMs }: Alert, context: MessageContext): string {
   const lasted = humanDuration(Math.max(0, goneMs - sinceMs));
-  return `Resolved: ${finding}.\nIt lasted ${lasted}, until ${when(goneMs, telling)}.`;
+  return `Resolved: ${finding}.\nIt lasted ${lasted}, until ${when(goneMs, context)}.`;
 }
 
 /** "03:12 on Sunday, 20 December (Europe/Berlin)" */

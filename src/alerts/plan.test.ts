@@ -23,9 +23,9 @@ function finding(id: string, about?: string, severity: Severity = "high"): Findi
  * The messages that a target receives, by minute. In "3 +NodeLost n1", "+" is new, "-" is resolved and "=" is a
  * reminder.
  */
-function heard(
+function notifications(
   minutes: number,
-  wrongAt: (minute: number) => readonly Finding[],
+  findingsAt: (minute: number) => readonly Finding[],
   {
     settings = {},
     isQuiet = () => false,
@@ -46,12 +46,17 @@ function heard(
   let now = state;
   for (let minute = from; minute < from + minutes; minute++) {
     const ms = startMs + minute * minuteMs;
-    now = observed(now, wrongAt(minute), checked, ms);
+    now = observed(now, findingsAt(minute), checked, ms);
     const message = messageFor("ops", now, checked, { ms, isQuiet: isQuiet(minute) });
     if (message === undefined || fails(minute)) continue;
     const marked = (mark: string, alerts: readonly { readonly key: string }[]) => alerts.map(({ key }) => mark + key);
     said.push(
-      [minute, ...marked("+", message.begun), ...marked("=", message.lasting), ...marked("-", message.over)].join(" "),
+      [
+        minute,
+        ...marked("+", message.firing),
+        ...marked("=", message.reminders),
+        ...marked("-", message.resolved),
+      ].join(" "),
     );
     now = delivered(now, "ops", message, ms);
   }
@@ -60,7 +65,7 @@ function heard(
 
 test("a lasting problem is sent once, and so is its resolution", () => {
   const lost = [finding("NodeNotReady", "n2")];
-  expect(heard(600, (minute) => (minute >= 10 && minute < 300 ? lost : [])).said).toEqual([
+  expect(notifications(600, (minute) => (minute >= 10 && minute < 300 ? lost : [])).said).toEqual([
     "13 +NodeNotReady n2",
     "303 -NodeNotReady n2",
   ]);
@@ -68,13 +73,13 @@ test("a lasting problem is sent once, and so is its resolution", () => {
 
 test("a short problem sends nothing, and a flapping one sends a single alert", () => {
   const down = [finding("AppDown", "shop/web")];
-  expect(heard(600, (minute) => (minute % 10 < 2 ? down : [])).said).toEqual([]);
-  expect(heard(600, (minute) => (minute % 10 < 8 ? down : [])).said).toEqual(["3 +AppDown shop/web"]);
+  expect(notifications(600, (minute) => (minute % 10 < 2 ? down : [])).said).toEqual([]);
+  expect(notifications(600, (minute) => (minute % 10 < 8 ? down : [])).said).toEqual(["3 +AppDown shop/web"]);
 });
 
 test("alerts from one fault are grouped into a message, and the next message waits for minInterval", () => {
   const apps = Array.from({ length: 40 }, (_, at) => finding("AppDown", `shop/${at}`));
-  const { said } = heard(60, (minute) => [
+  const { said } = notifications(60, (minute) => [
     finding("NodeNotReady", "n2"),
     ...(minute >= 2 ? apps : []),
     ...(minute >= 4 ? [finding("Late")] : []),
@@ -85,41 +90,44 @@ test("alerts from one fault are grouped into a message, and the next message wai
 });
 
 test("a high-severity alert is repeated daily, and other alerts are sent once", () => {
-  const { said } = heard(2 * 24 * 60, () => [finding("DiskFull", "n1"), finding("EvenMembers", undefined, "medium")]);
+  const { said } = notifications(2 * 24 * 60, () => [
+    finding("DiskFull", "n1"),
+    finding("EvenMembers", undefined, "medium"),
+  ]);
   expect(said).toEqual(["3 +DiskFull n1 +EvenMembers", "1443 =DiskFull n1"]);
 });
 
 test("an alert is sent again if its severity rises", () => {
-  const { said } = heard(60, (minute) => [finding("DiskFull", "n1", minute < 30 ? "medium" : "high")]);
+  const { said } = notifications(60, (minute) => [finding("DiskFull", "n1", minute < 30 ? "medium" : "high")]);
   expect(said).toEqual(["3 +DiskFull n1", "30 +DiskFull n1"]);
 });
 
 test("during quiet hours only high-severity alerts are sent, and the rest follow afterwards", () => {
-  const wrong = [finding("AppDown", "shop/web"), finding("AppDegraded", "shop/db", "medium")];
+  const findings = [finding("AppDown", "shop/web"), finding("AppDegraded", "shop/db", "medium")];
   const passing = finding("AppDegraded", "shop/x", "medium");
-  const { said } = heard(120, (minute) => [...wrong, ...(minute < 30 ? [passing] : [])], {
+  const { said } = notifications(120, (minute) => [...findings, ...(minute < 30 ? [passing] : [])], {
     isQuiet: (minute) => minute < 60,
   });
   expect(said).toEqual(["3 +AppDown shop/web", "60 +AppDegraded shop/db"]);
 });
 
 test("a target that was unreachable gets the current problems, and ignored findings are never sent", () => {
-  const wrong = (minute: number) => [
+  const findings = (minute: number) => [
     finding(minute < 30 ? "Early" : "Late"),
     finding("NoBackup"),
     finding("AppDown", "test/a"),
   ];
   const settings = { ignore: ["NoBackup", "AppDown test/*"], least: "high" };
-  expect(heard(60, wrong, { settings, fails: (minute) => minute < 40 }).said).toEqual(["40 +Late"]);
+  expect(notifications(60, findings, { settings, fails: (minute) => minute < 40 }).said).toEqual(["40 +Late"]);
 });
 
 test("a new leader continues from the stored state", () => {
   const down = [finding("AppDown", "shop/web")];
-  const { state } = heard(10, () => down);
-  expect(heard(10, () => down, { state, from: 10 }).said).toEqual([]);
-  expect(heard(10, () => [], { state, from: 10 }).said).toEqual(["13 -AppDown shop/web"]);
+  const { state } = notifications(10, () => down);
+  expect(notifications(10, () => down, { state, from: 10 }).said).toEqual([]);
+  expect(notifications(10, () => [], { state, from: 10 }).said).toEqual(["13 -AppDown shop/web"]);
   // The new leader's clock is correct, and the previous leader's was a year ahead.
-  expect(heard(10, () => [], { state, from: -365 * 24 * 60 }).said).toEqual([
+  expect(notifications(10, () => [], { state, from: -365 * 24 * 60 }).said).toEqual([
     `${-365 * 24 * 60 + 3} -AppDown shop/web`,
   ]);
   // An alert does not wait to send its resolution to a target that was removed.

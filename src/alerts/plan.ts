@@ -5,18 +5,18 @@ import type { Alert, AlertState } from "./state.ts";
 
 /** Everything that is due for one target: new alerts, reminders of ongoing ones, and resolutions. */
 export interface Message {
-  readonly begun: readonly Alert[];
-  readonly lasting: readonly Alert[];
-  readonly over: readonly Alert[];
+  readonly firing: readonly Alert[];
+  readonly reminders: readonly Alert[];
+  readonly resolved: readonly Alert[];
 }
 
 /** A younger alert may be transient, so it is not added even to a message that is being sent anyway. */
-const youngMs = 30_000;
+const minGroupAgeMs = 30_000;
 
 const isMoreSevere = (one: Severity, other: Severity) => severities.indexOf(one) < severities.indexOf(other);
 
 /** A time in the future was recorded before the clock was set back, and is treated as long ago. */
-const passedMs = (fromMs: number, nowMs: number) => (fromMs > nowMs ? Number.POSITIVE_INFINITY : nowMs - fromMs);
+const elapsedMs = (fromMs: number, nowMs: number) => (fromMs > nowMs ? Number.POSITIVE_INFINITY : nowMs - fromMs);
 
 export const keyOf = ({ id, about }: Finding) => (about === undefined ? id : `${id} ${about}`);
 
@@ -61,26 +61,30 @@ export function messageFor(
   settings: AlertSettings,
   now: { readonly ms: number; readonly isQuiet: boolean },
 ): Message | undefined {
-  if (passedMs(lastMs[target] ?? 0, now.ms) < settings.minInterval) return undefined;
-  const heard = alerts.filter(({ gravity }) => !now.isQuiet || gravity === "high");
+  if (elapsedMs(lastMs[target] ?? 0, now.ms) < settings.minInterval) return undefined;
+  const eligible = alerts.filter(({ gravity }) => !now.isQuiet || gravity === "high");
   const isNew = ({ told, gravity, goneMs }: Alert) => {
     const before = told[target];
     return goneMs === undefined && (before === undefined || isMoreSevere(gravity, before.gravity));
   };
-  const begun = heard.filter((alert) => isNew(alert) && passedMs(alert.sinceMs, now.ms) >= settings.for);
-  const over = heard.filter(
-    ({ told, goneMs }) => told[target] && goneMs !== undefined && passedMs(goneMs, now.ms) >= settings.for,
+  const firing = eligible.filter((alert) => isNew(alert) && elapsedMs(alert.sinceMs, now.ms) >= settings.for);
+  const resolved = eligible.filter(
+    ({ told, goneMs }) => told[target] && goneMs !== undefined && elapsedMs(goneMs, now.ms) >= settings.for,
   );
-  const lasting = heard.filter(({ told, goneMs, gravity }) => {
+  const reminders = eligible.filter(({ told, goneMs, gravity }) => {
     const before = told[target];
-    return before && goneMs === undefined && gravity === "high" && passedMs(before.atMs, now.ms) >= settings.repeat;
+    return before && goneMs === undefined && gravity === "high" && elapsedMs(before.atMs, now.ms) >= settings.repeat;
   });
-  if (begun.length + over.length + lasting.length === 0) return undefined;
+  if (firing.length + resolved.length + reminders.length === 0) return undefined;
   // Include pending alerts early, because one fault often causes several alerts within a minute or two.
-  const along = heard.filter(
-    (alert) => isNew(alert) && !begun.includes(alert) && passedMs(alert.sinceMs, now.ms) >= youngMs,
+  const grouped = eligible.filter(
+    (alert) => isNew(alert) && !firing.includes(alert) && elapsedMs(alert.sinceMs, now.ms) >= minGroupAgeMs,
   );
-  return { begun: bySeverity([...begun, ...along]), lasting: lasting.filter((one) => !begun.includes(one)), over };
+  return {
+    firing: bySeverity([...firing, ...grouped]),
+    reminders: reminders.filter((one) => !firing.includes(one)),
+    resolved,
+  };
 }
 
 const bySeverity = (alerts: readonly Alert[]) =>
@@ -88,16 +92,16 @@ const bySeverity = (alerts: readonly Alert[]) =>
 
 /** Records that the target received the message. */
 export function delivered(state: AlertState, target: string, message: Message, nowMs: number): AlertState {
-  const said = new Set([...message.begun, ...message.lasting].map(({ key }) => key));
-  const ended = new Set(message.over.map(({ key }) => key));
+  const sentKeys = new Set([...message.firing, ...message.reminders].map(({ key }) => key));
+  const resolvedKeys = new Set(message.resolved.map(({ key }) => key));
   // An alert that cleared while the message was in flight is restored, so that the target gets its resolution.
-  const cleared: Alert[] = message.begun
+  const cleared: Alert[] = message.firing
     .filter(({ key }) => !state.alerts.some((alert) => alert.key === key))
     .map((alert) => ({ ...alert, told: {}, goneMs: nowMs }));
   const alerts = [...state.alerts, ...cleared].flatMap((alert): Alert[] => {
-    if (said.has(alert.key))
+    if (sentKeys.has(alert.key))
       return [{ ...alert, told: { ...alert.told, [target]: { atMs: nowMs, gravity: alert.gravity } } }];
-    if (!ended.has(alert.key)) return [alert];
+    if (!resolvedKeys.has(alert.key)) return [alert];
     const { [target]: _, ...told } = alert.told;
     return Object.keys(told).length === 0 ? [] : [{ ...alert, told }];
   });

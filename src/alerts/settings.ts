@@ -13,7 +13,7 @@ const duration = z
   .transform((text) => Number(text.slice(0, -1)) * (unitsMs[text.slice(-1)] ?? 0));
 const url = z.url({ protocol: /^https?$/, error: "must be a URL that begins with https:// or http://" });
 const address = z.email({ error: "must be an email address such as ops@example.com" });
-const signIn = { user: z.string().optional(), password: z.string().optional() };
+const credentials = { user: z.string().optional(), password: z.string().optional() };
 
 const Ntfy = z.strictObject({
   /** The URL, including the topic: "https://ntfy.sh/harbour-7f3a". */
@@ -22,7 +22,7 @@ const Ntfy = z.strictObject({
     "must end with the topic, as in https://ntfy.sh/TOPIC",
   ),
   token: z.string().optional(),
-  ...signIn,
+  ...credentials,
 });
 type Spelling<T> = readonly [key: string, value: T | undefined];
 
@@ -58,7 +58,7 @@ const Mail = z.strictObject({
     protocol: /^smtps?$/,
     error: "must be smtp://HOST:587 (STARTTLS) or smtps://HOST:465 (implicit TLS)",
   }),
-  ...signIn,
+  ...credentials,
   /** The CA certificate (PEM) for verifying the server. If absent, the system's trust store is used. */
   ca: z.string().optional(),
   /** Allows sending without TLS. Use it only for a mail server on the local network that does not support TLS. */
@@ -70,7 +70,7 @@ export type MailTarget = z.infer<typeof Mail>;
 export type Target = NtfyTarget | WebhookTarget | MailTarget;
 
 /** Describes a validation issue. It may quote key names, but never values. */
-const faultOf = (issue: z.core.$ZodIssue) =>
+const describeIssue = (issue: z.core.$ZodIssue) =>
   issue.code === "unrecognized_keys"
     ? `unknown key${issue.keys.length === 1 ? "" : "s"} ${issue.keys.join(", ")}`
     : issue.message;
@@ -86,7 +86,7 @@ const TargetOf = z.record(z.string(), z.unknown()).transform((value, context): T
   const parsed = shapes[kind].safeParse(value);
   if (parsed.success) return parsed.data;
   for (const issue of parsed.error.issues)
-    context.addIssue({ code: "custom", path: issue.path, message: faultOf(issue) });
+    context.addIssue({ code: "custom", path: issue.path, message: describeIssue(issue) });
   return z.NEVER;
 });
 
@@ -153,8 +153,8 @@ export function readSettings(data: Readonly<Record<string, string>> | undefined)
   const parsed = AlertSettings.safeParse(value ?? {});
   if (parsed.success) return parsed.data;
   const texts = parsed.error.issues.map((issue) => {
-    const place = issue.path.map((part) => (typeof part === "number" ? `[${part}]` : `.${String(part)}`)).join("");
-    return `${place.replace(/^\./, "") || settingsKey}: ${faultOf(issue)}`;
+    const keyPath = issue.path.map((part) => (typeof part === "number" ? `[${part}]` : `.${String(part)}`)).join("");
+    return `${keyPath.replace(/^\./, "") || settingsKey}: ${describeIssue(issue)}`;
   });
   throw new InvalidSettingsError(texts.join("; "));
 }

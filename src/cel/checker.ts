@@ -146,7 +146,7 @@ class Checker {
         const keys = expr.entries.map(({ key }) => [key, this.#known(key)] as const);
         const values = expr.entries.map((entry) => [entry.value, this.#item(entry.value, entry.optional)] as const);
         this.#mixed = mixed;
-        return mapOf(this.#joined(keys), this.#joined(values));
+        return mapOf(this.#commonType(keys), this.#commonType(values));
       }
       case "struct":
         return this.#struct(expr);
@@ -267,16 +267,16 @@ class Checker {
   #literalArguments({ name, args, at }: Call, member: boolean): void {
     const literal = args[name === "matches" && !member ? 1 : 0];
     if (literal?.op !== "literal" || typeof literal.value !== "string") return;
-    const wrong =
+    const isInvalid =
       (name === "duration" && parseDuration(literal.value) === undefined) ||
       (name === "timestamp" && parseTimestamp(literal.value) === undefined) ||
       (name === "matches" && !isPattern(literal.value));
-    if (wrong) this.#problem(literal.at ?? at, `invalid ${name} argument`);
+    if (isInvalid) this.#problem(literal.at ?? at, `invalid ${name} argument`);
   }
 
   #list(expr: List): Type {
     const items = expr.items.map((item, at) => [item, this.#item(item, expr.optional.has(at))] as const);
-    return listOf(this.#joined(items));
+    return listOf(this.#commonType(items));
   }
 
   /** The type of a list or map element. For `?item`, this unwraps optional_type(T) to T. */
@@ -290,7 +290,7 @@ class Checker {
   }
 
   /** The common type of a literal's elements. They must all have the same type, unless one is dyn. */
-  #joined(items: readonly (readonly [Expr, Type])[]): Type {
+  #commonType(items: readonly (readonly [Expr, Type])[]): Type {
     let joined: Type | undefined;
     for (const [expr, type] of items) {
       if (joined === undefined) joined = type;

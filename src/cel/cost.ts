@@ -94,13 +94,13 @@ export const equality: CostRule = {
   estimate: (sizes) => {
     const [{ typeName } = unknownSize, { typeName: other, ...right } = unknownSize] = sizes;
     if (typeName === undefined || typeName !== other) return comparison.estimate(sizes);
-    if (typeName === "kubernetes.NamedFormat") return { cost: scaled({ min: 1, max: longestFormat }, costs.text) };
+    if (typeName === "kubernetes.NamedFormat") return { cost: scaled({ min: 1, max: maxFormatLength }, costs.text) };
     if (typeName === "kubernetes.URL") return { cost: scaled({ min: 1, max: right.max }, costs.text) };
     return { cost: exactly(1) };
   },
   actual: comparison.actual,
 };
-const longestFormat = 64;
+const maxFormatLength = 64;
 
 /**
  * The cost of matching the string in argument 0 against the pattern in argument 1. `size` estimates the result's size.
@@ -143,10 +143,10 @@ export const everyItem: CostRule = {
 function treeCost(root: Value): number {
   let cost = 0;
   const visit = (value: Value): void => {
-    if (cost > ceilingOfTrees) return;
+    if (cost > maxTreeCost) return;
     if (typeof value === "string" || value instanceof Uint8Array) cost += Math.floor(value.length * costs.text);
     else if (value instanceof ListValue)
-      for (let at = 0; at < value.size && cost <= ceilingOfTrees; at++) visit(value.at(at));
+      for (let at = 0; at < value.size && cost <= maxTreeCost; at++) visit(value.at(at));
     else if (value instanceof MapValue)
       for (const key of value.keys()) {
         visit(key);
@@ -158,4 +158,4 @@ function treeCost(root: Value): number {
   return cost;
 }
 
-const ceilingOfTrees = 10_000_000;
+const maxTreeCost = 10_000_000;

@@ -56,7 +56,7 @@ export interface RunOptions {
   /** Default: maxCallCost. */
   readonly limit?: number;
   /** Shared by the expressions of one request. */
-  readonly answers?: AccessDecisionCache;
+  readonly decisions?: AccessDecisionCache;
 }
 
 /** A compiled expression. It is stateless, so it can be run any number of times. */
@@ -103,9 +103,9 @@ export class Environment {
       );
       const run = (
         variables: Variables,
-        { limit = maxCallCost, answers = new AccessDecisionCache() }: RunOptions = {},
+        { limit = maxCallCost, decisions = new AccessDecisionCache() }: RunOptions = {},
       ) => {
-        const evaluation = new Evaluation(variables, answers, limit);
+        const evaluation = new Evaluation(variables, decisions, limit);
         try {
           const value = step(evaluation);
           const { cost } = evaluation;
@@ -122,10 +122,10 @@ export class Environment {
         estimate: (sizes) => estimateCost(checked, sizes),
         run,
         async settle(variables, options = {}) {
-          const answers = options.answers ?? new AccessDecisionCache();
+          const decisions = options.decisions ?? new AccessDecisionCache();
           for (;;) {
             try {
-              return run(variables, { ...options, answers });
+              return run(variables, { ...options, decisions });
             } catch (error) {
               if (!(error instanceof Suspended)) throw error;
               await error.until;

@@ -62,13 +62,13 @@ class Estimator {
         return this.#call(expr);
       case "list": {
         const items = expr.items.map((item) => this.visit(item));
-        const entries: Entries = { kind: "list", key: exactly(1), value: together(items) };
+        const entries: Entries = { kind: "list", key: exactly(1), value: sizeUnion(items) };
         return { cost: plus(total(items), exactly(costs.list)), size: exactly(items.length), entries };
       }
       case "map": {
         const keys = expr.entries.map(({ key }) => this.visit(key));
         const values = expr.entries.map(({ value }) => this.visit(value));
-        const entries: Entries = { kind: "map", key: together(keys), value: together(values) };
+        const entries: Entries = { kind: "map", key: sizeUnion(keys), value: sizeUnion(values) };
         const cost = plus(total([...keys, ...values]), exactly(costs.map));
         return { cost, size: exactly(keys.length), entries };
       }
@@ -92,8 +92,8 @@ class Estimator {
   }
 
   #sizeOf(expr: Expr, path: readonly string[] | undefined): Range | undefined {
-    const said = path === undefined || path.length === 0 ? undefined : this.#sizes(path);
-    return said ?? (isScalar(this.#checked.typeOf(expr)) ? exactly(1) : undefined);
+    const declared = path === undefined || path.length === 0 ? undefined : this.#sizes(path);
+    return declared ?? (isScalar(this.#checked.typeOf(expr)) ? exactly(1) : undefined);
   }
 
   #select(expr: Extract<Expr, { op: "select" }>): Known {
@@ -199,7 +199,7 @@ const within = ({ path = [] }: Known, step: string): readonly string[] => [...pa
 
 const total = (parts: readonly Known[]) => parts.reduce((sum, { cost }) => plus(sum, cost), nothing);
 
-function together(parts: readonly Known[]): Range {
+function sizeUnion(parts: readonly Known[]): Range {
   const [first, ...rest] = parts.map(({ size }) => size ?? unknownSize);
   return first === undefined ? nothing : rest.reduce(union, first);
 }

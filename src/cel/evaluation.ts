@@ -23,15 +23,16 @@ export class Suspended extends Error {
 
 /** Caches authorization decisions for one request, so that each check is made only once across all expressions. */
 export class AccessDecisionCache implements AccessChecker {
-  readonly #answers = new Map<string, AccessDecision>();
+  readonly #decisions = new Map<string, AccessDecision>();
 
-  answer(key: string, ask: () => AccessDecision | Promise<AccessDecision>): AccessDecision {
-    const known = this.#answers.get(key);
+  decide(key: string, authorize: () => AccessDecision | Promise<AccessDecision>): AccessDecision {
+    const known = this.#decisions.get(key);
     if (known !== undefined) return known;
-    const said = ask();
-    if (said instanceof Promise) throw new Suspended(said.then((late) => this.#answers.set(key, late)));
-    this.#answers.set(key, said);
-    return said;
+    const decision = authorize();
+    if (decision instanceof Promise)
+      throw new Suspended(decision.then((resolved) => this.#decisions.set(key, resolved)));
+    this.#decisions.set(key, decision);
+    return decision;
   }
 }
 

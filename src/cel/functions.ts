@@ -35,7 +35,7 @@ export interface Run extends Meter {
 
 export interface AccessChecker {
   /** Returns the decision for `key`, computing it at most once. Throws Suspended if it is not available yet. */
-  answer(key: string, ask: () => AccessDecision | Promise<AccessDecision>): AccessDecision;
+  decide(key: string, authorize: () => AccessDecision | Promise<AccessDecision>): AccessDecision;
 }
 
 export interface AccessDecision {
@@ -88,9 +88,9 @@ function parseSignature(signature: string): Pick<Overload, "name" | "member" | "
   const open = openingOfArguments(head);
   const params = splitTypes(head.slice(open + 1, -1)).map(parseType);
   const path = head.slice(0, open);
-  const point = global ? -1 : path.lastIndexOf(".");
-  const target = point < 0 ? [] : [parseType(path.slice(0, point))];
-  return { name: path.slice(point + 1), member: point >= 0, params: [...target, ...params], result: parseType(result) };
+  const dot = global ? -1 : path.lastIndexOf(".");
+  const target = dot < 0 ? [] : [parseType(path.slice(0, dot))];
+  return { name: path.slice(dot + 1), member: dot >= 0, params: [...target, ...params], result: parseType(result) };
 }
 
 /**

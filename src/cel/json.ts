@@ -123,7 +123,7 @@ class JsonMap extends MapValue {
 }
 
 /** Limits the output of `toJson`, because small nested lists that share their items can expand to a huge tree. */
-const mostValues = 1_000_000;
+const maxValues = 1_000_000;
 
 /**
  * Converts a value to JSON. Returns a CelError for a uint beyond int64, a map with non-string keys, or more than a
@@ -132,7 +132,7 @@ const mostValues = 1_000_000;
 export function toJson(value: Value): unknown {
   let values = 0;
   const visit = (value: Value): unknown => {
-    if (++values > mostValues) return new CelError("the value is too large for JSON");
+    if (++values > maxValues) return new CelError("the value is too large for JSON");
     if (value === null || typeof value === "boolean" || typeof value === "string") return value;
     if (value instanceof CelError) return value;
     if (typeof value === "number") return Number.isFinite(value) ? value : new CelError(`${value} has no JSON form`);

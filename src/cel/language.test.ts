@@ -7,7 +7,7 @@ import { int } from "./types.ts";
 const object = fromJson({ x: 1, s: "text", m: { k: [1, 2] }, half: 1.5, nothing: null, "a-b": true });
 
 /** Expressions and their results according to the language definition (cel-spec). A leading "!" marks an error. */
-const facts: Readonly<Record<string, readonly (readonly [string, unknown])[]>> = {
+const cases: Readonly<Record<string, readonly (readonly [string, unknown])[]>> = {
   integers: [
     ["-9223372036854775808 < 0", true],
     ["9223372036854775807 + 1", "!integer overflow"],
@@ -177,7 +177,7 @@ const facts: Readonly<Record<string, readonly (readonly [string, unknown])[]>> =
   ],
 };
 
-for (const [subject, table] of Object.entries(facts))
+for (const [subject, table] of Object.entries(cases))
   describe(subject, () => {
     for (const [source, value] of table) test(source, () => expect(shown(source, { o: object })).toEqual(value));
   });

@@ -97,9 +97,9 @@ class Parser {
   /** Builds a balanced tree, so that a long chain does not overflow the stack in the checker or the evaluator. */
   #logical(operator: "&&" | "||", operand: () => Expr): Expr {
     const terms = [operand()];
-    const places: number[] = [];
+    const offsets: number[] = [];
     for (let at = this.#token.at; this.#take(operator); at = this.#token.at) {
-      places.push(at);
+      offsets.push(at);
       terms.push(operand());
     }
     const balance = (from: number, to: number): Expr => {
@@ -107,7 +107,7 @@ class Parser {
       if (from === to && only) return only;
       const middle = Math.floor((from + to) / 2);
       const args = [balance(from, middle), balance(middle + 1, to)];
-      return { op: "call", at: places[middle] ?? 0, name: `_${operator}_`, target: undefined, args };
+      return { op: "call", at: offsets[middle] ?? 0, name: `_${operator}_`, target: undefined, args };
     };
     return balance(0, terms.length - 1);
   }

@@ -41,7 +41,7 @@ class GrowingMap extends PlainMap {
 }
 
 interface Local {
-  readonly place: number;
+  readonly slot: number;
   /** The initializer of a let variable, evaluated on the first read. */
   readonly lazy?: Step;
 }
@@ -76,11 +76,11 @@ class Planner {
       case "fold":
         return this.#fold(expr);
       case "let": {
-        const place = this.#slots++;
+        const slot = this.#slots++;
         const lazy = this.step(expr.value);
-        const body = this.#within(new Map([[expr.name, { place, lazy }]]), () => this.step(expr.body));
+        const body = this.#within(new Map([[expr.name, { slot, lazy }]]), () => this.step(expr.body));
         return (run) => {
-          run.locals[place] = undefined;
+          run.locals[slot] = undefined;
           run.spend(costs.list);
           return body(run);
         };
@@ -90,9 +90,9 @@ class Planner {
 
   #within<T>(scope: ReadonlyMap<string, Local>, make: () => T): T {
     this.#scopes.push(scope);
-    const made = make();
+    const result = make();
     this.#scopes.pop();
-    return made;
+    return result;
   }
 
   #name(expr: Expr, name: string): Step {
@@ -112,13 +112,13 @@ class Planner {
     }
     let local: Local | undefined;
     for (const scope of this.#scopes) local = scope.get(name) ?? local;
-    const { place = 0, lazy } = local ?? {};
+    const { slot = 0, lazy } = local ?? {};
     return (run) => {
       run.spend(costs.name);
-      const known = run.locals[place];
+      const known = run.locals[slot];
       if (known !== undefined) return known;
       const value = lazy?.(run) ?? null;
-      run.locals[place] = value;
+      run.locals[slot] = value;
       return value;
     };
   }
@@ -127,12 +127,12 @@ class Planner {
     const operand = this.step(from);
     const absent = noSuchKey(field);
     return (run) => {
-      const whole = operand(run);
-      if (isError(whole)) return whole;
+      const base = operand(run);
+      if (isError(base)) return base;
       if (mode !== "test") run.spend(costs.select);
-      const chained = whole instanceof Optional;
-      const container = chained ? whole.value : whole;
-      if (container === undefined) return mode === "test" ? false : whole;
+      const chained = base instanceof Optional;
+      const container = chained ? base.value : base;
+      if (container === undefined) return mode === "test" ? false : base;
       if (!(container instanceof MapValue)) return mode === "test" ? false : mode === "value" ? absent : new Optional();
       const value = container.get(field);
       if (mode === "test") return value !== undefined && !isError(value);
@@ -258,41 +258,41 @@ class Planner {
     const growsList = start.op === "list";
     const growsMap = start.op === "map";
     const init = this.step(start);
-    const places = { accumulator: this.#slots++, first: this.#slots++, second: this.#slots++ };
+    const slots = { accumulator: this.#slots++, first: this.#slots++, second: this.#slots++ };
     const [firstName = "", secondName] = variables;
-    const outer = new Map<string, Local>([[accumulator, { place: places.accumulator }]]);
-    const inner = new Map<string, Local>([...outer, [firstName, { place: places.first }]]);
-    if (secondName !== undefined) inner.set(secondName, { place: places.second });
+    const outer = new Map<string, Local>([[accumulator, { slot: slots.accumulator }]]);
+    const inner = new Map<string, Local>([...outer, [firstName, { slot: slots.first }]]);
+    if (secondName !== undefined) inner.set(secondName, { slot: slots.second });
     const [condition, step] = this.#within(inner, () => [this.step(test), this.step(next)]);
     const result = this.#within(outer, () => this.step(last));
-    const endless = test.op === "literal";
+    const visitsAll = test.op === "literal";
 
     return (run) => {
       const items = range(run);
       if (isError(items)) return items;
       const { locals } = run;
       const started = init(run);
-      locals[places.accumulator] = growsList ? new GrowingList([]) : growsMap ? new GrowingMap() : started;
+      locals[slots.accumulator] = growsList ? new GrowingList([]) : growsMap ? new GrowingMap() : started;
       /** Runs one iteration. Returns false to stop the loop. */
-      const turn = (first: Value, second: Value): boolean => {
+      const iterate = (first: Value, second: Value): boolean => {
         run.work(1);
-        locals[places.first] = first;
-        locals[places.second] = second;
-        if (!endless && condition(run) === false) return false;
+        locals[slots.first] = first;
+        locals[slots.second] = second;
+        if (!visitsAll && condition(run) === false) return false;
         const value = step(run);
-        locals[places.accumulator] = value;
+        locals[slots.accumulator] = value;
         // In a fold that does not short-circuit, an error is final.
-        return !(endless && isError(value));
+        return !(visitsAll && isError(value));
       };
       if (items instanceof ListValue) {
         const { size } = items;
         for (let at = 0; at < size; at++) {
           const item = items.at(at);
-          if (!(secondName === undefined ? turn(item, null) : turn(BigInt(at), item))) break;
+          if (!(secondName === undefined ? iterate(item, null) : iterate(BigInt(at), item))) break;
         }
       } else if (items instanceof MapValue) {
         for (const key of items.keys())
-          if (!turn(key, secondName === undefined ? null : (items.get(key) ?? null))) break;
+          if (!iterate(key, secondName === undefined ? null : (items.get(key) ?? null))) break;
       } else return noSuchOverload;
       return result(run);
     };
@@ -341,14 +341,14 @@ function either(left: Step, right: Step, decisive: boolean): Step {
 const indexing =
   (container: Step, index: Step): Step =>
   (run) => {
-    const whole = container(run);
-    if (isError(whole)) return whole;
+    const base = container(run);
+    if (isError(base)) return base;
     const key = index(run);
     if (isError(key)) return key;
     run.spend(1);
-    if (whole instanceof ListValue) return itemAt(whole, key);
-    if (whole instanceof Optional) return optionalItem(whole, key);
-    return (whole instanceof MapValue ? whole.get(key) : undefined) ?? noSuchKey(key);
+    if (base instanceof ListValue) return itemAt(base, key);
+    if (base instanceof Optional) return optionalItem(base, key);
+    return (base instanceof MapValue ? base.get(key) : undefined) ?? noSuchKey(key);
   };
 
 /** `accumulator + [item]`, which only macros generate. */

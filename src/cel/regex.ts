@@ -8,7 +8,7 @@ import { CelError, type Meter, PlainList } from "./values.ts";
  * whereas JavaScript's engine can take exponential time.
  */
 const compiled = new Map<string, RE2JS>();
-const kept = 200;
+const maxCached = 200;
 /** The maximum size of a compiled pattern, in instructions. For comparison, [a-z]{1000} has 2,000. */
 const maxProgram = 20_000;
 
@@ -28,7 +28,7 @@ export function compilePattern(pattern: string): RE2JS {
   const fresh = compile(pattern);
   compiled.set(pattern, fresh);
   for (const oldest of compiled.keys()) {
-    if (compiled.size <= kept) break;
+    if (compiled.size <= maxCached) break;
     compiled.delete(oldest);
   }
   return fresh;

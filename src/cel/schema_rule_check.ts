@@ -110,12 +110,12 @@ class RuleCheck {
   total(path: string): FieldError[] {
     const sum = this.#costs.reduce((total, { cost }) => total + cost, 0);
     if (sum <= maxSchemaCost) return [];
-    const dearest = this.#costs
+    const costliest = this.#costs
       .filter(({ cost }) => cost >= maxSchemaCost / 100)
       .sort((a, b) => b.cost - a.cost)
       .slice(0, 4);
     return [
-      ...dearest.map((one) =>
+      ...costliest.map((one) =>
         forbiddenValue(
           one.path,
           "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema",
@@ -135,13 +135,13 @@ class RuleCheck {
 function childCount(schema: RuleSchema, count: number): number | undefined {
   const isMap = schema.type === "object" && schema.additionalProperties !== undefined;
   if (!isMap && schema.type !== "array") return count;
-  const most = isMap ? schema.maxProperties : schema.maxItems;
-  return most === undefined ? undefined : count * Math.max(0, most);
+  const maxEntries = isMap ? schema.maxProperties : schema.maxItems;
+  return maxEntries === undefined ? undefined : count * Math.max(0, maxEntries);
 }
 
 /** How many minimal values, each with a comma, fit in a request of the maximum size. */
 function unboundedCount(type: SchemaType): number {
-  return Math.floor((3 * 1024 * 1024) / (type.shortest + 1));
+  return Math.floor((3 * 1024 * 1024) / (type.minJsonBytes + 1));
 }
 
 function overBudget(what: string, factor: number): string {

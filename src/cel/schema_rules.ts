@@ -153,10 +153,10 @@ class RuleRun {
   readonly errors: FieldError[] = [];
   readonly warnings: string[] = [];
   #budget = maxRequestCost;
-  #over = false;
+  #isExhausted = false;
 
   node(node: RuleNode, value: unknown, before: Before, path: string): void {
-    if (this.#over || value === null || value === undefined) return;
+    if (this.#isExhausted || value === null || value === undefined) return;
     this.#rules(node, value, before, path);
     for (const part of node.allOf) this.node(part, value, before, path);
     if (Array.isArray(value)) {
@@ -200,16 +200,16 @@ class RuleRun {
         this.errors.push(invalidValue(at, shown, `validation failed due to running out of cost budget, ${noMore}`));
         return;
       }
-      const said = rule.message?.trim() || rule.rule.trim();
+      const ruleLabel = rule.message?.trim() || rule.rule.trim();
       if ("error" in outcome) {
         const { error, exceeded } = outcome;
-        this.errors.push(invalidValue(at, shown, failure(error, exceeded, said)));
-        if (exceeded) this.#over = true;
+        this.errors.push(invalidValue(at, shown, failure(error, exceeded, ruleLabel)));
+        if (exceeded) this.#isExhausted = true;
         if (exceeded) return;
         continue;
       }
       if (outcome.value === true) continue;
-      const detail = this.#message(message, variables) ?? (rule.message?.trim() || `failed rule: ${said}`);
+      const detail = this.#message(message, variables) ?? (rule.message?.trim() || `failed rule: ${ruleLabel}`);
       const target = rule.fieldPath ? `${path}${path === "" ? rule.fieldPath.replace(/^\./, "") : rule.fieldPath}` : at;
       const error = errorFor(rule.reason, target, shown, detail);
       if (!readsOldSelf && before.same()) this.warnings.push(`${error.field}: ${error.message}`);
@@ -219,8 +219,8 @@ class RuleRun {
 
   #spend(cost: number): boolean {
     this.#budget -= cost;
-    if (this.#budget < 0) this.#over = true;
-    return !this.#over;
+    if (this.#budget < 0) this.#isExhausted = true;
+    return !this.#isExhausted;
   }
 
   /**
@@ -231,18 +231,18 @@ class RuleRun {
     const outcome = program.run(variables);
     if (!this.#spend(outcome.cost) || "error" in outcome || typeof outcome.value !== "string") return undefined;
     const text = outcome.value.trim();
-    return text === "" || text.includes("\n") || text.length > longestMessage ? undefined : text;
+    return text === "" || text.includes("\n") || text.length > maxMessageLength ? undefined : text;
   }
 }
 
 const noMore = "no further validation rules will be run";
-const longestMessage = 5 * 1024;
+const maxMessageLength = 5 * 1024;
 
-function failure(error: string, exceeded: boolean, said: string): string {
-  if (exceeded) return `'${error}': ${noMore} due to call cost exceeds limit for rule: ${said}`;
+function failure(error: string, exceeded: boolean, ruleLabel: string): string {
+  if (exceeded) return `'${error}': ${noMore} due to call cost exceeds limit for rule: ${ruleLabel}`;
   if (error.startsWith("no such overload"))
-    return `'${error}': call arguments did not match a supported operator, function or macro signature for rule: ${said}`;
-  return `${error} evaluating rule: ${said}`;
+    return `'${error}': call arguments did not match a supported operator, function or macro signature for rule: ${ruleLabel}`;
+  return `${error} evaluating rule: ${ruleLabel}`;
 }
 
 function errorFor(reason: string | undefined, path: string, value: string, detail: string): FieldError {

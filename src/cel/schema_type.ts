@@ -42,12 +42,12 @@ export interface SchemaType {
   /** The maximum number of characters, items or entries; 0 for types without a size. */
   readonly max: number;
   /** The length in bytes of the shortest JSON encoding. */
-  readonly shortest: number;
+  readonly minJsonBytes: number;
   readonly item?: SchemaType;
   readonly fields?: ReadonlyMap<string, SchemaType>;
 }
 
-const scalar = (type: Type, shortest: number, max = 0): SchemaType => ({ type, shortest, max });
+const scalar = (type: Type, minJsonBytes: number, max = 0): SchemaType => ({ type, minJsonBytes, max });
 const plainText = scalar(string, 2, 0);
 
 /**
@@ -97,8 +97,8 @@ function listType(schema: RuleSchema, name: string): SchemaType | undefined {
   return {
     type: { kind: "list", item: item.type, ...(merge === undefined ? {} : { merge }) },
     item,
-    max: Math.max(0, schema.maxItems ?? Math.floor((maxRequest - 2) / (item.shortest + 1))),
-    shortest: 2,
+    max: Math.max(0, schema.maxItems ?? Math.floor((maxRequest - 2) / (item.minJsonBytes + 1))),
+    minJsonBytes: 2,
   };
 }
 
@@ -109,8 +109,8 @@ function mapType(schema: RuleSchema, name: string): SchemaType | undefined {
   return {
     type: { kind: "map", key: string, value: item.type },
     item,
-    max: Math.max(0, schema.maxProperties ?? Math.floor((maxRequest - 2) / (item.shortest + 6))),
-    shortest: 2,
+    max: Math.max(0, schema.maxProperties ?? Math.floor((maxRequest - 2) / (item.minJsonBytes + 6))),
+    minJsonBytes: 2,
   };
 }
 
@@ -118,7 +118,7 @@ function objectType(schema: RuleSchema, name: string): SchemaType {
   const fields = new Map<string, SchemaType>();
   const typed = new Map<string, ObjectField>();
   const required = new Set(schema.required);
-  let shortest = 2;
+  let minJsonBytes = 2;
   for (const [jsonName, property] of Object.entries(schema.properties ?? {})) {
     const field = schemaType(property, embedded(property), `${name}.${jsonName}`);
     if (field === undefined) continue;
@@ -127,9 +127,10 @@ function objectType(schema: RuleSchema, name: string): SchemaType {
       fields.set(visible, field);
       typed.set(visible, { jsonName, type: field.type });
     }
-    if (required.has(jsonName) && property.default === undefined) shortest += jsonName.length + field.shortest + 4;
+    if (required.has(jsonName) && property.default === undefined)
+      minJsonBytes += jsonName.length + field.minJsonBytes + 4;
   }
-  return { type: { kind: "object", name, fields: typed }, fields, max: 0, shortest };
+  return { type: { kind: "object", name, fields: typed }, fields, max: 0, minJsonBytes };
 }
 
 /** The maximum length in bytes, at up to four bytes per character. */

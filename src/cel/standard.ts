@@ -77,9 +77,9 @@ function merged(a: ListValue, b: ListValue, merge: NonNullable<ListValue["merge"
     merge === "set" || !isMap(item) ? item : new PlainList(merge.keys.map((key) => item.get(key) ?? null));
   for (let index = 0; index < b.size; index++) {
     const item = b.at(index);
-    const place = items.findIndex((known) => equal(identity(known), identity(item), run));
-    if (place < 0) items.push(item);
-    else items[place] = item;
+    const position = items.findIndex((known) => equal(identity(known), identity(item), run));
+    if (position < 0) items.push(item);
+    else items[position] = item;
   }
   return new PlainList(items);
 }
@@ -146,9 +146,9 @@ for (const [operator, holds] of orders) {
 
 /** An index must be an int. With dyn operands, any number with an integer value is accepted. */
 export function itemAt(list: ListValue, index: Value): Value {
-  const place = index instanceof Uint ? Number(index.value) : Number(index);
-  if (!Number.isInteger(place)) return new CelError(`unsupported index type '${typeName(index)}' in list`);
-  return place < 0 || place >= list.size ? new CelError(`index out of bounds: ${place}`) : list.at(place);
+  const position = index instanceof Uint ? Number(index.value) : Number(index);
+  if (!Number.isInteger(position)) return new CelError(`unsupported index type '${typeName(index)}' in list`);
+  return position < 0 || position >= list.size ? new CelError(`index out of bounds: ${position}`) : list.at(position);
 }
 
 const collections = new Library()

@@ -134,7 +134,7 @@ test("a controller logs a warning for failures, except those in a terminating na
   simulate(5, async (sim) => {
     const queue = new WorkQueue(sim.clock);
     const warned: unknown[] = [];
-    const warn = (_: string, facts?: object) => void warned.push(facts);
+    const warn = (_: string, fields?: object) => void warned.push(fields);
     const log: Log = { debug() {}, info() {}, warn, error() {}, with: () => log };
     const causes = [{ reason: "NamespaceTerminating", message: "", field: "metadata.namespace" }];
     const reconcile = async (key: string) => {

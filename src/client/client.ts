@@ -244,14 +244,14 @@ export class Client {
 
   /** Requests a ServiceAccount token, bound as `spec` specifies. It expires at `expirationTimestamp`. */
   async requestToken(account: ObjectName, spec: TokenRequest["spec"]): Promise<TokenRequestStatus> {
-    const answer = await this.#transport.send({
+    const response = await this.#transport.send({
       verb: "create",
       resource: serviceAccountKind,
       ...scope(serviceAccountKind, account),
       subresource: "token",
       body: { apiVersion: "authentication.k8s.io/v1", kind: "TokenRequest", spec },
     });
-    const { status } = checkMessage(TokenRequest, answer).object;
+    const { status } = checkMessage(TokenRequest, response).object;
     if (status === undefined) throw new Error("the API server's response to a TokenRequest has no token");
     return status;
   }

@@ -34,7 +34,7 @@ export interface ControllerOptions {
 export async function runController(options: ControllerOptions, signal: AbortSignal): Promise<void> {
   const { queue, name } = options;
   const log = options.log.with({ area: name });
-  options.meters?.follow(name, queue);
+  options.meters?.register(name, queue);
   const stop = () => queue.shutDown();
   if (signal.aborted) stop();
   else signal.addEventListener("abort", stop, { once: true });

@@ -26,7 +26,7 @@ export class ControllerMetrics {
   }
 
   /** Starts recording metrics for the queue. It replaces any earlier queue of that name, which has been shut down. */
-  follow(name: string, queue: WorkQueue): void {
+  register(name: string, queue: WorkQueue): void {
     this.#queues.set(name, queue);
     const since = new Map<string, number>();
     const labels = { name };

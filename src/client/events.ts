@@ -108,7 +108,7 @@ export class EventRecorder {
   }
 
   /** Whether the object has recently had so many distinct messages for this reason that they should be combined. */
-  #isOneOfMany(uid: string | undefined, type: string, reason: string, message: string, atMs: number): boolean {
+  #shouldCombine(uid: string | undefined, type: string, reason: string, message: string, atMs: number): boolean {
     const key = JSON.stringify([uid, type, reason]);
     const before = this.#similar.get(key);
     const similar = before && atMs - before.atMs <= similarMs ? before : { messages: new Set<string>(), atMs };
@@ -124,14 +124,14 @@ export class EventRecorder {
     involvedObject: ObjectReference,
     type: "Normal" | "Warning",
     reason: string,
-    words: string,
+    original: string,
     atMs: number,
   ): Promise<void> {
     const { client, component, host } = this.#options;
-    const combined = this.#isOneOfMany(involvedObject.uid, type, reason, words, atMs);
-    const message = combined ? `(combined from similar events): ${words}` : words;
-    const place = combined ? [] : [involvedObject.fieldPath ?? "", message];
-    const key = JSON.stringify([involvedObject.uid, type, reason, ...place]);
+    const combined = this.#shouldCombine(involvedObject.uid, type, reason, original, atMs);
+    const message = combined ? `(combined from similar events): ${original}` : original;
+    const details = combined ? [] : [involvedObject.fieldPath ?? "", message];
+    const key = JSON.stringify([involvedObject.uid, type, reason, ...details]);
     const known = this.#known.get(key);
     if (known !== undefined) {
       try {

@@ -27,7 +27,7 @@ const namespace = "default";
 let core: RunningApiCore;
 let listening: Listening;
 let transport: Transport;
-let stranger: Transport;
+let unauthenticated: Transport;
 
 beforeAll(async () => {
   const pki = realPki(realClock, realRandom);
@@ -74,7 +74,7 @@ beforeAll(async () => {
   const server = `https://127.0.0.1:${listening.port}`;
   const options = { http: realHttpClient, server, tls: { caPem: authority.certificatePem } };
   transport = httpTransport({ ...options, token });
-  stranger = httpTransport({ ...options, token: "not-the-token" });
+  unauthenticated = httpTransport({ ...options, token: "not-the-token" });
   await transport.send({
     verb: "create",
     resource: { group: "", version: "v1", plural: "namespaces" },
@@ -86,7 +86,7 @@ afterAll(async () => {
   await listening.close(0);
 });
 
-async function refusal(promise: Promise<unknown>): Promise<StatusError> {
+async function rejection(promise: Promise<unknown>): Promise<StatusError> {
   const error = await promise.then(
     () => new Error("it was not refused"),
     (reason: unknown) => reason,
@@ -120,7 +120,7 @@ test("an object is created, read, patched, listed and deleted over TLS", async (
 });
 
 test("an error response becomes the same StatusError that an in-process client gets", async () => {
-  const error = await refusal(transport.send({ verb: "get", resource: configMaps, namespace, name: "none" }));
+  const error = await rejection(transport.send({ verb: "get", resource: configMaps, namespace, name: "none" }));
   expect(error).toMatchObject({
     code: 404,
     reason: "NotFound",
@@ -128,17 +128,17 @@ test("an error response becomes the same StatusError that an in-process client g
     details: { name: "none", kind: "configmaps" },
   });
   const body = { metadata: { name: "Not_A_Name" } };
-  const invalid = await refusal(transport.send({ verb: "create", resource: configMaps, namespace, body }));
+  const invalid = await rejection(transport.send({ verb: "create", resource: configMaps, namespace, body }));
   expect(invalid.code).toBe(422);
   expect(invalid.details?.causes?.[0]?.field).toBe("metadata.name");
-  expect((await refusal(stranger.send({ verb: "list", resource: configMaps }))).code).toBe(401);
+  expect((await rejection(unauthenticated.send({ verb: "list", resource: configMaps }))).code).toBe(401);
   const nowhere = { group: "none", version: "v1", plural: "nothings" };
-  expect((await refusal(transport.send({ verb: "list", resource: nowhere }))).reason).toBe("NotFound");
+  expect((await rejection(transport.send({ verb: "list", resource: nowhere }))).reason).toBe("NotFound");
 });
 
 test("an unreachable server gives a 503 that names it", async () => {
-  const away = httpTransport({ http: realHttpClient, server: "https://127.0.0.1:1", token });
-  const error = await refusal(away.send({ verb: "list", resource: configMaps }));
+  const unreachable = httpTransport({ http: realHttpClient, server: "https://127.0.0.1:1", token });
+  const error = await rejection(unreachable.send({ verb: "list", resource: configMaps }));
   expect(error.code).toBe(503);
   expect(error.message).toContain("https://127.0.0.1:1");
 });
@@ -168,7 +168,7 @@ test("a watch yields events as they happen, and ends when it is aborted", async 
 test("a rejected watch throws its StatusError", async () => {
   const call = { resource: configMaps, namespace, query: { fieldSelector: "spec.none=1" } };
   const watch = transport.watch(call, new AbortController().signal)[Symbol.asyncIterator]();
-  expect((await refusal(Promise.resolve(watch.next()))).code).toBe(400);
+  expect((await rejection(Promise.resolve(watch.next()))).code).toBe(400);
 });
 
 function nameOf({ type, object }: TransportEvent): string {

@@ -165,11 +165,11 @@ export function statusErrorOf(code: number, body: string): StatusError {
       text === "" ? `the server responded with HTTP status ${code}` : text,
     );
   }
-  const word = (value: unknown): string => (typeof value === "string" ? value : "");
+  const stringOrEmpty = (value: unknown): string => (typeof value === "string" ? value : "");
   return new StatusError(
     typeof status.code === "number" ? status.code : code,
-    word(status.reason),
-    word(status.message),
+    stringOrEmpty(status.reason),
+    stringOrEmpty(status.message),
     detailsOf(status.details),
   );
 }

@@ -126,8 +126,8 @@ export class Informer<T extends KubeObject> {
         this.#log[isAbsent ? "debug" : "warn"]("list or watch failed; listing again", { error: describeError(error) });
       }
       failures = clock.monotonicMs() - startedMs > healthyAfterMs ? 0 : failures + 1;
-      const pauseMs = backoffDelayMs(Math.min(failures, 20), firstPauseMs, longestPauseMs);
-      await sleep(clock, pauseMs * (1 + random.fraction()), signal);
+      const delayMs = backoffDelayMs(Math.min(failures, 20), initialBackoffMs, maxBackoffMs);
+      await sleep(clock, delayMs * (1 + random.fraction()), signal);
     }
   }
 
@@ -158,8 +158,8 @@ export class Informer<T extends KubeObject> {
       const quick = events === 0 && clock.monotonicMs() - startedMs < 1000;
       emptyWatches = quick ? emptyWatches + 1 : 0;
       if (emptyWatches > 0) {
-        const pauseMs = backoffDelayMs(Math.min(emptyWatches, 20), firstPauseMs, longestPauseMs);
-        await sleep(clock, pauseMs * (1 + random.fraction()), signal);
+        const delayMs = backoffDelayMs(Math.min(emptyWatches, 20), initialBackoffMs, maxBackoffMs);
+        await sleep(clock, delayMs * (1 + random.fraction()), signal);
       }
     }
   }
@@ -235,8 +235,8 @@ export interface Handlers<T extends KubeObject> {
 /** The index that every informer has. */
 export const byNamespace = "namespace";
 
-const firstPauseMs = 400;
-const longestPauseMs = 30_000;
+const initialBackoffMs = 400;
+const maxBackoffMs = 30_000;
 const healthyAfterMs = 120_000;
 
 class Index<T extends KubeObject> {

@@ -38,7 +38,7 @@ export class ClientMetrics {
     return [this.#requests.family(), this.#durations.family()];
   }
 
-  follow(transport: Transport): Transport {
+  instrument(transport: Transport): Transport {
     const host = this.#host;
     const send = async (call: ApiCall, signal?: AbortSignal) => {
       const method = methods[call.verb];

@@ -49,15 +49,15 @@ export function flakyLeader({ api, clock, log, sim }: TestCluster, ...controller
   const term = new AbortController();
   const signal = AbortSignal.any([term.signal, sim.signal]);
   const random = sim.random.fork();
-  const away = () => new StatusError(503, "ServiceUnavailable", "away for a moment");
+  const unavailable = () => new StatusError(503, "ServiceUnavailable", "away for a moment");
   const client = new Client({
     async send(call) {
-      if (signal.aborted || random.chance(0.1)) throw away();
-      const answer = await api.send(call);
-      if (random.chance(0.1)) throw away();
-      return answer;
+      if (signal.aborted || random.chance(0.1)) throw unavailable();
+      const response = await api.send(call);
+      if (random.chance(0.1)) throw unavailable();
+      return response;
     },
-    watch: (call, ended) => api.watch(call, ended),
+    watch: (call, watchSignal) => api.watch(call, watchSignal),
   });
   const context = { client, clock, log, random, informers: new Informers({ client, clock, log, random }) };
   for (const start of controllers) start(context, signal);
@@ -82,7 +82,7 @@ export interface FakeNodeOptions {
 /** Simulates the scheduler and the kubelet: binds pods, marks them ready, and removes terminating pods. */
 export function runFakeNode(
   { client, informers, clock }: Pick<ControlContext, "client" | "informers" | "clock">,
-  play: FakeNodeOptions,
+  options: FakeNodeOptions,
 ): void {
   const pods = informers.of(podKind);
   const known = new Set<string>();
@@ -95,25 +95,25 @@ export function runFakeNode(
     });
   const step = (pod: ObservedPod) => {
     const { uid, name, namespace = "", deletionTimestamp } = pod.metadata;
-    const home = play.nodeName ?? targetNode(pod) ?? "node-1";
-    if (play.silent?.has(pod.spec.nodeName ?? "")) return;
+    const nodeName = options.nodeName ?? targetNode(pod) ?? "node-1";
+    if (options.silent?.has(pod.spec.nodeName ?? "")) return;
     if (deletionTimestamp !== undefined) {
       if (known.has(`${uid} ends`)) return;
       known.add(`${uid} ends`);
-      later(play.endsAfterMs ?? 500, () =>
+      later(options.endsAfterMs ?? 500, () =>
         client.delete(podKind, pod.metadata, { gracePeriodSeconds: 0, preconditions: { uid } }),
       );
       return;
     }
-    if (pod.spec.nodeName && pod.spec.nodeName !== home) return;
+    if (pod.spec.nodeName && pod.spec.nodeName !== nodeName) return;
     if (!pod.spec.nodeName) {
-      if (play.binds !== false && !known.has(uid)) {
+      if (options.binds !== false && !known.has(uid)) {
         known.add(uid);
-        later(0, () => client.bind({ namespace, name, uid }, home));
+        later(0, () => client.bind({ namespace, name, uid }, nodeName));
       }
       return;
     }
-    const delay = play.readyAfterMs(pod);
+    const delay = options.readyAfterMs(pod);
     if (known.has(`${uid} starts`) || isPodReady(pod) || delay === undefined) return;
     known.add(`${uid} starts`);
     const podIP = `10.42.0.${address++}`;
@@ -130,11 +130,11 @@ export function runFakeNode(
         conditions: [...(copy.status.conditions ?? []).filter(({ type }) => type !== "Ready"), ready],
       };
       await client.updateStatus(podKind, copy);
-      const exit = play.exit?.(latest);
-      if (exit !== undefined) later(exit.afterMs, () => end(latest, exit.code));
+      const exit = options.exit?.(latest);
+      if (exit !== undefined) later(exit.afterMs, () => terminate(latest, exit.code));
     });
   };
-  const end = async ({ metadata }: ObservedPod, exitCode: number) => {
+  const terminate = async ({ metadata }: ObservedPod, exitCode: number) => {
     const copy = editable(await client.get(podKind, metadata));
     if (copy.metadata.uid !== metadata.uid) return;
     const finishedAt = rfc3339(clock.now());

@@ -31,7 +31,7 @@ test("rollouts stay within their bounds and EndpointSlices converge despite fail
 
       // A rollout counts desired replicas, so pods that cannot be deleted exceed maxSurge, as in Kubernetes.
       const faults = () => injectFaults(cluster, ({ verb }) => verb === "delete");
-      let calmed = faults();
+      let stopFaults = faults();
 
       const settled = (image: string) => {
         const status = deployments.get("default", "web")?.status;
@@ -57,11 +57,11 @@ test("rollouts stay within their bounds and EndpointSlices converge despite fail
           bounds.push(`${active.filter(isPodReady).length} ready`);
       };
       for (const image of ["nginx:2", "nginx:3"]) {
-        calmed();
+        stopFaults();
         const copy = editable(await client.get(deploymentKind, web));
         copy.spec.template.spec = { containers: [{ name: "main", image }] };
         await client.update(deploymentKind, copy);
-        calmed = faults();
+        stopFaults = faults();
         await clock.runUntil(() => settled(image), 900_000, `the rollout of ${image}`);
       }
       expect({ seed, bounds }).toEqual({ seed, bounds: [] });

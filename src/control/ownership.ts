@@ -23,14 +23,14 @@ export function controllerUids(object: AnyObserved): string[] {
  * index avoids scanning the other objects.
  */
 export function claimable<T extends KubeObject>(informer: Informer<T>): (owner: AnyObserved) => Observed<T>[] {
-  const place = ({ metadata }: AnyObserved, uid = "") => `${metadata.namespace}/${uid}`;
+  const indexKey = ({ metadata }: AnyObserved, uid = "") => `${metadata.namespace}/${uid}`;
   informer.addIndex("claimant", (each) => {
     const object = anyObserved<T>(each);
-    return [place(object, controllerOf(object)?.uid)];
+    return [indexKey(object, controllerOf(object)?.uid)];
   });
   return (owner) => [
-    ...informer.byIndex("claimant", place(owner, owner.metadata.uid)),
-    ...informer.byIndex("claimant", place(owner)),
+    ...informer.byIndex("claimant", indexKey(owner, owner.metadata.uid)),
+    ...informer.byIndex("claimant", indexKey(owner)),
   ];
 }
 

@@ -14,7 +14,7 @@ import { controllerReference } from "./ownership.ts";
 import type { ObservedPod } from "./pod_state.ts";
 
 /** The API server truncates generated names to this length. */
-const longestName = 63;
+const maxNameLength = 63;
 
 /**
  * Creates and deletes the pods of a workload. Each write is tracked in `pending` until the cache shows it, and is
@@ -27,7 +27,7 @@ export class PodControl {
   readonly #events: EventRecorder;
   readonly #pending: Expectations<Pod>;
   /** Pods whose create request has an unknown outcome, by owner key. */
-  readonly #doubtful = new Map<string, Map<string, ObjectName>>();
+  readonly #unconfirmed = new Map<string, Map<string, ObjectName>>();
 
   constructor(
     { client, random }: Pick<ControlContext, "client" | "random">,
@@ -42,21 +42,21 @@ export class PodControl {
 
   /** Whether the cache shows everything that was created for the owner. Call this before reading the cache. */
   async isSettled(ownerKey: string): Promise<boolean> {
-    const doubtful = this.#doubtful.get(ownerKey);
-    for (const [key, name] of doubtful ?? []) {
+    const unconfirmed = this.#unconfirmed.get(ownerKey);
+    for (const [key, name] of unconfirmed ?? []) {
       try {
         this.#pending.created(ownerKey, await this.#client.get(podKind, name));
       } catch (error) {
         if (!isNotFound(error)) throw error;
       }
-      doubtful?.delete(key);
+      unconfirmed?.delete(key);
     }
-    this.#doubtful.delete(ownerKey);
+    this.#unconfirmed.delete(ownerKey);
     return this.#pending.isSettled(ownerKey);
   }
 
   forget(ownerKey: string): void {
-    this.#doubtful.delete(ownerKey);
+    this.#unconfirmed.delete(ownerKey);
     this.#pending.forget(ownerKey);
   }
 
@@ -81,7 +81,7 @@ export class PodControl {
   }
 
   async #createOne(owner: AnyObserved, pod: Pod): Promise<void> {
-    const prefix = pod.metadata?.generateName?.slice(0, longestName - 5) ?? "";
+    const prefix = pod.metadata?.generateName?.slice(0, maxNameLength - 5) ?? "";
     const name = pod.metadata?.name ?? `${prefix}${nameSuffix(this.#random)}`;
     try {
       const created = await this.#client.create(podKind, { ...pod, metadata: { ...pod.metadata, name } });
@@ -89,8 +89,8 @@ export class PodControl {
       this.#events.report(owner, "Normal", "SuccessfulCreate", `Created pod: ${name}`);
     } catch (error) {
       if (!(error instanceof StatusError && error.code < 500)) {
-        const doubtful = this.#doubtful.get(keyOf(owner)) ?? new Map<string, ObjectName>();
-        this.#doubtful.set(keyOf(owner), doubtful.set(name, { namespace: pod.metadata?.namespace, name }));
+        const unconfirmed = this.#unconfirmed.get(keyOf(owner)) ?? new Map<string, ObjectName>();
+        this.#unconfirmed.set(keyOf(owner), unconfirmed.set(name, { namespace: pod.metadata?.namespace, name }));
       }
       this.#events.report(owner, "Warning", "FailedCreate", `Error creating: ${describeError(error)}`);
       throw error;

@@ -60,7 +60,7 @@ function replicaSet(
   };
 }
 
-interface PodFacts {
+interface PodOptions {
   readonly node?: string;
   readonly phase?: string;
   readonly readySecondsAgo?: number;
@@ -71,7 +71,7 @@ interface PodFacts {
   readonly deleting?: boolean;
   readonly owner?: string;
 }
-function pod(name: string, facts: PodFacts = {}): Observed<Pod> {
+function pod(name: string, options: PodOptions = {}): Observed<Pod> {
   const {
     node = "n",
     phase = "Running",
@@ -82,7 +82,7 @@ function pod(name: string, facts: PodFacts = {}): Observed<Pod> {
     labels,
     deleting,
     owner,
-  } = facts;
+  } = options;
   const ready =
     readySecondsAgo === undefined ? [] : [{ type: "Ready", status: "True", lastTransitionTime: at(readySecondsAgo) }];
   return {
@@ -171,12 +171,12 @@ for (const [name, old, oldAvailable, fresh, freshAvailable, want] of steps) {
 
 test("a template's hash ignores the hash label and key order, and changes with everything else", () => {
   const template = { metadata: { labels: { a: "1", b: "2" } }, spec: { containers: [{ name: "x", image: "y" }] } };
-  const turned = {
+  const reordered = {
     spec: { containers: [{ image: "y", name: "x" }] },
     metadata: { labels: { b: "2", "pod-template-hash": "h", a: "1" } },
   };
-  expect(templateHash(turned, undefined)).toBe(templateHash(template, undefined));
-  expect(sameTemplate(turned, template)).toBe(true);
+  expect(templateHash(reordered, undefined)).toBe(templateHash(template, undefined));
+  expect(sameTemplate(reordered, template)).toBe(true);
   expect(templateHash(template, 1)).not.toBe(templateHash(template, undefined));
   const changed = { ...template, spec: { containers: [{ name: "x", image: "z" }] } };
   expect(templateHash(changed, undefined)).not.toBe(templateHash(template, undefined));
@@ -186,7 +186,7 @@ test("a template's hash ignores the hash label and key order, and changes with e
 
 test("a template with explicit zero values equals one that omits them", () => {
   const template = { metadata: { labels: { a: "1" } }, spec: { containers: [{ name: "x", image: "y" }] } };
-  const wordy = {
+  const explicit = {
     metadata: { labels: { a: "1" }, annotations: {} },
     spec: {
       hostNetwork: false,
@@ -194,13 +194,13 @@ test("a template with explicit zero values equals one that omits them", () => {
       containers: [{ name: "x", image: "y", tty: false, args: [], env: [] }],
     },
   };
-  expect(sameTemplate(wordy, template)).toBe(true);
+  expect(sameTemplate(explicit, template)).toBe(true);
   const limited = (cpu: string) => ({ spec: { containers: [{ name: "x", resources: { limits: { cpu } } }] } });
   expect(sameTemplate(limited("+1"), limited("1"))).toBe(true);
-  expect(templateHash(wordy, undefined)).toBe(templateHash(template, undefined));
+  expect(templateHash(explicit, undefined)).toBe(templateHash(template, undefined));
 });
 
-const victims: readonly [name: string, first: PodFacts, second: PodFacts][] = [
+const victims: readonly [name: string, first: PodOptions, second: PodOptions][] = [
   ["an unscheduled pod before a scheduled one", { node: "" }, {}],
   ["a pending pod before a running one", { phase: "Pending" }, {}],
   ["an unready pod before a ready one", {}, { readySecondsAgo: 10 }],
@@ -278,7 +278,7 @@ test("an owner adopts matching orphans, releases pods that no longer match, and 
   expect([names(claims.adopt), names(claims.owned), names(claims.release)]).toEqual([["free"], ["mine"], ["strayed"]]);
 });
 
-const verdicts: readonly [
+const collectionCases: readonly [
   states: Record<string, OwnerState>,
   dependents: boolean,
   finalizers: string[],
@@ -293,7 +293,7 @@ const verdicts: readonly [
   [{ a: "absent" }, true, ["orphan"], { action: "delete", policy: "Orphan" }],
   [{ a: "absent" }, true, ["foregroundDeletion"], { action: "delete", policy: "Foreground" }],
 ];
-for (const [states, dependents, finalizers, want] of verdicts) {
+for (const [states, dependents, finalizers, want] of collectionCases) {
   test(`garbage collection of an object with owners ${JSON.stringify(states)}${dependents ? " and dependents" : ""} and finalizers [${finalizers}]`, () => {
     const base = pod("p");
     const object = { ...base, metadata: { ...base.metadata, finalizers } };
@@ -394,8 +394,8 @@ test("pod garbage collection selects pods of deleted nodes, terminating pods wit
     pod("ended-old", { phase: "Succeeded", ageSeconds: 100 }),
     pod("ended-new", { phase: "Failed", ageSeconds: 10 }),
   ];
-  const fate = { isGone: (name: string) => name === "gone", isOutOfService: (name: string) => name === "off" };
-  const garbage = planPodGarbage(pods, fate, 1);
+  const nodeState = { isGone: (name: string) => name === "gone", isOutOfService: (name: string) => name === "off" };
+  const garbage = planPodGarbage(pods, nodeState, 1);
   expect(garbage.map(({ pod: { metadata }, lost }) => [metadata.name, lost])).toEqual([
     ["lost", true],
     ["unborn", false],

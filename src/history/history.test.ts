@@ -16,7 +16,7 @@ class World {
   readonly disk = new SimulatedDisk({ random: new SeededRandom(7) });
   readonly events = new Map<string, { readonly event: HistoryEvent; readonly revision: number }>();
   revision = 1;
-  ending = new AbortController();
+  shutdown = new AbortController();
   readonly limits: { readonly maxDays?: number; readonly maxBytes?: number };
   history: History;
 
@@ -43,7 +43,7 @@ class World {
   }
 
   /** Records an event. Reusing a UID increments the existing event's count. */
-  say(message: string, { uid = `${this.revision}`, namespace = "shop" } = {}): void {
+  record(message: string, { uid = `${this.revision}`, namespace = "shop" } = {}): void {
     const before = this.events.get(uid)?.event;
     const now = this.clock.now();
     const event: HistoryEvent = {
@@ -63,10 +63,10 @@ class World {
     this.events.set(uid, { event, revision: ++this.revision });
   }
 
-  keep(): void {
-    this.ending = new AbortController();
+  start(): void {
+    this.shutdown = new AbortController();
     this.history = this.#start();
-    void this.history.keep(this.ending.signal);
+    void this.history.run(this.shutdown.signal);
   }
 
   async read(sinceMs = 0) {
@@ -79,18 +79,18 @@ class World {
 
   /** Simulates a power failure and a restart. */
   async cutPower(): Promise<void> {
-    this.ending.abort();
+    this.shutdown.abort();
     this.disk.cutPower();
     this.disk.restore();
-    this.keep();
+    this.start();
     await this.clock.advance(1000);
   }
 }
 
 test("an event is still readable two days after it expired from the store", async () => {
   const world = new World();
-  world.keep();
-  world.say("the disk is full");
+  world.start();
+  world.record("the disk is full");
   await world.clock.advance(50 * hourMs);
   expect(world.events.size).toBe(0);
   expect(await world.read()).toEqual(["the disk is full 1"]);
@@ -99,16 +99,16 @@ test("an event is still readable two days after it expired from the store", asyn
 
 test("an event that repeats ten thousand times takes one line, whether one Event object reports it or many", async () => {
   const world = new World();
-  world.keep();
+  world.start();
   for (let at = 0; at < 10_000; at++) {
-    world.say(`port ${at} refused`, { uid: "one" });
+    world.record(`port ${at} refused`, { uid: "one" });
     if (at % 100 === 0) await world.clock.advance(60_000);
   }
-  for (let at = 0; at < 10_000; at++) world.say(`no answer from 10.42.0.${at % 250}`);
+  for (let at = 0; at < 10_000; at++) world.record(`no answer from 10.42.0.${at % 250}`);
   await world.clock.advance(30 * hourMs);
   expect(await world.read()).toEqual(["port 9999 refused 10000", "no answer from 10.42.0.249 10000"]);
   // A finished day is compacted into one file on the next write.
-  world.say("later");
+  world.record("later");
   await world.clock.advance(hourMs);
   const [first = ""] = await world.disk.list(directory);
   const lines = gunzipSync(await world.disk.readFile(`${directory}/${first}`)).toString();
@@ -118,15 +118,15 @@ test("an event that repeats ten thousand times takes one line, whether one Event
 test("a power failure at any point of a write loses and duplicates no events", async () => {
   for (let operation = 1; operation < 60; operation++) {
     const world = new World();
-    world.keep();
-    world.say("first");
+    world.start();
+    world.record("first");
     await world.clock.advance(20 * hourMs);
     for (let at = 0; at < 5; at++) {
-      world.say(`word ${"x".repeat(at + 1)}`);
+      world.record(`word ${"x".repeat(at + 1)}`);
       await world.clock.advance(hourMs / 2);
     }
     world.disk.cutPowerAt = world.disk.operations + operation;
-    world.say("last");
+    world.record("last");
     for (let minute = 0; minute < 40 && !world.disk.isDown; minute++) await world.clock.advance(60_000);
     await world.cutPower();
     expect(await world.read()).toEqual([
@@ -143,14 +143,14 @@ test("a power failure at any point of a write loses and duplicates no events", a
 
 test("an idle cluster writes nothing, and a busy one writes twice an hour", async () => {
   const world = new World();
-  world.keep();
+  world.start();
   await world.clock.advance(24 * hourMs);
   expect(await world.disk.exists(directory)).toBe(false);
   const before = world.disk.operations;
   let syncs = 0;
   for (let minute = 0; minute < 600; minute++) {
     const files = (await world.disk.exists(directory)) ? await world.disk.list(directory) : [];
-    world.say(`probe ${"abcdefghij"[minute % 10]}`);
+    world.record(`probe ${"abcdefghij"[minute % 10]}`);
     await world.clock.advance(60_000);
     if ((await world.disk.exists(directory)) && (await world.disk.list(directory)).join() !== files.join()) syncs++;
   }
@@ -160,18 +160,18 @@ test("an idle cluster writes nothing, and a busy one writes twice an hour", asyn
 
 test("expired entries are deleted, and so are the oldest if the size limit is exceeded", async () => {
   const world = new World({ maxDays: 2 });
-  world.keep();
+  world.start();
   for (const day of ["Monday", "Tuesday", "Wednesday", "Thursday"]) {
-    world.say(day);
+    world.record(day);
     await world.clock.advance(24 * hourMs);
   }
-  world.say("Friday");
+  world.record("Friday");
   await world.clock.advance(hourMs);
   expect(await world.read()).toEqual(["Wednesday 1", "Thursday 1", "Friday 1"]);
   const small = new World({ maxBytes: 600 });
-  small.keep();
+  small.start();
   for (const day of ["Monday", "Tuesday", "Wednesday", "Thursday"]) {
-    small.say(day);
+    small.record(day);
     await small.clock.advance(24 * hourMs);
   }
   const left = await small.read();
@@ -181,10 +181,10 @@ test("expired entries are deleted, and so are the oldest if the size limit is ex
 
 test("a corrupt file loses only its own entries", async () => {
   const world = new World();
-  world.keep();
-  world.say("Monday");
+  world.start();
+  world.record("Monday");
   await world.clock.advance(24 * hourMs);
-  world.say("Tuesday");
+  world.record("Tuesday");
   await world.clock.advance(hourMs);
   const [first = ""] = await world.disk.list(directory);
   await world.disk.writeFileAtomic(`${directory}/${first}`, new Uint8Array([31, 139, 8, 0, 1]));
@@ -194,24 +194,24 @@ test("a corrupt file loses only its own entries", async () => {
 test("a store with a lower revision is read from the beginning", async () => {
   const world = new World();
   world.revision = 1_000_000;
-  world.keep();
-  world.say("old");
+  world.start();
+  world.record("old");
   await world.clock.advance(24 * hourMs);
-  world.ending.abort();
+  world.shutdown.abort();
   world.revision = 5;
-  world.say("new");
-  world.keep();
+  world.record("new");
+  world.start();
   expect(await world.read()).toEqual(["old 1", "new 1"]);
 });
 
 test("one namespace cannot push out the entries of another", async () => {
   const world = new World({ maxBytes: 100_000 });
   const random = new SeededRandom(1);
-  world.keep();
-  world.say("Monday");
+  world.start();
+  world.record("Monday");
   await world.clock.advance(24 * hourMs);
   for (let hour = 0; hour < 6; hour++) {
-    for (let count = 0; count < 100; count++) world.say(random.bytes(600).toBase64(), { namespace: "noisy" });
+    for (let count = 0; count < 100; count++) world.record(random.bytes(600).toBase64(), { namespace: "noisy" });
     await world.clock.advance(hourMs);
   }
   const left = await world.read();

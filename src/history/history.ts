@@ -18,17 +18,17 @@ export interface HistoryOptions extends HistoryFilesOptions, Pick<Env, "clock" |
 }
 
 /** Short, because deleting a namespace also deletes its Events before they expire. */
-const lookEveryMs = 5 * 60_000;
+const pollIntervalMs = 5 * 60_000;
 /** Half of the hour for which the store retains events, so that a power failure loses nothing. */
 const writeAfterMs = 30 * 60_000;
 /** A buffer of this many events is written immediately, to limit memory use. */
-const mostWaiting = 4000;
+const maxBuffered = 4000;
 
 export class History {
   readonly #options: HistoryOptions;
   readonly #files: HistoryFiles;
   /** Events that have been read but not yet written. */
-  readonly #waiting = new Map<string, HistoryEvent>();
+  readonly #buffer = new Map<string, HistoryEvent>();
   #oldestMs = 0;
   #revision: number | undefined;
   #last: Promise<unknown> = Promise.resolve();
@@ -39,63 +39,63 @@ export class History {
   }
 
   /** Copies events from the store to disk until `signal` is aborted. */
-  async keep(signal: AbortSignal): Promise<void> {
+  async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options;
     let failure = "";
     while (!signal.aborted) {
       try {
-        await this.#inTurn(() => this.#look());
+        await this.#serialize(() => this.#poll());
         failure = "";
       } catch (error) {
         const why = describeError(error);
         if (why !== failure) log.warn("cannot write the event history; retrying", { error: why });
         failure = why;
       }
-      await sleep(clock, lookEveryMs, signal);
+      await sleep(clock, pollIntervalMs, signal);
     }
   }
 
   /** Returns the matching events from `sinceMs` until now, deduplicated and oldest first. */
   async read(sinceMs: number, wanted: (event: HistoryEvent) => boolean): Promise<readonly HistoryEvent[]> {
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       // If the store is unavailable, return what has been recorded so far.
-      await this.#look().catch(() => undefined);
+      await this.#poll().catch(() => undefined);
       const found = await this.#files.read(sinceMs, wanted);
-      for (const event of this.#waiting.values()) if (event.lastMs >= sinceMs && wanted(event)) addTo(found, event);
+      for (const event of this.#buffer.values()) if (event.lastMs >= sinceMs && wanted(event)) addTo(found, event);
       return [...found.values()].sort((a, b) => a.lastMs - b.lastMs);
     });
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  #serialize<T>(work: () => Promise<T>): Promise<T> {
     const next = this.#last.then(work);
     this.#last = next.catch(() => undefined);
     return next;
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { clock, recent } = this.#options;
     const known = this.#revision ?? (await this.#files.revision());
     const { revision, events } = await recent(known);
     // A revision older than the recorded one means that the store was replaced, so read it from the beginning.
     const after = revision < known ? await recent(0) : { revision, events };
-    for await (const some of after.events) {
-      if (this.#waiting.size === 0) this.#oldestMs = clock.monotonicMs();
-      for (const event of some) addTo(this.#waiting, event);
+    for await (const batch of after.events) {
+      if (this.#buffer.size === 0) this.#oldestMs = clock.monotonicMs();
+      for (const event of batch) addTo(this.#buffer, event);
       // Record the old revision, because this batch is incomplete. Events that are read again are deduplicated by UID.
-      if (this.#waiting.size >= mostWaiting) await this.#write(known);
+      if (this.#buffer.size >= maxBuffered) await this.#write(known);
     }
     this.#revision = after.revision;
-    if (this.#waiting.size > 0 && clock.monotonicMs() - this.#oldestMs >= writeAfterMs) await this.#write(revision);
+    if (this.#buffer.size > 0 && clock.monotonicMs() - this.#oldestMs >= writeAfterMs) await this.#write(revision);
   }
 
   async #write(revision: number): Promise<void> {
     try {
-      await this.#files.write([...this.#waiting.values()], revision, this.#options.clock.now());
+      await this.#files.write([...this.#buffer.values()], revision, this.#options.clock.now());
     } catch (error) {
       // Writes have been failing for a long time, so drop the buffer rather than run out of memory.
-      if (this.#waiting.size >= 5 * mostWaiting) this.#waiting.clear();
+      if (this.#buffer.size >= 5 * maxBuffered) this.#buffer.clear();
       throw error;
     }
-    this.#waiting.clear();
+    this.#buffer.clear();
   }
 }

@@ -41,8 +41,8 @@ export function belongsTo({ namespaceUid, firstMs }: HistoryEvent, { uid, create
 }
 
 /** Applies to every text, because the API does not limit all fields of an Event. */
-const longestMessage = 1024;
-const cut = (text: string) => (text.length > longestMessage ? `${text.slice(0, longestMessage - 3)}...` : text);
+const maxTextLength = 1024;
+const truncate = (text: string) => (text.length > maxTextLength ? `${text.slice(0, maxTextLength - 3)}...` : text);
 
 export function historyEvent(event: Observed<Event>): HistoryEvent {
   const { metadata, involvedObject, series, source, reportingComponent } = event;
@@ -50,13 +50,13 @@ export function historyEvent(event: Observed<Event>): HistoryEvent {
     timeMs(series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? metadata.creationTimestamp) ?? 0;
   return {
     namespace: metadata.namespace ?? "",
-    kind: cut(involvedObject.kind ?? ""),
-    name: cut(involvedObject.name ?? ""),
-    ...(involvedObject.fieldPath ? { part: cut(involvedObject.fieldPath) } : {}),
-    type: cut(event.type ?? "Normal"),
-    reason: cut(event.reason ?? ""),
-    message: cut(event.message ?? ""),
-    by: cut([source?.component || reportingComponent, source?.host].filter(Boolean).join("/")),
+    kind: truncate(involvedObject.kind ?? ""),
+    name: truncate(involvedObject.name ?? ""),
+    ...(involvedObject.fieldPath ? { part: truncate(involvedObject.fieldPath) } : {}),
+    type: truncate(event.type ?? "Normal"),
+    reason: truncate(event.reason ?? ""),
+    message: truncate(event.message ?? ""),
+    by: truncate([source?.component || reportingComponent, source?.host].filter(Boolean).join("/")),
     firstMs: timeMs(event.firstTimestamp ?? event.eventTime ?? metadata.creationTimestamp) ?? lastMs,
     lastMs,
     uid: metadata.uid,
@@ -77,20 +77,20 @@ export function deduplicationKey({
   message,
 }: HistoryEvent): string {
   // Numbers in a change entry are significant: user1 and user2 are different users.
-  const words = reason === changeReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
-  return JSON.stringify([namespace, namespaceUid, kind, name, part, type, reason, words]);
+  const normalized = reason === changeReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
+  return JSON.stringify([namespace, namespaceUid, kind, name, part, type, reason, normalized]);
 }
 
 /** Merges two entries with the same key, keeping the later message. An Event that was read twice is counted once. */
 export function joined(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
   const [older, newer] = a.lastMs <= b.lastMs ? [a, b] : [b, a];
-  const isOne = a.uid === b.uid;
+  const isSameEvent = a.uid === b.uid;
   const lastLines = newer.lastLines ?? older.lastLines;
   return {
     ...newer,
     firstMs: Math.min(a.firstMs, b.firstMs),
-    count: isOne ? Math.max(a.count, b.count) : newer.count,
-    before: isOne ? Math.max(a.before, b.before) : older.before + older.count + newer.before,
+    count: isSameEvent ? Math.max(a.count, b.count) : newer.count,
+    before: isSameEvent ? Math.max(a.before, b.before) : older.before + older.count + newer.before,
     ...(lastLines === undefined ? {} : { lastLines }),
   };
 }

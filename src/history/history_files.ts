@@ -12,7 +12,7 @@ export interface HistoryFilesOptions {
   readonly maxBytes: number;
 }
 
-interface Piece {
+interface Segment {
   readonly file: string;
   /** When the file's first and last parts were written, in the format "20261219T093000Z". */
   readonly from: string;
@@ -25,9 +25,9 @@ interface Piece {
  * The current day is compacted when it has more than this many files. A day with a file of this compressed size is not
  * compacted, because decompressing it takes too much memory.
  */
-const [mostPieces, largestBytes] = [24, 256 * 1024];
+const [maxSegmentsPerDay, maxCompactedInputBytes] = [24, 256 * 1024];
 /** The limit on a file's decompressed size. It is far more than is ever written. */
-const unpackedBytes = 64 * 1024 * 1024;
+const maxDecompressedBytes = 64 * 1024 * 1024;
 /** The minimum uncompressed size that a namespace retains per day, before the oldest days are deleted. */
 const minShareBytes = 16 * 1024;
 const dayMs = 86_400_000;
@@ -35,13 +35,13 @@ const dayMs = 86_400_000;
 const stampOf = (ms: number) => `${new Date(ms).toISOString().slice(0, 19).replace(/[-:]/g, "")}Z`;
 const dayOf = (stamp: string) => stamp.slice(0, 8);
 
-function pieceOf(file: string): Piece | undefined {
+function segmentOf(file: string): Segment | undefined {
   const [, from, to, revision] = /^v1-(\d{8}T\d{6}Z)-(\d{8}T\d{6}Z)-(\d+)\.jsonl\.gz$/.exec(file) ?? [];
   return from === undefined || to === undefined ? undefined : { file, from, to, revision: Number(revision) };
 }
-const fileOf = ({ from, to, revision }: Omit<Piece, "file">) => `v1-${from}-${to}-${revision}.jsonl.gz`;
+const fileOf = ({ from, to, revision }: Omit<Segment, "file">) => `v1-${from}-${to}-${revision}.jsonl.gz`;
 
-const holds = (whole: Piece, part: Piece) =>
+const supersedes = (whole: Segment, part: Segment) =>
   whole.file !== part.file &&
   whole.from <= part.from &&
   whole.to >= part.to &&
@@ -59,7 +59,7 @@ export class HistoryFiles {
 
   /** The store revision up to which the history is complete, or 0 if it is empty. */
   async revision(): Promise<number> {
-    return (await this.#pieces()).at(-1)?.revision ?? 0;
+    return (await this.#segments()).at(-1)?.revision ?? 0;
   }
 
   /** The events are durable when this resolves. A power failure before that leaves the existing history intact. */
@@ -70,7 +70,7 @@ export class HistoryFiles {
     let ms = nowMs;
     while (await disk.exists(`${directory}/${fileOf(rangeAt(ms))}`)) ms += 1000;
     await this.#save(rangeAt(ms), events);
-    await this.#join(stampOf(ms));
+    await this.#compact(stampOf(ms));
     await this.#trim(nowMs);
     await this.#drop(nowMs);
   }
@@ -78,39 +78,40 @@ export class HistoryFiles {
   /** Returns the events since `sinceMs` that match `wanted`, deduplicated. */
   async read(sinceMs: number, wanted: (event: HistoryEvent) => boolean): Promise<Map<string, HistoryEvent>> {
     const found = new Map<string, HistoryEvent>();
-    for (const piece of await this.#pieces())
-      if (piece.to >= stampOf(sinceMs))
-        for (const event of await this.#load(piece)) if (event.lastMs >= sinceMs && wanted(event)) addTo(found, event);
+    for (const segment of await this.#segments())
+      if (segment.to >= stampOf(sinceMs))
+        for (const event of await this.#load(segment))
+          if (event.lastMs >= sinceMs && wanted(event)) addTo(found, event);
     return found;
   }
 
-  async #all(): Promise<Piece[]> {
+  async #all(): Promise<Segment[]> {
     const { disk, directory } = this.#options;
     if (!(await disk.exists(directory))) return [];
-    return (await disk.list(directory)).flatMap((file) => pieceOf(file) ?? []);
+    return (await disk.list(directory)).flatMap((file) => segmentOf(file) ?? []);
   }
 
   /**
    * The files, oldest first. Skips those that a compacted file supersedes, which an interrupted compaction leaves
    * behind.
    */
-  async #pieces(): Promise<Piece[]> {
+  async #segments(): Promise<Segment[]> {
     const all = await this.#all();
-    const whole = all.filter((piece) => !all.some((other) => holds(other, piece)));
+    const whole = all.filter((segment) => !all.some((other) => supersedes(other, segment)));
     return whole.sort((a, b) => (a.to < b.to ? -1 : a.to > b.to ? 1 : a.revision - b.revision));
   }
 
-  async #save(range: Omit<Piece, "file">, events: readonly HistoryEvent[]): Promise<void> {
+  async #save(range: Omit<Segment, "file">, events: readonly HistoryEvent[]): Promise<void> {
     const { disk, directory } = this.#options;
     const text = events.map((event) => `${JSON.stringify(event)}\n`).join("");
     await disk.writeFileAtomic(`${directory}/${fileOf(range)}`, gzipSync(text, { level: 9 }));
   }
 
-  async #load({ file }: Piece): Promise<HistoryEvent[]> {
+  async #load({ file }: Segment): Promise<HistoryEvent[]> {
     const { disk, directory, log } = this.#options;
     try {
-      const packed = await disk.readFile(`${directory}/${file}`);
-      const text = new TextDecoder().decode(gunzipSync(packed, { maxOutputLength: unpackedBytes }));
+      const compressed = await disk.readFile(`${directory}/${file}`);
+      const text = new TextDecoder().decode(gunzipSync(compressed, { maxOutputLength: maxDecompressedBytes }));
       return text.split("\n").flatMap((line) => (line === "" ? [] : [HistoryEvent.parse(JSON.parse(line))]));
     } catch (error) {
       log.warn("cannot read an event history file", { file, error: describeError(error) });
@@ -119,19 +120,19 @@ export class HistoryFiles {
   }
 
   /** Compacts the files of each finished day into one, with a single line per distinct event. */
-  async #join(now: string): Promise<void> {
+  async #compact(now: string): Promise<void> {
     const { disk, directory } = this.#options;
-    const days = Map.groupBy(await this.#pieces(), ({ to }) => dayOf(to));
-    for (const [day, pieces] of days) {
-      const sizes = await Promise.all(pieces.map(({ file }) => this.#size(file)));
-      const small = pieces.filter((_, at) => (sizes[at] ?? 0) < largestBytes);
+    const days = Map.groupBy(await this.#segments(), ({ to }) => dayOf(to));
+    for (const [day, segments] of days) {
+      const sizes = await Promise.all(segments.map(({ file }) => this.#size(file)));
+      const small = segments.filter((_, at) => (sizes[at] ?? 0) < maxCompactedInputBytes);
       const [first, last] = [small[0], small.at(-1)];
       if (first === undefined || last === undefined || first === last) continue;
-      if (day === dayOf(now) && small.length <= mostPieces) continue;
+      if (day === dayOf(now) && small.length <= maxSegmentsPerDay) continue;
       // Merge only a whole day, because a skipped file within the merged time range would count as superseded.
-      if (small.length !== pieces.length) continue;
+      if (small.length !== segments.length) continue;
       const known = new Map<string, HistoryEvent>();
-      for (const piece of small) for (const event of await this.#load(piece)) addTo(known, event);
+      for (const segment of small) for (const event of await this.#load(segment)) addTo(known, event);
       await this.#save({ from: first.from, to: last.to, revision: last.revision }, [...known.values()]);
       for (const { file } of small) await disk.remove(`${directory}/${file}`);
     }
@@ -154,10 +155,10 @@ export class HistoryFiles {
   async #trim(nowMs: number): Promise<void> {
     const { maxDays, maxBytes } = this.#options;
     const shareBytes = Math.max(minShareBytes, maxBytes / maxDays / 4);
-    const pieces = (await this.#pieces()).filter(({ to }) => to >= stampOf(nowMs - maxDays * dayMs));
+    const segments = (await this.#segments()).filter(({ to }) => to >= stampOf(nowMs - maxDays * dayMs));
     let bytes = 0;
-    for (const { file } of pieces) bytes += await this.#size(file);
-    for (const [day, ofDay] of Map.groupBy(pieces, ({ to }) => dayOf(to))) {
+    for (const { file } of segments) bytes += await this.#size(file);
+    for (const [day, ofDay] of Map.groupBy(segments, ({ to }) => dayOf(to))) {
       if (bytes <= maxBytes) return;
       if (this.#trimmedDays.has(day)) continue;
       const used = new Map<string, number>();
@@ -166,13 +167,13 @@ export class HistoryFiles {
         used.set(event.namespace, total);
         return total <= shareBytes;
       };
-      for (const piece of ofDay.toReversed()) {
-        const events = await this.#load(piece);
+      for (const segment of ofDay.toReversed()) {
+        const events = await this.#load(segment);
         const kept = events.toReversed().filter(fits).reverse();
         if (kept.length === events.length) continue;
-        bytes -= await this.#size(piece.file);
-        await this.#save(piece, kept);
-        bytes += await this.#size(piece.file);
+        bytes -= await this.#size(segment.file);
+        await this.#save(segment, kept);
+        bytes += await this.#size(segment.file);
       }
       if (day < dayOf(stampOf(nowMs))) this.#trimmedDays.add(day);
     }
@@ -184,12 +185,12 @@ export class HistoryFiles {
     const oldest = stampOf(nowMs - maxDays * dayMs);
     const kept = new Set<string>();
     let bytes = 0;
-    for (const { file, to } of (await this.#pieces()).reverse()) {
+    for (const { file, to } of (await this.#segments()).reverse()) {
       bytes += await this.#size(file);
       if (to >= oldest && bytes <= maxBytes) kept.add(file);
     }
     for (const file of await disk.list(directory))
-      if (!kept.has(file) && (pieceOf(file) !== undefined || file.endsWith(".tmp")))
+      if (!kept.has(file) && (segmentOf(file) !== undefined || file.endsWith(".tmp")))
         await disk.remove(`${directory}/${file}`);
   }
 }

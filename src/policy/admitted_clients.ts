@@ -51,11 +51,11 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
   };
 }
 
-function isPort({ protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyPort>, pod: PolicyPod, asked: number) {
+function isPort({ protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyPort>, pod: PolicyPod, target: number) {
   if (protocol !== "TCP") return false;
   if (typeof port === "string")
-    return pod.ports.some((one) => one.protocol === "tcp" && one.name === port && one.port === asked);
-  return port === undefined || (port <= asked && asked <= (endPort ?? port));
+    return pod.ports.some((one) => one.protocol === "tcp" && one.name === port && one.port === target);
+  return port === undefined || (port <= target && target <= (endPort ?? port));
 }
 
 function rangesOf(peer: Peer, family: IpFamily, ownNamespace: string, { pods, namespaces }: Inputs): Range[] {

@@ -68,18 +68,18 @@ describe("NetworkPolicies on a node", () => {
     await world.start();
     const pod = await world.pod("web");
     await world.policies.guarded(pod, "10.42.0.2");
-    const asked = () => world.api.calls.filter((call) => /^(list|watch) (pods|namespaces)/.test(call)).length;
-    expect([asked(), world.kernel.view]).toEqual([0, undefined]);
+    const requests = () => world.api.calls.filter((call) => /^(list|watch) (pods|namespaces)/.test(call)).length;
+    expect([requests(), world.kernel.view]).toEqual([0, undefined]);
     await world.deny();
     await world.clock.advance(1000);
     expect(world.restricted).toEqual(["10.42.0.2"]);
     await world.client.delete(networkPolicyKind, { namespace: "shop", name: "deny" });
     await world.clock.advance(1000);
     expect(world.kernel.view).toBeUndefined();
-    const before = asked();
+    const before = requests();
     await world.pod("other");
     await world.clock.advance(600_000);
-    expect(asked()).toBe(before);
+    expect(requests()).toBe(before);
   });
 
   test("are enforced before a pod's network is connected, even if the API does not have its address yet", async () => {

@@ -36,11 +36,11 @@ export interface Findings {
   readonly problems: readonly string[];
 }
 
-const firstPauseMs = 100;
-const longestPauseMs = 5000;
+const initialBackoffMs = 100;
+const maxBackoffMs = 5000;
 
 /** How long a static pod waits for the policies while the API is unavailable. */
-const staticPodsMs = 10_000;
+const staticPodTimeoutMs = 10_000;
 
 interface OwnPod {
   readonly pod: Observed<Pod>;
@@ -56,11 +56,11 @@ export class PolicyController {
   #referenced: ReferencedObjects | undefined;
   /** Generation counters of the observed state, and of the state that was last applied to the kernel. */
   #observed = 1;
-  #carriedOut = 0;
+  #applied = 0;
   #wake: () => void = () => {};
   #problem: string | undefined;
   /** Serializes calls to the PolicyLink. */
-  #turn: Promise<unknown> = Promise.resolve();
+  #lastCall: Promise<unknown> = Promise.resolve();
 
   constructor(options: PolicyControllerOptions) {
     this.#options = options;
@@ -79,12 +79,12 @@ export class PolicyController {
   /** Runs until `signal` is aborted. The rules stay in the kernel afterwards. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log, coalesceMs = 3 } = this.#options;
-    const following = this.#policies.run(signal);
+    const watching = this.#policies.run(signal);
     signal.addEventListener("abort", () => this.#wake(), { once: true });
-    await Promise.race([this.#policies.synced, following]);
+    await Promise.race([this.#policies.synced, watching]);
     let failures = 0;
     while (!signal.aborted) {
-      if (this.#carriedOut === this.#observed) {
+      if (this.#applied === this.#observed) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
@@ -92,7 +92,7 @@ export class PolicyController {
         continue;
       }
       try {
-        await this.#carryOut(signal);
+        await this.#apply(signal);
         failures = 0;
         this.#problem = undefined;
       } catch (error) {
@@ -102,11 +102,11 @@ export class PolicyController {
             error: text,
           });
         this.#problem = text;
-        await sleep(clock, backoffDelayMs(failures++, firstPauseMs, longestPauseMs), signal);
+        await sleep(clock, backoffDelayMs(failures++, initialBackoffMs, maxBackoffMs), signal);
       }
     }
-    this.#referenced?.end();
-    await following;
+    this.#referenced?.stop();
+    await watching;
   }
 
   /**
@@ -117,16 +117,19 @@ export class PolicyController {
     const known = this.#own.get(pod.metadata.uid);
     this.#own.set(pod.metadata.uid, { pod, address });
     if (this.#policies.hasSynced && this.#policies.list().length === 0) return;
-    if (known?.address === address && this.#carriedOut === this.#observed) return;
-    const holds = new Promise<void>((resolve) => {
+    if (known?.address === address && this.#applied === this.#observed) return;
+    const enforced = new Promise<void>((resolve) => {
       this.#changed();
       this.#waiting.add({ since: this.#observed, resolve });
     });
     const isStatic = pod.metadata.annotations?.["kubernetes.io/config.source"] === "file";
-    if (!isStatic || this.#policies.hasSynced) return holds;
+    if (!isStatic || this.#policies.hasSynced) return enforced;
     // A static pod must be able to start without the API, even though the policies are then unknown.
-    const given = new AbortController();
-    await Promise.race([holds.then(() => given.abort()), sleep(this.#options.clock, staticPodsMs, given.signal)]);
+    const timeout = new AbortController();
+    await Promise.race([
+      enforced.then(() => timeout.abort()),
+      sleep(this.#options.clock, staticPodTimeoutMs, timeout.signal),
+    ]);
   }
 
   released(podUid: string): void {
@@ -134,15 +137,15 @@ export class PolicyController {
   }
 
   /** Reports problems, and optionally checks for rules that another process has removed and restores them. */
-  async restore(look: boolean): Promise<Findings> {
-    const restored = look ? await this.#inTurn(() => this.#options.link.restore()) : [];
+  async restore(checkKernel: boolean): Promise<Findings> {
+    const restored = checkKernel ? await this.#serialize(() => this.#options.link.restore()) : [];
     const problems = this.#problem === undefined ? [] : [`NetworkPolicies are not enforced: ${this.#problem}`];
     return { restored, problems };
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#turn.then(work);
-    this.#turn = done.catch(() => undefined);
+  #serialize<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.#lastCall.then(work);
+    this.#lastCall = done.catch(() => undefined);
     return done;
   }
 
@@ -151,19 +154,19 @@ export class PolicyController {
     this.#wake();
   }
 
-  async #carryOut(signal: AbortSignal): Promise<void> {
+  async #apply(signal: AbortSignal): Promise<void> {
     if (this.#policies.list().length > 0 && this.#referenced === undefined)
       this.#referenced = new ReferencedObjects(this.#options, () => this.#changed());
-    const ended = new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
-    await Promise.race([this.#referenced?.synced, ended]);
+    const aborted = new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
+    await Promise.race([this.#referenced?.synced, aborted]);
     if (signal.aborted) return;
     const observed = this.#observed;
     const inputs = this.#inputs();
     const view = inputs && policyView(inputs);
     const admitted = inputs === undefined ? () => undefined : admittedClients(inputs);
     this.#options.restricted?.(new Set(view?.sets.get("ingress")?.elements.keys()), admitted);
-    await this.#inTurn(() => this.#options.link.apply(view));
-    this.#carriedOut = observed;
+    await this.#serialize(() => this.#options.link.apply(view));
+    this.#applied = observed;
     this.#limitEvents.update(
       inputs?.policies ?? [],
       [...this.#own.values()].map(({ pod }) => pod),
@@ -178,7 +181,7 @@ export class PolicyController {
   #inputs(): PolicyInputs | undefined {
     const policies = this.#policies.list();
     if (policies.length === 0 || this.#referenced === undefined) {
-      this.#referenced?.end();
+      this.#referenced?.stop();
       this.#referenced = undefined;
       return undefined;
     }

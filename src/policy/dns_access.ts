@@ -25,11 +25,11 @@ export function blockedDnsProtocols(
     const { ipBlock, namespaceSelector, podSelector } = peer;
     const address = parseIp(clusterDns)?.value ?? 0n;
     if (ipBlock !== undefined) return blockRanges(ipBlock).some(({ from, to }) => from <= address && address <= to);
-    const isThere =
+    const isInNamespace =
       namespaceSelector === undefined
         ? metadata?.namespace === serverNamespace
         : matchesSelector(namespaceSelector, namespaces.get(serverNamespace));
-    return isThere && matchesSelector(podSelector ?? {}, serverLabels);
+    return isInNamespace && matchesSelector(podSelector ?? {}, serverLabels);
   };
   return (["udp", "tcp"] as const).filter(
     (protocol) =>
@@ -37,13 +37,16 @@ export function blockedDnsProtocols(
         (policy.spec?.egress ?? []).some(
           ({ to = [], ports: allowed = [] }) =>
             (to.length === 0 || to.some((peer) => isServer(policy, peer))) &&
-            (allowed.length === 0 || allowed.some((port) => isNames(port, protocol))),
+            (allowed.length === 0 || allowed.some((port) => isDnsPort(port, protocol))),
         ),
       ),
   );
 }
 
-function isNames({ protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyPort>, wanted: "udp" | "tcp"): boolean {
+function isDnsPort(
+  { protocol = "TCP", port, endPort }: DeepReadonly<NetworkPolicyPort>,
+  wanted: "udp" | "tcp",
+): boolean {
   if (protocol.toLowerCase() !== wanted) return false;
   if (port === undefined || port === ports[wanted]) return true;
   return typeof port === "number" && port <= 53 && 53 <= (endPort ?? port);

@@ -36,7 +36,7 @@ const nginxPorts: ContainerPorts = { 80: [80, "http"], 443: [443, "https"] };
 const traefikPorts: ContainerPorts = { 80: [8000, "web"], 443: [8443, "websecure"] };
 
 /** The controllers' pods as their Helm charts and k3s install them. */
-const usualControllers = [
+const knownControllers = [
   {
     namespace: "ingress-nginx",
     labels: {
@@ -71,7 +71,7 @@ export function selectsPod(
 /** The usual ingress controllers that the peer selects. */
 export function selectedControllers(peer: Peer, ownNamespace: string, namespaces: ProxyInputs["namespaces"]) {
   if (peer.ipBlock !== undefined) return [];
-  return usualControllers.filter((controller) => selectsPod(peer, ownNamespace, namespaces, controller));
+  return knownControllers.filter((controller) => selectsPod(peer, ownNamespace, namespaces, controller));
 }
 
 /** The nft rules that let an egress rule of a policy in `namespace` reach the proxy. They supplement `ruleText`. */

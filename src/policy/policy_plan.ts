@@ -48,7 +48,7 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
   const chains = new Map<string, readonly string[]>();
   const verdicts = { ingress: new Map<string, string>(), egress: new Map<string, string>() };
   const selves = new Map<string, string>();
-  const silent = new Map<string, string>();
+  const blockedDns = new Map<string, string>();
   const byNamespace = Map.groupBy(policies.map(readPolicy), ({ namespace }) => namespace);
   /** Pods that the same policies select share a chain. */
   const shared = new Map<string, string>();
@@ -70,7 +70,7 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
       verdicts[direction].set(pod.address, `jump ${chain}`);
       if (direction === "egress" && clusterDns !== undefined)
         for (const protocol of blockedDnsProtocols(restricting, clusterDns, namespaces))
-          silent.set(`${pod.address} . ${protocol}`, "");
+          blockedDns.set(`${pod.address} . ${protocol}`, "");
       selves.set(`${pod.address} . ${pod.address}`, "");
     }
   }
@@ -78,7 +78,7 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
   for (const direction of directions)
     sets.set(direction, { type: "ipv4_addr : verdict", elements: verdicts[direction] });
   sets.set("selves", { type: "ipv4_addr . ipv4_addr", elements: selves });
-  sets.set("nameless", { type: "ipv4_addr . inet_proto", elements: silent });
+  sets.set("nameless", { type: "ipv4_addr . inet_proto", elements: blockedDns });
   return { node, sets, chains };
 }
 
@@ -141,13 +141,13 @@ class PodSets implements RuleSets {
     if (this.found.has(name)) return name;
     const elements = new Map<string, string>();
     const matches = matcherOf(peer.podSelector);
-    for (const from of this.#meant(peer, namespace))
+    for (const from of this.#selectedNamespaces(peer, namespace))
       for (const { address, labels } of this.#pods.get(from) ?? []) if (matches(labels)) elements.set(address, "");
     this.found.set(name, { type: "ipv4_addr", elements });
     return name;
   }
 
-  #meant({ namespaceSelector }: DeepReadonly<NetworkPolicyPeer>, namespace: string): string[] {
+  #selectedNamespaces({ namespaceSelector }: DeepReadonly<NetworkPolicyPeer>, namespace: string): string[] {
     if (namespaceSelector === undefined) return [namespace];
     const matches = matcherOf(namespaceSelector);
     return [...this.#namespaces].filter(([, labels]) => matches(labels)).map(([name]) => name);

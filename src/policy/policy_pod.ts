@@ -8,8 +8,8 @@ import type { PolicyPod } from "./policy_plan.ts";
  */
 export function policyPod(pod: Observed<Pod>, nodeName: string, address = pod.status.podIP): PolicyPod | undefined {
   const { metadata, spec, status } = pod;
-  const isOver = status.phase === "Succeeded" || status.phase === "Failed";
-  if (spec.hostNetwork || isOver || !address) return undefined;
+  const isTerminated = status.phase === "Succeeded" || status.phase === "Failed";
+  if (spec.hostNetwork || isTerminated || !address) return undefined;
   const ports = [...spec.containers, ...(spec.initContainers ?? [])].flatMap((container) => container.ports ?? []);
   return {
     namespace: metadata.namespace ?? "",

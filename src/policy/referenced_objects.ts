@@ -26,7 +26,7 @@ export class ReferencedObjects {
   readonly #namespaces: Informer<Namespace>;
   readonly #nodes: Informer<Node>;
   readonly #gateways: Informer<Gateway>;
-  readonly #ending = new AbortController();
+  readonly #shutdown = new AbortController();
   readonly synced: Promise<unknown>;
 
   /** `changed` is called when a field that policies depend on changes. */
@@ -40,7 +40,7 @@ export class ReferencedObjects {
         delete: changed,
       });
       // It never rejects, and stops with the signal.
-      void informer.run(this.#ending.signal);
+      void informer.run(this.#shutdown.signal);
       return informer;
     };
     this.pods = watch(new Informer(podKind, options), (pod) => policyPod(pod, options.nodeName));
@@ -59,7 +59,7 @@ export class ReferencedObjects {
     return new Map(this.#namespaces.list().map(({ metadata }) => [metadata.name, metadata.labels ?? {}]));
   }
 
-  end(): void {
-    this.#ending.abort();
+  stop(): void {
+    this.#shutdown.abort();
   }
 }

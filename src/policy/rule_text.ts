@@ -40,9 +40,9 @@ export function ruleText(
   sets: RuleSets,
 ): string[] {
   const other = direction === "ingress" ? "ip saddr" : "ip daddr";
-  const who = peers.length === 0 ? [""] : peerMatches(other, peers, namespace, sets);
+  const peerTexts = peers.length === 0 ? [""] : peerMatches(other, peers, namespace, sets);
   const where = ports.length === 0 ? [""] : portMatches(ports, sets);
-  return who.flatMap((peer) => where.map((port) => `${peer}${port}return`));
+  return peerTexts.flatMap((peer) => where.map((port) => `${peer}${port}return`));
 }
 
 function peerMatches(
@@ -53,12 +53,12 @@ function peerMatches(
 ): string[] {
   const selected = peers.filter(({ ipBlock }) => ipBlock === undefined);
   const blocks = joined(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : blockRanges(ipBlock))));
-  const words = new Set(selected.map((peer) => `${other} @${sets.pods(peer, namespace)} `));
+  const matches = new Set(selected.map((peer) => `${other} @${sets.pods(peer, namespace)} `));
   if (blocks.length > 0) {
     const all = blocks.length === 1 && blocks[0]?.from === 0n && blocks[0].to === lastAddress;
-    words.add(all ? "" : `${other} { ${blocks.map(addressText).join(", ")} } `);
+    matches.add(all ? "" : `${other} { ${blocks.map(addressText).join(", ")} } `);
   }
-  return [...words];
+  return [...matches];
 }
 
 const lastAddress = 2n ** 32n - 1n;
@@ -82,12 +82,12 @@ export function addressText({ from, to }: Range): string {
 }
 
 function portMatches(ports: readonly DeepReadonly<NetworkPolicyPort>[], sets: RuleSets): string[] {
-  const words = new Set<string>();
+  const matches = new Set<string>();
   const numbers = new Map<string, Range[]>();
   for (const { protocol = "TCP", port, endPort } of ports) {
     const l4 = protocol.toLowerCase();
-    if (port === undefined) words.add(`meta l4proto ${l4} `);
-    else if (typeof port === "string") words.add(`ip daddr . ${l4} dport @${sets.namedPort(l4, port)} `);
+    if (port === undefined) matches.add(`meta l4proto ${l4} `);
+    else if (typeof port === "string") matches.add(`ip daddr . ${l4} dport @${sets.namedPort(l4, port)} `);
     else {
       const range = { from: BigInt(port), to: BigInt(endPort ?? port) };
       numbers.set(l4, [...(numbers.get(l4) ?? []), range]);
@@ -95,7 +95,7 @@ function portMatches(ports: readonly DeepReadonly<NetworkPolicyPort>[], sets: Ru
   }
   for (const [l4, ranges] of numbers) {
     const texts = joined(ranges).map(({ from, to }) => (from === to ? `${from}` : `${from}-${to}`));
-    words.add(`${l4} dport { ${texts.join(", ")} } `);
+    matches.add(`${l4} dport { ${texts.join(", ")} } `);
   }
-  return [...words];
+  return [...matches];
 }

@@ -18,7 +18,7 @@ export interface AccessCheck {
 }
 
 /** The value of the variable `authorizer`. An asynchronous result suspends the evaluation (see ../DESIGN.md). */
-export type Authorizer = (question: AccessCheck) => AccessDecision | Promise<AccessDecision>;
+export type Authorizer = (attributes: AccessCheck) => AccessDecision | Promise<AccessDecision>;
 
 const prefix = "kubernetes.authorization.";
 
@@ -26,16 +26,16 @@ const prefix = "kubernetes.authorization.";
 export class AuthorizerValue extends ObjectValue {
   readonly typeName: string;
   readonly authorizer: Authorizer;
-  readonly question: Omit<AccessCheck, "verb">;
+  readonly attributes: Omit<AccessCheck, "verb">;
   constructor(
     type: "Authorizer" | "PathCheck" | "GroupCheck" | "ResourceCheck",
     authorizer: Authorizer,
-    question: Omit<AccessCheck, "verb">,
+    attributes: Omit<AccessCheck, "verb">,
   ) {
     super();
     this.typeName = prefix + type;
     this.authorizer = authorizer;
-    this.question = question;
+    this.attributes = attributes;
   }
   equals(other: ObjectValue): boolean {
     return other === this;
@@ -54,9 +54,9 @@ class DecisionValue extends ObjectValue {
   }
 }
 
-function check({ authorizer, question }: AuthorizerValue, verb: string, run: Run): DecisionValue {
-  const whole = { ...question, verb };
-  return new DecisionValue(run.checks.answer(JSON.stringify(whole), () => authorizer(whole)));
+function check({ authorizer, attributes }: AuthorizerValue, verb: string, run: Run): DecisionValue {
+  const request = { ...attributes, verb };
+  return new DecisionValue(run.checks.decide(JSON.stringify(request), () => authorizer(request)));
 }
 
 /** Kubernetes' cost of a check, which limits an expression to two checks. */
@@ -64,8 +64,8 @@ const checkCost = fixed(350_000);
 const resource = `${prefix}ResourceCheck`;
 const step =
   (type: "PathCheck" | "GroupCheck" | "ResourceCheck", field: keyof AccessCheck) =>
-  ({ authorizer, question }: AuthorizerValue, value: string) =>
-    new AuthorizerValue(type, authorizer, { ...question, [field]: value });
+  ({ authorizer, attributes }: AuthorizerValue, value: string) =>
+    new AuthorizerValue(type, authorizer, { ...attributes, [field]: value });
 
 export const authorizerLibrary = new Library()
   .add(`${prefix}Authorizer.path(string) -> ${prefix}PathCheck`, step("PathCheck", "path"))

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { shown } from "../cel.test_support.ts";
 
 /** The functions of Kubernetes' libraries, as its documentation describes them. A leading "!" marks an error. */
-const facts: Readonly<Record<string, readonly (readonly [string, unknown])[]>> = {
+const cases: Readonly<Record<string, readonly (readonly [string, unknown])[]>> = {
   text: [
     ["'tacocat'.charAt(3) + 'abc'.charAt(3)", "o"],
     ["'hello mellow'.indexOf('ello', 2) + 'hello mellow'.lastIndexOf('ello')", 14],
@@ -113,7 +113,7 @@ const facts: Readonly<Record<string, readonly (readonly [string, unknown])[]>> =
   ],
 };
 
-for (const [subject, table] of Object.entries(facts))
+for (const [subject, table] of Object.entries(cases))
   describe(subject, () => {
     for (const [source, value] of table) test(source, () => expect(shown(source)).toEqual(value));
   });

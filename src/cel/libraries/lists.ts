@@ -116,7 +116,7 @@ function distinct(list: ListValue, run: Meter): Value {
   return new PlainList(kept);
 }
 
-const place = (from: "first" | "last") => (list: ListValue, item: Value, run: Meter) => {
+const findIndex = (from: "first" | "last") => (list: ListValue, item: Value, run: Meter) => {
   for (let step = 0; step < list.size; step++) {
     const at = from === "first" ? step : list.size - 1 - step;
     if (equal(list.at(at), item, run)) return BigInt(at);
@@ -172,8 +172,8 @@ export const listLibrary = new Library()
   .add("list(uint).sum() -> uint", sum(new Uint(0n)), everyItem)
   .add("list(double).sum() -> double", sum(0), everyItem)
   .add("list(duration).sum() -> duration", sum(new Duration(0n)), everyItem)
-  .add("list(A).indexOf(A) -> int", place("first"), everyItem)
-  .add("list(A).lastIndexOf(A) -> int", place("last"), everyItem)
+  .add("list(A).indexOf(A) -> int", findIndex("first"), everyItem)
+  .add("list(A).lastIndexOf(A) -> int", findIndex("last"), everyItem)
   .add(
     of(comparable, "list(T).sort() -> list(T)"),
     (list: ListValue, run: Meter) => sorted(list, list, run),

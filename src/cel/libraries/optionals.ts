@@ -41,8 +41,10 @@ export function optionalItem(container: Value, index: Value): Value {
   if (inner === undefined) return new Optional();
   if (inner instanceof MapValue) return new Optional(inner.get(index));
   if (!(inner instanceof ListValue)) return noSuchOverload;
-  const place = index instanceof Uint ? Number(index.value) : Number(index);
-  return new Optional(Number.isInteger(place) && place >= 0 && place < inner.size ? inner.at(place) : undefined);
+  const position = index instanceof Uint ? Number(index.value) : Number(index);
+  return new Optional(
+    Number.isInteger(position) && position >= 0 && position < inner.size ? inner.at(position) : undefined,
+  );
 }
 
 export const optionalLibrary = new Library()

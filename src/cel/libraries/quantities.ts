@@ -40,7 +40,7 @@ function quantityOf(text: string): Value {
 }
 
 const integer = (nanos: bigint) => (nanos % unit === 0n && fitsInt(nanos / unit) ? nanos / unit : undefined);
-const whole = (value: bigint): Quantity => ({ nanos: value * unit, format: "DecimalSI" });
+const fromInteger = (value: bigint): Quantity => ({ nanos: value * unit, format: "DecimalSI" });
 
 export const quantityLibrary = new Library()
   .add("quantity(string) -> kubernetes.Quantity", quantityOf, walk())
@@ -77,7 +77,7 @@ export const quantityLibrary = new Library()
   )
   .add(
     "kubernetes.Quantity.add(int) -> kubernetes.Quantity",
-    (a: QuantityValue, b: bigint) => new QuantityValue(addQuantities(a.quantity, whole(b))),
+    (a: QuantityValue, b: bigint) => new QuantityValue(addQuantities(a.quantity, fromInteger(b))),
   )
   .add(
     "kubernetes.Quantity.sub(kubernetes.Quantity) -> kubernetes.Quantity",
@@ -85,5 +85,5 @@ export const quantityLibrary = new Library()
   )
   .add(
     "kubernetes.Quantity.sub(int) -> kubernetes.Quantity",
-    (a: QuantityValue, b: bigint) => new QuantityValue(subtractQuantities(a.quantity, whole(b))),
+    (a: QuantityValue, b: bigint) => new QuantityValue(subtractQuantities(a.quantity, fromInteger(b))),
   );

@@ -24,8 +24,8 @@ class FormatProblem extends Error {
 export function formatText(template: string, args: ListValue, run: Meter): string | CelError {
   let next = 0;
   try {
-    return template.replace(/%(?:%|(?:\.(\d*))?([\s\S]?))/g, (whole, precision: string | undefined, verb: string) => {
-      if (whole === "%%") return "%";
+    return template.replace(/%(?:%|(?:\.(\d*))?([\s\S]?))/g, (match, precision: string | undefined, verb: string) => {
+      if (match === "%%") return "%";
       if (verb === "") throw new FormatProblem("could not parse formatting clause: unexpected end of string");
       if (next >= args.size) throw new FormatProblem(`index ${next} out of range`);
       const digits = precision === undefined ? 6 : Number(precision || "0");
@@ -45,19 +45,20 @@ const integerOf = (value: Value) =>
 
 function clause(verb: string, value: Value, digits: number, run: Meter): string {
   const integer = integerOf(value);
-  const refuse = (what: string) => new FormatProblem(`error during formatting: ${what}, was given ${typeName(value)}`);
+  const formatError = (what: string) =>
+    new FormatProblem(`error during formatting: ${what}, was given ${typeName(value)}`);
   switch (verb) {
     case "s":
       return textOf(value, run);
     case "d":
       if (integer !== undefined) return String(integer);
       if (typeof value === "number" && !Number.isFinite(value)) return special(value);
-      throw refuse("decimal clause can only be used on integers");
+      throw formatError("decimal clause can only be used on integers");
     case "f":
     case "e": {
       const number = typeof value === "number" ? value : integer === undefined ? undefined : Number(integer);
       if (number === undefined)
-        throw refuse(`${verb === "f" ? "fixed-point" : "scientific"} clause can only be used on doubles`);
+        throw formatError(`${verb === "f" ? "fixed-point" : "scientific"} clause can only be used on doubles`);
       if (!Number.isFinite(number)) return special(number);
       if (verb === "f") return fixed(number, digits);
       return number.toExponential(digits).replace(/e([+-])(\d)$/, "e$10$2");
@@ -65,14 +66,14 @@ function clause(verb: string, value: Value, digits: number, run: Meter): string 
     case "b":
       if (typeof value === "boolean") return value ? "1" : "0";
       if (integer !== undefined) return integer.toString(2);
-      throw refuse("only integers and bools can be formatted as binary");
+      throw formatError("only integers and bools can be formatted as binary");
     case "o":
       if (integer !== undefined) return integer.toString(8);
-      throw refuse("octal clause can only be used on integers");
+      throw formatError("octal clause can only be used on integers");
     case "x":
     case "X": {
       const text = integer?.toString(16) ?? hex(value);
-      if (text === undefined) throw refuse("only integers, byte buffers, and strings can be formatted as hex");
+      if (text === undefined) throw formatError("only integers, byte buffers, and strings can be formatted as hex");
       return verb === "x" ? text : text.toUpperCase();
     }
     default:

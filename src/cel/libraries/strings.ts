@@ -90,7 +90,7 @@ function trimmed(text: string): string {
   return text.slice(from, to);
 }
 
-const ascii = (text: string, from: RegExp, turn: (char: string) => string) => text.replace(from, turn);
+const ascii = (text: string, from: RegExp, convert: (char: string) => string) => text.replace(from, convert);
 
 const kept: CostRule = walk(0, costs.text, ([text = unknownSize]) => text);
 const twice = 2 * costs.text;

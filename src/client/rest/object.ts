@@ -24,8 +24,8 @@ export interface AnyMeta {
 }
 
 /** Sound: the server responds with a JSON object whose metadata has the published types. */
-export function anyObject(answer: unknown): AnyObject {
-  return answer as AnyObject;
+export function anyObject(response: unknown): AnyObject {
+  return response as AnyObject;
 }
 
 export function listItems(list: unknown): readonly AnyObject[] {
@@ -48,9 +48,9 @@ export async function readObject<T extends KubeObject>(
   namespace: string | undefined,
   name: string,
 ): Promise<Observed<T>> {
-  const answer = await api.json({ method: "GET", path: resourcePath(kind, namespace, name) });
+  const response = await api.json({ method: "GET", path: resourcePath(kind, namespace, name) });
   // Sound: the object at this path was validated against the kind's schema.
-  return answer as Observed<T>;
+  return response as Observed<T>;
 }
 
 export async function readList<T extends KubeObject>(

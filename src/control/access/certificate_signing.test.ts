@@ -3,13 +3,13 @@ import type { RequestedNames } from "../../env/pki.ts";
 import { builtInSigners } from "../../kinds/certificates/certificate_signing_request.ts";
 import { signerProblem } from "./certificate_signing.ts";
 
-const nobody: RequestedNames = { commonName: "jane", organizations: [], dnsNames: [], ipAddresses: [], otherNames: [] };
-const node: RequestedNames = { ...nobody, commonName: "system:node:boat", organizations: ["system:nodes"] };
+const user: RequestedNames = { commonName: "jane", organizations: [], dnsNames: [], ipAddresses: [], otherNames: [] };
+const node: RequestedNames = { ...user, commonName: "system:node:boat", organizations: ["system:nodes"] };
 const { client, kubeletClient, kubeletServing } = builtInSigners;
 const clientUse = ["digital signature", "client auth"];
 
 test("each signer accepts the requests that it is intended for", () => {
-  expect(signerProblem(client, nobody, clientUse)).toBeUndefined();
+  expect(signerProblem(client, user, clientUse)).toBeUndefined();
   expect(signerProblem(kubeletClient, node, clientUse)).toBeUndefined();
   const serving = { ...node, ipAddresses: ["192.0.2.7"] };
   expect(signerProblem(kubeletServing, serving, ["digital signature", "server auth"])).toBeUndefined();
@@ -17,10 +17,10 @@ test("each signer accepts the requests that it is intended for", () => {
 
 test("signers reject system:masters, and subjects, usages and SANs that they are not intended for", () => {
   const problems: [signer: string, names: RequestedNames, usages: string[], why: string][] = [
-    [client, { ...nobody, organizations: ["system:masters"] }, clientUse, "system:masters group is not allowed"],
-    [client, nobody, ["server auth"], "invalid usages"],
-    [client, nobody, [...clientUse, "cert sign"], "invalid usages"],
-    [kubeletClient, nobody, clientUse, "organization is not system:nodes"],
+    [client, { ...user, organizations: ["system:masters"] }, clientUse, "system:masters group is not allowed"],
+    [client, user, ["server auth"], "invalid usages"],
+    [client, user, [...clientUse, "cert sign"], "invalid usages"],
+    [kubeletClient, user, clientUse, "organization is not system:nodes"],
     [kubeletClient, { ...node, organizations: ["system:nodes", "system:masters"] }, clientUse, "organization is not"],
     [kubeletClient, { ...node, commonName: "boat" }, clientUse, "does not begin with system:node:"],
     [kubeletClient, { ...node, dnsNames: ["boat"] }, clientUse, "DNS and IP subjectAltNames are not allowed"],

@@ -25,7 +25,7 @@ export interface CertificateSigningContext extends ControlContext {
 
 type Request = Observed<CertificateSigningRequest>;
 
-const longestSeconds = 365 * 86_400;
+const maxValiditySeconds = 365 * 86_400;
 const hourMs = 3_600_000;
 const nodePrefix = "system:node:";
 const nodesGroup = "system:nodes";
@@ -44,7 +44,7 @@ export function runCertificateSigning(context: CertificateSigningContext, signal
   const reconcile: ControllerOptions["reconcile"] = async (name) => {
     const request = requests.get(undefined, name);
     if (request === undefined || request.metadata.deletionTimestamp) return;
-    const leftMs = endsAtMs(request) - clock.now();
+    const leftMs = deleteAtMs(request) - clock.now();
     if (leftMs <= 0) return client.delete(certificateSigningRequestKind, { name });
     const { spec, status } = request;
     const is = (type: string) => status.conditions?.some((condition) => condition.type === type) === true;
@@ -84,17 +84,17 @@ function conditionOf(type: string, reason: string, message: string) {
   return { type, status: "True", reason, message };
 }
 
-function endsAtMs({ metadata, status }: Request): number {
+function deleteAtMs({ metadata, status }: Request): number {
   const decided = status.conditions?.find(({ type }) => approvalTypes.includes(type) || type === "Failed");
   if (decided?.lastUpdateTime) return Date.parse(decided.lastUpdateTime) + hourMs;
   return Date.parse(metadata.creationTimestamp) + 24 * hourMs;
 }
 
-function certificationOf({ usages = [], expirationSeconds = longestSeconds }: Request["spec"]): SigningOptions {
+function certificationOf({ usages = [], expirationSeconds = maxValiditySeconds }: Request["spec"]): SigningOptions {
   return {
     usages: usages.includes("server auth") ? ["server"] : ["client"],
     keyEncipherment: usages.includes("key encipherment"),
-    validSeconds: Math.min(expirationSeconds, longestSeconds),
+    validSeconds: Math.min(expirationSeconds, maxValiditySeconds),
   };
 }
 
@@ -125,14 +125,19 @@ async function approvalOf(
   commonName: string,
 ): Promise<string | undefined> {
   const own = spec.username === commonName;
-  const ways = [...(own ? [["selfnodeclient", "self kubelet"]] : []), ["nodeclient", "kubelet"]] as const;
-  for (const [subresource, whose] of ways) {
+  const permissions = [...(own ? [["selfnodeclient", "self kubelet"]] : []), ["nodeclient", "kubelet"]] as const;
+  for (const [subresource, description] of permissions) {
     const { username: user, groups, uid, extra } = spec;
-    const asked = { verb: "create", group: "certificates.k8s.io", resource: "certificatesigningrequests", subresource };
+    const attributes = {
+      verb: "create",
+      group: "certificates.k8s.io",
+      resource: "certificatesigningrequests",
+      subresource,
+    };
     const review = await client.create(subjectAccessReviewKind, {
-      spec: editable({ user, groups, uid, extra, resourceAttributes: asked }),
+      spec: editable({ user, groups, uid, extra, resourceAttributes: attributes }),
     });
-    if (review.status.allowed) return `Auto approving ${whose} client certificate after SubjectAccessReview.`;
+    if (review.status.allowed) return `Auto approving ${description} client certificate after SubjectAccessReview.`;
   }
   return undefined;
 }

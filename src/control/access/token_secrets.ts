@@ -10,7 +10,7 @@ import { same } from "../same.ts";
 
 const tokenType = "kubernetes.io/service-account-token";
 /** Caps the requeue delay, because a timer of more than 24 days overflows and fires immediately. */
-const longestWaitMs = 86_400_000;
+const maxWaitMs = 86_400_000;
 const accountName = "kubernetes.io/service-account.name";
 const accountUid = "kubernetes.io/service-account.uid";
 
@@ -51,7 +51,7 @@ export function runTokenSecrets(context: TokenSecretsContext, signal: AbortSigna
       const leftMs = Date.parse(atob(secret.data?.expiration ?? "")) - clock.now();
       // A token without a valid expiration is never deleted automatically.
       if (Number.isNaN(leftMs)) return;
-      if (leftMs > 0) return { requeueAfterMs: Math.min(leftMs, longestWaitMs) };
+      if (leftMs > 0) return { requeueAfterMs: Math.min(leftMs, maxWaitMs) };
       return client.delete(secretKind, { namespace, name }, { preconditions: { uid } });
     }
     if (issueSecretToken === undefined) return;

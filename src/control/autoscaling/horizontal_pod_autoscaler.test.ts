@@ -47,7 +47,7 @@ async function withAutoscaler(
 const statusOf = ({ api }: TestCluster) => api.stored(horizontalPodAutoscalerKind)[0]?.status;
 const conditions = (cluster: TestCluster) =>
   (statusOf(cluster)?.conditions ?? []).map(({ type, status, reason }) => `${type} ${status} ${reason}`);
-const told = ({ api }: TestCluster) =>
+const eventsOf = ({ api }: TestCluster) =>
   api
     .stored(eventKind)
     .filter(({ involvedObject }) => involvedObject.kind === "HorizontalPodAutoscaler")
@@ -60,10 +60,10 @@ const valueList = (pods: readonly string[], value: string) => ({
 describe("an autoscaler", () => {
   test("scales up on a Pods metric, and down after five minutes", async () => {
     let load = "20";
-    const asked = new Set<string>();
+    const requested = new Set<string>();
     let pods: readonly string[] = [];
     const read: ReadExtension = async (path) => {
-      asked.add(path);
+      requested.add(path);
       return path.includes("v1beta2") ? undefined : valueList(pods, load);
     };
     const metric = { name: "requests", selector: { matchLabels: { verb: "GET" } } };
@@ -75,7 +75,7 @@ describe("an autoscaler", () => {
         pods = api.stored(podKind).map(({ metadata }) => metadata.name);
       };
       await clock.runUntil(() => replicas() === 4, 60_000, "twice as many");
-      expect(told(cluster)).toContain("SuccessfulRescale: New size: 4; reason: pods metric requests above target");
+      expect(eventsOf(cluster)).toContain("SuccessfulRescale: New size: 4; reason: pods metric requests above target");
       load = "10";
       await clock.advance(30_000);
       expect(statusOf(cluster)?.currentMetrics).toEqual([
@@ -92,8 +92,8 @@ describe("an autoscaler", () => {
       ]);
       await clock.runUntil(() => replicas() === 1, 120_000, "one that is left");
       const query = "?labelSelector=app%3Dweb&metricLabelSelector=verb%3DGET";
-      const place = "namespaces/default/pods/*/requests";
-      expect([...asked].at(-1)).toBe(`/apis/custom.metrics.k8s.io/v1beta1/${place}${query}`);
+      const metricPath = "namespaces/default/pods/*/requests";
+      expect([...requested].at(-1)).toBe(`/apis/custom.metrics.k8s.io/v1beta1/${metricPath}${query}`);
     });
   });
 
@@ -196,14 +196,14 @@ describe("an autoscaler", () => {
       { type: "Pods", pods: { metric: { name: "a#b" }, target } },
       { type: "External", external: { metric: { name: "..\\neighbour\\queue|depth" }, target } },
     ];
-    const asked = new Set<string>();
+    const requested = new Set<string>();
     const read: ReadExtension = async (path) => {
-      asked.add(new URL(path, "https://adapter").pathname.split("/").slice(4).join("/"));
+      requested.add(new URL(path, "https://adapter").pathname.split("/").slice(4).join("/"));
       return { items: [] };
     };
     await withAutoscaler({ metrics }, read, async ({ clock }) => {
       await clock.advance(30_000);
-      expect([...asked]).toEqual([
+      expect([...requested]).toEqual([
         "namespaces/default/ingresses.networking.k8s.io/gate/hits",
         "namespaces/default/metrics/hits",
         "namespaces/default/nodes/boat/hits",
@@ -236,7 +236,7 @@ describe("an autoscaler", () => {
   test("enforces its bounds without metrics, and does not scale a target that is at zero", async () => {
     await withAutoscaler({ minReplicas: 3 }, undefined, async (cluster, replicas) => {
       await cluster.clock.runUntil(() => replicas() === 3, 60_000, "the fewest");
-      expect(told(cluster)[0]).toBe(
+      expect(eventsOf(cluster)[0]).toBe(
         "SuccessfulRescale: New size: 3; reason: Current number of replicas below Spec.MinReplicas",
       );
     });
@@ -263,7 +263,7 @@ describe("an autoscaler", () => {
       expect(replicas()).toBe(2);
       const message =
         "unable to get external metric default/qps/nil: unable to fetch metrics from external metrics API: no such metric";
-      expect(told(cluster)).toEqual([
+      expect(eventsOf(cluster)).toEqual([
         `FailedGetExternalMetric: ${message}`,
         `FailedComputeMetricsReplicas: invalid metrics (1 invalid out of 2), first error is: failed to get qps external metric value: failed to get external metric qps: ${message}`,
       ]);
@@ -279,7 +279,7 @@ describe("an autoscaler", () => {
     for (const [kind, message] of targets)
       await withAutoscaler({ scaleTargetRef: { ...scaleTargetRef, kind } }, undefined, async (cluster) => {
         await cluster.clock.advance(20_000);
-        expect(told(cluster)).toEqual([`FailedGetScale: ${message}`]);
+        expect(eventsOf(cluster)).toEqual([`FailedGetScale: ${message}`]);
         expect(conditions(cluster)).toEqual(["AbleToScale False FailedGetScale"]);
       });
   });
@@ -289,7 +289,7 @@ describe("an autoscaler", () => {
       const spec = { minReplicas: 1, maxReplicas: 8, scaleTargetRef, metrics: [cpu] };
       await cluster.client.create(horizontalPodAutoscalerKind, { metadata: { ...name, name: "rival" }, spec });
       await cluster.clock.advance(60_000);
-      expect(told(cluster)).toContain(
+      expect(eventsOf(cluster)).toContain(
         "AmbiguousSelector: pods by selector app=web are controlled by multiple HPAs: [default/rival default/web]",
       );
     });

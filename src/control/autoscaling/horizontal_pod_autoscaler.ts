@@ -26,7 +26,7 @@ import { type Proposal, proposeByMetric } from "./metric_proposal.ts";
 import { Metrics, type MetricsContext, noMatch } from "./metrics.ts";
 import { remember, type ScalingHistory } from "./scaling_limits.ts";
 
-const lookEveryMs = 15_000;
+const syncPeriodMs = 15_000;
 
 /**
  * Scales any resource with a scale subresource, including custom resources, to match its load. autoscaler_plan.ts makes
@@ -51,7 +51,7 @@ export function runAutoscalerController(
     // Delay the first reconcile of a new autoscaler, because its target may not exist yet or have no metrics.
     add: (autoscaler) => {
       const ageMs = clock.now() - (timeMs(autoscaler.metadata.creationTimestamp) ?? 0);
-      queue.addAfter(keyOf(autoscaler), Math.min(lookEveryMs, lookEveryMs - ageMs));
+      queue.addAfter(keyOf(autoscaler), Math.min(syncPeriodMs, syncPeriodMs - ageMs));
     },
     // Ignore status updates, because each reconcile can cause one.
     update: (autoscaler, old) => {
@@ -67,11 +67,11 @@ export function runAutoscalerController(
       selectors.delete(key);
       return;
     }
-    await look(key, autoscaler);
-    return { requeueAfterMs: lookEveryMs };
+    await sync(key, autoscaler);
+    return { requeueAfterMs: syncPeriodMs };
   };
 
-  const look = async (key: string, observed: Observed<HorizontalPodAutoscaler>) => {
+  const sync = async (key: string, observed: Observed<HorizontalPodAutoscaler>) => {
     let autoscaler = observed;
     const { spec, metadata } = autoscaler;
     const target = { namespace: metadata.namespace, name: spec.scaleTargetRef.name };
@@ -106,14 +106,14 @@ export function runAutoscalerController(
       try {
         await client.scale(kind, target, replicas);
       } catch (error) {
-        const words = describeError(error);
+        const errorText = describeError(error);
         events.report(
           autoscaler,
           "Warning",
           "FailedRescale",
-          `New size: ${replicas}; reason: ${reason}; error: ${words}`,
+          `New size: ${replicas}; reason: ${reason}; error: ${errorText}`,
         );
-        const message = `the HPA controller was unable to update the target scale: ${words}`;
+        const message = `the HPA controller was unable to update the target scale: ${errorText}`;
         setCondition(conditions, { type: "AbleToScale", status: "False", reason: "FailedUpdateScale", message }, nowMs);
         await writeStatus(autoscaler, { ...editable(autoscaler.status), currentReplicas: current, conditions });
         return;
@@ -148,27 +148,27 @@ export function runAutoscalerController(
     namespace: string,
     selector: string,
   ): { readonly found: readonly ObservedPod[]; readonly problem?: AutoscalerProblem } => {
-    const refuse = (reason: string, message: string, condition = message) => ({
+    const fail = (reason: string, message: string, condition = message) => ({
       found: [],
       problem: { reason, message, condition },
     });
     if (selector === "")
-      return refuse("SelectorRequired", "selector is required", "the HPA target's scale is missing a selector");
+      return fail("SelectorRequired", "selector is required", "the HPA target's scale is missing a selector");
     try {
       const requirements = parseLabelSelector(selector);
       const found = pods.list(namespace).filter(({ metadata }) => matchesLabels(requirements, metadata.labels));
-      const rivals = [...selectors].flatMap(([key, other]) => {
+      const matchingKeys = [...selectors].flatMap(([key, other]) => {
         if (other === "" || splitKey(key).namespace !== namespace) return [];
         const theirs = parseLabelSelector(other);
         return found.some(({ metadata }) => matchesLabels(theirs, metadata.labels)) ? [key] : [];
       });
-      if (rivals.length < 2) return { found };
-      const message = `pods by selector ${selector} are controlled by multiple HPAs: [${rivals.sort().join(" ")}]`;
-      return refuse("AmbiguousSelector", message);
+      if (matchingKeys.length < 2) return { found };
+      const message = `pods by selector ${selector} are controlled by multiple HPAs: [${matchingKeys.sort().join(" ")}]`;
+      return fail("AmbiguousSelector", message);
     } catch (error) {
       if (!(error instanceof SelectorError)) throw error;
       const message = `couldn't convert selector into a corresponding internal selector object: ${error.message}`;
-      return refuse("InvalidSelector", message);
+      return fail("InvalidSelector", message);
     }
   };
 
@@ -190,11 +190,11 @@ export function runAutoscalerController(
   };
 
   const cannotScale = async (autoscaler: Observed<HorizontalPodAutoscaler>, error: unknown) => {
-    const words = describeError(error);
-    events.report(autoscaler, "Warning", "FailedGetScale", words);
+    const errorText = describeError(error);
+    events.report(autoscaler, "Warning", "FailedGetScale", errorText);
     const status = editable(autoscaler.status);
     const conditions = status.conditions ?? [];
-    const message = `the HPA controller was unable to get the target's current scale: ${words}`;
+    const message = `the HPA controller was unable to get the target's current scale: ${errorText}`;
     setCondition(conditions, { type: "AbleToScale", status: "False", reason: "FailedGetScale", message }, clock.now());
     await writeStatus(autoscaler, { ...status, conditions });
   };

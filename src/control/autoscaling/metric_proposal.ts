@@ -77,8 +77,8 @@ export async function proposeByMetric(
     const one = target.averageValue === undefined ? "" : `: failed to get ${metric.name} object metric`;
     try {
       const milli = await metrics.ofObject(metric, scaled.namespace, describedObject).catch((error: unknown) => {
-        const place = `${kind} on ${scaled.namespace} ${name}/`;
-        throw new Error(`unable to get metric ${metric.name}: ${place}${describeError(error)}`);
+        const source = `${kind} on ${scaled.namespace} ${name}/`;
+        throw new Error(`unable to get metric ${metric.name}: ${source}${describeError(error)}`);
       });
       const { replicas, current } = byValue(milli, target, scaled);
       const status = {
@@ -100,8 +100,8 @@ export async function proposeByMetric(
         : `failed to get ${name} external metric`;
     try {
       const milli = await metrics.external(metric, scaled.namespace).catch((error: unknown) => {
-        const place = `${scaled.namespace}/${name}/${goText(selector)}`;
-        throw new Error(`unable to get external metric ${place}: ${describeError(error)}`);
+        const source = `${scaled.namespace}/${name}/${goText(selector)}`;
+        throw new Error(`unable to get external metric ${source}: ${describeError(error)}`);
       });
       const { replicas, current } = byValue(milli, target, scaled);
       const status = { type: "External", external: { metric: editable(metric), current } };

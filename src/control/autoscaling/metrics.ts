@@ -49,7 +49,7 @@ export class Metrics {
       readings.set(metadata.name, {
         milli,
         atMs: timeMs(timestamp) ?? 0,
-        windowMs: durationMs(window) ?? usualWindowMs,
+        windowMs: durationMs(window) ?? defaultWindowMs,
       });
     }
     return readings;
@@ -88,13 +88,13 @@ export class Metrics {
     const labelSelector = selectorString(metric.selector);
     const query = new URLSearchParams(labelSelector === "" ? {} : { labelSelector });
     const path = `/apis/external.metrics.k8s.io/v1beta1/namespaces/${namespace}/${encodeURIComponent(metric.name)}?${query}`;
-    const answer = await fetched("external metrics", async () => {
+    const response = await fetched("external metrics", async () => {
       const found = await this.#context.readExtension?.(path);
       if (found !== undefined) return ExternalMetricValueList.parse(found);
       throw new Error(`the server could not find the requested resource (get ${metric.name}.external.metrics.k8s.io)`);
     });
-    if (answer.items.length === 0) throw new Error("no metrics returned from external metrics API");
-    return answer.items.reduce((sum, { value }) => sum + milliOf(value), 0);
+    if (response.items.length === 0) throw new Error("no metrics returned from external metrics API");
+    return response.items.reduce((sum, { value }) => sum + milliOf(value), 0);
   }
 
   async #custom(
@@ -103,26 +103,26 @@ export class Metrics {
     { name, selector }: DeepReadonly<MetricIdentifier>,
     query: Record<string, string>,
   ) {
-    const place = `namespaces/${namespace}/${subject}/${encodeURIComponent(name)}`;
+    const metricPath = `namespaces/${namespace}/${subject}/${encodeURIComponent(name)}`;
     const metricLabelSelector = selectorString(selector);
     const parameters = new URLSearchParams({
       ...query,
       ...(metricLabelSelector === "" ? {} : { metricLabelSelector }),
     });
-    const answer = await fetched("custom metrics", async () => {
+    const response = await fetched("custom metrics", async () => {
       for (const version of ["v1beta2", "v1beta1"]) {
-        const path = `/apis/custom.metrics.k8s.io/${version}/${place}?${parameters}`;
+        const path = `/apis/custom.metrics.k8s.io/${version}/${metricPath}?${parameters}`;
         const found = await this.#context.readExtension?.(path);
         if (found !== undefined) return MetricValueList.parse(found);
       }
       throw new Error("no custom metrics API (custom.metrics.k8s.io) registered");
     });
-    if (answer.items.length === 0) throw new Error("no metrics returned from custom metrics API");
-    return answer.items;
+    if (response.items.length === 0) throw new Error("no metrics returned from custom metrics API");
+    return response.items;
   }
 }
 
-const usualWindowMs = 60_000;
+const defaultWindowMs = 60_000;
 
 const items = <Item extends z.ZodType>(item: Item) =>
   z

@@ -40,8 +40,8 @@ export interface PodLoad {
 }
 
 /** The CPU initialization period, during which a starting pod's CPU usage is not representative. */
-const startingMs = 300_000;
-const firstReadyMs = 30_000;
+const cpuInitializationMs = 300_000;
+const initialReadinessDelayMs = 30_000;
 
 /**
  * The replica count that would bring the average to its target. Unready pods and pods without metrics only dampen the
@@ -63,21 +63,23 @@ export function replicasByPods(
   const requests = "percent" in target.average ? requestsOf(target, pods) : undefined;
   const { ratio, ...measured } = compare(target, known, requests);
 
-  const idleOnes = ratio > 1 ? unready : [];
+  const idlePods = ratio > 1 ? unready : [];
   const result = (replicas: number): PodLoad => ({ replicas, ...measured });
-  if (idleOnes.length === 0 && missing.length === 0)
+  if (idlePods.length === 0 && missing.length === 0)
     return result(isWithin(target.tolerance, ratio) ? current : Math.ceil(ratio * ready));
 
   for (const { metadata } of missing) {
     if (ratio < 1) known.set(metadata.name, fullLoad(target, requests?.get(metadata.name) ?? 0));
     else if (ratio > 1) known.set(metadata.name, 0);
   }
-  for (const { metadata } of idleOnes) known.set(metadata.name, 0);
-  const { ratio: careful } = compare(target, known, requests);
-  const turns = (ratio < 1 && careful > 1) || (ratio > 1 && careful < 1);
-  if (isWithin(target.tolerance, careful) || turns) return result(current);
-  const replicas = Math.ceil(careful * known.size);
-  return result((careful < 1 && replicas > current) || (careful > 1 && replicas < current) ? current : replicas);
+  for (const { metadata } of idlePods) known.set(metadata.name, 0);
+  const { ratio: adjustedRatio } = compare(target, known, requests);
+  const changesDirection = (ratio < 1 && adjustedRatio > 1) || (ratio > 1 && adjustedRatio < 1);
+  if (isWithin(target.tolerance, adjustedRatio) || changesDirection) return result(current);
+  const replicas = Math.ceil(adjustedRatio * known.size);
+  return result(
+    (adjustedRatio < 1 && replicas > current) || (adjustedRatio > 1 && replicas < current) ? current : replicas,
+  );
 }
 
 export function isWithin({ up, down }: Tolerance, ratio: number): boolean {
@@ -118,9 +120,9 @@ function isStarting(pod: ObservedPod, { atMs, windowMs }: Reading, nowMs: number
   if (condition === undefined || startMs === undefined) return true;
   const sinceMs = timeMs(condition.lastTransitionTime) ?? 0;
   const isUnready = condition.status === "False";
-  if (startMs + startingMs > nowMs) return isUnready || atMs < sinceMs + windowMs;
+  if (startMs + cpuInitializationMs > nowMs) return isUnready || atMs < sinceMs + windowMs;
   // After the initialization period, only a pod that was never ready counts as starting.
-  return isUnready && startMs + firstReadyMs > sinceMs;
+  return isUnready && startMs + initialReadinessDelayMs > sinceMs;
 }
 
 function compare(
@@ -154,8 +156,8 @@ function requestsOf({ resource = "", container }: PodTarget, pods: readonly Obse
       requests.set(name, resource === "cpu" ? amount : amount * 1000);
       continue;
     }
-    const lasting = [...containers, ...initContainers.filter(({ restartPolicy }) => restartPolicy === "Always")];
-    const chosen = lasting.filter((each) => container === undefined || each.name === container);
+    const longRunning = [...containers, ...initContainers.filter(({ restartPolicy }) => restartPolicy === "Always")];
+    const chosen = longRunning.filter((each) => container === undefined || each.name === container);
     if (chosen.length === 0) throw new Error(`container ${container} not found in Pod ${name}`);
     let sum = 0;
     for (const each of chosen) {

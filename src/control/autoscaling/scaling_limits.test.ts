@@ -16,7 +16,7 @@ const changed = (...all: [secondsAgo: number, by: number][]): ScalingHistory => 
 });
 
 /** A behavior with the API server's defaults. */
-const usual = (own: HorizontalPodAutoscalerBehavior = {}): HorizontalPodAutoscalerBehavior => {
+const withDefaults = (own: HorizontalPodAutoscalerBehavior = {}): HorizontalPodAutoscalerBehavior => {
   const all = { type: "Percent", value: 100, periodSeconds: 15 };
   return {
     scaleUp: {
@@ -64,7 +64,7 @@ const cases: Case[] = [
   ],
   [
     "uses the same window with the default behavior",
-    usual(),
+    withDefaults(),
     5,
     2,
     proposed([290, 5]),
@@ -73,17 +73,17 @@ const cases: Case[] = [
   ],
   [
     "a scale-up window waits for sustained load",
-    usual({ scaleUp: { stabilizationWindowSeconds: 60 } }),
+    withDefaults({ scaleUp: { stabilizationWindowSeconds: 60 } }),
     2,
     6,
     proposed([30, 3]),
     3,
     "ScaleUpStabilized DesiredWithinRange",
   ],
-  ["adds four pods or doubles, whichever is more", usual(), 2, 10, none, 6, "ReadyForNewScale ScaleUpLimit"],
+  ["adds four pods or doubles, whichever is more", withDefaults(), 2, 10, none, 6, "ReadyForNewScale ScaleUpLimit"],
   [
     "counts recent scaling towards the rate limit",
-    usual(),
+    withDefaults(),
     6,
     10,
     changed([10, 4]),
@@ -92,7 +92,7 @@ const cases: Case[] = [
   ],
   [
     "selectPolicy Min picks the smallest change",
-    usual({ scaleUp: { selectPolicy: "Min" } }),
+    withDefaults({ scaleUp: { selectPolicy: "Min" } }),
     2,
     10,
     none,
@@ -101,7 +101,7 @@ const cases: Case[] = [
   ],
   [
     "removes one pod per minute",
-    usual({ scaleDown: { stabilizationWindowSeconds: 0, policies: onePod } }),
+    withDefaults({ scaleDown: { stabilizationWindowSeconds: 0, policies: onePod } }),
     6,
     2,
     changed([70, -1]),
@@ -110,7 +110,7 @@ const cases: Case[] = [
   ],
   [
     "does not remove a second pod within the minute",
-    usual({ scaleDown: { stabilizationWindowSeconds: 0, policies: onePod } }),
+    withDefaults({ scaleDown: { stabilizationWindowSeconds: 0, policies: onePod } }),
     5,
     2,
     changed([50, -1]),
@@ -119,7 +119,7 @@ const cases: Case[] = [
   ],
   [
     "does not scale down with selectPolicy Disabled",
-    usual({ scaleDown: { stabilizationWindowSeconds: 0, selectPolicy: "Disabled" } }),
+    withDefaults({ scaleDown: { stabilizationWindowSeconds: 0, selectPolicy: "Disabled" } }),
     5,
     2,
     none,

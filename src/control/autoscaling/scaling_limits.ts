@@ -20,8 +20,8 @@ interface Explanation {
 }
 
 /** The default and the maximum stabilization window, in seconds. History older than the maximum is dropped. */
-const usualWindow = 300;
-const longestWindow = 3600;
+const defaultWindow = 300;
+const maxWindow = 3600;
 
 const ready = { reason: "ReadyForNewScale", message: "recommended size matches current size" };
 const inRange = {
@@ -58,34 +58,34 @@ export function limitReplicas(
     proposals.filter(({ atMs }) => atMs > nowMs - seconds * 1000).map(({ replicas }) => replicas);
   const { scaleUp, scaleDown } = behavior ?? {};
   if (scaleUp === undefined || scaleDown === undefined) {
-    const replicas = Math.max(wanted, ...within(usualWindow));
-    const fastest = Math.max(2 * current, 4);
+    const replicas = Math.max(wanted, ...within(defaultWindow));
+    const rateBound = Math.max(2 * current, 4);
     return {
       ...bounded(
         replicas,
         minReplicas,
-        Math.min(maxReplicas, fastest),
+        Math.min(maxReplicas, rateBound),
         tooFew,
-        maxReplicas > fastest ? tooFast : tooMany,
+        maxReplicas > rateBound ? tooFast : tooMany,
       ),
       stabilized: replicas === wanted ? ready : highest,
     };
   }
-  const least = Math.min(wanted, ...within(scaleUp.stabilizationWindowSeconds ?? 0));
-  const most = Math.max(wanted, ...within(scaleDown.stabilizationWindowSeconds ?? usualWindow));
-  const replicas = Math.min(Math.max(current, least), most);
+  const lowerBound = Math.min(wanted, ...within(scaleUp.stabilizationWindowSeconds ?? 0));
+  const upperBound = Math.max(wanted, ...within(scaleDown.stabilizationWindowSeconds ?? defaultWindow));
+  const replicas = Math.min(Math.max(current, lowerBound), upperBound);
   const stabilized = replicas === wanted ? ready : wanted >= current ? lowest : highest;
   const changedWithin = (seconds: number) =>
     changes.filter(({ atMs }) => atMs > nowMs - seconds * 1000).reduce((sum, { by }) => sum + by, 0);
   if (replicas > current) {
-    const fastest = Math.max(current, rateLimit(scaleUp, current, changedWithin, 1));
-    const reason = maxReplicas > fastest ? tooFast : tooMany;
-    return { ...bounded(replicas, 0, Math.min(maxReplicas, fastest), tooFew, reason), stabilized };
+    const rateBound = Math.max(current, rateLimit(scaleUp, current, changedWithin, 1));
+    const reason = maxReplicas > rateBound ? tooFast : tooMany;
+    return { ...bounded(replicas, 0, Math.min(maxReplicas, rateBound), tooFew, reason), stabilized };
   }
   if (replicas < current) {
-    const fastest = Math.min(current, rateLimit(scaleDown, current, changedWithin, -1));
-    const reason = minReplicas < fastest ? tooFastDown : tooFew;
-    return { ...bounded(replicas, Math.max(minReplicas, fastest), current, reason, tooMany), stabilized };
+    const rateBound = Math.min(current, rateLimit(scaleDown, current, changedWithin, -1));
+    const reason = minReplicas < rateBound ? tooFastDown : tooFew;
+    return { ...bounded(replicas, Math.max(minReplicas, rateBound), current, reason, tooMany), stabilized };
   }
   return { replicas, limited: inRange, stabilized };
 }
@@ -128,7 +128,7 @@ export function remember(
   proposal: number | undefined,
   change: number,
 ): ScalingHistory {
-  const isRecent = ({ atMs }: { readonly atMs: number }) => atMs > nowMs - longestWindow * 1000;
+  const isRecent = ({ atMs }: { readonly atMs: number }) => atMs > nowMs - maxWindow * 1000;
   return {
     proposals: [
       ...proposals.filter(isRecent),

@@ -28,7 +28,7 @@ function cluster(sim: Simulation): TestCluster {
 }
 
 const labels = { app: "web" };
-const guard = (name: string, spec: object) => ({
+const budgetOf = (name: string, spec: object) => ({
   metadata: { namespace: "default", name },
   spec: { selector: { matchLabels: labels }, ...spec },
 });
@@ -38,7 +38,7 @@ const aPod = (name: string, ownerReferences: OwnerReference[] = []): Pod => ({
 });
 const statusOf = async ({ client }: TestCluster, name: string) =>
   (await client.get(podDisruptionBudgetKind, { namespace: "default", name })).status;
-const said = async ({ client }: TestCluster) =>
+const eventsOf = async ({ client }: TestCluster) =>
   (await client.list(eventKind)).items.map(({ involvedObject, reason, message }) => [
     `${involvedObject.name} ${reason}`,
     message,
@@ -56,7 +56,7 @@ test("absolute and percentage budgets are computed from the desired replicas, ro
       "max-30": { maxUnavailable: "30%" },
       "max-0": { maxUnavailable: 0 },
     }))
-      await made.client.create(podDisruptionBudgetKind, guard(name, spec));
+      await made.client.create(podDisruptionBudgetKind, budgetOf(name, spec));
     await sim.clock.advance(5000);
     const numbers = async (name: string) => {
       const { expectedPods, currentHealthy, desiredHealthy, disruptionsAllowed } = await statusOf(made, name);
@@ -80,7 +80,7 @@ test("a pod in disruptedPods does not count as healthy until the entry expires a
     const made = cluster(sim);
     runFakeNode(made, { readyAfterMs: () => 100 });
     for (const name of ["a", "b"]) await made.client.create(podKind, aPod(name));
-    await made.client.create(podDisruptionBudgetKind, guard("guard", { minAvailable: 1 }));
+    await made.client.create(podDisruptionBudgetKind, budgetOf("guard", { minAvailable: 1 }));
     await sim.clock.advance(5000);
     const copy = editable(await made.client.get(podDisruptionBudgetKind, { namespace: "default", name: "guard" }));
     expect(copy.status.disruptionsAllowed).toBe(1);
@@ -93,7 +93,7 @@ test("a pod in disruptedPods does not count as healthy until the entry expires a
     const after = await statusOf(made, "guard");
     expect(after.disruptionsAllowed).toBe(1);
     expect(after.disruptedPods).toBeUndefined();
-    expect(await said(made)).toContainEqual([
+    expect(await eventsOf(made)).toContainEqual([
       "a NotDeleted",
       "Pod was expected by PDB default/guard to be deleted but it wasn't",
     ]);
@@ -105,15 +105,15 @@ test("a budget whose expected pod count is unknown allows no disruptions, and re
     runFakeNode(made, { readyAfterMs: () => 100 });
     const owner = { apiVersion: "v1", kind: "ConfigMap", name: "odd", uid: "odd", controller: true };
     await made.client.create(podKind, aPod("odd", [owner]));
-    await made.client.create(podDisruptionBudgetKind, guard("part", { maxUnavailable: 1 }));
-    await made.client.create(podDisruptionBudgetKind, guard("number", { minAvailable: 0 }));
+    await made.client.create(podDisruptionBudgetKind, budgetOf("part", { maxUnavailable: 1 }));
+    await made.client.create(podDisruptionBudgetKind, budgetOf("number", { minAvailable: 0 }));
     await sim.clock.advance(5000);
     expect(await statusOf(made, "part")).toMatchObject({
       disruptionsAllowed: 0,
       conditions: [{ reason: "SyncFailed", message: "configmaps does not implement the scale subresource" }],
     });
     expect((await statusOf(made, "number")).disruptionsAllowed).toBe(1);
-    const events = await said(made);
+    const events = await eventsOf(made);
     expect(events).toContainEqual([
       "part CalculateExpectedPodCountFailed",
       "Failed to calculate the number of expected pods: configmaps does not implement the scale subresource",
@@ -128,12 +128,12 @@ test("a budget reports that it matches no pods, or unmanaged pods", () =>
   simulate(4, async (sim) => {
     const made = cluster(sim);
     runFakeNode(made, { readyAfterMs: () => 100 });
-    await made.client.create(podDisruptionBudgetKind, guard("early", { maxUnavailable: 1 }));
+    await made.client.create(podDisruptionBudgetKind, budgetOf("early", { maxUnavailable: 1 }));
     await sim.clock.advance(1000);
-    expect(await said(made)).toContainEqual(["early NoPods", "No matching pods found"]);
+    expect(await eventsOf(made)).toContainEqual(["early NoPods", "No matching pods found"]);
     await made.client.create(podKind, aPod("alone"));
     await sim.clock.advance(5000);
-    expect(await said(made)).toContainEqual([
+    expect(await eventsOf(made)).toContainEqual([
       "early UnmanagedPods",
       expect.stringContaining("(selector: &LabelSelector{MatchLabels:map[string]string{app: web,},MatchExpressions:[]"),
     ]);

@@ -28,11 +28,11 @@ export function runStaleDisruptionController(context: ControlContext, signal: Ab
   const { client, informers, clock } = context;
   const pods = informers.of(podKind);
   const queue = new WorkQueue(clock);
-  const look = (pod: ObservedPod) => {
+  const enqueue = (pod: ObservedPod) => {
     const waitMs = untilStaleMs(pod, clock.now());
     if (waitMs !== undefined) queue.addAfter(keyOf(pod), waitMs);
   };
-  pods.on({ add: look, update: look });
+  pods.on({ add: enqueue, update: enqueue });
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const pod = pods.byKey(key);

@@ -24,13 +24,13 @@ export async function workloadSize(
   const unmanaged: string[] = [];
   /** Desired replicas by workload UID. All ReplicaSets of a Deployment resolve to the Deployment. */
   const sizes = new Map<string, number>();
-  const asked = new Set<string>();
+  const visited = new Set<string>();
   for (const pod of pods) {
     const { name, namespace } = pod.metadata;
     const owner = controllerOf(pod);
     if (owner === undefined) unmanaged.push(name);
-    if (owner === undefined || asked.has(owner.uid)) continue;
-    asked.add(owner.uid);
+    if (owner === undefined || visited.has(owner.uid)) continue;
+    visited.add(owner.uid);
     const scaled = (await deploymentOf(client, owner, namespace)) ?? owner;
     const size = await sizeOf(client, kinds, scaled, namespace);
     if (size === undefined) throw new Error(`found no controllers for pod ${JSON.stringify(name)}`);
@@ -45,8 +45,8 @@ async function deploymentOf(client: Client, owner: Owner, namespace: string | un
   if (owner.kind !== replicaSetKind.kind || owner.apiVersion !== replicaSetKind.apiVersion) return undefined;
   try {
     const replicaSet: AnyObserved = await client.get(replicaSetKind, { namespace, name: owner.name });
-    const above = controllerOf(replicaSet);
-    return replicaSet.metadata.uid === owner.uid && above?.kind === "Deployment" ? above : undefined;
+    const parent = controllerOf(replicaSet);
+    return replicaSet.metadata.uid === owner.uid && parent?.kind === "Deployment" ? parent : undefined;
   } catch (error) {
     if (isNotFound(error)) return undefined;
     throw error;

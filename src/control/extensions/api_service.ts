@@ -17,7 +17,7 @@ export interface ApiServiceContext extends ControlContext {
 
 /** An unavailable server is checked more often, so that clients can use it soon after it recovers. */
 const unavailableRetryMs = 2000;
-const presentAgainMs = 10_000;
+const availableRecheckMs = 10_000;
 const managed = "kube-aggregator.kubernetes.io/automanaged";
 
 /** Kubernetes' `groupPriorityMinimum` for each built-in group. Groups of custom resources have a lower priority. */
@@ -127,7 +127,7 @@ export function runApiServiceController(context: ApiServiceContext, signal: Abor
       await client.patch(apiServiceKind, { name }, merge, patch, { subresource: "status" });
     }
     if (!apiService.spec.service) return;
-    return { requeueAfterMs: found.status === "True" ? presentAgainMs : unavailableRetryMs };
+    return { requeueAfterMs: found.status === "True" ? availableRecheckMs : unavailableRetryMs };
   };
 
   const { synced } = apiServices;

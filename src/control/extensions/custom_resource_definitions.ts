@@ -45,7 +45,7 @@ export function runCustomResourceDefinitions(
     const { items } = await client.listAll(customResourceDefinitionKind);
     const definition = items.find(({ metadata }) => metadata.name === name);
     if (definition === undefined) return;
-    if (definition.metadata.deletionTimestamp !== undefined) return empty(definition);
+    if (definition.metadata.deletionTimestamp !== undefined) return deleteInstances(definition);
     const { acceptedNames, conditions } = nameDefinition(definition, items, builtIn);
     const next = editable(definition);
     next.status.acceptedNames = acceptedNames;
@@ -56,7 +56,7 @@ export function runCustomResourceDefinitions(
       if (other.spec.group === definition.spec.group && !isConditionTrue(other, "NamesAccepted")) enqueue(other);
   };
 
-  const empty = async (definition: Definition): ReturnType<ControllerOptions["reconcile"]> => {
+  const deleteInstances = async (definition: Definition): ReturnType<ControllerOptions["reconcile"]> => {
     if (!definition.metadata.finalizers?.includes(cleanupFinalizer)) return;
     // Use the storage version, which needs no conversion webhook.
     const kind = customKinds(definition).find(isStoredVersion);
@@ -66,7 +66,7 @@ export function runCustomResourceDefinitions(
       await client.deleteCollection(kind, {});
       const { items } = await client.listAll(kind);
       if (items.length > 0) {
-        await tell(definition, {
+        await setTerminating(definition, {
           status: "True",
           reason: "InstanceDeletionInProgress",
           message: `CustomResource deletion is in progress: ${items.length} remaining`,
@@ -79,13 +79,13 @@ export function runCustomResourceDefinitions(
       : kind === undefined
         ? { reason: "NeverEstablished", message: "resource was never established" }
         : { reason: "InstanceDeletionCompleted", message: "removed all instances" };
-    const last = editable(await tell(definition, { status: "False", ...done }));
+    const last = editable(await setTerminating(definition, { status: "False", ...done }));
     last.metadata.finalizers = last.metadata.finalizers?.filter((finalizer) => finalizer !== cleanupFinalizer);
     await client.update(customResourceDefinitionKind, last);
     return undefined;
   };
 
-  const tell = async (
+  const setTerminating = async (
     definition: Definition,
     condition: { readonly status: string; readonly reason: string; readonly message: string },
   ): Promise<Definition> => {

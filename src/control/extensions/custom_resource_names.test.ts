@@ -27,11 +27,11 @@ const accepted = (one: Definition): Definition => ({
   ...one,
   status: { ...one.status, acceptedNames: one.spec.names },
 });
-const told = (one: Definition, others: readonly Definition[] = []) =>
+const conditionsOf = (one: Definition, others: readonly Definition[] = []) =>
   nameDefinition(one, [one, ...others], []).conditions.map(({ type, status, reason }) => `${type}=${status} ${reason}`);
 
 test("unused names are accepted, and the CRD is established", () => {
-  expect(told(definition("boats", { shortNames: ["bt"] }))).toEqual([
+  expect(conditionsOf(definition("boats", { shortNames: ["bt"] }))).toEqual([
     "NamesAccepted=True NoConflicts",
     "Established=True InitialNamesAccepted",
   ]);
@@ -40,10 +40,13 @@ test("unused names are accepted, and the CRD is established", () => {
 test("a conflicting short name prevents establishment, but an established CRD stays established", () => {
   const boats = accepted(definition("boats", { shortNames: ["bt"] }));
   const bots = definition("bots", { kind: "Bot", shortNames: ["bt"] });
-  expect(told(bots, [boats])).toEqual(["NamesAccepted=False ShortNamesConflict", "Established=False NotAccepted"]);
+  expect(conditionsOf(bots, [boats])).toEqual([
+    "NamesAccepted=False ShortNamesConflict",
+    "Established=False NotAccepted",
+  ]);
   const conditions = [{ type: "Established", status: "True" }];
   const established = { ...bots, status: { conditions, acceptedNames: { plural: "bots", kind: "Bot" } } };
-  expect(told(established, [boats])).toEqual(["NamesAccepted=False ShortNamesConflict"]);
+  expect(conditionsOf(established, [boats])).toEqual(["NamesAccepted=False ShortNamesConflict"]);
   expect(nameDefinition(established, [boats], []).acceptedNames).toEqual({ plural: "bots", kind: "Bot" });
 });
 
@@ -51,8 +54,8 @@ test("a CRD in a Kubernetes group gets the API approval condition", () => {
   const boats = definition("boats", {});
   const annotations = { "api-approved.kubernetes.io": "https://github.com/kubernetes/kubernetes/pull/1" };
   const own = { ...boats, spec: { ...boats.spec, group: "boats.k8s.io" } };
-  expect(told(own)).toContain("KubernetesAPIApprovalPolicyConformant=False MissingAnnotation");
-  expect(told({ ...own, metadata: { ...own.metadata, annotations } })).toContain(
+  expect(conditionsOf(own)).toContain("KubernetesAPIApprovalPolicyConformant=False MissingAnnotation");
+  expect(conditionsOf({ ...own, metadata: { ...own.metadata, annotations } })).toContain(
     "KubernetesAPIApprovalPolicyConformant=True ApprovedAnnotation",
   );
 });

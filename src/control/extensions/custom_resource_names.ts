@@ -42,11 +42,11 @@ export function nameDefinition(
   resources.delete("");
   kinds.delete("");
 
-  let refusal: { readonly reason: string; readonly message: string } | undefined;
-  const take = <T>(reason: string, asked: T, before: T, inUse: readonly string[]): T => {
-    if (same(asked, before) || inUse.length === 0) return asked;
+  let conflict: { readonly reason: string; readonly message: string } | undefined;
+  const take = <T>(reason: string, requested: T, before: T, inUse: readonly string[]): T => {
+    if (same(requested, before) || inUse.length === 0) return requested;
     const texts = inUse.map((name) => `${JSON.stringify(name)} is already in use`);
-    refusal = { reason, message: texts.length === 1 ? texts.join("") : `[${texts.join(", ")}]` };
+    conflict = { reason, message: texts.length === 1 ? texts.join("") : `[${texts.join(", ")}]` };
     return before;
   };
   const among = (used: ReadonlySet<string | undefined>, name: string | undefined) =>
@@ -70,13 +70,13 @@ export function nameDefinition(
     // Sound: undefined properties mean absent ones, and the clone is mutable.
     acceptedNames: structuredClone(acceptedNames) as CustomResourceDefinitionNames,
     conditions: [
-      refusal
-        ? { type: "NamesAccepted", status: "False", ...refusal }
+      conflict
+        ? { type: "NamesAccepted", status: "False", ...conflict }
         : { type: "NamesAccepted", status: "True", reason: "NoConflicts", message: "no conflicts found" },
       ...(established
         ? []
         : [
-            refusal
+            conflict
               ? {
                   type: "Established",
                   status: "False",

@@ -7,13 +7,13 @@ import { isPodReady } from "../pod_state.ts";
 import { runNodeLifecycleController } from "./node_lifecycle.ts";
 
 /** The seconds from a server's disconnection until its pods are marked not ready. */
-const withdrawnAfter = (isSilent: boolean) =>
+const secondsUntilUnready = (isSilent: boolean) =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     let reachable = true;
-    const asked: string[] = [];
+    const probed: string[] = [];
     const isHostUnresponsive = async (address: string) => {
-      asked.push(address);
+      probed.push(address);
       return isSilent;
     };
     cluster.run((context, signal) =>
@@ -33,17 +33,17 @@ const withdrawnAfter = (isSilent: boolean) =>
     await client.patch(podKind, pod.metadata, type, { status: { conditions } }, { subresource: "status" });
     await clock.advance(20_000);
     expect(isPodReady(await client.get(podKind, pod.metadata))).toBe(true);
-    expect(asked).toEqual([]);
+    expect(probed).toEqual([]);
     reachable = false;
     let seconds = 0;
     for (; isPodReady(await client.get(podKind, pod.metadata)) && seconds < 60; seconds++) await clock.advance(1000);
-    expect(new Set(asked)).toEqual(new Set(["192.0.2.11"]));
+    expect(new Set(probed)).toEqual(new Set(["192.0.2.11"]));
     return seconds;
   });
 
 test("pods become unready immediately if their host is unresponsive, but only after a grace period if just the server is down", async () => {
-  expect((await withdrawnAfter(true)).value).toBeLessThanOrEqual(2);
-  const { value } = await withdrawnAfter(false);
+  expect((await secondsUntilUnready(true)).value).toBeLessThanOrEqual(2);
+  const { value } = await secondsUntilUnready(false);
   expect(value).toBeGreaterThanOrEqual(6);
   expect(value).toBeLessThanOrEqual(9);
 });

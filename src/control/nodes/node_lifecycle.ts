@@ -25,11 +25,11 @@ const lostGraceMs = 7_000;
  * server.
  */
 const agentGraceMs = 20_000;
-const askForAgentsEveryMs = 5000;
-const askEveryMs = 10_000;
+const agentPollMs = 5000;
+const leasePollMs = 10_000;
 /** Short, because Service traffic goes to a failed server's pods until the failure is detected. */
-const askForServersEveryMs = 250;
-const askForLostEveryMs = 1000;
+const serverPollMs = 250;
+const lostServerPollMs = 1000;
 const leaseNamespace = "kube-node-lease";
 const heartbeatConditions = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"];
 
@@ -112,33 +112,33 @@ export function runNodeLifecycleController(
   const events = eventRecorder(context, "node-controller");
   const queue = new WorkQueue(clock);
   /** The monotonic time of each node's last heartbeat. */
-  const heard = new Map<string, number>();
+  const lastHeartbeatMs = new Map<string, number>();
   const renewals = new Map<string, string>();
   /** The servers that are no longer members. Their Nodes stay until a user deletes them. */
   const removed = new Set<string>();
-  const hear = (name: string) => heard.set(name, clock.monotonicMs());
+  const recordHeartbeat = (name: string) => lastHeartbeatMs.set(name, clock.monotonicMs());
 
   nodes.on({
     add: (node) => {
-      if (!heard.has(node.metadata.name)) hear(node.metadata.name);
+      if (!lastHeartbeatMs.has(node.metadata.name)) recordHeartbeat(node.metadata.name);
       queue.add(keyOf(node));
     },
     update: (node, old) => {
       const beat = (each: Observed<Node>) => conditionOf(each, "Ready")?.lastHeartbeatTime;
-      if (beat(node) !== beat(old)) hear(node.metadata.name);
+      if (beat(node) !== beat(old)) recordHeartbeat(node.metadata.name);
       queue.add(keyOf(node));
     },
     delete: (node) => {
-      heard.delete(node.metadata.name);
+      lastHeartbeatMs.delete(node.metadata.name);
       renewals.delete(node.metadata.name);
       removed.delete(node.metadata.name);
     },
   });
   /** Leases must be polled, because the API server keeps renewals in memory and sends no watch events for them. */
-  const askForLease = async (name: string) => {
+  const pollLease = async (name: string) => {
     try {
       const { spec } = await client.get(leaseKind, { namespace: leaseNamespace, name });
-      if (spec.renewTime !== renewals.get(name)) hear(name);
+      if (spec.renewTime !== renewals.get(name)) recordHeartbeat(name);
       if (spec.renewTime !== undefined) renewals.set(name, spec.renewTime);
     } catch (error) {
       if (!isNotFound(error)) throw error;
@@ -150,17 +150,17 @@ export function runNodeLifecycleController(
     if (node === undefined) return;
     const connected = context.isAgentConnected?.(name);
     const reachable = connected === undefined ? isServerReachable(name) : undefined;
-    if (connected ?? reachable) hear(name);
-    else if (connected === undefined) await askForLease(name);
+    if (connected ?? reachable) recordHeartbeat(name);
+    else if (connected === undefined) await pollLease(name);
     const wasServer = node.metadata.labels?.[controlPlaneLabel] !== undefined;
     if (!wasServer || context.isMember?.(name) !== false || (connected ?? reachable) !== undefined)
       removed.delete(name);
     else if (!removed.has(name)) {
       // A removed server cannot renew its Lease, so skip the grace period.
       removed.add(name);
-      heard.set(name, Number.NEGATIVE_INFINITY);
+      lastHeartbeatMs.set(name, Number.NEGATIVE_INFINITY);
     }
-    const silentMs = clock.monotonicMs() - (heard.get(name) ?? 0);
+    const silentMs = clock.monotonicMs() - (lastHeartbeatMs.get(name) ?? 0);
     const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address;
     const isGone = async () => address !== undefined && (await isHostUnresponsive?.(address)) === true;
     const limitMs = connected === undefined ? graceMs : agentGraceMs;
@@ -183,9 +183,9 @@ export function runNodeLifecycleController(
     }
     // Only for Unknown: a kubelet that reports NotReady is still running, and maintains its pods' readiness itself.
     if (conditionOf(node, "Ready")?.status === "Unknown") await markPodsNotReady(name);
-    if (connected !== undefined) return { requeueAfterMs: askForAgentsEveryMs };
-    if (reachable === undefined || name === context.leaderName) return { requeueAfterMs: askEveryMs };
-    return { requeueAfterMs: isLost ? askForLostEveryMs : askForServersEveryMs };
+    if (connected !== undefined) return { requeueAfterMs: agentPollMs };
+    if (reachable === undefined || name === context.leaderName) return { requeueAfterMs: leasePollMs };
+    return { requeueAfterMs: isLost ? lostServerPollMs : serverPollMs };
   };
 
   const markPodsNotReady = async (nodeName: string) => {

@@ -12,7 +12,7 @@ const intervalMs = 20_000;
 /** A deleted node must stay absent for this long, in case it registers again. */
 const quarantineMs = 40_000;
 const [minPullAgeMs, maxPullAgeMs] = [40_000, 20 * 60_000];
-const keepTerminated = 12_500;
+const maxTerminated = 12_500;
 const outOfService = "node.kubernetes.io/out-of-service";
 const nodeGone: DisruptionCause = { reason: "DeletionByPodGC", message: "PodGC: node no longer exists" };
 
@@ -33,19 +33,20 @@ export interface NodeState {
  * Selects the pods to force-delete: pods of deleted nodes, terminating pods that are unscheduled or on an
  * out-of-service node, and terminated pods in excess of `keep`.
  */
-export function planPodGarbage(pods: readonly ObservedPod[], nodes: NodeState, keep = keepTerminated): PodGarbage[] {
+export function planPodGarbage(pods: readonly ObservedPod[], nodes: NodeState, keep = maxTerminated): PodGarbage[] {
   const garbage = new Map<ObservedPod, PodGarbage>();
   for (const pod of pods) {
     const { nodeName } = pod.spec;
-    const ends = pod.metadata.deletionTimestamp !== undefined;
+    const isTerminating = pod.metadata.deletionTimestamp !== undefined;
     if (nodeName && nodes.isGone(nodeName)) garbage.set(pod, { pod, lost: true });
-    else if (ends && (!nodeName || nodes.isOutOfService(nodeName))) garbage.set(pod, { pod, lost: false });
+    else if (isTerminating && (!nodeName || nodes.isOutOfService(nodeName))) garbage.set(pod, { pod, lost: false });
   }
-  const ended = pods.filter(isPodTerminal);
+  const terminated = pods.filter(isPodTerminal);
   const age = ({ status, metadata }: ObservedPod) =>
     `${status.reason === "Evicted" ? 0 : 1} ${metadata.creationTimestamp} ${metadata.name}`;
-  const first = ended.length > keep ? [...ended].sort((a, b) => (age(a) < age(b) ? -1 : 1)) : [];
-  for (const pod of first.slice(0, ended.length - keep)) if (!garbage.has(pod)) garbage.set(pod, { pod, lost: false });
+  const first = terminated.length > keep ? [...terminated].sort((a, b) => (age(a) < age(b) ? -1 : 1)) : [];
+  for (const pod of first.slice(0, terminated.length - keep))
+    if (!garbage.has(pod)) garbage.set(pod, { pod, lost: false });
   return [...garbage.values()];
 }
 
@@ -73,7 +74,7 @@ export async function runPodGarbageCollector(context: ControlContext, signal: Ab
     for (const { metadata } of nodes.list()) missing.delete(metadata.name);
     for (const name of goneSince.keys()) if (!missing.has(name)) goneSince.delete(name);
     for (const name of missing) if (!goneSince.has(name)) goneSince.set(name, now);
-    const fate: NodeState = {
+    const nodeState: NodeState = {
       isGone: (name) => now - (goneSince.get(name) ?? now) >= quarantineMs,
       isOutOfService(name) {
         const { spec, status } = nodes.get(undefined, name) ?? {};
@@ -82,7 +83,10 @@ export async function runPodGarbageCollector(context: ControlContext, signal: Ab
       },
     };
     const pulls = pods.list().filter((pod) => isAbandonedPull(pod, clock.now()));
-    for (const { pod, lost } of [...planPodGarbage(pods.list(), fate), ...pulls.map((pod) => ({ pod, lost: false }))]) {
+    for (const { pod, lost } of [
+      ...planPodGarbage(pods.list(), nodeState),
+      ...pulls.map((pod) => ({ pod, lost: false })),
+    ]) {
       if (signal.aborted) return;
       try {
         await disruptPod(context, pod, lost ? nodeGone : undefined, { gracePeriodSeconds: 0, failed: true });

@@ -41,11 +41,11 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
   /** When each NoExecute taint was first seen, by node name and then by taint. */
   const seen = new Map<string, Map<string, number>>();
   /** The pods that are due for eviction, by UID, with the time at which each was first seen on the tainted node. */
-  const leaving = new Map<string, number>();
+  const pendingEvictions = new Map<string, number>();
   const nameOf = ({ key, value = "" }: DeepReadonly<Taint>) => `${key}=${value}`;
 
   const noExecute = (node: Observed<Node>) => (node.spec.taints ?? []).filter(({ effect }) => effect === "NoExecute");
-  const look = (node: Observed<Node>) => {
+  const trackTaints = (node: Observed<Node>) => {
     const { name } = node.metadata;
     const before = seen.get(name);
     const taints = noExecute(node);
@@ -55,11 +55,11 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
     else seen.delete(name);
     for (const pod of pods.byIndex(byNode, name)) queue.add(keyOf(pod));
   };
-  nodes.on({ add: look, update: look, delete: (node) => seen.delete(node.metadata.name) });
+  nodes.on({ add: trackTaints, update: trackTaints, delete: (node) => seen.delete(node.metadata.name) });
   const enqueue = (pod: ObservedPod) => {
     if (pod.spec.nodeName && seen.has(pod.spec.nodeName)) queue.add(keyOf(pod));
   };
-  pods.on({ add: enqueue, update: enqueue, delete: (pod) => leaving.delete(pod.metadata.uid) });
+  pods.on({ add: enqueue, update: enqueue, delete: (pod) => pendingEvictions.delete(pod.metadata.uid) });
 
   const anyReady = () =>
     nodes
@@ -73,7 +73,7 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
     if (pod === undefined || node === undefined || !isPodActive(pod)) return {};
     const { uid } = pod.metadata;
     const nowMs = clock.monotonicMs();
-    const arrivedMs = leaving.get(uid) ?? nowMs;
+    const arrivedMs = pendingEvictions.get(uid) ?? nowMs;
     const someReady = anyReady();
     let waitMs: number | undefined;
     let held = false;
@@ -88,11 +88,11 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
       waitMs = Math.min(waitMs ?? Number.POSITIVE_INFINITY, sinceMs + allowedMs - nowMs);
     }
     if (waitMs === undefined && !held) {
-      if (leaving.delete(uid))
+      if (pendingEvictions.delete(uid))
         events.report(pod, "Normal", "TaintManagerEviction", `Cancelling deletion of Pod ${namespace}/${name}`);
       return {};
     }
-    leaving.set(uid, arrivedMs);
+    pendingEvictions.set(uid, arrivedMs);
     if (waitMs === undefined) return { requeueAfterMs: 10_000 };
     if (waitMs > 0) return { requeueAfterMs: waitMs };
     await evict(pod);

@@ -21,7 +21,7 @@ export type OwnerState =
   /** The owner is in foreground deletion, waiting for its dependents. */
   | "waiting";
 
-export type Verdict =
+export type CollectionPlan =
   | { readonly action: "keep" }
   /** Some owners are gone but others remain, so only the dangling references are removed. */
   | { readonly action: "release"; readonly from: readonly string[] }
@@ -32,7 +32,7 @@ export function planCollection(
   object: AnyObserved,
   states: ReadonlyMap<string, OwnerState>,
   hasDependents: boolean,
-): Verdict {
+): CollectionPlan {
   const gone = [...states].filter(([, state]) => state !== "solid").map(([uid]) => uid);
   if (states.size === 0 || gone.length === 0) return { action: "keep" };
   if (gone.length < states.size) return { action: "release", from: gone };
@@ -61,13 +61,13 @@ export function runGarbageCollector(
   const queue = new WorkQueue(clock);
   const locations = new Map<string, ObjectLocation>();
   /** By apiVersion and plural. */
-  const followed = new Map<string, { readonly kind: AnyKind; readonly informer: Informer<KubeObject> }>();
+  const watched = new Map<string, { readonly kind: AnyKind; readonly informer: Informer<KubeObject> }>();
 
-  const follow = (kind: AnyKind) => {
+  const watchKind = (kind: AnyKind) => {
     const informer = informers.of(kind);
-    followed.set(nameOf(kind), { kind, informer });
+    watched.set(nameOf(kind), { kind, informer });
     informer.addIndex(byOwnerUid, ({ metadata }) => (metadata.ownerReferences ?? []).map(({ uid }) => uid));
-    const look = (object: AnyObserved) => {
+    const track = (object: AnyObserved) => {
       const { uid, ownerReferences = [], deletionTimestamp } = object.metadata;
       locations.set(uid, { kind, informer, key: keyOf(object) });
       if (ownerReferences.length > 0 || deletionTimestamp !== undefined) queue.add(uid);
@@ -76,15 +76,15 @@ export function runGarbageCollector(
       for (const { uid } of metadata.ownerReferences ?? []) if (locations.has(uid)) queue.add(uid);
     };
     informer.on({
-      add: look,
+      add: track,
       update: (object, old) => {
         const { ownerReferences, deletionTimestamp, finalizers } = object.metadata;
         const before = old.metadata;
         const ownersChanged = JSON.stringify(ownerReferences) !== JSON.stringify(before.ownerReferences);
         if (ownersChanged) enqueueOwnersOf(old);
-        const goesNow = deletionTimestamp !== before.deletionTimestamp;
+        const deletionChanged = deletionTimestamp !== before.deletionTimestamp;
         const finalizersChanged = JSON.stringify(finalizers) !== JSON.stringify(before.finalizers);
-        if (ownersChanged || goesNow || finalizersChanged) look(object);
+        if (ownersChanged || deletionChanged || finalizersChanged) track(object);
       },
       delete: (object) => {
         const { uid } = object.metadata;
@@ -96,24 +96,24 @@ export function runGarbageCollector(
   };
 
   const dependentsOf = (uid: string): AnyObserved[] =>
-    [...followed.values()].flatMap(({ informer }) => informer.byIndex(byOwnerUid, uid));
+    [...watched.values()].flatMap(({ informer }) => informer.byIndex(byOwnerUid, uid));
 
   /** Starts and stops informers as CRDs are added and removed. */
-  const followKinds = () => {
+  const syncKinds = () => {
     const served = new Map(
       context.kinds.kinds
         .filter((kind) => isCollected(kind) && isStoredVersion(kind))
         .map((kind) => [nameOf(kind), kind]),
     );
-    for (const [name, { kind }] of followed) {
+    for (const [name, { kind }] of watched) {
       if (served.has(name)) continue;
-      followed.delete(name);
+      watched.delete(name);
       informers.drop(kind);
     }
-    for (const [name, kind] of served) if (!followed.has(name)) follow(kind);
+    for (const [name, kind] of served) if (!watched.has(name)) watchKind(kind);
   };
-  followKinds();
-  signal.addEventListener("abort", context.kinds.onChange(followKinds), { once: true });
+  syncKinds();
+  signal.addEventListener("abort", context.kinds.onChange(syncKinds), { once: true });
 
   const reconcile: ControllerOptions["reconcile"] = async (uid) => {
     const location = locations.get(uid);
@@ -121,8 +121,8 @@ export function runGarbageCollector(
     if (location === undefined || object?.metadata.uid !== uid) return;
     const { deletionTimestamp, finalizers = [] } = object.metadata;
     if (deletionTimestamp !== undefined) {
-      if (finalizers.includes(orphan)) await leaveBehind(location.kind, object);
-      else if (finalizers.includes(foreground)) await endForeground(location.kind, object);
+      if (finalizers.includes(orphan)) await orphanDependents(location.kind, object);
+      else if (finalizers.includes(foreground)) await finishForegroundDeletion(location.kind, object);
       return;
     }
     if ((object.metadata.ownerReferences ?? []).length > 0) await collect(location.kind, object);
@@ -138,16 +138,16 @@ export function runGarbageCollector(
       queue.addRateLimited(cached.metadata.uid);
       return;
     }
-    const verdict = planCollection(latest, states, dependentsOf(latest.metadata.uid).length > 0);
-    if (verdict.action === "release") {
-      const left = owners.filter(({ uid }) => !verdict.from.includes(uid));
+    const plan = planCollection(latest, states, dependentsOf(latest.metadata.uid).length > 0);
+    if (plan.action === "release") {
+      const left = owners.filter(({ uid }) => !plan.from.includes(uid));
       await setOwners(client, kind, latest, left);
-    } else if (verdict.action === "delete") {
+    } else if (plan.action === "delete") {
       const { uid, resourceVersion } = latest.metadata;
       // The resourceVersion precondition prevents the deletion if an owner was added in the meantime.
       await client.delete(kind, latest.metadata, {
         preconditions: { uid, resourceVersion },
-        propagationPolicy: verdict.policy,
+        propagationPolicy: plan.policy,
       });
     }
   };
@@ -166,7 +166,7 @@ export function runGarbageCollector(
       const owner = location?.informer.byKey(location.key) ?? (await find(kind, object.metadata.namespace, name));
       const reachable = !kind.namespaced || owner?.metadata.namespace === object.metadata.namespace;
       if (owner?.metadata.uid !== uid || !reachable) states.set(uid, "absent");
-      else states.set(uid, isEndingForeground(owner) ? "waiting" : "solid");
+      else states.set(uid, isDeletingDependents(owner) ? "waiting" : "solid");
     }
     return states;
   };
@@ -189,14 +189,14 @@ export function runGarbageCollector(
   const waitsFor = (object: AnyObserved, uid: string): boolean => {
     const waiting = new Set([object]);
     for (const each of waiting) {
-      if (!isEndingForeground(each)) continue;
+      if (!isDeletingDependents(each)) continue;
       if (each.metadata.uid === uid) return true;
       for (const blocker of blockersOf(each.metadata.uid)) waiting.add(blocker);
     }
     return false;
   };
 
-  const endForeground = async (kind: AnyKind, owner: AnyObserved) => {
+  const finishForegroundDeletion = async (kind: AnyKind, owner: AnyObserved) => {
     const { uid } = owner.metadata;
     // An ownership cycle would deadlock, so do not wait for a dependent that is itself waiting for this owner.
     const blocking = blockersOf(uid).filter((dependent) => !waitsFor(dependent, uid));
@@ -208,9 +208,9 @@ export function runGarbageCollector(
    * Orphans the owner's dependents. Lists them from the API, because a dependent missing from a cache would be deleted
    * later.
    */
-  const leaveBehind = async (kind: AnyKind, owner: AnyObserved) => {
+  const orphanDependents = async (kind: AnyKind, owner: AnyObserved) => {
     const { uid, namespace } = owner.metadata;
-    for (const { kind: each } of followed.values()) {
+    for (const { kind: each } of watched.values()) {
       if (kind.namespaced && !each.namespaced) continue;
       const { items } = await client.listAll(each, kind.namespaced ? { namespace } : {});
       for (const item of items) {
@@ -241,7 +241,7 @@ export function runGarbageCollector(
     }
   };
 
-  const synced = [...followed.values()].map(({ informer }) => informer.synced);
+  const synced = [...watched.values()].map(({ informer }) => informer.synced);
   return runController({ ...context, name: "garbage-collector", queue, synced, workers: 5, reconcile }, signal);
 }
 
@@ -249,7 +249,7 @@ function nameOf({ apiVersion, plural }: AnyKind): string {
   return `${apiVersion}/${plural}`;
 }
 
-function isEndingForeground({ metadata }: AnyObserved): boolean {
+function isDeletingDependents({ metadata }: AnyObserved): boolean {
   return metadata.deletionTimestamp !== undefined && metadata.finalizers?.includes(foreground) === true;
 }
 

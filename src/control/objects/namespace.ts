@@ -89,10 +89,10 @@ export function runNamespaceController(
     if (namespace.metadata.deletionTimestamp !== undefined) queue.add(keyOf(namespace));
   };
   /** The UIDs of the terminating namespaces whose objects have been saved for `wherry undelete`. */
-  const kept = new Set<string>();
-  namespaces.on({ add: enqueue, update: enqueue, delete: ({ metadata }) => void kept.delete(metadata.uid) });
+  const saved = new Set<string>();
+  namespaces.on({ add: enqueue, update: enqueue, delete: ({ metadata }) => void saved.delete(metadata.uid) });
 
-  const emptyOf = async (kind: AnyKind, namespace: string): Promise<RemainingObjects> => {
+  const deleteAllOf = async (kind: AnyKind, namespace: string): Promise<RemainingObjects> => {
     const resource = `${kind.plural}.${kind.group}`;
     const none = new Map<string, number>();
     try {
@@ -116,13 +116,13 @@ export function runNamespaceController(
     if (!namespace.spec.finalizers?.includes(finalizer)) return;
     const kinds = context.kinds.kinds.filter((kind) => kind.namespaced && isStoredVersion(kind) && canBeEmptied(kind));
     // If the namespace has conditions, objects were already removed, so it is too late to save them.
-    if (!kept.has(namespace.metadata.uid) && !namespace.status.conditions?.length) {
+    if (!saved.has(namespace.metadata.uid) && !namespace.status.conditions?.length) {
       await context.deletions?.keepNamespace(namespace, kinds);
-      kept.add(namespace.metadata.uid);
+      saved.add(namespace.metadata.uid);
     }
     // Delete pods first, because a terminating pod still needs its ServiceAccount, policies and claims.
-    let remainders = [await emptyOf(podKind, name)];
-    if (!remains(remainders)) remainders = await Promise.all(kinds.map((kind) => emptyOf(kind, name)));
+    let remainders = [await deleteAllOf(podKind, name)];
+    if (!remains(remainders)) remainders = await Promise.all(kinds.map((kind) => deleteAllOf(kind, name)));
     const waits = remains(remainders);
     const conditions = namespaceConditions(namespace.status.conditions, remainders, clock.now());
     let latest = namespace;

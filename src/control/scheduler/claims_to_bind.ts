@@ -5,7 +5,7 @@ import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type Claim, has } from "../storage/volume_match.ts";
 
 /** The same binding timeout as in kube-scheduler. */
-const limitMs = 600_000;
+const timeoutMs = 600_000;
 
 export interface ClaimsToBindOptions {
   readonly claims: Informer<PersistentVolumeClaim>;
@@ -15,14 +15,14 @@ export interface ClaimsToBindOptions {
 /** Waits for the provisioner and the volume binder to bind claims. */
 export class ClaimsToBind {
   readonly #options: ClaimsToBindOptions;
-  readonly #looks = new Set<() => void>();
+  readonly #checks = new Set<() => void>();
 
   constructor(options: ClaimsToBindOptions) {
     this.#options = options;
-    const look = () => {
-      for (const each of [...this.#looks]) each();
+    const check = () => {
+      for (const each of [...this.#checks]) each();
     };
-    options.claims.on({ update: look, delete: look });
+    options.claims.on({ update: check, delete: check });
   }
 
   /**
@@ -32,15 +32,15 @@ export class ClaimsToBind {
    */
   bound(claims: readonly Claim[], signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
-      const end = (result: () => void) => {
-        this.#looks.delete(look);
+      const settle = (result: () => void) => {
+        this.#checks.delete(check);
         signal.removeEventListener("abort", aborted);
         timer.cancel();
         result();
       };
-      const fail = (message: string) => end(() => reject(new Error(message)));
+      const fail = (message: string) => settle(() => reject(new Error(message)));
       const aborted = () => fail("the scheduler is shutting down");
-      const look = () => {
+      const check = () => {
         let isDone = true;
         for (const written of claims) {
           const { namespace, name, uid } = written.metadata;
@@ -48,17 +48,17 @@ export class ClaimsToBind {
           if (claim?.metadata.uid !== uid) return fail(`persistentvolumeclaim "${name}" not found`);
           if (has(claim, volumeAnnotations.bindCompleted)) continue;
           isDone = false;
-          const wasGiven = has(written, volumeAnnotations.selectedNode) && isNewer(claim, written);
-          if (wasGiven && !has(claim, volumeAnnotations.selectedNode))
+          const hadSelectedNode = has(written, volumeAnnotations.selectedNode) && isNewer(claim, written);
+          if (hadSelectedNode && !has(claim, volumeAnnotations.selectedNode))
             return fail(`provisioning failed for PVC "${name}"`);
         }
-        if (isDone) end(resolve);
+        if (isDone) settle(resolve);
       };
-      const timer = this.#options.clock.schedule(limitMs, () => fail("binding volumes: context deadline exceeded"));
+      const timer = this.#options.clock.schedule(timeoutMs, () => fail("binding volumes: context deadline exceeded"));
       if (signal.aborted) return aborted();
       signal.addEventListener("abort", aborted, { once: true });
-      this.#looks.add(look);
-      look();
+      this.#checks.add(check);
+      check();
     });
   }
 }

@@ -15,8 +15,8 @@ export interface Unschedulable {
 }
 
 export type FilterResult =
-  | { readonly fitting: readonly NodeView[]; readonly refusal?: undefined }
-  | { readonly fitting?: undefined; readonly refusal: Unschedulable };
+  | { readonly fitting: readonly NodeView[]; readonly rejection?: undefined }
+  | { readonly fitting?: undefined; readonly rejection: Unschedulable };
 
 /** Nominated pods, by the name of the node on which victims were preempted for them. */
 export type Nominated = ReadonlyMap<string, readonly ObservedPod[]>;
@@ -29,22 +29,25 @@ export function fittingNodes(
   nominated: Nominated = new Map(),
 ): FilterResult {
   const none = { by: new Set<string>(), filterFailures: new Map<string, FilterFailure>() };
-  if (nodes.length === 0) return { refusal: { ...none, message: "no nodes available to schedule pods" } };
+  if (nodes.length === 0) return { rejection: { ...none, message: "no nodes available to schedule pods" } };
   const rules = prepareRules(pod, nodes, plugins);
-  if ("refusal" in rules) {
-    const message = `${unavailablePrefix(nodes)}: ${rules.refusal}. not found`;
-    return { refusal: { ...none, message, by: new Set([rules.name]) } };
+  if ("rejection" in rules) {
+    const message = `${unavailablePrefix(nodes)}: ${rules.rejection}. not found`;
+    return { rejection: { ...none, message, by: new Set([rules.name]) } };
   }
   // The pod must fit both with and without the nominated pods, because they may never be bound there.
-  const later = nodes.map((view) => (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view));
-  const laterRules = nominated.size > 0 ? prepareRules(pod, later, plugins) : undefined;
+  const withNominated = nodes.map((view) => (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view));
+  const nominatedRules = nominated.size > 0 ? prepareRules(pod, withNominated, plugins) : undefined;
   const fitting: NodeView[] = [];
   const filterFailures = new Map<string, FilterFailure>();
   const by = new Set<string>();
   for (const [at, view] of nodes.entries()) {
-    const crowded = later[at];
-    const soon = laterRules && !("refusal" in laterRules) && crowded ? filterFailureOf(laterRules, crowded) : undefined;
-    const why = soon ?? filterFailureOf(rules, view);
+    const nominatedView = withNominated[at];
+    const nominatedFailure =
+      nominatedRules && !("rejection" in nominatedRules) && nominatedView
+        ? filterFailureOf(nominatedRules, nominatedView)
+        : undefined;
+    const why = nominatedFailure ?? filterFailureOf(rules, view);
     if (why === undefined) {
       fitting.push(view);
       continue;
@@ -54,7 +57,7 @@ export function fittingNodes(
   }
   if (fitting.length > 0) return { fitting };
   const reasons = [...filterFailures.values()].flatMap((filterFailure) => filterFailure.reasons);
-  return { refusal: { message: `${unavailablePrefix(nodes)}: ${reasonCounts(reasons)}.`, by, filterFailures } };
+  return { rejection: { message: `${unavailablePrefix(nodes)}: ${reasonCounts(reasons)}.`, by, filterFailures } };
 }
 
 type Rules = readonly { readonly name: string; readonly check: NodeCheck }[];
@@ -63,13 +66,13 @@ function prepareRules(
   pod: ObservedPod,
   nodes: readonly NodeView[],
   plugins: readonly SchedulerPlugin[],
-): Rules | { readonly name: string; readonly refusal: string } {
+): Rules | { readonly name: string; readonly rejection: string } {
   const rules: { name: string; check: NodeCheck }[] = [];
   for (const plugin of plugins) {
     const check = plugin.prepare(pod, nodes);
     const { name } = plugin;
     if (typeof check === "function") rules.push({ name, check });
-    else if (check !== undefined) return { name, refusal: check.refusal };
+    else if (check !== undefined) return { name, rejection: check.rejection };
   }
   return rules;
 }
@@ -93,8 +96,8 @@ export function filterFailureOn(
   plugins: readonly SchedulerPlugin[],
 ): FilterFailure | undefined {
   const rules = prepareRules(pod, nodes, plugins);
-  return "refusal" in rules
-    ? { reasons: [rules.refusal], resolvable: false }
+  return "rejection" in rules
+    ? { reasons: [rules.rejection], resolvable: false }
     : filterFailureOf(rules, view)?.filterFailure;
 }
 

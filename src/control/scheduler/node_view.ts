@@ -5,7 +5,7 @@ import { type Amounts, add, amountsOf, podLoad, podRequests } from "./requests.t
 
 /** Pods that are equivalent for scheduling: same namespace, labels and pod affinity terms. */
 export interface EquivalentPods {
-  readonly one: ObservedPod;
+  readonly sample: ObservedPod;
   readonly count: number;
 }
 
@@ -14,9 +14,9 @@ export interface NodeView {
   readonly node: Observed<Node>;
   readonly pods: readonly ObservedPod[];
   /** The same pods, grouped by equivalence key. The keys are comparable across nodes. */
-  readonly alike: ReadonlyMap<string, EquivalentPods>;
+  readonly equivalent: ReadonlyMap<string, EquivalentPods>;
   /** The number of pods that have pod affinity or anti-affinity. */
-  readonly choosy: number;
+  readonly podsWithAffinity: number;
   readonly allocatable: Amounts;
   readonly requested: Amounts;
   /** The CPU and memory requests used for scoring, with defaults for pods that request nothing. */
@@ -26,7 +26,15 @@ export interface NodeView {
 export function nodeView(node: Observed<Node>, pods: readonly ObservedPod[]): NodeView {
   const none: Amounts = new Map();
   const allocatable = amountsOf(node.status.allocatable);
-  const empty = { node, pods: [], alike: new Map(), choosy: 0, allocatable, requested: none, load: none };
+  const empty = {
+    node,
+    pods: [],
+    equivalent: new Map(),
+    podsWithAffinity: 0,
+    allocatable,
+    requested: none,
+    load: none,
+  };
   return changedView(empty, pods, pods, 1);
 }
 
@@ -52,39 +60,39 @@ function changedView(
 ): NodeView {
   const requested = new Map(view.requested);
   const load = new Map(view.load);
-  const alike = new Map(view.alike);
-  let { choosy } = view;
+  const equivalent = new Map(view.equivalent);
+  let { podsWithAffinity } = view;
   for (const pod of difference) {
     add(requested, podRequests(pod), times);
     add(load, podLoad(pod), times);
-    if (isChoosy(pod)) choosy += times;
-    const likeness = likenessOf(pod);
-    const { one = pod, count = 0 } = alike.get(likeness) ?? {};
-    if (count + times === 0) alike.delete(likeness);
-    else alike.set(likeness, { one, count: count + times });
+    if (hasPodAffinity(pod)) podsWithAffinity += times;
+    const key = equivalenceKeyOf(pod);
+    const { sample = pod, count = 0 } = equivalent.get(key) ?? {};
+    if (count + times === 0) equivalent.delete(key);
+    else equivalent.set(key, { sample, count: count + times });
   }
-  return { ...view, pods, alike, choosy, requested, load };
+  return { ...view, pods, equivalent, podsWithAffinity, requested, load };
 }
 
-function isChoosy({ spec }: ObservedPod): boolean {
+function hasPodAffinity({ spec }: ObservedPod): boolean {
   return spec.affinity?.podAffinity !== undefined || spec.affinity?.podAntiAffinity !== undefined;
 }
 
-const likenesses = new WeakMap<ObservedPod, string>();
+const equivalenceKeys = new WeakMap<ObservedPod, string>();
 /** Interns the equivalence keys, because identical string instances compare quickly. Clearing it affects only speed. */
-let texts = new Map<string, string>();
-const mostTexts = 10_000;
+let internedKeys = new Map<string, string>();
+const maxInternedKeys = 10_000;
 
-function likenessOf(pod: ObservedPod): string {
-  let likeness = likenesses.get(pod);
-  if (likeness === undefined) {
+function equivalenceKeyOf(pod: ObservedPod): string {
+  let key = equivalenceKeys.get(pod);
+  if (key === undefined) {
     const { namespace, labels, deletionTimestamp } = pod.metadata;
     const { podAffinity, podAntiAffinity } = pod.spec.affinity ?? {};
     const text = JSON.stringify([namespace, labels, deletionTimestamp !== undefined, podAffinity, podAntiAffinity]);
-    if (texts.size >= mostTexts) texts = new Map();
-    likeness = texts.get(text) ?? text;
-    texts.set(likeness, likeness);
-    likenesses.set(pod, likeness);
+    if (internedKeys.size >= maxInternedKeys) internedKeys = new Map();
+    key = internedKeys.get(text) ?? text;
+    internedKeys.set(key, key);
+    equivalenceKeys.set(pod, key);
   }
-  return likeness;
+  return key;
 }

@@ -5,29 +5,29 @@ import { type NodeView, withPod } from "./node_view.ts";
 /** Nodes that are reserved for pods while their preemption victims terminate. */
 export class Nominations {
   /** By pod UID. */
-  readonly #kept = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();
+  readonly #byUid = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();
 
   set(pod: ObservedPod, nodeName: string): void {
-    this.#kept.set(pod.metadata.uid, { pod, nodeName });
+    this.#byUid.set(pod.metadata.uid, { pod, nodeName });
   }
 
   /** Removes a nomination. Returns the pod if it had one. */
   remove(uid: string): ObservedPod | undefined {
-    const pod = this.#kept.get(uid)?.pod;
-    this.#kept.delete(uid);
+    const pod = this.#byUid.get(uid)?.pod;
+    this.#byUid.delete(uid);
     return pod;
   }
 
   nodeOf({ metadata }: ObservedPod): string | undefined {
-    return this.#kept.get(metadata.uid)?.nodeName;
+    return this.#byUid.get(metadata.uid)?.nodeName;
   }
 
   /** The other nominated pods of equal or higher priority, for which `pod` must leave resources free. */
   besides(pod: ObservedPod): Nominated {
     const nominated = new Map<string, ObservedPod[]>();
-    for (const kept of this.#kept.values()) {
-      if (kept.pod.metadata.uid === pod.metadata.uid || priorityOf(kept.pod) < priorityOf(pod)) continue;
-      nominated.set(kept.nodeName, [...(nominated.get(kept.nodeName) ?? []), kept.pod]);
+    for (const nomination of this.#byUid.values()) {
+      if (nomination.pod.metadata.uid === pod.metadata.uid || priorityOf(nomination.pod) < priorityOf(pod)) continue;
+      nominated.set(nomination.nodeName, [...(nominated.get(nomination.nodeName) ?? []), nomination.pod]);
     }
     return nominated;
   }
@@ -41,9 +41,9 @@ export class Nominations {
 
   /** The lower-priority pods that are nominated to the same node. */
   outrankedBy(pod: ObservedPod, nodeName: string): ObservedPod[] {
-    return [...this.#kept.values()]
-      .filter((kept) => kept.nodeName === nodeName && priorityOf(kept.pod) < priorityOf(pod))
-      .map((kept) => kept.pod);
+    return [...this.#byUid.values()]
+      .filter((nomination) => nomination.nodeName === nodeName && priorityOf(nomination.pod) < priorityOf(pod))
+      .map((nomination) => nomination.pod);
   }
 }
 

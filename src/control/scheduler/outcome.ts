@@ -49,11 +49,15 @@ export function outcomes(context: ControlContext, signal: AbortSignal) {
   };
 
   /** Records on the pod why it is unschedulable, and its nominated node. */
-  const refuse = async (pod: ObservedPod, message: string, nominatedNodeName: string | undefined): Promise<void> => {
+  const reportUnschedulable = async (
+    pod: ObservedPod,
+    message: string,
+    nominatedNodeName: string | undefined,
+  ): Promise<void> => {
     events.report(pod, "Warning", "FailedScheduling", message);
     const before = podCondition(pod, "PodScheduled");
-    const isSaid = before?.status === "False" && before.reason === "Unschedulable" && before.message === message;
-    if (isSaid && (pod.status.nominatedNodeName || undefined) === nominatedNodeName) return;
+    const isRecorded = before?.status === "False" && before.reason === "Unschedulable" && before.message === message;
+    if (isRecorded && (pod.status.nominatedNodeName || undefined) === nominatedNodeName) return;
     const condition = {
       type: "PodScheduled",
       status: "False",
@@ -62,13 +66,13 @@ export function outcomes(context: ControlContext, signal: AbortSignal) {
       observedGeneration: pod.metadata.generation,
       lastTransitionTime: (before?.status === "False" && before.lastTransitionTime) || rfc3339(clock.now()),
     };
-    await say(pod, { conditions: [condition], nominatedNodeName: nominatedNodeName ?? null });
+    await patchStatus(pod, { conditions: [condition], nominatedNodeName: nominatedNodeName ?? null });
   };
 
   /** Clears the pod's nomination, because a higher-priority pod was nominated to the node. */
-  const withdraw = (pod: ObservedPod): Promise<void> => say(pod, { nominatedNodeName: null });
+  const withdraw = (pod: ObservedPod): Promise<void> => patchStatus(pod, { nominatedNodeName: null });
 
-  const say = async (pod: ObservedPod, status: object): Promise<void> => {
+  const patchStatus = async (pod: ObservedPod, status: object): Promise<void> => {
     const { uid } = pod.metadata;
     const body = { metadata: { uid }, status };
     try {
@@ -102,5 +106,5 @@ export function outcomes(context: ControlContext, signal: AbortSignal) {
     return failed === undefined;
   };
 
-  return { bind, refuse, withdraw, preempt };
+  return { bind, refuse: reportUnschedulable, withdraw, preempt };
 }

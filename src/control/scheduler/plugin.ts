@@ -35,7 +35,7 @@ export interface SchedulerPlugin {
    * does not apply to this pod. Returning a message rejects all nodes; it appears in the pod's condition after "0/3
    * nodes are available: ".
    */
-  prepare(pod: ObservedPod, nodes: readonly NodeView[]): NodeCheck | { readonly refusal: string } | undefined;
+  prepare(pod: ObservedPod, nodes: readonly NodeView[]): NodeCheck | { readonly rejection: string } | undefined;
   /**
    * Whether the change may make a pod that this plugin rejected schedulable (a queueing hint). A false positive costs
    * one attempt, but a false negative leaves the pod pending for five minutes. By default, every node change and every

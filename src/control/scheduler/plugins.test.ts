@@ -33,7 +33,7 @@ function aPod(
 /** Schedules a pod onto nodes a and b (zone east) and c (zone west), which already run the given pods. */
 function choose(
   pod: Observed<Pod>,
-  there: Partial<Record<string, Observed<Pod>[]>>,
+  existing: Partial<Record<string, Observed<Pod>[]>>,
   specs: Partial<Record<string, Live<Node>["spec"]>> = {},
   images: Partial<Record<string, string>> = {},
 ) {
@@ -49,7 +49,7 @@ function choose(
         ...(image ? { images: [{ names: [image], sizeBytes: 900_000_000 }] } : {}),
       },
     };
-    return nodeView(node, there[name] ?? []);
+    return nodeView(node, existing[name] ?? []);
   });
   const { nodeName, message } = chooseNode(pod, views, [], (namespace) => ({ team: `${namespace}-team` }));
   return nodeName ?? message;
@@ -100,18 +100,18 @@ test("a term's namespaces and namespaceSelector determine which pods it matches"
 });
 
 test("preferred affinity terms are weighted, and those of existing pods count too", () => {
-  const wish = (weight: number, labels: Record<string, string>, topologyKey = "host") => ({
+  const preference = (weight: number, labels: Record<string, string>, topologyKey = "host") => ({
     weight,
     podAffinityTerm: { topologyKey, labelSelector: { matchLabels: labels } },
   });
   const web = { app: "web" };
   const torn = {
-    podAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [wish(10, db)] },
-    podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [wish(50, web)] },
+    podAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [preference(10, db)] },
+    podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [preference(50, web)] },
   };
-  const there = { a: [aPod("x", web), aPod("y", db)], b: [aPod("z", db)] };
-  expect(choose(aPod("new", {}, { affinity: torn }), there)).toBe("b");
-  const lonely = { podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [wish(9, web, "zone")] } };
+  const existing = { a: [aPod("x", web), aPod("y", db)], b: [aPod("z", db)] };
+  expect(choose(aPod("new", {}, { affinity: torn }), existing)).toBe("b");
+  const lonely = { podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [preference(9, web, "zone")] } };
   expect(choose(aPod("new", web), { a: [aPod("x", {}, { affinity: lonely })] })).toBe("c");
 });
 

@@ -23,10 +23,10 @@ export function chooseNode(
   labelsOf: NamespaceLabels = () => undefined,
 ): Chosen {
   const plugins = [...nodeFilters, topologySpread, podAffinityRule(labelsOf)];
-  const { fitting, refusal } = fittingNodes(pod, nodes, plugins);
-  if (refusal === undefined) return { nodeName: bestNode(pod, fitting, nodes, labelsOf)?.node.metadata.name ?? "" };
-  if (refusal.filterFailures.size === 0) return { message: refusal.message };
-  const plan = planPreemption(pod, refusal, { nodes, plugins, budgets, nominated: undefined });
-  const message = unschedulableMessage(refusal, plan);
+  const { fitting, rejection } = fittingNodes(pod, nodes, plugins);
+  if (rejection === undefined) return { nodeName: bestNode(pod, fitting, nodes, labelsOf)?.node.metadata.name ?? "" };
+  if (rejection.filterFailures.size === 0) return { message: rejection.message };
+  const plan = planPreemption(pod, rejection, { nodes, plugins, budgets, nominated: undefined });
+  const message = unschedulableMessage(rejection, plan);
   return plan.nodeName === undefined ? { message } : { message, preemption: plan };
 }

@@ -12,23 +12,26 @@ type Term = DeepReadonly<PodAffinityTerm>;
 /** Returns a namespace's labels, for terms with a namespaceSelector. */
 export type NamespaceLabels = (name: string) => Readonly<Record<string, string>> | undefined;
 
-const notBeside: FilterFailure = { reasons: ["node(s) didn't match pod affinity rules"], resolvable: false };
-const notApart: FilterFailure = { reasons: ["node(s) didn't match pod anti-affinity rules"], resolvable: true };
-const notWelcome: FilterFailure = {
+const affinityFailure: FilterFailure = { reasons: ["node(s) didn't match pod affinity rules"], resolvable: false };
+const antiAffinityFailure: FilterFailure = {
+  reasons: ["node(s) didn't match pod anti-affinity rules"],
+  resolvable: true,
+};
+const existingAntiAffinityFailure: FilterFailure = {
   reasons: ["node(s) didn't satisfy existing pods anti-affinity rules"],
   resolvable: true,
 };
 
-const wantsBeside = ({ spec }: ObservedPod): readonly Term[] =>
+const affinityTerms = ({ spec }: ObservedPod): readonly Term[] =>
   spec.affinity?.podAffinity?.requiredDuringSchedulingIgnoredDuringExecution ?? [];
-const wantsApart = ({ spec }: ObservedPod): readonly Term[] =>
+const antiAffinityTerms = ({ spec }: ObservedPod): readonly Term[] =>
   spec.affinity?.podAntiAffinity?.requiredDuringSchedulingIgnoredDuringExecution ?? [];
 
 /** Enforces required pod affinity and anti-affinity, including the anti-affinity of existing pods. */
 export function podAffinity({ informers, retry }: PluginHost): SchedulerPlugin {
   const namespaces = informers.of(namespaceKind);
   const byNamespace = (pod: ObservedPod) =>
-    [...wantsBeside(pod), ...wantsApart(pod)].some(({ namespaceSelector }) => namespaceSelector !== undefined);
+    [...affinityTerms(pod), ...antiAffinityTerms(pod)].some(({ namespaceSelector }) => namespaceSelector !== undefined);
   namespaces.on({
     add: () => retry(byNamespace),
     update: ({ metadata }, old) => {
@@ -39,43 +42,46 @@ export function podAffinity({ informers, retry }: PluginHost): SchedulerPlugin {
 }
 
 export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
-  const means = meaning(labelsOf);
+  const matches = termMatcher(labelsOf);
   return {
     name: "InterPodAffinity",
     prepare(pod, nodes) {
-      const beside = wantsBeside(pod);
-      const apart = wantsApart(pod);
+      const affinity = affinityTerms(pod);
+      const antiAffinity = antiAffinityTerms(pod);
       const none: readonly Term[] = [];
       // An existing pod satisfies the affinity only if it matches all terms.
-      const found = domainsOf(beside.length > 0 ? nodes : nowhere, (other) =>
-        beside.every((term) => means(term, pod, other)) ? beside : none,
+      const found = domainsOf(affinity.length > 0 ? nodes : noNodes, (other) =>
+        affinity.every((term) => matches(term, pod, other)) ? affinity : none,
       );
-      const shunned = domainsOf(apart.length > 0 ? nodes : nowhere, (other) =>
-        apart.filter((term) => means(term, pod, other)),
+      const avoided = domainsOf(antiAffinity.length > 0 ? nodes : noNodes, (other) =>
+        antiAffinity.filter((term) => matches(term, pod, other)),
       );
-      const unwelcome = domainsOf(nodes.some(hasChoosy) ? nodes : nowhere, (other) =>
-        wantsApart(other).filter((term) => means(term, other, pod)),
+      const excluded = domainsOf(nodes.some(hasAffinityPods) ? nodes : noNodes, (other) =>
+        antiAffinityTerms(other).filter((term) => matches(term, other, pod)),
       );
-      if (beside.length === 0 && shunned.isEmpty && unwelcome.isEmpty) return undefined;
+      if (affinity.length === 0 && avoided.isEmpty && excluded.isEmpty) return undefined;
       // The first pod of a group with affinity to itself has no match yet, and may go anywhere.
-      const begins = found.isEmpty && beside.every((term) => means(term, pod, pod));
+      const isFirstOfGroup = found.isEmpty && affinity.every((term) => matches(term, pod, pod));
       return (view) => {
-        if (beside.some(({ topologyKey }) => domainOf(view, topologyKey) === undefined)) return notBeside;
-        if (!begins && !beside.every((term) => found.at(view, term) > 0)) return notBeside;
-        if (apart.some((term) => shunned.at(view, term) > 0)) return notApart;
-        return unwelcome.isNear(view) ? notWelcome : undefined;
+        if (affinity.some(({ topologyKey }) => domainOf(view, topologyKey) === undefined)) return affinityFailure;
+        if (!isFirstOfGroup && !affinity.every((term) => found.at(view, term) > 0)) return affinityFailure;
+        if (antiAffinity.some((term) => avoided.at(view, term) > 0)) return antiAffinityFailure;
+        return excluded.isNear(view) ? existingAntiAffinityFailure : undefined;
       };
     },
     mayHelp(pod, change) {
-      const terms = [...wantsBeside(pod), ...wantsApart(pod)];
+      const terms = [...affinityTerms(pod), ...antiAffinityTerms(pod)];
       // Any new node may help a pod that was rejected because of existing pods' anti-affinity.
       if (change.what === "node")
         return change.before === undefined || terms.some(({ topologyKey }) => changesDomain(change, topologyKey));
       const { before, now } = change;
-      const meant = (term: Term, other: ObservedPod | undefined) => other !== undefined && means(term, pod, other);
-      const shuns = (other: ObservedPod | undefined) =>
-        other !== undefined && wantsApart(other).some((term) => means(term, other, pod));
-      return terms.some((term) => meant(term, before) !== meant(term, now)) || (shuns(before) && !shuns(now));
+      const isMatched = (term: Term, other: ObservedPod | undefined) =>
+        other !== undefined && matches(term, pod, other);
+      const excludes = (other: ObservedPod | undefined) =>
+        other !== undefined && antiAffinityTerms(other).some((term) => matches(term, other, pod));
+      return (
+        terms.some((term) => isMatched(term, before) !== isMatched(term, now)) || (excludes(before) && !excludes(now))
+      );
     },
   };
 }
@@ -86,17 +92,17 @@ export function affinityScores(
   nodes: readonly NodeView[],
   labelsOf: NamespaceLabels,
 ): ((view: NodeView) => number) | undefined {
-  const means = meaning(labelsOf);
+  const matches = termMatcher(labelsOf);
   const own = preferencesOf(pod);
   const preferences = new Domains();
-  const concerned = own.length > 0 || nodes.some(hasChoosy) ? nodes : nowhere;
-  forAlike(
+  const concerned = own.length > 0 || nodes.some(hasAffinityPods) ? nodes : noNodes;
+  forEachGroup(
     concerned,
     (other) => [
-      ...own.filter(({ term }) => means(term, pod, other)),
-      ...preferencesOf(other).filter(({ term }) => means(term, other, pod)),
-      ...wantsBeside(other)
-        .filter((term) => means(term, other, pod))
+      ...own.filter(({ term }) => matches(term, pod, other)),
+      ...preferencesOf(other).filter(({ term }) => matches(term, other, pod)),
+      ...affinityTerms(other)
+        .filter((term) => matches(term, other, pod))
         .map((term) => ({ term, weight: 1 })),
     ],
     (view, { term, weight }, count) => preferences.add(view, term, weight * count),
@@ -104,68 +110,69 @@ export function affinityScores(
   return preferences.isEmpty ? undefined : (view) => preferences.near(view);
 }
 
-const hasChoosy = ({ choosy }: NodeView) => choosy > 0;
+const hasAffinityPods = ({ podsWithAffinity }: NodeView) => podsWithAffinity > 0;
 
-interface Crowd {
-  readonly one: ObservedPod;
-  readonly places: NodeView[];
+interface PodGroup {
+  readonly sample: ObservedPod;
+  readonly views: NodeView[];
   /** The number of these pods on each of the nodes, in the same order. */
   readonly counts: number[];
 }
 
 /** Cached by node list, because one scheduling attempt scans the same list several times. */
-const crowds = new WeakMap<readonly NodeView[], ReadonlyMap<string, Crowd>>();
+const groupCache = new WeakMap<readonly NodeView[], ReadonlyMap<string, PodGroup>>();
 
 /** Groups of equivalent pods, with the nodes that they are on. */
-function crowdsOn(nodes: readonly NodeView[]): ReadonlyMap<string, Crowd> {
-  const known = crowds.get(nodes);
+function groupsOn(nodes: readonly NodeView[]): ReadonlyMap<string, PodGroup> {
+  const known = groupCache.get(nodes);
   if (known !== undefined) return known;
-  const made = new Map<string, Crowd>();
+  const groups = new Map<string, PodGroup>();
   for (const view of nodes) {
-    for (const [likeness, { one, count }] of view.alike) {
-      const crowd = made.get(likeness);
-      if (crowd === undefined) made.set(likeness, { one, places: [view], counts: [count] });
+    for (const [key, { sample, count }] of view.equivalent) {
+      const group = groups.get(key);
+      if (group === undefined) groups.set(key, { sample, views: [view], counts: [count] });
       else {
-        crowd.places.push(view);
-        crowd.counts.push(count);
+        group.views.push(view);
+        group.counts.push(count);
       }
     }
   }
-  crowds.set(nodes, made);
-  return made;
+  groupCache.set(nodes, groups);
+  return groups;
 }
 
 /** Evaluates each group of equivalent pods once, and reports the results for every node that has such pods. */
-function forAlike<T>(
+function forEachGroup<T>(
   nodes: readonly NodeView[],
-  look: (other: ObservedPod) => readonly T[],
-  tell: (view: NodeView, found: T, count: number) => void,
+  evaluate: (other: ObservedPod) => readonly T[],
+  report: (view: NodeView, found: T, count: number) => void,
 ): void {
-  for (const { one, places, counts } of crowdsOn(nodes).values())
-    for (const found of look(one)) for (const [at, view] of places.entries()) tell(view, found, counts[at] ?? 0);
+  for (const { sample, views, counts } of groupsOn(nodes).values())
+    for (const found of evaluate(sample))
+      for (const [at, view] of views.entries()) report(view, found, counts[at] ?? 0);
 }
 
-const nowhere: readonly NodeView[] = [];
+const noNodes: readonly NodeView[] = [];
 
 /** Counts, per topology domain, the pods that the terms match. */
 function domainsOf(nodes: readonly NodeView[], termsAbout: (other: ObservedPod) => readonly Term[]): Domains {
   const domains = new Domains();
-  forAlike(nodes, termsAbout, (view, term, count) => domains.add(view, term, count));
+  forEachGroup(nodes, termsAbout, (view, term, count) => domains.add(view, term, count));
   return domains;
 }
 
 function preferencesOf({ spec }: ObservedPod): { readonly term: Term; readonly weight: number }[] {
-  const { podAffinity: beside, podAntiAffinity: apart } = spec.affinity ?? {};
-  const preferences = (sign: number, terms = beside?.preferredDuringSchedulingIgnoredDuringExecution) =>
+  const { podAffinity: affinity, podAntiAffinity: antiAffinity } = spec.affinity ?? {};
+  const preferences = (sign: number, terms = affinity?.preferredDuringSchedulingIgnoredDuringExecution) =>
     (terms ?? []).map(({ podAffinityTerm: term, weight }) => ({ term, weight: sign * weight }));
-  return [...preferences(1), ...preferences(-1, apart?.preferredDuringSchedulingIgnoredDuringExecution ?? [])];
+  return [...preferences(1), ...preferences(-1, antiAffinity?.preferredDuringSchedulingIgnoredDuringExecution ?? [])];
 }
 
 /**
  * Returns a predicate for whether `owner`'s term matches `other`. Without `namespaces` or `namespaceSelector`, a term
  * applies to the owner's namespace.
  */
-function meaning(labelsOf: NamespaceLabels) {
+function termMatcher(labelsOf: NamespaceLabels) {
   return ({ namespaces = [], namespaceSelector, labelSelector }: Term, owner: ObservedPod, other: ObservedPod) => {
     const { namespace = "", labels } = other.metadata;
     const isHome = namespaces.length === 0 && namespaceSelector === undefined;

@@ -35,8 +35,12 @@ function budget(app: string, disruptionsAllowed: number): Observed<PodDisruption
 }
 
 /** The chosen node and its victims, or the scheduler's message. */
-function room(pod: ObservedPod, there: Record<string, ObservedPod[]>, budgets: Observed<PodDisruptionBudget>[] = []) {
-  const views = Object.entries(there).map(([name, pods]) =>
+function preempt(
+  pod: ObservedPod,
+  existing: Record<string, ObservedPod[]>,
+  budgets: Observed<PodDisruptionBudget>[] = [],
+) {
+  const views = Object.entries(existing).map(([name, pods]) =>
     nodeView(
       {
         apiVersion: nodeKind.apiVersion,
@@ -54,16 +58,16 @@ function room(pod: ObservedPod, there: Record<string, ObservedPod[]>, budgets: O
 }
 
 test("only as many pods as necessary are preempted: lowest priority first, then the newest", () => {
-  const there = [aPod("base", 5, 1), aPod("old", 1, 1), aPod("new", 1, 1, { started: "2026-01-02T00:00:00Z" })];
-  expect(room(aPod("high", 10, 2), { n: [...there, aPod("top", 20, 1)] })).toBe("n: old new");
-  expect(room(aPod("high", 10, 1), { n: [...there, aPod("top", 20, 1)] })).toBe("n: new");
-  expect(room(aPod("high", 1, 1), { n: [...there, aPod("top", 20, 1)] })).toBe(
+  const existing = [aPod("base", 5, 1), aPod("old", 1, 1), aPod("new", 1, 1, { started: "2026-01-02T00:00:00Z" })];
+  expect(preempt(aPod("high", 10, 2), { n: [...existing, aPod("top", 20, 1)] })).toBe("n: old new");
+  expect(preempt(aPod("high", 10, 1), { n: [...existing, aPod("top", 20, 1)] })).toBe("n: new");
+  expect(preempt(aPod("high", 1, 1), { n: [...existing, aPod("top", 20, 1)] })).toBe(
     "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate, preemption: 0/1 nodes are available: 1 No preemption victims found for incoming pod.",
   );
 });
 
 test("if preempting all lower-priority pods is not enough, the missing resource is reported", () => {
-  expect(room(aPod("high", 10, 3), { n: [aPod("low", 1, 2), aPod("top", 20, 2)] })).toBe(
+  expect(preempt(aPod("high", 10, 3), { n: [aPod("low", 1, 2), aPod("top", 20, 2)] })).toBe(
     "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate, preemption: 0/1 nodes are available: 1 Insufficient cpu.",
   );
 });
@@ -71,7 +75,7 @@ test("if preempting all lower-priority pods is not enough, the missing resource 
 test("a pod with preemptionPolicy Never waits", () => {
   const pod = aPod("high", 10, 3);
   const never = { ...pod, spec: { ...pod.spec, preemptionPolicy: "Never" } };
-  expect(room(never, { n: [aPod("low", 1, 2)] })).toBe(
+  expect(preempt(never, { n: [aPod("low", 1, 2)] })).toBe(
     "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate, preemption: not eligible due to preemptionPolicy=Never.",
   );
 });
@@ -80,17 +84,17 @@ test("disruption budgets are respected if possible, and violated otherwise", () 
   const guarded = aPod("guarded", 1, 2);
   const free = aPod("free", 2, 2);
   const budgets = [budget("guarded", 0)];
-  expect(room(aPod("high", 10, 2), { n: [guarded, free] }, budgets)).toBe("n: free");
-  expect(room(aPod("high", 10, 2), { n: [guarded, free] }, [budget("guarded", 1)])).toBe("n: guarded");
-  expect(room(aPod("high", 10, 4), { n: [guarded, free] }, budgets)).toBe("n: free guarded");
+  expect(preempt(aPod("high", 10, 2), { n: [guarded, free] }, budgets)).toBe("n: free");
+  expect(preempt(aPod("high", 10, 2), { n: [guarded, free] }, [budget("guarded", 1)])).toBe("n: guarded");
+  expect(preempt(aPod("high", 10, 4), { n: [guarded, free] }, budgets)).toBe("n: free guarded");
   // Another node is preferred, even though its victims have a higher priority.
-  expect(room(aPod("high", 10, 4), { a: [guarded], b: [aPod("many", 5, 1), free] }, budgets)).toBe("b: many free");
+  expect(preempt(aPod("high", 10, 4), { a: [guarded], b: [aPod("many", 5, 1), free] }, budgets)).toBe("b: many free");
 });
 
 test("the node with the lowest-priority victims is chosen, then the one with the fewest, then the newest", () => {
   const high = aPod("high", 10, 4);
-  expect(room(high, { a: [aPod("x", 3, 1)], b: [aPod("y", 1, 1), aPod("z", 2, 1)] })).toBe("b: z y");
-  expect(room(high, { a: [aPod("x", 1, 1), aPod("y", 1, 1)], b: [aPod("z", 1, 1)] })).toBe("b: z");
+  expect(preempt(high, { a: [aPod("x", 3, 1)], b: [aPod("y", 1, 1), aPod("z", 2, 1)] })).toBe("b: z y");
+  expect(preempt(high, { a: [aPod("x", 1, 1), aPod("y", 1, 1)], b: [aPod("z", 1, 1)] })).toBe("b: z");
   const young = aPod("z", 1, 1, { started: "2026-01-02T00:00:00Z" });
-  expect(room(high, { a: [aPod("x", 1, 1)], b: [young] })).toBe("b: z");
+  expect(preempt(high, { a: [aPod("x", 1, 1)], b: [young] })).toBe("b: z");
 });

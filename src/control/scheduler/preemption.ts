@@ -23,12 +23,12 @@ export type PreemptionPlan =
     };
 
 /** The message for an unschedulable pod's condition and event. */
-export function unschedulableMessage(refusal: Unschedulable, plan: PreemptionPlan | undefined): string {
-  if (plan === undefined || plan.nodeName !== undefined) return refusal.message;
-  return `${refusal.message} no new claims to deallocate, preemption: ${plan.message}`;
+export function unschedulableMessage(rejection: Unschedulable, plan: PreemptionPlan | undefined): string {
+  if (plan === undefined || plan.nodeName !== undefined) return rejection.message;
+  return `${rejection.message} no new claims to deallocate, preemption: ${plan.message}`;
 }
 
-interface Situation {
+interface PreemptionContext {
   readonly nodes: readonly NodeView[];
   readonly plugins: readonly SchedulerPlugin[];
   readonly budgets: readonly Observed<PodDisruptionBudget>[];
@@ -45,30 +45,30 @@ interface Candidate extends Preemption {
  * Chooses the lower-priority pods to preempt so that an unschedulable pod fits. Prefers the node with the fewest budget
  * violations, then the one with the lowest-priority victims, then the one with the fewest victims.
  */
-export function planPreemption(pod: ObservedPod, refusal: Unschedulable, situation: Situation): PreemptionPlan {
-  const { nodes, nominated } = situation;
+export function planPreemption(pod: ObservedPod, rejection: Unschedulable, context: PreemptionContext): PreemptionPlan {
+  const { nodes, nominated } = context;
   if (pod.spec.preemptionPolicy === "Never")
     return { message: "not eligible due to preemptionPolicy=Never.", waits: false };
-  const kept = nodes.find(({ node }) => node.metadata.name === nominated);
+  const nominatedView = nodes.find(({ node }) => node.metadata.name === nominated);
   if (
-    kept &&
-    refusal.filterFailures.get(kept.node.metadata.name)?.resolvable !== false &&
-    kept.pods.some(isMakingRoom(pod))
+    nominatedView &&
+    rejection.filterFailures.get(nominatedView.node.metadata.name)?.resolvable !== false &&
+    nominatedView.pods.some(isTerminatingVictim(pod))
   )
     return { message: "not eligible due to a terminating pod on the nominated node.", waits: true };
   const reasons: string[] = [];
   const candidates: Candidate[] = [];
   for (const view of nodes) {
-    if (refusal.filterFailures.get(view.node.metadata.name)?.resolvable !== true) {
+    if (rejection.filterFailures.get(view.node.metadata.name)?.resolvable !== true) {
       reasons.push("Preemption is not helpful for scheduling");
       continue;
     }
-    const found = candidateOn(view, pod, situation);
+    const found = candidateOn(view, pod, context);
     if ("victims" in found) candidates.push(found);
     else reasons.push(...found.reasons);
   }
   const best = candidates.reduce<Candidate | undefined>(
-    (least, each) => (least === undefined || isLessHarm(each, least) ? each : least),
+    (current, each) => (current === undefined || isLessDisruptive(each, current) ? each : current),
     undefined,
   );
   return best ?? { message: `${unavailablePrefix(nodes)}: ${reasonCounts(reasons)}.`, waits: false };
@@ -76,7 +76,7 @@ export function planPreemption(pod: ObservedPod, refusal: Unschedulable, situati
 
 const priorityOf = ({ spec }: ObservedPod) => spec.priority ?? 0;
 
-function isMakingRoom(pod: ObservedPod): (other: ObservedPod) => boolean {
+function isTerminatingVictim(pod: ObservedPod): (other: ObservedPod) => boolean {
   return (other) =>
     other.metadata.deletionTimestamp !== undefined &&
     priorityOf(other) < priorityOf(pod) &&
@@ -90,10 +90,10 @@ function isMakingRoom(pod: ObservedPod): (other: ObservedPod) => boolean {
 function candidateOn(
   view: NodeView,
   pod: ObservedPod,
-  { nodes, plugins, budgets }: Situation,
+  { nodes, plugins, budgets }: PreemptionContext,
 ): Candidate | { readonly reasons: readonly string[] } {
-  const lesser = view.pods.filter((other) => priorityOf(other) < priorityOf(pod));
-  if (lesser.length === 0) return { reasons: ["No preemption victims found for incoming pod"] };
+  const lowerPriority = view.pods.filter((other) => priorityOf(other) < priorityOf(pod));
+  if (lowerPriority.length === 0) return { reasons: ["No preemption victims found for incoming pod"] };
   const why = (changed: NodeView) =>
     filterFailureOn(
       pod,
@@ -101,11 +101,11 @@ function candidateOn(
       nodes.map((each) => (each === view ? changed : each)),
       plugins,
     );
-  const gone = new Set(lesser);
+  const gone = new Set(lowerPriority);
   let left = withoutPods(view, (other) => gone.has(other));
   const filterFailure = why(left);
   if (filterFailure !== undefined) return { reasons: filterFailure.reasons };
-  const { guarded, others } = byBudget([...lesser].sort(byImportance), budgets);
+  const { guarded, others } = byBudget([...lowerPriority].sort(byImportance), budgets);
   const victims: ObservedPod[] = [];
   let violations = 0;
   for (const other of [...guarded, ...others]) {
@@ -128,7 +128,7 @@ function byImportance(a: ObservedPod, b: ObservedPod): number {
 }
 
 /** Splits the pods by whether preempting them, in this order, would violate a budget. */
-function byBudget(pods: readonly ObservedPod[], budgets: Situation["budgets"]) {
+function byBudget(pods: readonly ObservedPod[], budgets: PreemptionContext["budgets"]) {
   const left = new Map(budgets.map((budget) => [budget, budget.status.disruptionsAllowed]));
   const guarded: ObservedPod[] = [];
   const others: ObservedPod[] = [];
@@ -145,7 +145,7 @@ function byBudget(pods: readonly ObservedPod[], budgets: Situation["budgets"]) {
 }
 
 /** Whether `a` is less disruptive than `b`. False on a tie, so that the earlier candidate wins. */
-function isLessHarm(a: Candidate, b: Candidate): boolean {
+function isLessDisruptive(a: Candidate, b: Candidate): boolean {
   const [highA, highB] = [a.victims[0], b.victims[0]];
   // The offset makes every victim's weight non-negative, even with a negative priority.
   const sum = ({ victims }: Candidate) => victims.reduce((total, pod) => total + priorityOf(pod) + 2 ** 31, 0);

@@ -9,7 +9,7 @@ interface Entry {
   /** The earliest time of the next attempt. */
   notBeforeMs: number;
   /** The plugins that rejected the pod in its last attempt. */
-  refusedBy: ReadonlySet<string>;
+  rejectedBy: ReadonlySet<string>;
 }
 
 interface Timed {
@@ -17,10 +17,10 @@ interface Timed {
   readonly timer: Timer;
 }
 
-const firstPauseMs = 1000;
-const longestPauseMs = 10_000;
+const initialBackoffMs = 1000;
+const maxBackoffMs = 10_000;
 /** An unschedulable pod is retried after this long even if nothing has changed. */
-const longestRestMs = 300_000;
+const maxUnschedulableMs = 300_000;
 
 /**
  * The queue of pending pods.
@@ -32,8 +32,8 @@ export class SchedulingQueue {
   readonly #clock: Clock;
   /** By priority, each in FIFO order. */
   readonly #active = new Map<number, Map<string, Entry>>();
-  readonly #resting = new Map<string, Timed>();
-  readonly #pausing = new Map<string, Timed>();
+  readonly #unschedulable = new Map<string, Timed>();
+  readonly #backingOff = new Map<string, Timed>();
   #taken: Entry | undefined;
   #waiting: ((key: string | undefined) => void) | undefined;
   #closed = false;
@@ -48,12 +48,12 @@ export class SchedulingQueue {
     if (known?.uid === uid && known.priority === priority) return;
     this.remove(key);
     const attempts = known?.uid === uid ? known.attempts : 0;
-    this.#activate({ key, uid, priority, attempts, notBeforeMs: 0, refusedBy: new Set() });
+    this.#activate({ key, uid, priority, attempts, notBeforeMs: 0, rejectedBy: new Set() });
   }
 
   remove(key: string): void {
     for (const entries of this.#active.values()) entries.delete(key);
-    for (const map of [this.#resting, this.#pausing]) {
+    for (const map of [this.#unschedulable, this.#backingOff]) {
       map.get(key)?.timer.cancel();
       map.delete(key);
     }
@@ -72,35 +72,35 @@ export class SchedulingQueue {
   }
 
   /** Parks the pod that `next` last returned. Call this synchronously, so that no cluster change is missed. */
-  refused(key: string, refusedBy: ReadonlySet<string>): void {
+  markUnschedulable(key: string, rejectedBy: ReadonlySet<string>): void {
     const entry = this.#taken;
     if (entry?.key !== key || this.#closed) return;
     this.#taken = undefined;
     entry.attempts++;
-    entry.refusedBy = refusedBy;
-    entry.notBeforeMs = this.#clock.monotonicMs() + backoffDelayMs(entry.attempts - 1, firstPauseMs, longestPauseMs);
-    const timer = this.#clock.schedule(longestRestMs, () => this.#wake(entry, false));
-    this.#resting.set(key, { entry, timer });
+    entry.rejectedBy = rejectedBy;
+    entry.notBeforeMs = this.#clock.monotonicMs() + backoffDelayMs(entry.attempts - 1, initialBackoffMs, maxBackoffMs);
+    const timer = this.#clock.schedule(maxUnschedulableMs, () => this.#wake(entry, false));
+    this.#unschedulable.set(key, { entry, timer });
   }
 
   /** Requeues a pod because the pod itself changed, and may fit now. */
   changed(key: string): void {
-    const resting = this.#resting.get(key);
-    if (resting !== undefined) this.#wake(resting.entry, false);
+    const parked = this.#unschedulable.get(key);
+    if (parked !== undefined) this.#wake(parked.entry, false);
   }
 
   /** Requeues the unschedulable pods that a change may have made schedulable. */
-  wake(concerns: (key: string, refusedBy: ReadonlySet<string>) => boolean, atOnce = false): void {
-    const waiting = [...this.#resting.values(), ...(atOnce ? this.#pausing.values() : [])];
-    for (const { entry } of waiting) if (concerns(entry.key, entry.refusedBy)) this.#wake(entry, atOnce);
+  wake(concerns: (key: string, rejectedBy: ReadonlySet<string>) => boolean, atOnce = false): void {
+    const waiting = [...this.#unschedulable.values(), ...(atOnce ? this.#backingOff.values() : [])];
+    for (const { entry } of waiting) if (concerns(entry.key, entry.rejectedBy)) this.#wake(entry, atOnce);
   }
 
   close(): void {
     this.#closed = true;
-    for (const { timer } of [...this.#resting.values(), ...this.#pausing.values()]) timer.cancel();
+    for (const { timer } of [...this.#unschedulable.values(), ...this.#backingOff.values()]) timer.cancel();
     this.#active.clear();
-    this.#resting.clear();
-    this.#pausing.clear();
+    this.#unschedulable.clear();
+    this.#backingOff.clear();
     this.#waiting?.(undefined);
     this.#waiting = undefined;
   }
@@ -111,22 +111,22 @@ export class SchedulingQueue {
       if (entry !== undefined) return entry;
     }
     const taken = this.#taken?.key === key ? this.#taken : undefined;
-    return taken ?? this.#resting.get(key)?.entry ?? this.#pausing.get(key)?.entry;
+    return taken ?? this.#unschedulable.get(key)?.entry ?? this.#backingOff.get(key)?.entry;
   }
 
   #wake(entry: Entry, atOnce: boolean): void {
     const { key } = entry;
     this.remove(key);
-    const pauseMs = entry.notBeforeMs - this.#clock.monotonicMs();
-    if (atOnce || pauseMs <= 0) {
+    const delayMs = entry.notBeforeMs - this.#clock.monotonicMs();
+    if (atOnce || delayMs <= 0) {
       this.#activate(entry);
       return;
     }
-    const timer = this.#clock.schedule(pauseMs, () => {
-      this.#pausing.delete(key);
+    const timer = this.#clock.schedule(delayMs, () => {
+      this.#backingOff.delete(key);
       this.#activate(entry);
     });
-    this.#pausing.set(key, { entry, timer });
+    this.#backingOff.set(key, { entry, timer });
   }
 
   #activate(entry: Entry): void {

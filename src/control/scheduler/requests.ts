@@ -74,7 +74,7 @@ function requestsOf({ resources }: Pick<DeepReadonly<Container>, "resources">): 
 }
 
 /** The requests that scoring assumes for a pod without any, so that such pods are spread too. */
-const usual: Amounts = new Map([
+const defaultRequests: Amounts = new Map([
   ["cpu", 100],
   ["memory", 200 * 1024 * 1024],
 ]);
@@ -86,7 +86,7 @@ export function podLoad(pod: ObservedPod): Amounts {
   let load = loads.get(pod);
   if (load === undefined) {
     const requests = podRequests(pod);
-    load = new Map([...usual].map(([name, amount]) => [name, requests.get(name) || amount]));
+    load = new Map([...defaultRequests].map(([name, amount]) => [name, requests.get(name) || amount]));
     loads.set(pod, load);
   }
   return load;

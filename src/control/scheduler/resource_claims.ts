@@ -1,11 +1,11 @@
 import type { SchedulerPlugin } from "./plugin.ts";
 
-const refusal =
+const reason =
   "cannot allocate all claims, because Wherry has no dynamic resource allocation; use a device plugin instead";
 
 /** Claims are never allocated, so a pod that has one stays Pending instead of occupying a node. */
 export const resourceClaims: SchedulerPlugin = {
   name: "DynamicResources",
-  prepare: ({ spec }) => (spec.resourceClaims?.length ? () => ({ reasons: [refusal], resolvable: false }) : undefined),
+  prepare: ({ spec }) => (spec.resourceClaims?.length ? () => ({ reasons: [reason], resolvable: false }) : undefined),
   mayHelp: () => false,
 };

@@ -45,7 +45,7 @@ function aNode(name: string, spec: Live<Node>["spec"] = {}, labels: Record<strin
   };
 }
 
-const asking = (cpu: string, memory = "1Mi"): Partial<Live<Pod>["spec"]> => ({
+const requesting = (cpu: string, memory = "1Mi"): Partial<Live<Pod>["spec"]> => ({
   containers: [{ name: "main", resources: { requests: { cpu, memory } } }],
 });
 
@@ -72,12 +72,12 @@ test("a pod with an infeasible resize counts with its allocated resources", () =
       { name: "main", image: "", imageID: "", ready: true, restartCount: 0, resources: { requests: { cpu: "100m" } } },
     ],
   });
-  const pod = aPod("p", asking("100"));
+  const pod = aPod("p", requesting("100"));
   expect(podRequests(pod).get("cpu")).toBe(100_000);
   expect(podRequests({ ...pod, status: status("Infeasible") }).get("cpu")).toBe(100);
   expect(podRequests({ ...pod, status: status("Deferred") }).get("cpu")).toBe(100_000);
   // During a deferred resize, a resource that is shrinking still counts at its allocated amount.
-  const less = aPod("p", asking("50m"));
+  const less = aPod("p", requesting("50m"));
   expect(podRequests({ ...less, status: status("Deferred") }).get("cpu")).toBe(100);
 });
 
@@ -108,10 +108,17 @@ const cases: readonly [
   hint?: string,
 ][] = [
   ["an empty node takes a pod", aPod("p"), aNode("n"), [], undefined],
-  ["insufficient CPU", aPod("p", asking("1500m")), aNode("n"), [aPod("q", asking("1"))], "Insufficient cpu", noVictims],
+  [
+    "insufficient CPU",
+    aPod("p", requesting("1500m")),
+    aNode("n"),
+    [aPod("q", requesting("1"))],
+    "Insufficient cpu",
+    noVictims,
+  ],
   [
     "more than the node has",
-    aPod("p", asking("3", "5Gi")),
+    aPod("p", requesting("3", "5Gi")),
     aNode("n"),
     [],
     "Insufficient cpu, 1 Insufficient memory",
@@ -125,7 +132,7 @@ const cases: readonly [
     "Insufficient example.com/gpu",
     notHelpful,
   ],
-  ["exactly what is left", aPod("p", asking("1")), aNode("n"), [aPod("q", asking("1"))], undefined],
+  ["exactly what is left", aPod("p", requesting("1")), aNode("n"), [aPod("q", requesting("1"))], undefined],
   ["a full node", aPod("p"), aNode("n"), [aPod("a"), aPod("b"), aPod("c")], "Too many pods", noVictims],
   [
     "a node selector that matches",
@@ -192,9 +199,9 @@ const cases: readonly [
   ],
 ];
 
-for (const [name, pod, node, there, why, hint] of cases) {
+for (const [name, pod, node, existing, why, hint] of cases) {
   test(`filter: ${name}`, () => {
-    const choice = chooseNode(pod, [nodeView(node, there)]);
+    const choice = chooseNode(pod, [nodeView(node, existing)]);
     if (why === undefined) expect(choice).toEqual({ nodeName: "n" });
     else
       expect(choice.message).toBe(
@@ -207,7 +214,7 @@ test("reasons are counted across nodes, and a cluster without nodes has its own 
   const views = [aNode("a", { unschedulable: true }), aNode("b", { unschedulable: true }), aNode("c")].map((node) =>
     nodeView(node, []),
   );
-  expect(chooseNode(aPod("p", asking("9")), views).message).toBe(
+  expect(chooseNode(aPod("p", requesting("9")), views).message).toBe(
     "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable. no new claims to deallocate, preemption: 0/3 nodes are available: 3 Preemption is not helpful for scheduling.",
   );
   expect(chooseNode(aPod("p"), []).message).toBe("no nodes available to schedule pods");
@@ -215,7 +222,7 @@ test("reasons are counted across nodes, and a cluster without nodes has its own 
 
 test("pods of one owner are spread, and other pods prefer the least allocated node", () => {
   const ownerReferences = [{ apiVersion: "apps/v1", kind: "ReplicaSet", name: "rs", uid: "rs", controller: true }];
-  const busy = nodeView(aNode("a"), [aPod("x", asking("1"))]);
+  const busy = nodeView(aNode("a"), [aPod("x", requesting("1"))]);
   const sibling = nodeView(aNode("b"), [aPod("y", {}, { ownerReferences })]);
   expect(chooseNode(aPod("p"), [busy, sibling]).nodeName).toBe("b");
   expect(chooseNode(aPod("p", {}, { ownerReferences }), [busy, sibling]).nodeName).toBe("a");
@@ -227,7 +234,7 @@ test("no node is ever overcommitted, for any mix of pods", () => {
     const nodes = ["a", "b", "c"].map((name) => aNode(name));
     const placed = new Map<string, Observed<Pod>[]>(nodes.map(({ metadata }) => [metadata.name, []]));
     for (let n = 0; n < 15; n++) {
-      const pod = aPod(`p${n}`, asking(`${random.between(1, 15) * 100}m`, `${random.between(1, 3000)}Mi`));
+      const pod = aPod(`p${n}`, requesting(`${random.between(1, 15) * 100}m`, `${random.between(1, 3000)}Mi`));
       const { nodeName } = chooseNode(
         pod,
         nodes.map((node) => nodeView(node, placed.get(node.metadata.name) ?? [])),
@@ -252,25 +259,25 @@ test("the queue returns the highest priority first, backs off unschedulable pods
     queue.add("high", "2", 10);
     expect(await queue.next()).toBe("high");
     expect(await queue.next()).toBe("low");
-    queue.refused("low", cpu);
+    queue.markUnschedulable("low", cpu);
     let got: string | undefined;
     queue.next().then((key) => {
       got = key;
     });
     await clock.advance(100);
-    queue.wake((_, refusedBy) => refusedBy.has("VolumeBinding"));
+    queue.wake((_, rejectedBy) => rejectedBy.has("VolumeBinding"));
     await clock.advance(5000);
     expect(got).toBeUndefined();
-    queue.wake((key, refusedBy) => key === "low" && refusedBy === cpu);
+    queue.wake((key, rejectedBy) => key === "low" && rejectedBy === cpu);
     await clock.advance(0);
     expect(got).toBe("low");
-    queue.refused("low", cpu);
+    queue.markUnschedulable("low", cpu);
     queue.wake(always);
     // The back-off doubles after the second failed attempt.
     const startMs = clock.monotonicMs();
     expect(await clock.complete(queue.next(), 5000)).toBe("low");
     expect(clock.monotonicMs() - startMs).toBe(2000);
-    queue.refused("low", cpu);
+    queue.markUnschedulable("low", cpu);
     expect(await clock.complete(queue.next(), 400_000)).toBe("low");
     expect(clock.monotonicMs() - startMs).toBe(302_000);
     queue.close();
@@ -284,7 +291,7 @@ test("waking with atOnce skips the back-off, and returns the highest priority fi
     queue.add("high", "2", 10);
     for (const key of ["high", "low"]) {
       expect(await queue.next()).toBe(key);
-      queue.refused(key, cpu);
+      queue.markUnschedulable(key, cpu);
     }
     queue.wake(always);
     queue.wake(always, true);

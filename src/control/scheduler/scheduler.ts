@@ -23,8 +23,8 @@ import { SchedulingQueue } from "./queue.ts";
 import { bestNode } from "./score.ts";
 
 /** Yield to the event loop after this many pods, because the same thread serves the API. */
-const podsInARow = 16;
-const bindAgainMs = 1000;
+const podsPerYield = 16;
+const bindRetryMs = 1000;
 
 export interface SchedulerOptions {
   readonly client: Client;
@@ -55,29 +55,29 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
   const state = new ClusterState();
   const queue = new SchedulingQueue(clock);
   const nominations = new Nominations();
-  const carryOut = outcomes(context, signal);
+  const actions = outcomes(context, signal);
   /** The UIDs of pods that were assigned a node, but whose binding is not in the cache yet. */
   const assumed = new Set<string>();
 
-  const make = (makePlugin: PluginFactory): SchedulerPlugin => {
+  const createPlugin = (makePlugin: PluginFactory): SchedulerPlugin => {
     let name = "";
     const retry = (concerns: (pod: ObservedPod) => boolean = () => true, { atOnce = false } = {}) =>
-      queue.wake((key, refusedBy) => {
-        const pod = refusedBy.has(name) ? pods.byKey(key) : undefined;
+      queue.wake((key, rejectedBy) => {
+        const pod = rejectedBy.has(name) ? pods.byKey(key) : undefined;
         return pod !== undefined && concerns(pod);
       }, atOnce);
     const plugin = makePlugin({ ...context, retry });
     name = plugin.name;
     return plugin;
   };
-  const plugins = allPlugins.map(make);
+  const plugins = allPlugins.map(createPlugin);
 
   const changed = (change: ClusterChange) =>
-    queue.wake((key, refusedBy) => {
+    queue.wake((key, rejectedBy) => {
       const pod = pods.byKey(key);
       if (pod === undefined) return false;
-      if (refusedBy.size === 0) return change.what === "node";
-      return plugins.some((plugin) => refusedBy.has(plugin.name) && mayHelp(plugin, pod, change));
+      if (rejectedBy.size === 0) return change.what === "node";
+      return plugins.some((plugin) => rejectedBy.has(plugin.name) && mayHelp(plugin, pod, change));
     }, change.what === "node");
 
   const consider = (pod: ObservedPod) => {
@@ -90,23 +90,23 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     else if (!assumed.has(uid)) state.remove(uid);
     if (!isWaiting(pod)) nominations.remove(uid);
   };
-  const takesRoom = (pod: ObservedPod) => (pod.spec.nodeName && !isPodTerminal(pod) ? pod : undefined);
+  const ifOccupyingNode = (pod: ObservedPod) => (pod.spec.nodeName && !isPodTerminal(pod) ? pod : undefined);
   pods.on({
     add: (pod) => {
       consider(pod);
       const { nominatedNodeName } = pod.status;
       if (isWaiting(pod) && nominatedNodeName) nominations.set(pod, nominatedNodeName);
-      if (takesRoom(pod)) changed({ what: "pod", before: undefined, now: pod });
+      if (ifOccupyingNode(pod)) changed({ what: "pod", before: undefined, now: pod });
     },
     update: (pod, old) => {
       consider(pod);
-      if (isWaiting(pod) && !same(asked(pod), asked(old))) queue.changed(keyOf(pod));
-      const [before, now] = [takesRoom(old), takesRoom(pod)];
-      if (!same(before && taken(before), now && taken(now))) changed({ what: "pod", before, now });
+      if (isWaiting(pod) && !same(pendingPodFields(pod), pendingPodFields(old))) queue.changed(keyOf(pod));
+      const [before, now] = [ifOccupyingNode(old), ifOccupyingNode(pod)];
+      if (!same(before && boundPodFields(before), now && boundPodFields(now))) changed({ what: "pod", before, now });
     },
     delete: (pod) => {
       const { uid } = pod.metadata;
-      const held = takesRoom(pod) ?? nominations.remove(uid);
+      const held = ifOccupyingNode(pod) ?? nominations.remove(uid);
       assumed.delete(uid);
       state.remove(uid);
       queue.remove(keyOf(pod));
@@ -120,13 +120,13 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     },
     update: (node, old) => {
       state.setNode(node);
-      const facts = ({ spec, status, metadata }: typeof node) => [
+      const relevantFields = ({ spec, status, metadata }: typeof node) => [
         spec,
         status.allocatable,
         metadata.labels,
         metadata.deletionTimestamp,
       ];
-      if (!same(facts(node), facts(old))) changed({ what: "node", before: old, now: node });
+      if (!same(relevantFields(node), relevantFields(old))) changed({ what: "node", before: old, now: node });
     },
     delete: (node) => {
       state.removeNode(node.metadata.name);
@@ -134,7 +134,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     },
   });
 
-  const place = async (pod: ObservedPod, nodeName: string) => {
+  const assumeAndBind = async (pod: ObservedPod, nodeName: string) => {
     const { uid } = pod.metadata;
     assumed.add(uid);
     state.place(pod, nodeName);
@@ -143,22 +143,22 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       const reservation = plugin.reserve?.(pod, nodeName);
       return reservation ? [{ by: plugin.name, reservation }] : [];
     });
-    if (await carryOut.bind(pod, nodeName, reserved)) return;
+    if (await actions.bind(pod, nodeName, reserved)) return;
     // If the binding succeeded despite the error, the informer reports it.
     if (!assumed.delete(uid)) return;
     state.remove(uid);
     changed({ what: "pod", before: pod, now: undefined });
-    clock.schedule(bindAgainMs, () => {
+    clock.schedule(bindRetryMs, () => {
       const latest = pods.byKey(keyOf(pod));
       if (latest !== undefined) consider(latest);
     });
   };
 
-  const refuse = async (pod: ObservedPod, refusal: Unschedulable) => {
+  const handleUnschedulable = async (pod: ObservedPod, rejection: Unschedulable) => {
     const before = nominations.nodeOf(pod);
     const plan =
-      refusal.filterFailures.size > 0
-        ? planPreemption(pod, refusal, {
+      rejection.filterFailures.size > 0
+        ? planPreemption(pod, rejection, {
             nodes: nominations.applied(state.views, pod),
             plugins,
             budgets: budgets.list(),
@@ -166,9 +166,9 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
           })
         : undefined;
     if (plan?.nodeName === undefined) {
-      const kept = plan?.waits ? before : undefined;
-      if (kept === undefined) nominations.remove(pod.metadata.uid);
-      await carryOut.refuse(pod, unschedulableMessage(refusal, plan), kept);
+      const nominatedNode = plan?.waits ? before : undefined;
+      if (nominatedNode === undefined) nominations.remove(pod.metadata.uid);
+      await actions.refuse(pod, unschedulableMessage(rejection, plan), nominatedNode);
       return;
     }
     const outranked = nominations.outrankedBy(pod, plan.nodeName);
@@ -177,11 +177,11 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       outranked.map((other) => {
         nominations.remove(other.metadata.uid);
         queue.changed(keyOf(other));
-        return carryOut.withdraw(other);
+        return actions.withdraw(other);
       }),
     );
-    await carryOut.refuse(pod, unschedulableMessage(refusal, plan), plan.nodeName);
-    if (!(await carryOut.preempt(pod, plan))) queue.changed(keyOf(pod));
+    await actions.refuse(pod, unschedulableMessage(rejection, plan), plan.nodeName);
+    if (!(await actions.preempt(pod, plan))) queue.changed(keyOf(pod));
   };
 
   const close = () => queue.close();
@@ -195,16 +195,17 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     const pod = pods.byKey(key);
     if (pod === undefined || !isWaiting(pod) || assumed.has(pod.metadata.uid)) continue;
     const { views } = state;
-    const { fitting, refusal } = fittingNodes(pod, views, plugins, nominations.besides(pod));
-    if (refusal) {
-      queue.refused(key, refusal.by);
-      void refuse(pod, refusal);
+    const { fitting, rejection } = fittingNodes(pod, views, plugins, nominations.besides(pod));
+    if (rejection) {
+      queue.markUnschedulable(key, rejection.by);
+      void handleUnschedulable(pod, rejection);
     } else {
-      const kept = nominations.nodeOf(pod);
-      const best = fitting.find(({ node }) => node.metadata.name === kept) ?? bestNode(pod, fitting, views, labelsOf);
-      if (best) void place(pod, best.node.metadata.name);
+      const nominatedNode = nominations.nodeOf(pod);
+      const best =
+        fitting.find(({ node }) => node.metadata.name === nominatedNode) ?? bestNode(pod, fitting, views, labelsOf);
+      if (best) void assumeAndBind(pod, best.node.metadata.name);
     }
-    if (tried % podsInARow === 0) await sleep(clock, 0, signal);
+    if (tried % podsPerYield === 0) await sleep(clock, 0, signal);
   }
 }
 
@@ -214,12 +215,12 @@ function mayHelp(plugin: SchedulerPlugin, pod: ObservedPod, change: ClusterChang
 }
 
 /** The fields of a pending pod that affect where it can be scheduled. */
-function asked({ metadata, spec }: ObservedPod) {
+function pendingPodFields({ metadata, spec }: ObservedPod) {
   return [metadata.labels, spec];
 }
 
 /** The fields of a bound pod that can affect whether other pods are schedulable. */
-function taken(pod: ObservedPod) {
+function boundPodFields(pod: ObservedPod) {
   const { labels, generation, deletionTimestamp } = pod.metadata;
   return [labels, generation, deletionTimestamp, podCondition(pod, "PodResizePending")?.reason];
 }

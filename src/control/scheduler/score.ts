@@ -22,8 +22,8 @@ export function bestNode(
   const uneven = spreadSkew(pod, all) ?? ((view: NodeView) => siblings(pod, view));
   const preferences = affinityScores(pod, all, labelsOf);
   const parts: readonly [weight: number, values: readonly number[]][] = [
-    [1, fitting.map((view) => roomAfter(pod, view))],
-    [1, imagesThere(pod, fitting, all)],
+    [1, fitting.map((view) => resourceScore(pod, view))],
+    [1, imageLocalityScores(pod, fitting, all)],
     [2, inverted(fitting.map(uneven))],
     [3, inverted(fitting.map((view) => untoleratedPreferences(pod, view)))],
     [2, normalized(fitting.map((view) => preferredAffinity(pod, view)))],
@@ -46,7 +46,7 @@ export function bestNode(
  * Scores 0 to 200 by the CPU and memory that would remain free, and by how balanced the two are (Kubernetes'
  * LeastAllocated and BalancedAllocation).
  */
-function roomAfter(pod: ObservedPod, { allocatable, load }: NodeView): number {
+function resourceScore(pod: ObservedPod, { allocatable, load }: NodeView): number {
   const used = (name: string) => {
     const all = allocatable.get(name) ?? 0;
     return all === 0 ? 1 : Math.min(1, ((load.get(name) ?? 0) + (podLoad(pod).get(name) ?? 0)) / all);
@@ -66,15 +66,15 @@ const largeImage = 1000 * 1024 * 1024;
  * Scores by the size of the pod's images that each node already has. Each size is weighted by the fraction of nodes
  * that have the image, so that a single node does not attract all pods.
  */
-function imagesThere({ spec }: ObservedPod, fitting: readonly NodeView[], all: readonly NodeView[]): number[] {
+function imageLocalityScores({ spec }: ObservedPod, fitting: readonly NodeView[], all: readonly NodeView[]): number[] {
   const containers = [...spec.containers, ...(spec.initContainers ?? [])];
   const names = containers.map(({ image = "" }) => plainImage(image));
   const parts = names.map((name) => all.filter(({ node }) => imagesOf(node).has(name)).length / all.length);
   if (parts.every((part) => part === 0)) return [];
-  const most = largeImage * containers.length;
+  const maxBytes = largeImage * containers.length;
   return fitting.map(({ node }) => {
     const bytes = names.reduce((sum, name, at) => sum + (imagesOf(node).get(name) ?? 0) * (parts[at] ?? 0), 0);
-    return ((Math.min(Math.max(bytes, smallImage), most) - smallImage) * 100) / (most - smallImage);
+    return ((Math.min(Math.max(bytes, smallImage), maxBytes) - smallImage) * 100) / (maxBytes - smallImage);
   });
 }
 
@@ -129,6 +129,6 @@ function inverted(values: readonly number[]): number[] {
 
 /** Scales the values so that the smallest becomes 0, and the largest 100. */
 function stretched(values: readonly number[]): number[] {
-  const least = Math.min(...values);
-  return normalized(values.map((value) => value - least));
+  const min = Math.min(...values);
+  return normalized(values.map((value) => value - min));
 }

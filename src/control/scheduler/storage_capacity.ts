@@ -26,13 +26,13 @@ export class StorageCapacity {
       .of(csiStorageCapacityKind)
       .list()
       .some(({ storageClassName, nodeTopology, capacity, maximumVolumeSize }) => {
-        const room = maximumVolumeSize ?? capacity;
+        const available = maximumVolumeSize ?? capacity;
         return (
           storageClassName === metadata?.name &&
-          room !== undefined &&
+          available !== undefined &&
           nodeTopology !== undefined &&
           matchesSelector(nodeTopology, node.metadata.labels ?? {}) &&
-          compareQuantities(parseQuantity(room), requestOf(claim)) >= 0
+          compareQuantities(parseQuantity(available), requestOf(claim)) >= 0
         );
       });
   }

@@ -24,14 +24,14 @@ export const topologySpread: SchedulerPlugin = {
     const rules = constraints.map((constraint) => {
       const counts = countDomains(pod, constraint, constraints, nodes);
       const fewest = counts.size < (constraint.minDomains ?? 1) ? 0 : Math.min(...counts.values());
-      const most = constraint.maxSkew + fewest - (isCounted(constraint, pod, pod) ? 1 : 0);
-      return { topologyKey: constraint.topologyKey, counts, most };
+      const maxCount = constraint.maxSkew + fewest - (isCounted(constraint, pod, pod) ? 1 : 0);
+      return { topologyKey: constraint.topologyKey, counts, maxCount };
     });
     return (view) => {
-      for (const { topologyKey, counts, most } of rules) {
+      for (const { topologyKey, counts, maxCount } of rules) {
         const domain = domainOf(view, topologyKey);
         if (domain === undefined) return noDomain;
-        if ((counts.get(domain) ?? 0) > most) return uneven;
+        if ((counts.get(domain) ?? 0) > maxCount) return uneven;
       }
       return undefined;
     };
@@ -90,13 +90,13 @@ function countDomains(
     if (nodeAffinityPolicy === "Honor" && !matchesNodeSelection(pod.spec, view.node)) continue;
     if (nodeTaintsPolicy === "Honor" && !toleratesTaints(pod, view.node)) continue;
     let count = counts.get(domain) ?? 0;
-    for (const [likeness, others] of view.alike) {
-      let isOne = counted.get(likeness);
-      if (isOne === undefined) {
-        isOne = isCounted(constraint, pod, others.one);
-        counted.set(likeness, isOne);
+    for (const [key, others] of view.equivalent) {
+      let isMatch = counted.get(key);
+      if (isMatch === undefined) {
+        isMatch = isCounted(constraint, pod, others.sample);
+        counted.set(key, isMatch);
       }
-      if (isOne) count += others.count;
+      if (isMatch) count += others.count;
     }
     counts.set(domain, count);
   }

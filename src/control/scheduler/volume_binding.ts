@@ -97,14 +97,14 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       const claimName = claimOf(pod.metadata.name, volume);
       if (claimName === undefined) continue;
       const claim = claims.get(namespace, claimName);
-      const refusal = refusalOf(claim, claimName, pod, volume.ephemeral !== undefined);
-      if (claim === undefined || refusal !== undefined) return { refusal: refusal ?? "" };
+      const rejection = rejectionOf(claim, claimName, pod, volume.ephemeral !== undefined);
+      if (claim === undefined || rejection !== undefined) return { rejection: rejection ?? "" };
       if (isBound(claim)) bound.push(claim);
       else if (
         claim.spec.volumeName ||
         classes.get(undefined, classOf(claim))?.volumeBindingMode !== "WaitForFirstConsumer"
       )
-        return { refusal: "pod has unbound immediate PersistentVolumeClaims" };
+        return { rejection: "pod has unbound immediate PersistentVolumeClaims" };
       else unbound.push(claim);
     }
     if (bound.length + unbound.length === 0) return undefined;
@@ -144,7 +144,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       release,
       async preBind(signal) {
         const provisioned = await Promise.all(plan.provision.map((claim) => selectNode(claim, nodeName)));
-        await Promise.all(plan.bind.map(({ claim, volume }) => promise(volume, claim)));
+        await Promise.all(plan.bind.map(({ claim, volume }) => preBindVolume(volume, claim)));
         const all = [...plan.bind.map(({ claim }) => claim), ...provisioned];
         await awaited.bound(all, signal);
         // A claim may have been bound to another volume, or provisioned on another node.
@@ -163,7 +163,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   };
 
   /** Pre-binds the volume to the claim. The volume binder completes the binding. */
-  const promise = async (volume: StoredVolume, claim: Claim) => {
+  const preBindVolume = async (volume: StoredVolume, claim: Claim) => {
     const { namespace = "", name, uid, resourceVersion } = claim.metadata;
     if (volume.spec.claimRef?.uid === uid) return;
     const { apiVersion, kind } = persistentVolumeClaimKind;
@@ -206,7 +206,12 @@ function isBound(claim: Claim): boolean {
 }
 
 /** Why the claim makes the pod unschedulable on every node, or undefined. */
-function refusalOf(claim: Claim | undefined, name: string, pod: ObservedPod, isEphemeral: boolean): string | undefined {
+function rejectionOf(
+  claim: Claim | undefined,
+  name: string,
+  pod: ObservedPod,
+  isEphemeral: boolean,
+): string | undefined {
   if (claim === undefined)
     return isEphemeral
       ? `waiting for ephemeral volume controller to create the persistentvolumeclaim "${name}"`

@@ -42,8 +42,8 @@ test("with externalTrafficPolicy Local, an address is assigned to a node with a 
 test("a lost node's addresses move to the standby, and deleting the Service deletes the Lease", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
-    const away = new Set<string>();
-    const isServerReachable = (name: string) => !away.has(name);
+    const unreachable = new Set<string>();
+    const isServerReachable = (name: string) => !unreachable.has(name);
     const pool = AddressPool.parse(["192.0.2.100"]);
     cluster.run((context, signal) => runAddressLeases({ ...context, pool, isServerReachable }, signal));
     const { client, clock } = cluster;
@@ -61,24 +61,24 @@ test("a lost node's addresses move to the standby, and deleting the Service dele
       { status },
       { subresource: "status" },
     );
-    const posts = async () => {
+    const holders = async () => {
       const { items } = await client.list(leaseKind);
       return items.map((lease) => `${addressLeaseOf(lease)?.holder} ${lease.spec.leaseTransitions}`).join();
     };
     await clock.advance(1000);
-    expect(await posts()).toBe("a 0");
-    away.add("a");
+    expect(await holders()).toBe("a 0");
+    unreachable.add("a");
     await clock.advance(1000);
-    away.delete("a");
+    unreachable.delete("a");
     await clock.advance(5000);
-    expect(await posts()).toBe("a 0");
-    away.add("a");
+    expect(await holders()).toBe("a 0");
+    unreachable.add("a");
     await clock.advance(3000);
-    expect(await posts()).toBe("b 1");
-    away.delete("a");
+    expect(await holders()).toBe("b 1");
+    unreachable.delete("a");
     await clock.advance(5000);
-    expect(await posts()).toBe("b 1");
+    expect(await holders()).toBe("b 1");
     await client.delete(serviceKind, metadata);
     await clock.advance(1000);
-    expect(await posts()).toBe("");
+    expect(await holders()).toBe("");
   }));

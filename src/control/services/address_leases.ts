@@ -35,27 +35,27 @@ export interface AddressLeasesView {
  * any node, the address is still announced, so that connections are refused instead of timing out.
  */
 export function planAddressLeases({ addresses, nodes, present }: AddressLeasesView): AddressLease[] {
-  const before = new Map(present.map((post) => [post.address, post]));
+  const before = new Map(present.map((assignment) => [assignment.address, assignment]));
   const load = new Map<string, number>();
-  const posts: AddressLease[] = [];
+  const assignments: AddressLease[] = [];
   for (const address of [...addresses.keys()].sort()) {
     const wanted = addresses.get(address);
     const onNetwork = nodes.filter(({ networks }) => networks?.some((network) => isWithin(address, network)) ?? true);
     // An address outside every node's networks is assumed to be routed, so any node can hold it.
-    const reached = (onNetwork.length > 0 ? onNetwork : nodes).map(({ name }) => name);
-    const near = reached.filter((node) => wanted?.has(node) ?? true);
-    const able = near.length > 0 ? near : reached;
+    const reachable = (onNetwork.length > 0 ? onNetwork : nodes).map(({ name }) => name);
+    const withEndpoints = reachable.filter((node) => wanted?.has(node) ?? true);
+    const eligible = withEndpoints.length > 0 ? withEndpoints : reachable;
     const choose = (others: readonly string[], ...preferred: (string | undefined)[]) =>
       preferred.find((node) => node !== undefined && others.includes(node)) ??
       [...others].sort((a, b) => (load.get(a) ?? 0) - (load.get(b) ?? 0) || (a < b ? -1 : 1))[0];
     const old = before.get(address);
-    const holder = choose(able, old?.holder, old?.standby);
+    const holder = choose(eligible, old?.holder, old?.standby);
     if (holder === undefined) continue;
     load.set(holder, (load.get(holder) ?? 0) + 1);
-    const others = able.filter((node) => node !== holder);
-    posts.push({ address, holder, standby: choose(others, old?.standby) });
+    const others = eligible.filter((node) => node !== holder);
+    assignments.push({ address, holder, standby: choose(others, old?.standby) });
   }
-  return posts;
+  return assignments;
 }
 
 function isWithin(address: string, cidr: string): boolean {
@@ -63,7 +63,7 @@ function isWithin(address: string, cidr: string): boolean {
   return host !== undefined && network !== undefined && isStrictSubnet(host, network);
 }
 
-const askForServersEveryMs = 500;
+const serverPollMs = 500;
 /**
  * How long a node may be unreachable before it loses its addresses. A server restart takes less time than this, and the
  * standby takes over without waiting for this controller.
@@ -81,22 +81,22 @@ export async function runAddressLeases(
   signal: AbortSignal,
 ): Promise<void> {
   const { client, clock, pool, isServerReachable = () => undefined } = context;
-  const { services, nodes, endpointNodes, synced, queue, look } = watchLoadBalancers(context);
+  const { services, nodes, endpointNodes, synced, queue, enqueue } = watchLoadBalancers(context);
   const leases = new Informer(leaseKind, {
     ...context,
     select: { namespace: addressLeaseNamespace, labelSelector: addressLabel },
   });
   const events = eventRecorder(context, "load-balancer");
-  leases.on({ add: look, update: look, delete: look });
+  leases.on({ add: enqueue, update: enqueue, delete: enqueue });
 
-  const heardMs = new Map<string, number>();
-  const isThere = ({ metadata: { name }, status }: Observed<Node>): boolean => {
+  const lastSeenMs = new Map<string, number>();
+  const isAlive = ({ metadata: { name }, status }: Observed<Node>): boolean => {
     const nowMs = clock.monotonicMs();
     const isReady = status.conditions?.some((one) => one.type === "Ready" && one.status === "True") === true;
-    if (isServerReachable(name) ?? isReady) heardMs.set(name, nowMs);
+    if (isServerReachable(name) ?? isReady) lastSeenMs.set(name, nowMs);
     // A new leader has not heard from every node yet, so each node starts with a full grace period.
-    else if (!heardMs.has(name)) heardMs.set(name, nowMs);
-    return nowMs - (heardMs.get(name) ?? 0) < lostMs;
+    else if (!lastSeenMs.has(name)) lastSeenMs.set(name, nowMs);
+    return nowMs - (lastSeenMs.get(name) ?? 0) < lostMs;
   };
 
   const addresses = () => {
@@ -104,9 +104,14 @@ export async function runAddressLeases(
     for (const service of services.list())
       for (const address of isOurs(service) ? addressesOf(service) : []) {
         if (!pool?.has(address)) continue;
-        const near = service.spec.externalTrafficPolicy === "Local" ? endpointNodes.of(service) : undefined;
+        const withEndpoints = service.spec.externalTrafficPolicy === "Local" ? endpointNodes.of(service) : undefined;
         const other = found.get(address);
-        found.set(address, near && other ? new Set([...near].filter((node) => other.has(node))) : (near ?? other));
+        found.set(
+          address,
+          withEndpoints && other
+            ? new Set([...withEndpoints].filter((node) => other.has(node)))
+            : (withEndpoints ?? other),
+        );
       }
     return found;
   };
@@ -115,36 +120,41 @@ export async function runAddressLeases(
     const present = leases.list();
     const wanted = addresses();
     if (wanted.size === 0 && present.length === 0) return undefined;
-    const there = nodes.list().filter(isThere);
-    const posts = planAddressLeases({
+    const liveNodes = nodes.list().filter(isAlive);
+    const assignments = planAddressLeases({
       addresses: wanted,
-      nodes: there
+      nodes: liveNodes
         .map((node) => ({ name: node.metadata.name, networks: hostReportOf(node)?.networks }))
         .sort((a, b) => (a.name < b.name ? -1 : 1)),
       present: present.flatMap((lease) => addressLeaseOf(lease) ?? []),
     });
-    for (const post of posts) {
-      const lease = present.find(({ metadata }) => metadata.labels?.[addressLabel] === post.address);
+    for (const assignment of assignments) {
+      const lease = present.find(({ metadata }) => metadata.labels?.[addressLabel] === assignment.address);
       const before = lease && addressLeaseOf(lease);
-      if (lease !== undefined && same(before, post)) continue;
+      if (lease !== undefined && same(before, assignment)) continue;
       const copy: Lease = lease === undefined ? {} : editable(lease);
-      setAddressLease(copy, post);
-      if (before?.holder !== post.holder) {
+      setAddressLease(copy, assignment);
+      if (before?.holder !== assignment.holder) {
         const leaseTransitions = (lease?.spec.leaseTransitions ?? -1) + 1;
         copy.spec = { ...copy.spec, acquireTime: rfc3339Micro(clock.now()), leaseTransitions };
       }
-      await unlessOutrun(lease === undefined ? client.create(leaseKind, copy) : client.update(leaseKind, copy));
-      if (before?.holder === post.holder) continue;
+      await ignoreStaleCache(lease === undefined ? client.create(leaseKind, copy) : client.update(leaseKind, copy));
+      if (before?.holder === assignment.holder) continue;
       const holders = services
         .list()
-        .filter((service) => isOurs(service) && addressesOf(service).includes(post.address));
+        .filter((service) => isOurs(service) && addressesOf(service).includes(assignment.address));
       for (const service of holders)
-        events.report(service, "Normal", "nodeAssigned", `announcing ${post.address} from node "${post.holder}"`);
+        events.report(
+          service,
+          "Normal",
+          "nodeAssigned",
+          `announcing ${assignment.address} from node "${assignment.holder}"`,
+        );
     }
     for (const { metadata } of present)
       if (!wanted.has(metadata.labels?.[addressLabel] ?? ""))
-        await unlessOutrun(client.delete(leaseKind, metadata, { preconditions: { uid: metadata.uid } }));
-    return nodes.list().length > 1 ? { requeueAfterMs: askForServersEveryMs } : undefined;
+        await ignoreStaleCache(client.delete(leaseKind, metadata, { preconditions: { uid: metadata.uid } }));
+    return nodes.list().length > 1 ? { requeueAfterMs: serverPollMs } : undefined;
   };
 
   const controller = { ...context, name: "address-posts", queue, synced: [...synced, leases.synced], reconcile };
@@ -152,7 +162,7 @@ export async function runAddressLeases(
 }
 
 /** Ignores errors caused by a stale cache. The pending watch event triggers another reconcile. */
-async function unlessOutrun(written: Promise<unknown>): Promise<void> {
+async function ignoreStaleCache(written: Promise<unknown>): Promise<void> {
   try {
     await written;
   } catch (error) {

@@ -48,18 +48,18 @@ test("the DNS Service is re-created a minute after deletion, unless another Serv
     cluster.run((context, signal) => runClusterDnsController({ ...context, clusterDns: "10.43.0.10" }, signal));
     const { client, clock, informers } = cluster;
     const services = informers.of(serviceKind);
-    const isThere = () => services.get("kube-system", "kube-dns") !== undefined;
-    await clock.runUntil(isThere, 1000, "the Service");
+    const exists = () => services.get("kube-system", "kube-dns") !== undefined;
+    await clock.runUntil(exists, 1000, "the Service");
     await client.delete(serviceKind, target);
     await clock.advance(59_000);
-    expect(isThere()).toBe(false);
-    await clock.runUntil(isThere, 2000, "the Service again");
+    expect(exists()).toBe(false);
+    await clock.runUntil(exists, 2000, "the Service again");
 
     await client.delete(serviceKind, target);
     const own = { metadata: { namespace: "kube-system", name: "coredns" }, spec: { clusterIP: "10.43.0.10" } };
     await client.create(serviceKind, own);
     await clock.advance(120_000);
-    expect(isThere()).toBe(false);
+    expect(exists()).toBe(false);
     await client.delete(serviceKind, own.metadata);
-    await clock.runUntil(isThere, 2000, "the Service when its address is free");
+    await clock.runUntil(exists, 2000, "the Service when its address is free");
   }));

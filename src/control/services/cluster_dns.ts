@@ -13,7 +13,7 @@ import { hasManagedEndpoints, type ObservedService } from "./service_pods.ts";
 const namespace = "kube-system";
 const name = "kube-dns";
 /** If you delete the Service to give its address to another Service, you have this long to create the new one. */
-const absentMs = 60_000;
+const recreateDelayMs = 60_000;
 const ports = [
   { name: "dns", port: 53, protocol: "UDP" },
   { name: "dns-tcp", port: 53, protocol: "TCP" },
@@ -65,36 +65,36 @@ export function runClusterDnsController(
   const nodes = informers.of(nodeKind);
   const queue = new WorkQueue(clock);
   let deletedMs = Number.NEGATIVE_INFINITY;
-  const isIts = ({ metadata }: Observed<Service | Endpoints>) =>
+  const isDnsObject = ({ metadata }: Observed<Service | Endpoints>) =>
     metadata.name === name && metadata.namespace === namespace;
-  const look = () => queue.add(name);
-  const lookIfIts = (object: Observed<Service | Endpoints>) => isIts(object) && look();
+  const enqueue = () => queue.add(name);
+  const enqueueIfDns = (object: Observed<Service | Endpoints>) => isDnsObject(object) && enqueue();
   services.on({
-    add: lookIfIts,
-    update: lookIfIts,
+    add: enqueueIfDns,
+    update: enqueueIfDns,
     delete(service) {
-      if (isIts(service)) deletedMs = clock.monotonicMs();
-      look();
+      if (isDnsObject(service)) deletedMs = clock.monotonicMs();
+      enqueue();
     },
   });
-  endpoints.on({ add: lookIfIts, update: lookIfIts, delete: lookIfIts });
-  nodes.on({ add: look, update: look, delete: look });
-  look();
+  endpoints.on({ add: enqueueIfDns, update: enqueueIfDns, delete: enqueueIfDns });
+  nodes.on({ add: enqueue, update: enqueue, delete: enqueue });
+  enqueue();
 
   const reconcile: ControllerOptions["reconcile"] = async () => {
     const service = services.get(namespace, name);
     if (service === undefined) {
       if (services.list().some(({ spec }) => spec.clusterIP === clusterDns)) return undefined;
-      const leftMs = deletedMs + absentMs - clock.monotonicMs();
+      const leftMs = deletedMs + recreateDelayMs - clock.monotonicMs();
       if (leftMs > 0) return { requeueAfterMs: leftMs };
-      await unlessThere(client.create(serviceKind, dnsService(clusterDns)));
+      await ignoreAlreadyExists(client.create(serviceKind, dnsService(clusterDns)));
       return undefined;
     }
     if (hasManagedEndpoints(service) || service.spec.clusterIP !== clusterDns) return undefined;
     const wanted = dnsEndpoints(service, nodes.list());
     const existing = endpoints.get(namespace, name);
     if (existing === undefined) {
-      await unlessThere(client.create(endpointsKind, wanted));
+      await ignoreAlreadyExists(client.create(endpointsKind, wanted));
       return undefined;
     }
     if (same(existing.subsets ?? [], wanted.subsets) && same(existing.metadata.labels, wanted.metadata?.labels))
@@ -112,7 +112,7 @@ export function runClusterDnsController(
 }
 
 /** Ignores AlreadyExists, which means that the cache is stale. The pending watch event triggers another reconcile. */
-function unlessThere(created: Promise<unknown>): Promise<unknown> {
+function ignoreAlreadyExists(created: Promise<unknown>): Promise<unknown> {
   return created.catch((error: unknown) => {
     if (!isAlreadyExists(error)) throw error;
   });

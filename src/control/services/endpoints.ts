@@ -32,11 +32,11 @@ const managedBy = "endpoint-controller";
 
 /** The desired content of a Service's legacy Endpoints object: pods grouped by their set of ports. */
 export function endpointsOf(service: ObservedService, pods: readonly ObservedPod[]): Endpoints {
-  const everyone = service.spec.publishNotReadyAddresses === true;
+  const publishesNotReady = service.spec.publishNotReadyAddresses === true;
   const groups = new Map<string, { readonly ports: EndpointPort[]; readonly pods: ObservedPod[] }>();
   for (const pod of pods) {
-    const isThere = everyone || pod.metadata.deletionTimestamp === undefined;
-    if (!pod.status.podIP || isPodTerminal(pod) || !isThere) continue;
+    const isIncluded = publishesNotReady || pod.metadata.deletionTimestamp === undefined;
+    if (!pod.status.podIP || isPodTerminal(pod) || !isIncluded) continue;
     const ports = portsOf(service, pod);
     if (ports.length === 0 && (service.spec.ports ?? []).length > 0) continue;
     const key = portsKey(ports);
@@ -53,7 +53,7 @@ export function endpointsOf(service: ObservedService, pods: readonly ObservedPod
     },
     subsets: [...groups.keys()].sort().flatMap((key) => {
       const group = groups.get(key);
-      return group === undefined ? [] : [subsetOf(service, group.ports, group.pods, everyone)];
+      return group === undefined ? [] : [subsetOf(service, group.ports, group.pods, publishesNotReady)];
     }),
   };
 }
@@ -73,11 +73,11 @@ function subsetOf(
   service: ObservedService,
   ports: EndpointPort[],
   pods: readonly ObservedPod[],
-  everyone: boolean,
+  publishesNotReady: boolean,
 ): EndpointSubset {
   const ready: EndpointAddress[] = [];
   const notReady: EndpointAddress[] = [];
-  for (const pod of pods) (everyone || isPodReady(pod) ? ready : notReady).push(addressOf(service, pod));
+  for (const pod of pods) (publishesNotReady || isPodReady(pod) ? ready : notReady).push(addressOf(service, pod));
   const byIp = (a: EndpointAddress, b: EndpointAddress) => (a.ip < b.ip ? -1 : a.ip > b.ip ? 1 : 0);
   return {
     ...(ready.length > 0 ? { addresses: ready.sort(byIp) } : {}),

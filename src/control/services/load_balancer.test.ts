@@ -81,7 +81,7 @@ test("no two Services get the same address, even if requests fail", async () => 
     await simulate(seed, async (sim) => {
       const cluster = testCluster(sim);
       const pool = AddressPool.parse(["192.0.2.100-192.0.2.104"]);
-      const calm = injectFaults(cluster, ({ resource }) => resource.plural === "events");
+      const stopFaults = injectFaults(cluster, ({ resource }) => resource.plural === "events");
       cluster.run((context, signal) =>
         runLoadBalancerController({ ...context, loadBalancer: { pool, serverPorts: [] } }, signal),
       );
@@ -94,7 +94,7 @@ test("no two Services get the same address, even if requests fail", async () => 
         await clock.advance(sim.random.between(0, 200));
         expect(new Set(given()).size).toBe(given().length);
       }
-      calm();
+      stopFaults();
       await clock.runUntil(() => given().length === Math.min(5, services.list().length), 60_000, "all addresses given");
       expect(new Set(given()).size).toBe(given().length);
     });

@@ -70,10 +70,10 @@ function wantedStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefin
   const present = (status.conditions ?? []).filter(({ type }) => ownConditions.includes(type));
   const texts = (conditions: readonly { readonly reason?: string; readonly message?: string }[]) =>
     conditions.map(({ reason, message = "" }) => `${reason} ${message}`).sort();
-  const hasThem = same(addressesOf(service), addresses);
-  if (hasThem && same(texts(present), texts(wanted))) return undefined;
+  const hasAddresses = same(addressesOf(service), addresses);
+  if (hasAddresses && same(texts(present), texts(wanted))) return undefined;
   const copy = editable(status);
-  if (!hasThem)
+  if (!hasAddresses)
     copy.loadBalancer = addresses.length === 0 ? {} : { ingress: addresses.map((ip) => ({ ip, ipMode: "VIP" })) };
   copy.conditions = [
     ...(copy.conditions ?? []).filter(({ type }) => !ownConditions.includes(type)),
@@ -90,14 +90,14 @@ function wantedStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefin
 /** Gives LoadBalancer Services their addresses, and records which ports each Service holds (port_plan.ts). */
 export function runLoadBalancerController(context: LoadBalancerContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, loadBalancer, httpPorts } = context;
-  const { services, nodes, endpointNodes, synced, queue, look } = watchLoadBalancers(context);
+  const { services, nodes, endpointNodes, synced, queue, enqueue } = watchLoadBalancers(context);
   const pods = informers.of(podKind);
   const events = eventRecorder(context, "load-balancer");
   const namespaces = informers.of(namespaceKind);
-  namespaces.on({ add: look, update: () => {}, delete: look });
-  httpPorts?.onChange(look);
-  const lookIfReached = (pod: ObservedPod) => usesHostAddress(pod) && look();
-  pods.on({ add: lookIfReached, update: lookIfReached, delete: lookIfReached });
+  namespaces.on({ add: enqueue, update: () => {}, delete: enqueue });
+  httpPorts?.onChange(enqueue);
+  const enqueueIfHostPod = (pod: ObservedPod) => usesHostAddress(pod) && enqueue();
+  pods.on({ add: enqueueIfHostPod, update: enqueueIfHostPod, delete: enqueueIfHostPod });
 
   const report = (plan: ServicePlan) => {
     const { service, addresses, problem } = plan;

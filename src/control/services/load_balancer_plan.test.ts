@@ -7,13 +7,13 @@ import type { Observed } from "../../kinds/kind.ts";
 import { type LoadBalancerView, planAddresses } from "./load_balancer_plan.ts";
 import { AddressPool } from "./load_balancer_pool.ts";
 
-let made = 0;
+let sequence = 0;
 const metadataOf = (name: string, namespace?: string) => ({
   name,
   ...(namespace === undefined ? {} : { namespace }),
   uid: name,
   resourceVersion: "1",
-  creationTimestamp: `2026-01-01T00:00:${String(made++ % 60).padStart(2, "0")}Z`,
+  creationTimestamp: `2026-01-01T00:00:${String(sequence++ % 60).padStart(2, "0")}Z`,
 });
 
 interface ServiceOptions {
@@ -59,8 +59,8 @@ const nodes = [node("a", "192.0.2.11"), node("b", "192.0.2.12")];
 /** One line per Service, sorted by name: its addresses, or the reason why it has none. */
 function plan(services: Observed<Service>[], view: Partial<LoadBalancerView> = {}): string[] {
   const nothing = { hostPods: [], serverPorts: [6443], nodesWithEndpoints: () => new Set<string>() };
-  const verdicts = planAddresses({ ...nothing, nodes, ...view, services });
-  const texts = verdicts.map(({ service: { metadata }, addresses, problem }) =>
+  const results = planAddresses({ ...nothing, nodes, ...view, services });
+  const texts = results.map(({ service: { metadata }, addresses, problem }) =>
     [metadata.name, ...addresses, ...(problem ? [`${problem.reason}: ${problem.message}`] : [])].join(" "),
   );
   return texts.sort();
@@ -196,8 +196,11 @@ describe("with a pool", () => {
     expect(plan([mail, web], { pool })).toEqual(["mail 192.0.2.100", "web 192.0.2.100"]);
     const same = service("again", { ports: [25], annotations: key });
     expect(plan([mail, same], { pool })).toEqual(["again 192.0.2.101", "mail 192.0.2.100"]);
-    const wish = service("wish", { ports: [25], annotations: { ...key, "metallb.io/loadBalancerIPs": "192.0.2.100" } });
-    expect(plan([mail, wish], { pool })[1]).toBe(
+    const requested = service("wish", {
+      ports: [25],
+      annotations: { ...key, "metallb.io/loadBalancerIPs": "192.0.2.100" },
+    });
+    expect(plan([mail, requested], { pool })[1]).toBe(
       "wish AddressRefused: Service shop/mail has 192.0.2.100 with port 25/TCP",
     );
     const local = { externalTrafficPolicy: "Local", selector: { app: "web" }, ports: [{ port: 80 }] };
@@ -208,8 +211,8 @@ describe("with a pool", () => {
   });
 
   test("two Services that request each other's address keep their own", () => {
-    const wants = (name: string, has: string, wish: string) =>
-      service(name, { has, annotations: { "metallb.io/loadBalancerIPs": wish } });
+    const wants = (name: string, has: string, requested: string) =>
+      service(name, { has, annotations: { "metallb.io/loadBalancerIPs": requested } });
     const given = plan([wants("a", "192.0.2.100", "192.0.2.101"), wants("b", "192.0.2.101", "192.0.2.100")], { pool });
     expect(given.map((text) => text.split(" ")[1])).toEqual(["192.0.2.100", "192.0.2.101"]);
   });

@@ -35,7 +35,7 @@ export interface LoadBalancerView {
   readonly httpPorts?: readonly number[];
 }
 
-export interface Verdict {
+export interface AddressResult {
   readonly service: ObservedService;
   /** Sorted. */
   readonly addresses: readonly string[];
@@ -55,7 +55,7 @@ export function isOurs({ spec }: ObservedService): boolean {
 export function planAddresses(
   view: LoadBalancerView,
   owners = new PortOwners({ ...view, usesNodes: (service) => view.pool === undefined && isOurs(service) }),
-): Verdict[] {
+): AddressResult[] {
   const ours = view.services.filter((service) => isOurs(service) && service.metadata.deletionTimestamp === undefined);
   const has = (service: ObservedService) => addressesOf(service).length > 0;
   const holdsAll = (service: ObservedService) =>
@@ -66,23 +66,28 @@ export function planAddresses(
   return view.pool === undefined ? planNodeAddresses(ours, view, owners) : planPool(ours, view, view.pool, owners);
 }
 
-function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerView, owners: PortOwners): Verdict[] {
+function planNodeAddresses(
+  ours: readonly ObservedService[],
+  view: LoadBalancerView,
+  owners: PortOwners,
+): AddressResult[] {
   const usable = view.nodes.filter(({ metadata }) => metadata.labels?.[excluded] === undefined);
   const ready = usable.filter(isReady);
   // If no node is ready, as during a cluster restart, use all nodes so that Services do not lose their addresses.
   const nodes = ready.length > 0 ? ready : usable;
-  const decide = (service: ObservedService, ports: readonly string[]): Verdict => {
+  const decide = (service: ObservedService, ports: readonly string[]): AddressResult => {
     const held = addressesOf(service);
     const added = ports.filter((port) => !owners.holds(service, undefined, port));
     const ofHttp = view.httpPorts?.find((port) => added.includes(`${port}/TCP`));
     if (ofHttp !== undefined)
-      return refused(service, "PortTaken", `port ${ofHttp}/TCP of the nodes is taken by Ingresses or Gateways`);
+      return rejected(service, "PortTaken", `port ${ofHttp}/TCP of the nodes is taken by Ingresses or Gateways`);
     for (const port of ports) {
       const holder = owners.holderOf(service, undefined, port);
-      if (holder !== undefined) return refused(service, "PortTaken", `port ${port} of the nodes is taken by ${holder}`);
+      if (holder !== undefined)
+        return rejected(service, "PortTaken", `port ${port} of the nodes is taken by ${holder}`);
     }
-    const near = service.spec.externalTrafficPolicy === "Local" ? view.nodesWithEndpoints(service) : undefined;
-    const candidates = nodes.filter(({ metadata }) => near?.has(metadata.name) ?? true);
+    const endpointNodes = service.spec.externalTrafficPolicy === "Local" ? view.nodesWithEndpoints(service) : undefined;
+    const candidates = nodes.filter(({ metadata }) => endpointNodes?.has(metadata.name) ?? true);
     const conflicts: string[] = [];
     const free = candidates.filter((node) => {
       const { name } = node.metadata;
@@ -91,7 +96,7 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
       // Another namespace's pod cannot take a port that the Service holds on this node.
       const contested = ({ metadata }: ObservedPod) =>
         isHeld && metadata.namespace !== service.metadata.namespace ? added : ports;
-      const pod = pods.find((one) => inTheWay(one, service, contested(one)));
+      const pod = pods.find((one) => hasPortConflict(one, service, contested(one)));
       if (pod !== undefined) conflicts.push(`${describeHolder("pod", pod.metadata, service)} on ${name}`);
       if (pod !== undefined || (isHeld && added.length === 0)) return pod === undefined;
       const report = hostReportOf(node);
@@ -106,23 +111,23 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
       for (const port of ports) owners.hold(service, undefined, port);
       return { service, addresses };
     }
-    if (conflicts.length > 0) return refused(service, "PortTaken", `its ports are taken by ${conflicts.join(", ")}`);
+    if (conflicts.length > 0) return rejected(service, "PortTaken", `its ports are taken by ${conflicts.join(", ")}`);
     const why =
-      near === undefined
+      endpointNodes === undefined
         ? "no node is ready"
         : "no ready node runs a ready pod of this Service, and externalTrafficPolicy is Local";
-    return refused(service, "NoNode", why);
+    return rejected(service, "NoNode", why);
   };
   return ours.map((service) => {
-    const verdict = decide(service, portsOf(service));
+    const result = decide(service, portsOf(service));
     const kept = portsOf(service).filter((port) => owners.holds(service, undefined, port));
-    if (verdict.problem?.reason !== "PortTaken" || kept.length === 0) return verdict;
+    if (result.problem?.reason !== "PortTaken" || kept.length === 0) return result;
     // A refused port must not take down the ports that the Service holds. Nodes forward only those.
-    return { ...verdict, addresses: decide(service, kept).addresses };
+    return { ...result, addresses: decide(service, kept).addresses };
   });
 }
 
-const refused = (service: ObservedService, reason: string, message: string): Verdict => ({
+const rejected = (service: ObservedService, reason: string, message: string): AddressResult => ({
   service,
   addresses: [],
   problem: { reason, message },
@@ -142,14 +147,14 @@ function nodeAddress({ status }: Observed<Node>): string | undefined {
  * Whether one of the pod's host ports conflicts with `ports`. The Service's own pods, such as those of an ingress
  * controller, do not conflict, because traffic reaches them either way.
  */
-export function inTheWay(pod: ObservedPod, service: ObservedService, ports: readonly string[]): boolean {
+export function hasPortConflict(pod: ObservedPod, service: ObservedService, ports: readonly string[]): boolean {
   if (isPodTerminal(pod)) return false;
   return !selects(service, pod) && hostPortsOf(pod).some((port) => ports.includes(port));
 }
 
 export function selects({ metadata, spec: { selector = {} } }: ObservedService, pod: ObservedPod): boolean {
-  const isNear = pod.metadata.namespace === metadata.namespace && Object.keys(selector).length > 0;
-  return isNear && matchesMap(selector, pod.metadata.labels);
+  const canMatch = pod.metadata.namespace === metadata.namespace && Object.keys(selector).length > 0;
+  return canMatch && matchesMap(selector, pod.metadata.labels);
 }
 
 /** Whether the pod can be reached at its node's address. */
@@ -173,7 +178,7 @@ function planPool(
   view: LoadBalancerView,
   pool: AddressPool,
   owners: PortOwners,
-): Verdict[] {
+): AddressResult[] {
   const ofNodes = new Map(
     view.nodes.flatMap(({ metadata, status }) =>
       (status.addresses ?? []).map(({ address = "" }) => [address, metadata.name] as const),
@@ -197,9 +202,9 @@ function planPool(
   };
   const give = (service: ObservedService, address: string) =>
     given.set(address, [...(given.get(address) ?? []), service]);
-  const decide = (service: ObservedService, held: string | undefined): Verdict => {
+  const decide = (service: ObservedService, held: string | undefined): AddressResult => {
     const requested = requestedAddressOf(service);
-    const keep = (problem?: Verdict["problem"]): Verdict => {
+    const keep = (problem?: AddressResult["problem"]): AddressResult => {
       if (held !== undefined) give(service, held);
       return { service, addresses: held === undefined ? [] : [held], problem };
     };

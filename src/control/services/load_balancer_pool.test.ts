@@ -12,7 +12,7 @@ test("a pool consists of ranges, CIDRs and single addresses", () => {
   const has = (address: string) => pool.has(address);
   expect(["192.0.2.100", "192.0.2.101", "192.0.2.128", "192.0.2.129", "198.51.100.7"].every(has)).toBe(true);
   expect(["192.0.2.99", "192.0.2.102", "192.0.2.130", "2001:db8::1", "", "boat"].some(has)).toBe(false);
-  expect([pool.meets("192.0.2.0/24"), pool.meets("10.42.0.0/16")]).toEqual([true, false]);
+  expect([pool.overlaps("192.0.2.0/24"), pool.overlaps("10.42.0.0/16")]).toEqual([true, false]);
   expect(`${pool}`).toBe("192.0.2.100-192.0.2.101,192.0.2.128/31,198.51.100.7");
 });
 

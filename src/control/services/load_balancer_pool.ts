@@ -33,8 +33,8 @@ export class AddressPool {
   /** Returns undefined if a part is not an IPv4 range, CIDR or address. */
   static parse(parts: readonly string[]): AddressPool | undefined {
     const ranges = parts.map((part) => parseRange(part.trim()));
-    const whole = ranges.filter((range) => range !== undefined);
-    return whole.length === ranges.length ? new AddressPool(whole, parts) : undefined;
+    const valid = ranges.filter((range) => range !== undefined);
+    return valid.length === ranges.length ? new AddressPool(valid, parts) : undefined;
   }
 
   /** The pool as the user wrote it. */
@@ -48,7 +48,7 @@ export class AddressPool {
   }
 
   /** Whether the pool overlaps the CIDR. */
-  meets(cidr: string): boolean {
+  overlaps(cidr: string): boolean {
     const network = parseRange(cidr);
     return (
       network !== undefined && this.#ranges.some(({ first, last }) => first <= network.last && network.first <= last)
@@ -62,8 +62,8 @@ export class AddressPool {
   find(isFree: (address: string) => boolean): string | undefined {
     for (const { first, last } of this.#ranges)
       for (let value = first; value <= last; value++) {
-        const end = value & 255n;
-        if (end !== 0n && end !== 255n && isFree(text(value))) return text(value);
+        const lastOctet = value & 255n;
+        if (lastOctet !== 0n && lastOctet !== 255n && isFree(text(value))) return text(value);
       }
     return undefined;
   }

@@ -3,7 +3,7 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import type { ControlContext } from "../context.ts";
-import { type EndpointNodes, followEndpointNodes } from "./service_nodes.ts";
+import { type EndpointNodes, watchEndpointNodes } from "./service_nodes.ts";
 
 export interface LoadBalancerWatch {
   readonly services: Informer<Service>;
@@ -13,24 +13,24 @@ export interface LoadBalancerWatch {
   /** Has a single key. One worker plans all Services together, because they compete for addresses and ports. */
   readonly queue: WorkQueue;
   /** Enqueues that key. Every change of a Service, node or EndpointSlice calls this. */
-  look(): void;
+  enqueue(): void;
 }
 
 /** Watches the objects that determine each Service's address and the node that announces it. */
 export function watchLoadBalancers({ informers, clock }: ControlContext): LoadBalancerWatch {
   const [services, nodes] = [informers.of(serviceKind), informers.of(nodeKind)];
-  const endpointNodes = followEndpointNodes(informers);
+  const endpointNodes = watchEndpointNodes(informers);
   const queue = new WorkQueue(clock);
-  const look = () => queue.add("all");
-  services.on({ add: look, update: look, delete: look });
-  nodes.on({ add: look, update: look, delete: look });
-  endpointNodes.changed(look);
+  const enqueue = () => queue.add("all");
+  services.on({ add: enqueue, update: enqueue, delete: enqueue });
+  nodes.on({ add: enqueue, update: enqueue, delete: enqueue });
+  endpointNodes.changed(enqueue);
   return {
     services,
     nodes,
     endpointNodes,
     synced: [services.synced, nodes.synced, endpointNodes.synced],
     queue,
-    look,
+    enqueue,
   };
 }

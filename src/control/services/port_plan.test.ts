@@ -69,29 +69,29 @@ class Cluster {
       const conditions = [{ ...record, message: formatHeldPorts(held) }];
       const loadBalancer = { ingress: addresses.map((ip) => ({ ip })) };
       this.#services.set(namespace, { ...service, status: { conditions, loadBalancer } });
-      return [namespace, { addresses, held: [...held], refusal: problem?.message ?? conflicts[0] }] as const;
+      return [namespace, { addresses, held: [...held], rejection: problem?.message ?? conflicts[0] }] as const;
     });
     return Object.fromEntries(results);
   }
 }
 
 describe("the holder keeps a port against an older Service", () => {
-  const ways = { balancer: balancer(30080), "external IP": external(a, 30080), "node port": nodePort(30080) };
+  const exposures = { balancer: balancer(30080), "external IP": external(a, 30080), "node port": nodePort(30080) };
   // The API server itself rejects a node port that is already allocated.
-  for (const [holds, held] of Object.entries(ways))
-    for (const [asks, asked] of Object.entries(ways))
-      if (holds !== "node port" || asks !== "node port")
-        test(`${holds} against ${asks}`, () => {
+  for (const [holds, held] of Object.entries(exposures))
+    for (const [requestKind, requested] of Object.entries(exposures))
+      if (holds !== "node port" || requestKind !== "node port")
+        test(`${holds} against ${requestKind}`, () => {
           const cluster = new Cluster().put("thief", balancer(7101)).put("shop", held);
           const { shop } = cluster.plan();
-          expect(shop?.refusal).toBeUndefined();
-          cluster.put("thief", { ...asked, ports: [{ port: 7101 }, ...(asked.ports ?? [])] });
+          expect(shop?.rejection).toBeUndefined();
+          cluster.put("thief", { ...requested, ports: [{ port: 7101 }, ...(requested.ports ?? [])] });
           for (const plan of [cluster.plan(), cluster.plan()]) {
             expect(plan.shop).toEqual(shop);
-            expect(plan.thief?.refusal).toContain('a Service in namespace "shop"');
+            expect(plan.thief?.rejection).toContain('a Service in namespace "shop"');
             expect(plan.thief?.held.join()).not.toContain("30080");
           }
-          expect(cluster.put("shop", {}).plan().thief?.refusal).toBeUndefined();
+          expect(cluster.put("shop", {}).plan().thief?.rejection).toBeUndefined();
         });
 });
 
@@ -106,7 +106,7 @@ test.each([
   ["10.42.0.7", 443, "the pod network"],
 ])("an external IP cannot have %s:%d", (address, port, holder) => {
   const { thief } = new Cluster().put("thief", external(address, port)).plan();
-  expect([thief?.held, thief?.refusal]).toEqual([
+  expect([thief?.held, thief?.rejection]).toEqual([
     [],
     `port ${port}/TCP of the external IP ${address} is taken by ${holder}`,
   ]);
@@ -123,7 +123,7 @@ test.each([82, 80, 22, 6443])("a load balancer that adds the taken port %d keeps
   cluster.plan();
   cluster.put("shop", balancer(81, port));
   for (const { shop } of [cluster.plan(), cluster.plan()])
-    expect(shop).toEqual({ addresses: [a, b], held: ["81/TCP"], refusal: expect.stringContaining(`${port}/TCP`) });
+    expect(shop).toEqual({ addresses: [a, b], held: ["81/TCP"], rejection: expect.stringContaining(`${port}/TCP`) });
 });
 
 test("an upgrade keeps the external IPs that were forwarded, except on the servers' ports", () => {
@@ -137,7 +137,7 @@ test("Services can have one port on different addresses, and neither can then ta
     .put("shop", external(a, 81))
     .put("thief", external(b, 81))
     .put("blog", external(outside, 81));
-  expect(Object.values(cluster.plan()).flatMap(({ refusal }) => refusal ?? [])).toEqual([]);
+  expect(Object.values(cluster.plan()).flatMap(({ rejection }) => rejection ?? [])).toEqual([]);
   expect(cluster.put("thief", { ...balancer(81), externalIPs: [b] }).plan().thief?.addresses).toEqual([]);
 });
 
@@ -168,7 +168,10 @@ test("Ingresses and Gateways keep a port against a later node port, but not agai
   cluster.view = { httpPorts: [30080, 30081] };
   cluster.plan();
   const { shop, thief, default: api } = cluster.put("thief", nodePort(30080)).plan();
-  expect([shop?.refusal, thief?.refusal]).toEqual([undefined, "node port 30080/TCP is taken by Ingresses or Gateways"]);
+  expect([shop?.rejection, thief?.rejection]).toEqual([
+    undefined,
+    "node port 30080/TCP is taken by Ingresses or Gateways",
+  ]);
   expect(api?.held).toEqual(["6443/TCP", "http:30080/TCP", "http:30081/TCP", "http:30081/TCP@shop"]);
 });
 
@@ -177,6 +180,6 @@ test("an external IP cannot have a witness's own peer port", () => {
   cluster.plan();
   cluster.view = { peerAddresses: [`${outside}:7000`] };
   const { shop, thief } = cluster.plan();
-  expect(thief).toMatchObject({ held: [], refusal: expect.stringContaining("witness") });
+  expect(thief).toMatchObject({ held: [], rejection: expect.stringContaining("witness") });
   expect(shop?.held).toEqual([`${a}:7000/TCP`]);
 });

@@ -10,7 +10,14 @@ import {
   portName,
 } from "../../kinds/core/service/held_ports.ts";
 import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
-import { inTheWay, isOurs, type LoadBalancerView, planAddresses, selects, type Verdict } from "./load_balancer_plan.ts";
+import {
+  type AddressResult,
+  hasPortConflict,
+  isOurs,
+  type LoadBalancerView,
+  planAddresses,
+  selects,
+} from "./load_balancer_plan.ts";
 import { addressesOf, describeHolder, nodePortsOf, olderFirst, PortOwners, portsOf } from "./port_owners.ts";
 import type { ObservedService } from "./service_pods.ts";
 
@@ -23,7 +30,7 @@ export interface PortPlanView extends LoadBalancerView {
   hasNamespace?(name: string): boolean;
 }
 
-export interface ServicePlan extends Verdict {
+export interface ServicePlan extends AddressResult {
   /** The entries of the Service's PortsHeld condition. */
   readonly held: ReadonlySet<string>;
   /** Why a node port or a port of an external IP is not forwarded. */
@@ -42,11 +49,11 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
   const usesNodes = (service: ObservedService) => assignsAddresses && pool === undefined && isOurs(service);
   const services = view.services.filter((service) => isExposed(service) && !isApiService(service)).sort(olderFirst);
   const owners = new PortOwners({ ...view, services, usesNodes });
-  const verdicts = new Map((assignsAddresses ? planAddresses(view, owners) : []).map((one) => [one.service, one]));
-  const verdictOf = (service: ObservedService) => verdicts.get(service) ?? { service, addresses: addressesOf(service) };
+  const results = new Map((assignsAddresses ? planAddresses(view, owners) : []).map((one) => [one.service, one]));
+  const resultOf = (service: ObservedService) => results.get(service) ?? { service, addresses: addressesOf(service) };
   for (const service of services) {
     if (usesNodes(service) || service.spec.type !== "LoadBalancer") continue;
-    const { addresses } = verdictOf(service);
+    const { addresses } = resultOf(service);
     for (const port of portsOf(service)) {
       for (const address of addressesOf(service))
         if (!addresses.includes(address)) owners.release(service, address, port);
@@ -64,11 +71,11 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
       return holder === undefined ? [] : `node port ${port} is taken by ${holder}`;
     });
     const conflicts = [...ofNodePorts, ...external.grant(service)];
-    return { ...verdictOf(service), held: owners.heldBy(service), conflicts };
+    return { ...resultOf(service), held: owners.heldBy(service), conflicts };
   });
   if (api === undefined) return plans;
   const held = new Set([...serverPorts.map((port) => portName({ port })), ...ofHttp]);
-  return [...plans, { ...verdictOf(api), held, conflicts: [] }];
+  return [...plans, { ...resultOf(api), held, conflicts: [] }];
 }
 
 /** The ports of Ingresses and Gateways, each with the namespaces that used it when it was first recorded. */
@@ -158,7 +165,7 @@ class ExternalIps {
     if (balancer !== undefined) return describeHolder("Service", balancer.metadata, service);
     if (httpPorts.some((one) => portName({ port: one }) === port)) return "Ingresses or Gateways";
     const pods = hostPods.filter(({ spec }) => spec.nodeName === node.metadata.name);
-    const pod = pods.find((one) => inTheWay(one, service, [port]));
+    const pod = pods.find((one) => hasPortConflict(one, service, [port]));
     if (pod !== undefined) return describeHolder("pod", pod.metadata, service);
     const isOwnProcess = pods.some((one) => one.spec.hostNetwork && selects(service, one));
     return hostReportOf(node)?.ports.includes(port) && !isOwnProcess ? `a process on ${node.metadata.name}` : undefined;

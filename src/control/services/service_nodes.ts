@@ -14,7 +14,7 @@ export interface EndpointNodes {
 /**
  * Tracks which nodes have ready endpoints. With externalTrafficPolicy Local, external traffic goes only to those nodes.
  */
-export function followEndpointNodes(informers: Informers): EndpointNodes {
+export function watchEndpointNodes(informers: Informers): EndpointNodes {
   const slices = informers.of(endpointSliceKind);
   const byService = "nodesOfService";
   slices.addIndex(byService, ({ metadata: { namespace, labels = {} } }) => {

@@ -19,10 +19,10 @@ test("a Service reports ports with an unsupported protocol until they are remove
       client.create(serviceKind, { metadata: { namespace: "default", name }, spec: { clusterIP, ports } });
     await create("headless", "None");
     await create("phone", "10.43.0.5");
-    const told = () => services.get("default", "phone")?.status.conditions?.[0];
-    await clock.runUntil(() => told() !== undefined, 5000, "the condition");
-    expect(told()).toMatchObject({ type: "PortsServed", status: "False", reason: "UnsupportedProtocol" });
-    expect(told()?.message).toStartWith("Port 5060/SCTP is not forwarded: Wherry supports only TCP and UDP.");
+    const condition = () => services.get("default", "phone")?.status.conditions?.[0];
+    await clock.runUntil(() => condition() !== undefined, 5000, "the condition");
+    expect(condition()).toMatchObject({ type: "PortsServed", status: "False", reason: "UnsupportedProtocol" });
+    expect(condition()?.message).toStartWith("Port 5060/SCTP is not forwarded: Wherry supports only TCP and UDP.");
     await clock.advance(1000);
     const events = await client.listAll(eventKind);
     expect(events.items.map(({ reason, type }) => [reason, type])).toEqual([["UnsupportedProtocol", "Warning"]]);
@@ -30,5 +30,5 @@ test("a Service reports ports with an unsupported protocol until they are remove
     await client.patch(serviceKind, { namespace: "default", name: "phone" }, "application/merge-patch+json", {
       spec: { ports: ports.slice(1) },
     });
-    await clock.runUntil(() => told() === undefined, 5000, "no condition");
+    await clock.runUntil(() => condition() === undefined, 5000, "no condition");
   }));

@@ -25,12 +25,12 @@ export function runUnservedPorts(context: ControlContext, signal: AbortSignal): 
   const services = informers.of(serviceKind);
   const events = eventRecorder(context, "service-ports");
   const queue = new WorkQueue(clock);
-  const look = (service: Observed<Service>) => {
+  const enqueue = (service: Observed<Service>) => {
     const has = service.status.conditions?.some(({ type }) => type === conditionType) === true;
     if (has || unservedPorts(service) !== undefined)
       queue.add(`${service.metadata.namespace}/${service.metadata.name}`);
   };
-  services.on({ add: look, update: look });
+  services.on({ add: enqueue, update: enqueue });
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const service = services.byKey(key);
@@ -40,14 +40,14 @@ export function runUnservedPorts(context: ControlContext, signal: AbortSignal): 
     if (before?.message === message) return;
     const copy = editable(service);
     const others = (copy.status.conditions ?? []).filter(({ type }) => type !== conditionType);
-    const told = message && {
+    const condition = message && {
       type: conditionType,
       status: "False",
       reason,
       message,
       lastTransitionTime: before?.lastTransitionTime ?? rfc3339(clock.now()),
     };
-    copy.status.conditions = told ? [...others, told] : others;
+    copy.status.conditions = condition ? [...others, condition] : others;
     if (copy.status.conditions.length === 0) delete copy.status.conditions;
     if (message !== undefined) events.report(service, "Warning", reason, message);
     // On a conflict the cache is stale, and the pending watch event triggers another reconcile.

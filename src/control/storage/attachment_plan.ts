@@ -37,7 +37,7 @@ export interface AttachmentPlan {
   readonly detach: readonly Attachment[];
   /** The new `status.volumesAttached` of the Node. It must be written before anything is detached. */
   readonly attached: readonly string[];
-  readonly againMs: number | undefined;
+  readonly requeueAfterMs: number | undefined;
 }
 
 /** After this long, a volume is force-detached from a node that is not ready. */
@@ -68,11 +68,11 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
     else taken.push({ wanted: one, by });
   }
 
-  const isGivenUp = node?.spec.taints?.some(({ key }) => key === outOfService) ?? false;
+  const isOutOfService = node?.spec.taints?.some(({ key }) => key === outOfService) ?? false;
   const isHealthy = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") ?? false;
   const detach: Attachment[] = [];
   const attached: string[] = [];
-  let againMs: number | undefined;
+  let requeueAfterMs: number | undefined;
   for (const attachment of attachments) {
     // The driver is already detaching the volume.
     if (attachment.metadata.deletionTimestamp !== undefined) continue;
@@ -80,15 +80,15 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
     if (!wantedNames.has(attachment.metadata.name)) {
       const mayBeUsed = node === undefined || inUse.has(attachment.metadata.name);
       const leftMs = isHealthy ? Number.POSITIVE_INFINITY : forceAfterMs - observed.unwantedForMs(attachment);
-      if (!mayBeUsed || isGivenUp || leftMs <= 0) {
+      if (!mayBeUsed || isOutOfService || leftMs <= 0) {
         detach.push(attachment);
         continue;
       }
-      if (Number.isFinite(leftMs)) againMs = Math.min(againMs ?? leftMs, leftMs);
+      if (Number.isFinite(leftMs)) requeueAfterMs = Math.min(requeueAfterMs ?? leftMs, leftMs);
     }
     if (attachment.status.attached && name !== undefined) attached.push(name);
   }
-  return { attach, taken, detach, attached: attached.sort(), againMs };
+  return { attach, taken, detach, attached: attached.sort(), requeueAfterMs };
 }
 
 /** Whether the volume can be attached to only one node at a time. */

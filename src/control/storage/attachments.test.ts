@@ -17,7 +17,7 @@ const name = attachedVolumeName(driver, "handle-data");
 const attachment = (node: string) => ({ name: attachmentName(driver, "handle-data", node) });
 
 /** A fixture with two nodes, the claim `data` with its volume, and pods that use the claim. */
-class Harbour {
+class Fixture {
   readonly cluster: TestCluster;
 
   constructor(cluster: TestCluster) {
@@ -95,120 +95,121 @@ class Harbour {
   }
 }
 
-const inHarbour = (seed: number, scenario: (harbour: Harbour) => Promise<void>) =>
+const withFixture = (seed: number, scenario: (fixture: Fixture) => Promise<void>) =>
   simulate(seed, async (sim) => {
     const cluster = testCluster(sim);
     cluster.run(runAttachments);
-    await scenario(new Harbour(cluster));
+    await scenario(new Fixture(cluster));
   });
 
 test("a volume is attached for a pod, and detached when the node has stopped using it", () =>
-  inHarbour(1, async (harbour) => {
-    await harbour.build();
-    await harbour.pod("one", "east");
-    await harbour.until(() => harbour.attachments().length === 1, "the VolumeAttachment");
-    expect(harbour.cluster.api.stored(volumeAttachmentKind)[0]).toMatchObject({
+  withFixture(1, async (fixture) => {
+    await fixture.build();
+    await fixture.pod("one", "east");
+    await fixture.until(() => fixture.attachments().length === 1, "the VolumeAttachment");
+    expect(fixture.cluster.api.stored(volumeAttachmentKind)[0]).toMatchObject({
       metadata: attachment("east"),
       spec: { attacher: driver, nodeName: "east", source: { persistentVolumeName: "pv" } },
     });
-    expect(harbour.reported("east")).toEqual([]);
-    await harbour.attached("east", { attached: true });
-    await harbour.until(() => harbour.reported("east").length === 1, "the Node's status");
-    expect(harbour.reported("east")).toEqual([name]);
-    const told = 'Normal SuccessfulAttachVolume: AttachVolume.Attach succeeded for volume "pv" ';
-    await harbour.until(() => harbour.events("one").includes(told), "the event");
+    expect(fixture.reported("east")).toEqual([]);
+    await fixture.attached("east", { attached: true });
+    await fixture.until(() => fixture.reported("east").length === 1, "the Node's status");
+    expect(fixture.reported("east")).toEqual([name]);
+    const expected = 'Normal SuccessfulAttachVolume: AttachVolume.Attach succeeded for volume "pv" ';
+    await fixture.until(() => fixture.events("one").includes(expected), "the event");
 
-    await harbour.inUse("east", [name]);
-    await harbour.remove("one");
-    await harbour.cluster.clock.advance(3_600_000);
-    expect(harbour.attachments()).toEqual(["east"]);
-    await harbour.inUse("east", []);
-    await harbour.until(() => harbour.attachments().length === 0, "the detachment");
-    expect(harbour.reported("east")).toEqual([]);
+    await fixture.inUse("east", [name]);
+    await fixture.remove("one");
+    await fixture.cluster.clock.advance(3_600_000);
+    expect(fixture.attachments()).toEqual(["east"]);
+    await fixture.inUse("east", []);
+    await fixture.until(() => fixture.attachments().length === 0, "the detachment");
+    expect(fixture.reported("east")).toEqual([]);
   }));
 
 test("a volume is detached even if its PersistentVolume was deleted while the node still used it", () =>
-  inHarbour(7, async (harbour) => {
-    await harbour.build();
-    await harbour.pod("one", "east");
-    await harbour.attached("east", { attached: true });
-    await harbour.inUse("east", [name]);
-    await harbour.remove("one");
-    await harbour.do(harbour.cluster.client.delete(persistentVolumeKind, { name: "pv" }));
-    await harbour.cluster.clock.advance(10_000);
-    expect(harbour.reported("east")).toEqual([name]);
-    await harbour.inUse("east", []);
-    await harbour.until(() => harbour.attachments().length === 0, "the detachment");
+  withFixture(7, async (fixture) => {
+    await fixture.build();
+    await fixture.pod("one", "east");
+    await fixture.attached("east", { attached: true });
+    await fixture.inUse("east", [name]);
+    await fixture.remove("one");
+    await fixture.do(fixture.cluster.client.delete(persistentVolumeKind, { name: "pv" }));
+    await fixture.cluster.clock.advance(10_000);
+    expect(fixture.reported("east")).toEqual([name]);
+    await fixture.inUse("east", []);
+    await fixture.until(() => fixture.attachments().length === 0, "the detachment");
   }));
 
 test("a ReadWriteOnce volume moves only after the first node releases it, and the waiting pod gets a Multi-Attach event", () =>
-  inHarbour(2, async (harbour) => {
-    await harbour.build();
-    await harbour.pod("one", "east");
-    await harbour.attached("east", { attached: true });
-    await harbour.inUse("east", [name]);
-    await harbour.pod("two", "west");
-    const told = 'Warning FailedAttachVolume: Multi-Attach error for volume "pv" Volume is already used by pod(s) one';
-    await harbour.until(() => harbour.events("two").includes(told), "the event");
-    expect(harbour.attachments()).toEqual(["east"]);
-    await harbour.remove("one");
-    await harbour.inUse("east", []);
-    await harbour.until(() => harbour.attachments().join() === "west", "the move");
+  withFixture(2, async (fixture) => {
+    await fixture.build();
+    await fixture.pod("one", "east");
+    await fixture.attached("east", { attached: true });
+    await fixture.inUse("east", [name]);
+    await fixture.pod("two", "west");
+    const expected =
+      'Warning FailedAttachVolume: Multi-Attach error for volume "pv" Volume is already used by pod(s) one';
+    await fixture.until(() => fixture.events("two").includes(expected), "the event");
+    expect(fixture.attachments()).toEqual(["east"]);
+    await fixture.remove("one");
+    await fixture.inUse("east", []);
+    await fixture.until(() => fixture.attachments().join() === "west", "the move");
   }));
 
 test("a ReadWriteMany volume is attached to several nodes at once", () =>
-  inHarbour(3, async (harbour) => {
-    await harbour.build(["ReadWriteMany"]);
-    await harbour.pod("one", "east");
-    await harbour.pod("two", "west");
-    await harbour.until(() => harbour.attachments().length === 2, "both");
+  withFixture(3, async (fixture) => {
+    await fixture.build(["ReadWriteMany"]);
+    await fixture.pod("one", "east");
+    await fixture.pod("two", "west");
+    await fixture.until(() => fixture.attachments().length === 2, "both");
   }));
 
 test("no VolumeAttachment is created for a driver with attachRequired false", () =>
-  inHarbour(4, async (harbour) => {
-    const { client } = harbour.cluster;
-    await harbour.do(client.create(csiDriverKind, { metadata: { name: driver }, spec: { attachRequired: false } }));
-    await harbour.build();
-    await harbour.pod("one", "east");
-    await harbour.cluster.clock.advance(10_000);
-    expect(harbour.attachments()).toEqual([]);
+  withFixture(4, async (fixture) => {
+    const { client } = fixture.cluster;
+    await fixture.do(client.create(csiDriverKind, { metadata: { name: driver }, spec: { attachRequired: false } }));
+    await fixture.build();
+    await fixture.pod("one", "east");
+    await fixture.cluster.clock.advance(10_000);
+    expect(fixture.attachments()).toEqual([]);
   }));
 
 test("an attach error or timeout is reported on the pod", () =>
-  inHarbour(5, async (harbour) => {
-    await harbour.build();
-    await harbour.pod("one", "east");
+  withFixture(5, async (fixture) => {
+    await fixture.build();
+    await fixture.pod("one", "east");
     const late = `timed out waiting for external-attacher of ${driver} CSI driver to attach volume handle-data`;
     const failed = 'Warning FailedAttachVolume: AttachVolume.Attach failed for volume "pv" : ';
-    await harbour.until(() => harbour.events("one").includes(failed + late), "the time-out", 150_000);
-    await harbour.attached("east", { attached: false, attachError: { message: "no such quay" } });
-    await harbour.until(() => harbour.events("one").includes(`${failed}no such quay`), "the driver's error");
+    await fixture.until(() => fixture.events("one").includes(failed + late), "the time-out", 150_000);
+    await fixture.attached("east", { attached: false, attachError: { message: "no such quay" } });
+    await fixture.until(() => fixture.events("one").includes(`${failed}no such quay`), "the driver's error");
   }));
 
 test("a volume is force-detached from an unreachable node after six minutes, or immediately if the node is out of service", () =>
-  inHarbour(6, async (harbour) => {
-    const { client, clock } = harbour.cluster;
-    await harbour.build();
+  withFixture(6, async (fixture) => {
+    const { client, clock } = fixture.cluster;
+    await fixture.build();
     const lose = async (node: string, taints: { key: string; effect: string }[]) => {
-      await harbour.inUse(node, [name]);
-      const found = editable(await harbour.do(client.get(nodeKind, { name: node })));
+      await fixture.inUse(node, [name]);
+      const found = editable(await fixture.do(client.get(nodeKind, { name: node })));
       const conditions = [{ type: "Ready", status: "Unknown" }];
-      const silent = await harbour.do(
+      const silent = await fixture.do(
         client.updateStatus(nodeKind, { ...found, status: { ...found.status, conditions } }),
       );
-      await harbour.do(client.update(nodeKind, editable({ ...silent, spec: { ...silent.spec, taints } })));
+      await fixture.do(client.update(nodeKind, editable({ ...silent, spec: { ...silent.spec, taints } })));
     };
-    await harbour.pod("one", "east");
-    await harbour.attached("east", { attached: true });
+    await fixture.pod("one", "east");
+    await fixture.attached("east", { attached: true });
     await lose("east", []);
-    await harbour.remove("one");
+    await fixture.remove("one");
     await clock.advance(350_000);
-    expect(harbour.attachments()).toEqual(["east"]);
-    await harbour.until(() => harbour.attachments().length === 0, "the detachment", 20_000);
+    expect(fixture.attachments()).toEqual(["east"]);
+    await fixture.until(() => fixture.attachments().length === 0, "the detachment", 20_000);
 
-    await harbour.pod("two", "west");
-    await harbour.attached("west", { attached: true });
+    await fixture.pod("two", "west");
+    await fixture.attached("west", { attached: true });
     await lose("west", [{ key: "node.kubernetes.io/out-of-service", effect: "NoExecute" }]);
-    await harbour.remove("two");
-    await harbour.until(() => harbour.attachments().length === 0, "the detachment", 2000);
+    await fixture.remove("two");
+    await fixture.until(() => fixture.attachments().length === 0, "the detachment", 2000);
   }));

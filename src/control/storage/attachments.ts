@@ -22,7 +22,7 @@ const byVolume = "volume";
 /** Matches the attachments that this controller creates. Other clients may create their own. */
 const ourName = /^csi-[0-9a-f]{64}$/;
 /** How long the external-attacher may take before a timeout is reported on the pods. */
-const attachLimitMs = 120_000;
+const attachTimeoutMs = 120_000;
 
 /**
  * The attach/detach controller. Creates a VolumeAttachment when a pod on a node needs a volume, and deletes it when no
@@ -50,25 +50,25 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
   attachments.addIndex(byNode, ({ spec }) => [spec.nodeName]);
   attachments.addIndex(byVolume, ({ spec: { source } }) => [source.persistentVolumeName ?? ""]);
 
-  const lookAtPod = (pod: ObservedPod) => {
+  const enqueuePod = (pod: ObservedPod) => {
     if (pod.spec.nodeName && claimsOf(pod).length > 0) queue.add(pod.spec.nodeName);
   };
-  const lookAtClaim = (key: string) => {
-    for (const pod of pods.byIndex(byClaim, key)) lookAtPod(pod);
+  const enqueueClaim = (key: string) => {
+    for (const pod of pods.byIndex(byClaim, key)) enqueuePod(pod);
   };
-  const lookAtAttachment = ({ spec }: Attachment) => {
+  const enqueueAttachment = ({ spec }: Attachment) => {
     queue.add(spec.nodeName);
     // Another node may be waiting for the volume.
     const claim = volumes.byKey(spec.source.persistentVolumeName ?? "")?.spec.claimRef;
-    if (claim !== undefined) lookAtClaim(`${claim.namespace}/${claim.name}`);
+    if (claim !== undefined) enqueueClaim(`${claim.namespace}/${claim.name}`);
   };
-  pods.on({ add: lookAtPod, update: lookAtPod, delete: lookAtPod });
-  claims.on({ add: (claim) => lookAtClaim(keyOf(claim)), update: (claim) => lookAtClaim(keyOf(claim)) });
-  attachments.on({ add: lookAtAttachment, update: lookAtAttachment, delete: lookAtAttachment });
-  const lookAtNode = ({ metadata: { name } }: { readonly metadata: { readonly name: string } }) => {
+  pods.on({ add: enqueuePod, update: enqueuePod, delete: enqueuePod });
+  claims.on({ add: (claim) => enqueueClaim(keyOf(claim)), update: (claim) => enqueueClaim(keyOf(claim)) });
+  attachments.on({ add: enqueueAttachment, update: enqueueAttachment, delete: enqueueAttachment });
+  const enqueueNode = ({ metadata: { name } }: { readonly metadata: { readonly name: string } }) => {
     if (attachments.byIndex(byNode, name).length > 0) queue.add(name);
   };
-  nodes.on({ update: lookAtNode, delete: lookAtNode });
+  nodes.on({ update: enqueueNode, delete: enqueueNode });
   drivers.on({
     add: ({ metadata: { name } }) => {
       for (const { spec } of attachments.list()) if (spec.attacher === name) queue.add(spec.nodeName);
@@ -100,7 +100,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
     return now - since;
   };
 
-  const tell = (wanted: WantedVolume, type: "Normal" | "Warning", reason: string, message: string) => {
+  const report = (wanted: WantedVolume, type: "Normal" | "Warning", reason: string, message: string) => {
     for (const pod of wanted.pods) events.report(pod, type, reason, message);
   };
 
@@ -129,7 +129,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
       await client.updateStatus(nodeKind, copy);
     }
     for (const attachment of plan.detach) {
-      await client.delete(volumeAttachmentKind, { name: attachment.metadata.name }).catch(unlessGone);
+      await client.delete(volumeAttachmentKind, { name: attachment.metadata.name }).catch(ignoreNotFound);
       unwantedSince.delete(attachment.metadata.name);
     }
     for (const { driver, handle, volume } of plan.attach)
@@ -142,34 +142,35 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
           if (!isAlreadyExists(error)) throw error;
         });
 
-    let againMs = plan.againMs;
-    for (const { wanted: one, by } of plan.taken) tell(one, "Warning", "FailedAttachVolume", takenText(one, by));
+    let againMs = plan.requeueAfterMs;
+    for (const { wanted: one, by } of plan.taken)
+      report(one, "Warning", "FailedAttachVolume", multiAttachMessage(one, by));
     for (const one of wanted) {
       const subject = `for volume "${one.volume.metadata.name}"`;
       const name = attachedVolumeName(one.driver, one.handle);
       if (plan.attached.includes(name)) {
         if (!before.has(name))
-          tell(one, "Normal", "SuccessfulAttachVolume", `AttachVolume.Attach succeeded ${subject} `);
+          report(one, "Normal", "SuccessfulAttachVolume", `AttachVolume.Attach succeeded ${subject} `);
         continue;
       }
       const attachment = attachments.byKey(attachmentName(one.driver, one.handle, nodeName));
       if (attachment === undefined || attachment.status.attached) continue;
       const failed = (why: string) =>
-        tell(one, "Warning", "FailedAttachVolume", `AttachVolume.Attach failed ${subject} : ${why}`);
+        report(one, "Warning", "FailedAttachVolume", `AttachVolume.Attach failed ${subject} : ${why}`);
       const problem = attachment.status.attachError?.message;
-      const leftMs = Date.parse(attachment.metadata.creationTimestamp ?? "") + attachLimitMs - clock.now();
+      const leftMs = Date.parse(attachment.metadata.creationTimestamp ?? "") + attachTimeoutMs - clock.now();
       if (problem) failed(problem);
       else if (leftMs > 0) againMs = Math.min(againMs ?? leftMs, leftMs);
       else {
         failed(`timed out waiting for external-attacher of ${one.driver} CSI driver to attach volume ${one.handle}`);
-        againMs = attachLimitMs;
+        againMs = attachTimeoutMs;
       }
     }
     return { requeueAfterMs: againMs };
   };
 
   /** The Multi-Attach error message. It names only pods in the claim's namespace. */
-  const takenText = ({ volume, pods: own }: WantedVolume, by: readonly Attachment[]) => {
+  const multiAttachMessage = ({ volume, pods: own }: WantedVolume, by: readonly Attachment[]) => {
     const claim = volume.spec.claimRef;
     const nodesOfOthers = new Set(by.map(({ spec }) => spec.nodeName));
     const others = pods
@@ -187,6 +188,6 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
   return runController({ ...context, name: "attachdetach", queue, synced, reconcile }, signal);
 }
 
-function unlessGone(error: unknown): void {
+function ignoreNotFound(error: unknown): void {
   if (!isNotFound(error)) throw error;
 }

@@ -73,7 +73,7 @@ function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimConte
   const className = classOf(claim);
   const storageClass = classes.find(({ metadata }) => metadata.name === className);
   const isDelayed = storageClass?.volumeBindingMode === "WaitForFirstConsumer";
-  const volume = bestVolume(claim, volumes, { onlyPromised: isDelayed });
+  const volume = bestVolume(claim, volumes, { onlyPreBound: isDelayed });
   if (volume !== undefined) return { action: "bind", volume };
   if (className === "") {
     // An explicit "" means no class, so the default class does not apply.

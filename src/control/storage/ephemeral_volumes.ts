@@ -17,15 +17,15 @@ export function runEphemeralVolumes(context: ControlContext, signal: AbortSignal
   const events = eventRecorder(context, "ephemeral_volume");
   const queue = new WorkQueue(clock);
   pods.addIndex(byClaim, claimKeysOf);
-  const look = (pod: ObservedPod) => {
+  const enqueue = (pod: ObservedPod) => {
     const isWanted = pod.metadata.deletionTimestamp === undefined && !isPodTerminal(pod);
     if (isWanted && pod.spec.volumes?.some(({ ephemeral }) => ephemeral !== undefined)) queue.add(keyOf(pod));
   };
-  pods.on({ add: look });
+  pods.on({ add: enqueue });
   // Retry when a claim is deleted: it may have had a conflicting name, or the pod may still need it.
   claims.on({
     delete: (claim) => {
-      for (const pod of pods.byIndex(byClaim, keyOf(claim))) look(pod);
+      for (const pod of pods.byIndex(byClaim, keyOf(claim))) enqueue(pod);
     },
   });
 

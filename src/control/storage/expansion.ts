@@ -14,18 +14,18 @@ export function runExpansionController(context: ControlContext, signal: AbortSig
   const claims = context.informers.of(persistentVolumeClaimKind);
   const events = eventRecorder(context, "volume_expand");
   const queue = new WorkQueue(context.clock);
-  const look = (claim: Claim) => {
-    if (wantsMore(claim)) queue.add(keyOf(claim));
+  const enqueue = (claim: Claim) => {
+    if (needsExpansion(claim)) queue.add(keyOf(claim));
   };
   claims.on({
-    add: look,
+    add: enqueue,
     update: (claim, old) => {
-      if (!wantsMore(old)) look(claim);
+      if (!needsExpansion(old)) enqueue(claim);
     },
   });
   const reconcile = async (key: string) => {
     const claim = claims.byKey(key);
-    if (claim === undefined || !wantsMore(claim)) return;
+    if (claim === undefined || !needsExpansion(claim)) return;
     const message = "waiting for an external controller to expand this PVC";
     events.report(claim, "Normal", "ExternalExpanding", message);
   };
@@ -33,7 +33,7 @@ export function runExpansionController(context: ControlContext, signal: AbortSig
 }
 
 /** Whether the claim is waiting for an external resizer. Local and replicated volumes are expanded by their node. */
-function wantsMore(claim: Claim): boolean {
+function needsExpansion(claim: Claim): boolean {
   const { metadata, status } = claim;
   const provisioner = metadata.annotations?.[volumeAnnotations.provisioner];
   const isLocal = provisioner === localPathProvisioner || provisioner === replicatedDriver;

@@ -22,10 +22,10 @@ import { type Claim, classOf, type StoredVolume } from "./volume_match.ts";
 /**
  * A marker on the kube-system namespace that the class was created once. If you delete the class, it is not re-created.
  */
-const classMade = "wherry.io/local-path-class";
+const classCreatedAnnotation = "wherry.io/local-path-class";
 const system = { name: "kube-system" };
 /** The queue key for creating the StorageClass. No claim or volume can have this name. */
-const theClass = "";
+const classKey = "";
 
 /**
  * The cluster-wide part of local volumes:
@@ -42,37 +42,37 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   const nodes = informers.of(nodeKind);
   const events = eventRecorder(context, localPathProvisioner);
   const queue = new WorkQueue(clock);
-  queue.add(theClass);
+  queue.add(classKey);
 
-  const lookAtClaim = (claim: Claim) => {
+  const enqueueClaim = (claim: Claim) => {
     const provisioner = claim.metadata.annotations?.[volumeAnnotations.provisioner];
     const isOurs = provisioner === localPathProvisioner || provisioner === replicatedDriver;
     if (isOurs && !claim.spec.volumeName) queue.add(keyOf(claim));
   };
-  const lookAtVolume = (volume: StoredVolume) => {
+  const enqueueVolume = (volume: StoredVolume) => {
     if (locationOf(volume) !== undefined) queue.add(volume.metadata.name);
   };
-  const lookAtAll = () => {
-    for (const claim of claims.list()) lookAtClaim(claim);
-    for (const volume of volumes.list()) lookAtVolume(volume);
+  const enqueueAll = () => {
+    for (const claim of claims.list()) enqueueClaim(claim);
+    for (const volume of volumes.list()) enqueueVolume(volume);
   };
-  claims.on({ add: lookAtClaim, update: lookAtClaim });
-  volumes.on({ add: lookAtVolume, update: lookAtVolume });
+  claims.on({ add: enqueueClaim, update: enqueueClaim });
+  volumes.on({ add: enqueueVolume, update: enqueueVolume });
   nodes.on({
-    add: lookAtAll,
+    add: enqueueAll,
     update: (node, old) => {
-      if (isReady(node) !== isReady(old)) lookAtAll();
+      if (isReady(node) !== isReady(old)) enqueueAll();
     },
-    delete: lookAtAll,
+    delete: enqueueAll,
   });
 
   const ensureClass = async () => {
     const { metadata } = await client.get(namespaceKind, system);
-    if (metadata.annotations?.[classMade] !== undefined) return;
+    if (metadata.annotations?.[classCreatedAnnotation] !== undefined) return;
     await client.create(storageClassKind, localPathClass).catch((error: unknown) => {
       if (!isAlreadyExists(error)) throw error;
     });
-    const patch = { metadata: { annotations: { [classMade]: "made" } } };
+    const patch = { metadata: { annotations: { [classCreatedAnnotation]: "made" } } };
     await client.patch(namespaceKind, system, "application/merge-patch+json", patch);
   };
 
@@ -99,11 +99,11 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   };
 
   const reconcileVolume = async (volume: StoredVolume) => {
-    const place = locationOf(volume);
-    if (place === undefined || nodes.get(undefined, place.nodeName) !== undefined) return;
+    const volumeLocation = locationOf(volume);
+    if (volumeLocation === undefined || nodes.get(undefined, volumeLocation.nodeName) !== undefined) return;
     const isWanted = volume.status.phase === "Released" && volume.spec.persistentVolumeReclaimPolicy === "Delete";
     if (volume.metadata.deletionTimestamp === undefined) {
-      const message = `node "${place.nodeName}" is no longer in the cluster: ${place.path} remains on that host; delete this PersistentVolume to stop tracking it`;
+      const message = `node "${volumeLocation.nodeName}" is no longer in the cluster: ${volumeLocation.path} remains on that host; delete this PersistentVolume to stop tracking it`;
       if (isWanted) events.report(volume, "Warning", "VolumeFailedDelete", message);
       return;
     }
@@ -116,7 +116,7 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   };
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
-    if (key === theClass) return ensureClass();
+    if (key === classKey) return ensureClass();
     const claim = key.includes("/") ? claims.byKey(key) : undefined;
     if (claim !== undefined && !claim.spec.volumeName) await reconcileClaim(claim);
     const volume = key.includes("/") ? undefined : volumes.byKey(key);
@@ -134,16 +134,21 @@ function locationOf(volume: StoredVolume): { readonly nodeName: string; readonly
 }
 
 function isReady({ metadata, status }: Observed<Node>): boolean {
-  const isThere = status.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True");
-  return metadata.deletionTimestamp === undefined && isThere === true;
+  const hasReadyCondition = status.conditions?.some(
+    (condition) => condition.type === "Ready" && condition.status === "True",
+  );
+  return metadata.deletionTimestamp === undefined && hasReadyCondition === true;
 }
 
 /** The ready, schedulable node with the fewest local volumes. Ties are broken by name. */
 function emptiestNode(nodes: readonly Observed<Node>[], volumes: readonly StoredVolume[]): string | undefined {
-  const places = volumes.map((volume) => locationOf(volume)?.nodeName);
+  const nodeNames = volumes.map((volume) => locationOf(volume)?.nodeName);
   const [best] = nodes
     .filter((node) => isReady(node) && !node.spec.unschedulable)
-    .map(({ metadata: { name } }) => ({ name, count: places.filter((place) => place === name).length }))
+    .map(({ metadata: { name } }) => ({
+      name,
+      count: nodeNames.filter((volumeLocation) => volumeLocation === name).length,
+    }))
     .sort((a, b) => a.count - b.count || (a.name < b.name ? -1 : 1));
   return best?.name;
 }

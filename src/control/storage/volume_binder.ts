@@ -37,52 +37,52 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   const events = eventRecorder(context, "persistentvolume-controller");
   // Claim keys contain a namespace, and volume keys do not.
   const queue = new WorkQueue(clock);
-  const told = new Map<string, { readonly text: string; readonly atMs: number }>();
+  const reported = new Map<string, { readonly text: string; readonly atMs: number }>();
   pods.addIndex(byClaim, claimKeysOf);
   volumes.addIndex(byClaimRef, ({ spec: { claimRef } }) =>
     claimRef === undefined ? [] : [`${claimRef.namespace}/${claimRef.name}`],
   );
 
-  const lookAtWaiting = () => {
+  const enqueuePending = () => {
     for (const claim of claims.list()) if (!has(claim, volumeAnnotations.bindCompleted)) queue.add(keyOf(claim));
   };
-  const lookAtVolume = (volume: StoredVolume) => {
+  const enqueueVolume = (volume: StoredVolume) => {
     queue.add(volume.metadata.name);
     const { claimRef } = volume.spec;
     if (claimRef !== undefined) queue.add(`${claimRef.namespace}/${claimRef.name}`);
-    else if (volume.status.phase === "Available") lookAtWaiting();
+    else if (volume.status.phase === "Available") enqueuePending();
   };
-  const lookAtClaim = (claim: Claim) => {
+  const enqueueClaim = (claim: Claim) => {
     queue.add(keyOf(claim));
     if (claim.spec.volumeName) queue.add(claim.spec.volumeName);
     for (const volume of volumes.byIndex(byClaimRef, keyOf(claim))) queue.add(volume.metadata.name);
   };
-  const lookAtClaimsOf = (pod: ObservedPod) => {
+  const enqueueClaimsOf = (pod: ObservedPod) => {
     if (pod.spec.nodeName) return;
     for (const name of claimsOf(pod)) {
       const claim = claims.get(pod.metadata.namespace, name);
       if (claim !== undefined && !has(claim, volumeAnnotations.bindCompleted)) queue.add(keyOf(claim));
     }
   };
-  volumes.on({ add: lookAtVolume, update: lookAtVolume, delete: lookAtVolume });
+  volumes.on({ add: enqueueVolume, update: enqueueVolume, delete: enqueueVolume });
   claims.on({
-    add: lookAtClaim,
-    update: lookAtClaim,
+    add: enqueueClaim,
+    update: enqueueClaim,
     delete: (claim) => {
-      told.delete(claim.metadata.uid);
-      lookAtClaim(claim);
+      reported.delete(claim.metadata.uid);
+      enqueueClaim(claim);
     },
   });
-  classes.on({ add: lookAtWaiting, update: lookAtWaiting });
-  pods.on({ add: lookAtClaimsOf });
+  classes.on({ add: enqueuePending, update: enqueuePending });
+  pods.on({ add: enqueueClaimsOf });
 
-  const say = (claim: Claim, notice: ClaimEvent | undefined) => {
+  const report = (claim: Claim, notice: ClaimEvent | undefined) => {
     if (notice === undefined) return;
     const { type, reason, message } = notice;
-    const before = told.get(claim.metadata.uid);
+    const before = reported.get(claim.metadata.uid);
     const atMs = clock.monotonicMs();
     if (before?.text === message && atMs - before.atMs < repeatMs) return;
-    told.set(claim.metadata.uid, { text: message, atMs });
+    reported.set(claim.metadata.uid, { text: message, atMs });
     events.report(claim, type, reason, message);
   };
 
@@ -144,7 +144,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
     switch (plan.action) {
       case "bind":
         await bind(claim, plan.volume);
-        told.delete(claim.metadata.uid);
+        reported.delete(claim.metadata.uid);
         return undefined;
       case "setClass": {
         const copy = editable(claim);
@@ -163,11 +163,11 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
           copy.metadata.annotations = { ...copy.metadata.annotations, ...named };
           await client.update(persistentVolumeClaimKind, copy);
         }
-        say(claim, plan.notice);
+        report(claim, plan.notice);
         return { requeueAfterMs: repeatMs };
       }
       case "wait":
-        say(claim, plan.notice);
+        report(claim, plan.notice);
         await setClaimStatus(claim, "Pending");
         return { requeueAfterMs: repeatMs };
       case "lose": {
@@ -178,7 +178,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
           await bind(claim, current);
           return undefined;
         }
-        say(claim, plan.notice);
+        report(claim, plan.notice);
         await setClaimStatus(claim, "Lost");
         return undefined;
       }
@@ -204,10 +204,10 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
         queue.add(`${name.namespace}/${name.name}`);
         return;
       case "mismatch": {
-        const who = `${name.namespace}/${name.name}`;
+        const claimKey = `${name.namespace}/${name.name}`;
         const why = "due to incompatible volumeMode.";
-        const toVolume = `Cannot bind PersistentVolume to requested PersistentVolumeClaim "${who}" ${why}`;
-        const toClaim = `Cannot bind PersistentVolume "${volume.metadata.name}" to requested PersistentVolumeClaim "${who}" ${why}`;
+        const toVolume = `Cannot bind PersistentVolume to requested PersistentVolumeClaim "${claimKey}" ${why}`;
+        const toClaim = `Cannot bind PersistentVolume "${volume.metadata.name}" to requested PersistentVolumeClaim "${claimKey}" ${why}`;
         await setVolumePhase(volume, "Available");
         events.report(volume, "Warning", "VolumeMismatch", toVolume);
         if (claim) events.report(claim, "Warning", "VolumeMismatch", toClaim);

@@ -14,7 +14,7 @@ import type { ControlContext } from "../context.ts";
 /**
  * Whether the pod can be used to determine a group. A pod that is starting or stopping may lack some of its volumes.
  */
-function isWitness(pod: Observed<Pod>): boolean {
+function determinesGroup(pod: Observed<Pod>): boolean {
   if (pod.status.phase !== "Running" || pod.metadata.deletionTimestamp !== undefined) return false;
   const { claims, service } = workloadOfPod(pod);
   return claims.length > 0 || service !== undefined;
@@ -27,7 +27,7 @@ export function runVolumeGroups(context: ControlContext, signal: AbortSignal): P
   const volumes = informers.of(persistentVolumeKind);
   const queue = new WorkQueue(clock);
   const enqueue = (namespace: string | undefined) => void (namespace && queue.add(namespace));
-  const onPod = (pod: Observed<Pod>) => enqueue(isWitness(pod) ? pod.metadata.namespace : undefined);
+  const onPod = (pod: Observed<Pod>) => enqueue(determinesGroup(pod) ? pod.metadata.namespace : undefined);
   pods.on({ add: onPod, update: onPod });
   claims.on({ update: ({ metadata }) => enqueue(metadata.deletionTimestamp ? undefined : metadata.namespace) });
   volumes.on({ update: ({ spec }) => enqueue(spec.claimRef?.namespace) });
@@ -38,7 +38,7 @@ export function runVolumeGroups(context: ControlContext, signal: AbortSignal): P
       .list(namespace)
       .filter(({ metadata }) => !metadata.ownerReferences?.some(({ kind }) => kind === "Pod"));
     const items = takeInventory({
-      pods: pods.list(namespace).filter(isWitness),
+      pods: pods.list(namespace).filter(determinesGroup),
       claims: own,
       volumes: own.flatMap(({ spec }) => volumes.byKey(spec.volumeName ?? "") ?? []),
     });

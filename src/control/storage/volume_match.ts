@@ -49,7 +49,7 @@ export interface Search {
    * Considers only a volume that is pre-bound to the claim. Used with WaitForFirstConsumer, where the scheduler
    * chooses.
    */
-  readonly onlyPromised?: boolean;
+  readonly onlyPreBound?: boolean;
   /** Whether the volume is accessible from the node. */
   readonly reaches?: (volume: StoredVolume) => boolean;
   /** The names of volumes that are tentatively assigned to other claims. */
@@ -65,7 +65,7 @@ export function bestVolume(
   volumes: readonly StoredVolume[],
   search: Search = {},
 ): StoredVolume | undefined {
-  const { onlyPromised = false, reaches = () => true, taken } = search;
+  const { onlyPreBound = false, reaches = () => true, taken } = search;
   const wanted = requestOf(claim);
   const possible = volumes.filter(
     (volume) =>
@@ -76,9 +76,9 @@ export function bestVolume(
       (volume.spec.volumeAttributesClassName ?? "") === (claim.spec.volumeAttributesClassName ?? "") &&
       compareQuantities(capacityOf(volume), wanted) >= 0,
   );
-  const promised = possible.find((volume) => isFor(volume, claim));
-  if (promised !== undefined) return reaches(promised) ? promised : undefined;
-  if (onlyPromised) return undefined;
+  const preBound = possible.find((volume) => isFor(volume, claim));
+  if (preBound !== undefined) return reaches(preBound) ? preBound : undefined;
+  if (onlyPreBound) return undefined;
   const free = possible.filter(
     (volume) =>
       volume.spec.claimRef === undefined &&

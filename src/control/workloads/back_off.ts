@@ -4,7 +4,7 @@ import { nextBackoffMs } from "../../lib/backoff.ts";
 export class BackOff {
   readonly #baseMs: number;
   readonly #maxMs: number;
-  readonly #last = new Map<string, { readonly atMs: number; readonly pauseMs: number }>();
+  readonly #last = new Map<string, { readonly atMs: number; readonly delayMs: number }>();
 
   constructor(baseMs: number, maxMs: number) {
     this.#baseMs = baseMs;
@@ -14,14 +14,14 @@ export class BackOff {
   /** The remaining delay before the next attempt, or 0. `nowMs` is monotonic time. */
   waitMs(key: string, nowMs: number): number {
     const last = this.#last.get(key);
-    return last === undefined ? 0 : Math.max(0, last.atMs + last.pauseMs - nowMs);
+    return last === undefined ? 0 : Math.max(0, last.atMs + last.delayMs - nowMs);
   }
 
   /** Records an attempt, and increases the delay. */
-  note(key: string, nowMs: number): void {
+  record(key: string, nowMs: number): void {
     for (const [each, { atMs }] of this.#last) if (nowMs - atMs > 2 * this.#maxMs) this.#last.delete(each);
     const before = this.#last.get(key);
-    const pauseMs = before === undefined ? this.#baseMs : nextBackoffMs(before.pauseMs, this.#maxMs);
-    this.#last.set(key, { atMs: nowMs, pauseMs });
+    const delayMs = before === undefined ? this.#baseMs : nextBackoffMs(before.delayMs, this.#maxMs);
+    this.#last.set(key, { atMs: nowMs, delayMs });
   }
 }

@@ -127,7 +127,7 @@ function serverUrls({ server }: Config, { servers, entryPoint }: AgentSettings):
 
 function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSettings, env: ServerEnv): NodeAccess {
   const requests = new ClientMetrics(env.clock, "tunnel");
-  const clientOver = (transport: Transport) => new Client(requests.follow(transport));
+  const clientOver = (transport: Transport) => new Client(requests.instrument(transport));
   const client = clientOver(poolTransport(pool, "wherry"));
   const reducedPods = (path: string) => (path === "/api/v1/pods" ? agentPaths.pods : path);
   return {

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { type DeliveryContext, DeliveryRejected, deliver, type Sent } from "../../alerts/deliver.ts";
+import { type AlertPayload, type DeliveryContext, DeliveryRejected, deliver } from "../../alerts/deliver.ts";
 import { messageText } from "../../alerts/message_text.ts";
 import { delivered, isWithin, type Message, messageFor } from "../../alerts/plan.ts";
 import { type AlertSettings, addressOf, nameOf, type Target } from "../../alerts/settings.ts";
@@ -88,7 +88,7 @@ export class Notifier {
     return { state, problem: problems.length === 0 ? undefined : problems.join("; ") };
   }
 
-  async #send(id: string, target: Target, sent: Sent): Promise<"delivered" | "failed"> {
+  async #send(id: string, target: Target, sent: AlertPayload): Promise<"delivered" | "failed"> {
     try {
       await deliver(target, sent, this.#means);
       this.#failures.delete(id);
@@ -106,7 +106,7 @@ export class Notifier {
 
   /** Sends a test message to every target. */
   async tryAll({ to, name: cluster }: AlertSettings) {
-    const sent: Sent = {
+    const sent: AlertPayload = {
       cluster,
       status: "test",
       isHighSeverity: false,
@@ -129,10 +129,10 @@ export class Notifier {
   }
 }
 
-function sentOf(message: Message, cluster: string, nowMs: number, timeZone: string): Sent {
-  const { begun, lasting, over } = message;
-  const wrong = [...begun, ...lasting];
-  const view = (status: "firing" | "resolved") => (alert: Message["over"][number]) => {
+function sentOf(message: Message, cluster: string, nowMs: number, timeZone: string): AlertPayload {
+  const { firing, reminders, resolved } = message;
+  const wrong = [...firing, ...reminders];
+  const view = (status: "firing" | "resolved") => (alert: Message["resolved"][number]) => {
     const { key, gravity, finding, risk, command, sinceMs } = alert;
     return { status, key, severity: gravity, gravity, finding, risk, command, since: rfc3339(sinceMs) };
   };
@@ -141,6 +141,6 @@ function sentOf(message: Message, cluster: string, nowMs: number, timeZone: stri
     cluster,
     status: wrong.length > 0 ? "firing" : "resolved",
     isHighSeverity: wrong.some(({ gravity }) => gravity === "high"),
-    alerts: [...wrong.map(view("firing")), ...over.map(view("resolved"))],
+    alerts: [...wrong.map(view("firing")), ...resolved.map(view("resolved"))],
   };
 }

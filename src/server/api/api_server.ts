@@ -121,7 +121,7 @@ export async function openApiServer(
       componentIdentity(name, ...(group === undefined ? [] : [group])),
       agentOf(name),
     );
-    return new Client(requests.follow(failover.transport(local, { name, group }, agentOf(name))));
+    return new Client(requests.instrument(failover.transport(local, { name, group }, agentOf(name))));
   };
   const encryption = new KeyRing(
     { credentials, cipher, callServers: rpc.callServers, reseal: () => core.reseal(), log },
@@ -141,6 +141,6 @@ export async function openApiServer(
     requests,
     clientOf,
     leadersClient: (name, term) =>
-      new Client(requests.follow(inProcessTransport(core, componentIdentity(name), agentOf(name), term))),
+      new Client(requests.instrument(inProcessTransport(core, componentIdentity(name), agentOf(name), term))),
   };
 }

@@ -51,7 +51,7 @@ export function addressSettingsOf(
   if (!isReachable(apiAddress)) throw reject(`is a loopback, link-local, multicast or zero address: ${advice}`);
   for (const cidr of [clusterCidr, serviceCidr])
     if (cidrsOverlap(cidr, `${apiAddress}/32`)) throw reject(`is in the cluster's internal range ${cidr}: ${advice}`);
-  if (loadBalancerPool?.meets(`${apiAddress}/32`))
+  if (loadBalancerPool?.overlaps(`${apiAddress}/32`))
     throw reject("is in --load-balancer-pool, so a Service could take it: choose an address outside the pool");
   if (values["bind-address"] !== "0.0.0.0")
     throw reject(`needs the API server to listen on all addresses: remove ${sourceOf("bind-address")}`);

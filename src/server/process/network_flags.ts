@@ -152,7 +152,7 @@ function loadBalancerPoolOf(
 ): AddressPool | undefined {
   const pool = values["load-balancer-pool"];
   for (const name of ["cluster-cidr", "service-cidr"] as const)
-    if (pool?.meets(values[name]))
+    if (pool?.overlaps(values[name]))
       throw new ConfigError(
         `${sourceOf("load-balancer-pool")} ${pool} overlaps ${name} ${values[name]}, which is not reachable from outside the cluster: ` +
           "choose unused addresses on the nodes' network",

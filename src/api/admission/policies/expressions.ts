@@ -207,7 +207,7 @@ export class Budget {
   /** Rejects with BudgetExceeded. */
   async evaluate({ source, program, problem }: Expression, variables: Variables): Promise<Result> {
     if (program === undefined) return { error: `compilation error: ${problem}` };
-    const outcome = await program.settle(variables, { answers: this.#answers });
+    const outcome = await program.settle(variables, { decisions: this.#answers });
     this.spend(outcome.cost);
     return "error" in outcome ? { error: `expression '${source}' resulted in error: ${outcome.error}` } : outcome;
   }

@@ -25,7 +25,7 @@ const cronJobOf = (spec: Partial<CronJobSpec> = {}) => ({
 });
 
 /** Simulates the Job controller: each Job finishes `lastsMs` after its creation, or never if that is undefined. */
-function playJobs({ client, informers, clock }: TestCluster, lastsMs: number | undefined, end = "Complete"): void {
+function simulateJobs({ client, informers, clock }: TestCluster, lastsMs: number | undefined, end = "Complete"): void {
   informers.of(jobKind).on({
     add(job) {
       if (lastsMs === undefined || isFinished(job)) return;
@@ -61,7 +61,7 @@ async function withCronJob(
 ) {
   await simulate(1, async (sim) => {
     const cluster = testCluster(sim);
-    playJobs(cluster, lastsMs, end);
+    simulateJobs(cluster, lastsMs, end);
     await cluster.client.create(cronJobKind, cronJobOf(spec));
     cluster.run(runCronJobController);
     await check(cluster);
@@ -170,12 +170,12 @@ test("every minute has exactly one run, despite lost requests, lost responses an
     await simulate(seed, async (sim) => {
       const cluster = testCluster(sim);
       const { api, clock } = cluster;
-      playJobs(cluster, 20_000);
+      simulateJobs(cluster, 20_000);
       cluster.informers.start(sim.signal);
       await cluster.client.create(cronJobKind, cronJobOf());
-      const made = new Map<string, string>();
+      const created = new Map<string, string>();
       api.afterCommit = () => {
-        for (const { metadata } of api.stored(jobKind)) made.set(metadata.uid, metadata.name);
+        for (const { metadata } of api.stored(jobKind)) created.set(metadata.uid, metadata.name);
       };
       const startLeader = () => {
         const resign = flakyLeader(cluster, runCronJobController);
@@ -187,7 +187,7 @@ test("every minute has exactly one run, despite lost requests, lost responses an
       startLeader();
       await clock.advance(15 * minuteMs + 30_000);
       const names = Array.from({ length: 15 }, (_, minute) => nameAt(minute + 1));
-      expect({ seed, names: [...made.values()] }).toEqual({ seed, names });
+      expect({ seed, names: [...created.values()] }).toEqual({ seed, names });
     });
   }
 }, 60_000);

@@ -11,7 +11,7 @@ import { lastTime, nextTime, zonedTime } from "./schedule_times.ts";
 /** A Job is started this long after its scheduled time, to allow for clock skew between servers. */
 const lateMs = 100;
 /** The wall clock is checked at least this often, because timers do not notice when it jumps. */
-const longestWaitMs = 60_000;
+const maxWaitMs = 60_000;
 
 export interface CronJobView {
   /** Read after the Jobs, so that the status covers any Job that ran and was deleted. */
@@ -43,63 +43,63 @@ export interface CronJobPlan {
 export function planCronJob(view: CronJobView): CronJobPlan {
   const { cronJob, jobs, nowMs } = view;
   const events: CronEvent[] = [];
-  const tell = (type: CronEvent["type"], reason: string, message: string) => events.push({ type, reason, message });
-  const status = followJobs(cronJob, jobs, tell);
+  const report = (type: CronEvent["type"], reason: string, message: string) => events.push({ type, reason, message });
+  const status = syncJobStatus(cronJob, jobs, report);
   const expired = beyondHistory(cronJob, jobs);
-  const rest = (requeueAfterMs?: number): CronJobPlan => ({
+  const idle = (requeueAfterMs?: number): CronJobPlan => ({
     remove: expired,
     status,
     events,
-    ...(requeueAfterMs === undefined ? {} : { requeueAfterMs: Math.min(requeueAfterMs, longestWaitMs) }),
+    ...(requeueAfterMs === undefined ? {} : { requeueAfterMs: Math.min(requeueAfterMs, maxWaitMs) }),
   });
-  if (cronJob.metadata.deletionTimestamp !== undefined || cronJob.spec.suspend === true) return rest();
+  if (cronJob.metadata.deletionTimestamp !== undefined || cronJob.spec.suspend === true) return idle();
 
   const { schedule: text, concurrencyPolicy } = cronJob.spec;
   const schedule = parseSchedule(text);
   if (typeof schedule === "string") {
-    tell("Warning", "UnparseableSchedule", `unparseable schedule: ${JSON.stringify(text)} : ${schedule}`);
-    return rest();
+    report("Warning", "UnparseableSchedule", `unparseable schedule: ${JSON.stringify(text)} : ${schedule}`);
+    return idle();
   }
   const timeZone = schedule.timeZone ?? cronJob.spec.timeZone ?? view.timeZone;
   if (!isTimeZone(timeZone)) {
-    tell("Warning", "UnknownTimeZone", `invalid timeZone: "${timeZone}": unknown time zone ${timeZone}`);
-    return rest();
+    report("Warning", "UnknownTimeZone", `invalid timeZone: "${timeZone}": unknown time zone ${timeZone}`);
+    return idle();
   }
   if (schedule.timeZone !== undefined)
-    tell(
+    report(
       "Warning",
       "UnsupportedSchedule",
       `CRON_TZ or TZ used in schedule ${JSON.stringify(text)} is not officially supported, see https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/ for more details`,
     );
   const next = nextTime(schedule.times, nowMs, timeZone);
   if (next === undefined) {
-    tell(
+    report(
       "Warning",
       "InvalidSchedule",
       `invalid schedule: ${text} : time difference between two schedules is less than 1 second`,
     );
-    return rest();
+    return idle();
   }
   const untilNextMs = next + lateMs - nowMs;
   const due = lastTime(schedule.times, missedSinceMs(cronJob, nowMs), nowMs, timeZone);
-  if (due === undefined) return rest(untilNextMs);
+  if (due === undefined) return idle(untilNextMs);
   if (due.many)
-    tell(
+    report(
       "Warning",
       "TooManyMissedTimes",
       "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew",
     );
   const job = jobAt(cronJob, due.atMs);
   const running = status.active ?? [];
-  if (running.some(({ name }) => name === job.metadata?.name)) return rest(untilNextMs);
+  if (running.some(({ name }) => name === job.metadata?.name)) return idle(untilNextMs);
   if (concurrencyPolicy === "Forbid" && running.length > 0) {
     const message = "Not starting job because prior execution is running and concurrency policy is Forbid";
-    tell("Normal", "JobAlreadyActive", message);
-    return rest(untilNextMs);
+    report("Normal", "JobAlreadyActive", message);
+    return idle(untilNextMs);
   }
   const isReplaced = ({ metadata }: Observed<Job>) => running.some(({ uid }) => uid === metadata.uid);
   const replaced = concurrencyPolicy === "Replace" ? jobs.filter(isReplaced) : [];
-  return { ...rest(untilNextMs), remove: [...expired, ...replaced], start: { job, atMs: due.atMs } };
+  return { ...idle(untilNextMs), remove: [...expired, ...replaced], start: { job, atMs: due.atMs } };
 }
 
 /** The earliest time from which missed runs count: the last run, limited by `startingDeadlineSeconds`. */
@@ -112,28 +112,32 @@ function missedSinceMs({ metadata, spec, status }: Observed<CronJob>, nowMs: num
 }
 
 /** Updates the active list and `lastSuccessfulTime` from the current state of the Jobs. */
-function followJobs(
+function syncJobStatus(
   { status: before }: Observed<CronJob>,
   jobs: readonly Observed<Job>[],
-  tell: (type: CronEvent["type"], reason: string, message: string) => void,
+  report: (type: CronEvent["type"], reason: string, message: string) => void,
 ): CronJobStatus {
   const known = new Map(jobs.map((job) => [job.metadata.uid, job]));
   const active = (before.active ?? []).filter(({ uid = "", name }) => {
     const job = known.get(uid);
-    if (job === undefined) tell("Normal", "MissingJob", `Active job went missing: ${name}`);
+    if (job === undefined) report("Normal", "MissingJob", `Active job went missing: ${name}`);
     else if (isFinished(job)) {
-      const end = trueCondition(job, "Complete") === undefined ? "Failed" : "Complete";
-      tell("Normal", "SawCompletedJob", `Saw completed job: ${name}, condition: ${end}`);
+      const outcome = trueCondition(job, "Complete") === undefined ? "Failed" : "Complete";
+      report("Normal", "SawCompletedJob", `Saw completed job: ${name}, condition: ${outcome}`);
     } else return true;
     return false;
   });
   for (const job of jobs)
     if (!isFinished(job) && !active.some(({ uid }) => uid === job.metadata.uid))
-      tell("Warning", "UnexpectedJob", `Saw a job that the controller did not create or forgot: ${job.metadata.name}`);
-  const ends = jobs.flatMap((job) =>
+      report(
+        "Warning",
+        "UnexpectedJob",
+        `Saw a job that the controller did not create or forgot: ${job.metadata.name}`,
+      );
+  const completionTimes = jobs.flatMap((job) =>
     trueCondition(job, "Complete") === undefined ? [] : (job.status.completionTime ?? []),
   );
-  const lastSuccessfulTime = [...ends, before.lastSuccessfulTime ?? ""].sort().at(-1);
+  const lastSuccessfulTime = [...completionTimes, before.lastSuccessfulTime ?? ""].sort().at(-1);
   const { lastScheduleTime } = before;
   return {
     ...(active.length > 0 ? { active: editable(active) } : {}),
@@ -157,10 +161,12 @@ export function withStarted(status: CronJobStatus, job: Observed<Job>, atMs: num
 /** The oldest finished Jobs that exceed the history limits. Successful and failed Jobs have separate limits. */
 function beyondHistory({ spec }: Observed<CronJob>, jobs: readonly Observed<Job>[]): Observed<Job>[] {
   const startMs = ({ status, metadata }: Observed<Job>) => timeMs(status.startTime ?? metadata.creationTimestamp) ?? 0;
-  const excess = (end: string, limit: number | undefined) => {
-    const ended = jobs.filter((job) => trueCondition(job, end) !== undefined);
-    const surplus = limit === undefined ? 0 : Math.max(0, ended.length - limit);
-    const oldestFirst = ended.sort((a, b) => startMs(a) - startMs(b) || (a.metadata.name < b.metadata.name ? -1 : 1));
+  const excess = (outcome: string, limit: number | undefined) => {
+    const finished = jobs.filter((job) => trueCondition(job, outcome) !== undefined);
+    const surplus = limit === undefined ? 0 : Math.max(0, finished.length - limit);
+    const oldestFirst = finished.sort(
+      (a, b) => startMs(a) - startMs(b) || (a.metadata.name < b.metadata.name ? -1 : 1),
+    );
     return oldestFirst.slice(0, surplus).filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   };
   return [...excess("Complete", spec.successfulJobsHistoryLimit), ...excess("Failed", spec.failedJobsHistoryLimit)];

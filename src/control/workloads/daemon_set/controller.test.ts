@@ -19,9 +19,9 @@ import { runDaemonSetController } from "./controller.ts";
 
 const agent = { namespace: "default", name: "agent" };
 
-async function cluster(sim: Simulation, nodeNames: readonly string[], play: Partial<FakeNodeOptions> = {}) {
+async function cluster(sim: Simulation, nodeNames: readonly string[], options: Partial<FakeNodeOptions> = {}) {
   const made = testCluster(sim);
-  runFakeNode(made, { readyAfterMs: () => 1000, ...play });
+  runFakeNode(made, { readyAfterMs: () => 1000, ...options });
   made.run(runDaemonSetController);
   const { client, informers, clock } = made;
   const pods = informers.of(podKind);
@@ -34,7 +34,7 @@ async function cluster(sim: Simulation, nodeNames: readonly string[], play: Part
     pods,
     status,
     addNode,
-    places: () => pods.list().map(({ spec }) => `${spec.nodeName} ${spec.containers[0]?.image}`),
+    placements: () => pods.list().map(({ spec }) => `${spec.nodeName} ${spec.containers[0]?.image}`),
     async change(edit: (spec: NonNullable<DaemonSet["spec"]>) => void) {
       const copy = editable(await client.get(daemonSetKind, agent));
       edit(copy.spec);
@@ -116,17 +116,17 @@ test("each node gets a pod with node affinity and the automatic tolerations, and
 
 test("pods are created and deleted as nodes are added and as taints and selectors change", () =>
   simulate(2, async (sim) => {
-    const { client, clock, places, addNode, changeNode, change, status } = await cluster(sim, ["a", "b"]);
+    const { client, clock, placements, addNode, changeNode, change, status } = await cluster(sim, ["a", "b"]);
     await client.create(daemonSetKind, daemonSetOf("agent"));
     await clock.advance(5000);
     await addNode("c", { taints: [{ key: "own", effect: "NoSchedule" }] });
     await clock.advance(5000);
-    expect(places().sort()).toEqual(["a nginx:1", "b nginx:1"]);
+    expect(placements().sort()).toEqual(["a nginx:1", "b nginx:1"]);
     await changeNode("c", (node) => {
       node.spec = {};
     });
     await clock.advance(5000);
-    expect(places().sort()).toEqual(["a nginx:1", "b nginx:1", "c nginx:1"]);
+    expect(placements().sort()).toEqual(["a nginx:1", "b nginx:1", "c nginx:1"]);
     // An existing pod stays under a NoSchedule taint, but not under NoExecute.
     await changeNode("a", (node) => {
       node.spec = { taints: [{ key: "own", effect: "NoSchedule" }] };
@@ -135,28 +135,28 @@ test("pods are created and deleted as nodes are added and as taints and selector
       node.spec = { taints: [{ key: "own", effect: "NoExecute" }] };
     });
     await clock.advance(5000);
-    expect(places().sort()).toEqual(["a nginx:1", "c nginx:1"]);
+    expect(placements().sort()).toEqual(["a nginx:1", "c nginx:1"]);
     expect(status()).toMatchObject({ desiredNumberScheduled: 1, numberMisscheduled: 1 });
     await change((spec) => {
       spec.template.spec = { containers: [], ...spec.template.spec, nodeSelector: { "kubernetes.io/hostname": "c" } };
     });
     await clock.advance(10_000);
-    expect(places()).toEqual(["c nginx:1"]);
+    expect(placements()).toEqual(["c nginx:1"]);
   }));
 
 test("an update stops at a revision that never becomes ready, and a rollback restores the old revision", () =>
   simulate(3, async (sim) => {
-    const { client, clock, places, change, rolledOut, api } = await cluster(sim, ["a", "b", "c"], {
+    const { client, clock, placements, change, rolledOut, api } = await cluster(sim, ["a", "b", "c"], {
       readyAfterMs: (pod) => (pod.spec.containers[0]?.image === "nginx:2" ? undefined : 1000),
     });
     await client.create(daemonSetKind, daemonSetOf("agent"));
     await rolledOut();
     await change(image(2));
     await clock.advance(60_000);
-    expect(places().filter((place) => place.endsWith("nginx:2"))).toHaveLength(1);
+    expect(placements().filter((placement) => placement.endsWith("nginx:2"))).toHaveLength(1);
     await change(image(1));
     await rolledOut();
-    expect(places().sort()).toEqual(["a nginx:1", "b nginx:1", "c nginx:1"]);
+    expect(placements().sort()).toEqual(["a nginx:1", "b nginx:1", "c nginx:1"]);
     expect(
       api
         .stored(controllerRevisionKind)
@@ -167,16 +167,16 @@ test("an update stops at a revision that never becomes ready, and a rollback res
 
 test("with OnDelete, a pod is updated only after it is deleted", () =>
   simulate(4, async (sim) => {
-    const { client, clock, pods, places, change, rolledOut } = await cluster(sim, ["a", "b"]);
+    const { client, clock, pods, placements, change, rolledOut } = await cluster(sim, ["a", "b"]);
     await client.create(daemonSetKind, daemonSetOf("agent", { updateStrategy: { type: "OnDelete" } }));
     await rolledOut();
     await change(image(2));
     await clock.advance(20_000);
-    expect(places().sort()).toEqual(["a nginx:1", "b nginx:1"]);
+    expect(placements().sort()).toEqual(["a nginx:1", "b nginx:1"]);
     const onA = pods.list().find(({ spec }) => spec.nodeName === "a");
     await client.delete(podKind, { namespace: "default", name: onA?.metadata.name ?? "" });
     await clock.advance(20_000);
-    expect(places().sort()).toEqual(["a nginx:2", "b nginx:1"]);
+    expect(placements().sort()).toEqual(["a nginx:2", "b nginx:1"]);
   }));
 
 test("a pod that keeps failing is replaced with exponential back-off, and an event is reported", () =>
@@ -192,8 +192,8 @@ test("a pod that keeps failing is replaced with exponential back-off, and an eve
     });
     await client.create(daemonSetKind, daemonSetOf("agent"));
     await clock.advance(60_000);
-    const pauses = failedMs.slice(1).map((atMs, index) => Math.floor((atMs - (failedMs[index] ?? 0)) / 1000));
-    expect(pauses).toEqual([0, 1, 2, 4, 8, 16]);
+    const delays = failedMs.slice(1).map((atMs, index) => Math.floor((atMs - (failedMs[index] ?? 0)) / 1000));
+    expect(delays).toEqual([0, 1, 2, 4, 8, 16]);
     const { items } = await client.list(eventKind);
     expect(items.map(({ reason }) => reason)).toContain("FailedDaemonPod");
     expect(items.map(({ message }) => message).join("\n")).toMatch(
@@ -215,28 +215,28 @@ test("an update stays within maxUnavailable and maxSurge, despite failures", asy
     const minReadySeconds = draw.pick([0, 3]);
     await simulate(seed, async (sim) => {
       const made = await cluster(sim, names, { readyAfterMs: () => sim.random.between(10, 4000) });
-      const { client, api, change, rolledOut, places } = made;
+      const { client, api, change, rolledOut, placements } = made;
       const updateStrategy = { type: "RollingUpdate", rollingUpdate: { maxUnavailable, maxSurge } };
       await client.create(daemonSetKind, daemonSetOf("agent", { updateStrategy, minReadySeconds }));
-      const calm = injectFaults(made);
+      const stopFaults = injectFaults(made);
       await rolledOut(600_000);
-      calm();
+      stopFaults();
       const of = (value: number | string) => (value === "50%" ? Math.ceil(names.length / 2) : Number(value));
-      const [fewest, most] = [names.length - of(maxUnavailable), names.length + of(maxSurge)];
+      const [minPods, maxPods] = [names.length - of(maxUnavailable), names.length + of(maxSurge)];
       const found: string[] = [];
       api.afterCommit = () => {
         const active = api.stored(podKind).filter(isPodActive);
         const working = new Set(active.filter(isPodReady).map(({ spec }) => spec.nodeName)).size;
-        if (working < fewest) found.push(`${working} work of ${names.length}`);
-        if (active.length > most) found.push(`${active.length} for ${names.length} nodes`);
+        if (working < minPods) found.push(`${working} work of ${names.length}`);
+        if (active.length > maxPods) found.push(`${active.length} for ${names.length} nodes`);
       };
       await change(image(2));
-      const calmAgain = injectFaults(made);
+      const stopFaultsAgain = injectFaults(made);
       await rolledOut(900_000);
-      calmAgain();
+      stopFaultsAgain();
       await made.clock.advance(120_000);
       expect({ seed, found }).toEqual({ seed, found: [] });
-      expect(places().sort()).toEqual(names.map((name) => `${name} nginx:2`));
+      expect(placements().sort()).toEqual(names.map((name) => `${name} nginx:2`));
     });
   }
 }, 120_000);

@@ -43,11 +43,11 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
   const enqueueAll = () => {
     for (const set of sets.list()) queue.add(keyOf(set));
   };
-  const decisive = ({ metadata, spec }: Observed<Node>) => [metadata.labels, spec.taints];
+  const relevantFields = ({ metadata, spec }: Observed<Node>) => [metadata.labels, spec.taints];
   nodes.on({
     add: enqueueAll,
     update: (node, old) => {
-      if (!same(decisive(node), decisive(old))) enqueueAll();
+      if (!same(relevantFields(node), relevantFields(old))) enqueueAll();
     },
     delete: enqueueAll,
   });
@@ -64,9 +64,9 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
     const { selector, template } = set.spec;
     const members = claim(set, selector, podsFor(set));
     const history = claim(set, selector, revisionsFor(set));
-    const tookPods = await enforceClaims(client, daemonSetKind, set, podKind, members);
-    const tookHistory = await enforceClaims(client, daemonSetKind, set, controllerRevisionKind, history);
-    if (tookPods || tookHistory) return;
+    const claimedPods = await enforceClaims(client, daemonSetKind, set, podKind, members);
+    const claimedHistory = await enforceClaims(client, daemonSetKind, set, controllerRevisionKind, history);
+    if (claimedPods || claimedHistory) return;
     if (!settled) return { requeueAfterMs: 1000 };
     const { revision, collisionCount } = await applyRevisionStep(
       client,
@@ -80,11 +80,11 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
       pods: members.owned,
       hash,
       collisionCount,
-      isLeaving: ({ metadata }) => metadata.deletionTimestamp !== undefined || pending.isBeingDeleted(metadata.uid),
+      isTerminating: ({ metadata }) => metadata.deletionTimestamp !== undefined || pending.isBeingDeleted(metadata.uid),
       nowMs: clock.now(),
     });
-    const waitMs = await carryOut(set, plan, hash);
-    await forgetOld(set, revision, history.owned, members.owned);
+    const waitMs = await execute(set, plan, hash);
+    await trimHistory(set, revision, history.owned, members.owned);
     const waits = [waitMs, plan.requeueAfterMs].filter((ms) => ms !== undefined);
     return { requeueAfterMs: waits.length > 0 ? Math.min(...waits) : undefined };
   };
@@ -93,22 +93,22 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
    * Executes the plan, and writes the status even if a step fails. Returns the remaining back-off before the next
    * terminated pod may be replaced.
    */
-  const carryOut = async (set: ObservedDaemonSet, plan: DaemonSetPlan, hash: string) => {
+  const execute = async (set: ObservedDaemonSet, plan: DaemonSetPlan, hash: string) => {
     let waitMs: number | undefined;
     try {
-      const ended: ObservedPod[] = [];
+      const terminated: ObservedPod[] = [];
       for (const { pod, nodeName } of plan.replace) {
-        const place = `${set.metadata.uid}/${set.metadata.generation}/${nodeName}`;
-        const pauseMs = failures.waitMs(place, clock.monotonicMs());
-        if (pauseMs > 0) {
-          waitMs = Math.min(waitMs ?? pauseMs, pauseMs);
+        const backoffKey = `${set.metadata.uid}/${set.metadata.generation}/${nodeName}`;
+        const delayMs = failures.waitMs(backoffKey, clock.monotonicMs());
+        if (delayMs > 0) {
+          waitMs = Math.min(waitMs ?? delayMs, delayMs);
           continue;
         }
-        failures.note(place, clock.monotonicMs());
-        sayEnded(set, pod, nodeName);
-        ended.push(pod);
+        failures.record(backoffKey, clock.monotonicMs());
+        reportTerminated(set, pod, nodeName);
+        terminated.push(pod);
       }
-      await control.deleteAll(set, [...plan.remove, ...ended]);
+      await control.deleteAll(set, [...plan.remove, ...terminated]);
       const wanted = plan.create.map((nodeName) => daemonPod(set, hash, nodeName));
       const { error } = await control.create(set, wanted);
       if (error !== undefined) throw error;
@@ -119,13 +119,13 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
     return waitMs;
   };
 
-  const sayEnded = (set: ObservedDaemonSet, { metadata, status }: ObservedPod, nodeName: string) => {
+  const reportTerminated = (set: ObservedDaemonSet, { metadata, status }: ObservedPod, nodeName: string) => {
     const about = `daemon pod ${metadata.namespace}/${metadata.name} on node ${nodeName}, will try to`;
     if (status.phase === "Failed") events.report(set, "Warning", "FailedDaemonPod", `Found failed ${about} kill it`);
     else events.report(set, "Normal", "SucceededDaemonPod", `Found succeeded ${about} delete it`);
   };
 
-  const forgetOld = async (
+  const trimHistory = async (
     set: ObservedDaemonSet,
     present: Revision,
     history: readonly Revision[],

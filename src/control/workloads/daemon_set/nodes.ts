@@ -19,7 +19,7 @@ export type ObservedDaemonSet = Observed<DaemonSet>;
 /** The annotation that counts the versions of the template. The API server maintains it. */
 export const templateGeneration = "deprecated.daemonset.template.generation";
 
-const staysThrough: readonly (readonly [condition: string, effect: string])[] = [
+const toleratedConditions: readonly (readonly [condition: string, effect: string])[] = [
   ["not-ready", "NoExecute"],
   ["unreachable", "NoExecute"],
   ["disk-pressure", "NoSchedule"],
@@ -32,13 +32,13 @@ const staysThrough: readonly (readonly [condition: string, effect: string])[] = 
 function tolerationsOf({ spec }: ObservedDaemonSet): DeepReadonly<Toleration>[] {
   const template = spec.template.spec;
   const automatic = [
-    ...staysThrough,
+    ...toleratedConditions,
     ...(template?.hostNetwork ? [["network-unavailable", "NoSchedule"] as const] : []),
   ].map(([condition, effect]) => ({ key: `node.kubernetes.io/${condition}`, operator: "Exists", effect }));
   // An automatic toleration replaces an equivalent one in the template, which may have a time limit.
-  const means = (a: DeepReadonly<Toleration>, b: DeepReadonly<Toleration>) =>
+  const isEquivalent = (a: DeepReadonly<Toleration>, b: DeepReadonly<Toleration>) =>
     a.key === b.key && a.operator === b.operator && a.effect === b.effect && !a.value;
-  const own = (template?.tolerations ?? []).map((each) => automatic.find((other) => means(each, other)) ?? each);
+  const own = (template?.tolerations ?? []).map((each) => automatic.find((other) => isEquivalent(each, other)) ?? each);
   return [...own, ...automatic.filter((each) => !own.includes(each))];
 }
 
@@ -54,11 +54,11 @@ export function suitabilityOf(set: ObservedDaemonSet, node: Observed<Node>): Sui
   if (spec?.nodeName && spec.nodeName !== node.metadata.name) return { shouldRun: false, mayStay: false };
   if (!matchesNodeSelection(spec ?? { containers: [] }, node)) return { shouldRun: false, mayStay: false };
   const tolerations = tolerationsOf(set);
-  const repels = (taint: DeepReadonly<Taint>) => !tolerates(tolerations, taint);
+  const isUntolerated = (taint: DeepReadonly<Taint>) => !tolerates(tolerations, taint);
   const taints = node.spec.taints ?? [];
   return {
-    shouldRun: !taints.some((taint) => taint.effect !== "PreferNoSchedule" && repels(taint)),
-    mayStay: !taints.some((taint) => taint.effect === "NoExecute" && repels(taint)),
+    shouldRun: !taints.some((taint) => taint.effect !== "PreferNoSchedule" && isUntolerated(taint)),
+    mayStay: !taints.some((taint) => taint.effect === "NoExecute" && isUntolerated(taint)),
   };
 }
 

@@ -16,7 +16,7 @@ export interface DaemonSetView {
   readonly hash: string;
   readonly collisionCount: number;
   /** Whether the pod's deletion was requested, even if the cache does not show it yet. */
-  isLeaving(pod: ObservedPod): boolean;
+  isTerminating(pod: ObservedPod): boolean;
   readonly nowMs: number;
 }
 
@@ -53,7 +53,7 @@ export function planDaemonSet(view: DaemonSetView): DaemonSetPlan {
   if (set.metadata.deletionTimestamp === undefined) {
     const bounds = boundsOf(set, nodeStates.filter(({ shouldRun }) => shouldRun).length);
     for (const nodeState of nodeStates) planNode(view, nodeState, bounds.maxSurge > 0, steps);
-    steps.remove.push(...madeForNoNode(view));
+    steps.remove.push(...podsOfMissingNodes(view));
     if (set.spec.updateStrategy?.type !== "OnDelete") {
       if (bounds.maxSurge > 0) updateWithSurge(view, nodeStates, bounds.maxSurge, steps);
       else updateInPlace(view, nodeStates, bounds.maxUnavailable, steps);
@@ -67,18 +67,18 @@ export function planDaemonSet(view: DaemonSetView): DaemonSetPlan {
   };
 }
 
-function nodeStatesOf({ set, nodes, pods, isLeaving }: DaemonSetView): NodeState[] {
+function nodeStatesOf({ set, nodes, pods, isTerminating }: DaemonSetView): NodeState[] {
   const byNode = new Map<string, ObservedPod[]>();
   for (const pod of [...pods].sort(byAge)) {
     const name = targetNode(pod);
-    if (name === undefined || (isPodTerminal(pod) && isLeaving(pod))) continue;
+    if (name === undefined || (isPodTerminal(pod) && isTerminating(pod))) continue;
     byNode.set(name, [...(byNode.get(name) ?? []), pod]);
   }
   return nodes.map((node) => {
     const { name } = node.metadata;
-    const there = byNode.get(name) ?? [];
-    const live = there.filter((pod) => !isLeaving(pod) && !isPodTerminal(pod));
-    return { name, ...suitabilityOf(set, node), pods: there, live };
+    const nodePods = byNode.get(name) ?? [];
+    const live = nodePods.filter((pod) => !isTerminating(pod) && !isPodTerminal(pod));
+    return { name, ...suitabilityOf(set, node), pods: nodePods, live };
   });
 }
 
@@ -108,10 +108,11 @@ function boundsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; 
 function planNode(view: DaemonSetView, nodeState: NodeState, surges: boolean, steps: Steps): void {
   const { name, shouldRun, mayStay, pods, live } = nodeState;
   if (!mayStay) {
-    steps.remove.push(...pods.filter((pod) => !view.isLeaving(pod)));
+    steps.remove.push(...pods.filter((pod) => !view.isTerminating(pod)));
     return;
   }
-  for (const pod of pods) if (isPodTerminal(pod) && !view.isLeaving(pod)) steps.replace.push({ pod, nodeName: name });
+  for (const pod of pods)
+    if (isPodTerminal(pod) && !view.isTerminating(pod)) steps.replace.push({ pod, nodeName: name });
   // Without surge, the replacement is created only after the previous pod is gone.
   if (shouldRun && (surges ? live : pods).length === 0) steps.create.push(name);
   if (!surges) {
@@ -126,9 +127,9 @@ function planNode(view: DaemonSetView, nodeState: NodeState, surges: boolean, st
 }
 
 /** Unscheduled pods whose target node no longer exists. Nothing else would bind or delete them. */
-function madeForNoNode({ nodes, pods, isLeaving }: DaemonSetView): ObservedPod[] {
+function podsOfMissingNodes({ nodes, pods, isTerminating }: DaemonSetView): ObservedPod[] {
   const names = new Set(nodes.map(({ metadata }) => metadata.name));
-  return pods.filter((pod) => !pod.spec.nodeName && !isLeaving(pod) && !names.has(targetNode(pod) ?? ""));
+  return pods.filter((pod) => !pod.spec.nodeName && !isTerminating(pod) && !names.has(targetNode(pod) ?? ""));
 }
 
 function isUpdated({ set, hash }: DaemonSetView, { metadata }: ObservedPod): boolean {
@@ -155,13 +156,13 @@ function updateInPlace(
 ): void {
   const wanted = nodeStates.filter(({ shouldRun }) => shouldRun);
   const working = wanted.filter(({ live }) => live.some((pod) => isAvailable(view, pod)));
-  let room = maxUnavailable - (wanted.length - working.length);
+  let budget = maxUnavailable - (wanted.length - working.length);
   for (const nodeState of nodeStates) {
     const [pod] = nodeState.live;
     if (pod === undefined || isUpdated(view, pod) || steps.remove.includes(pod)) continue;
     if (isAvailable(view, pod)) {
-      if (room <= 0) continue;
-      room--;
+      if (budget <= 0) continue;
+      budget--;
     }
     steps.remove.push(pod);
   }
@@ -176,13 +177,13 @@ function updateWithSurge(view: DaemonSetView, nodeStates: readonly NodeState[], 
     ({ live }) =>
       live.some((pod) => !isUpdated(view, pod)) && live.some((pod) => isUpdated(view, pod) && !isAvailable(view, pod)),
   );
-  let room = maxSurge - surging.length;
+  let budget = maxSurge - surging.length;
   for (const { name, shouldRun, live } of nodeStates) {
     const [old] = live;
     if (!shouldRun || old === undefined || live.some((pod) => isUpdated(view, pod))) continue;
     if (isAvailable(view, old)) {
-      if (room <= 0) continue;
-      room--;
+      if (budget <= 0) continue;
+      budget--;
     }
     steps.create.push(name);
   }

@@ -87,9 +87,9 @@ test("a deployment becomes available, and its revision, hash label, conditions a
       message: `ReplicaSet "web-${hash}" has successfully progressed.`,
     });
     const { items } = await client.list(eventKind);
-    const said = items.map(({ reason, message }) => `${reason}: ${message}`);
-    expect(said).toContain(`ScalingReplicaSet: Scaled up replica set web-${hash} from 0 to 3`);
-    expect(said.filter((text) => text.startsWith("SuccessfulCreate: Created pod: web-"))).toHaveLength(3);
+    const messages = items.map(({ reason, message }) => `${reason}: ${message}`);
+    expect(messages).toContain(`ScalingReplicaSet: Scaled up replica set web-${hash} from 0 to 3`);
+    expect(messages.filter((text) => text.startsWith("SuccessfulCreate: Created pod: web-"))).toHaveLength(3);
   }));
 
 test("nothing is written after a rollout has completed", () =>
@@ -166,19 +166,21 @@ test("a rolling update stays within maxUnavailable and maxSurge, however long po
       await client.create(deploymentKind, deploymentOf("web", { replicas, strategy, minReadySeconds }));
       await rolledOut();
       const bounds = fenceposts(await client.get(deploymentKind, web));
-      let [fewest, most] = [replicas, replicas];
-      const look = () => {
+      let [minReady, maxPods] = [replicas, replicas];
+      const sample = () => {
         const active = pods.list().filter(isPodActive);
-        fewest = Math.min(fewest, active.filter(isPodReady).length);
-        most = Math.max(most, active.length);
+        minReady = Math.min(minReady, active.filter(isPodReady).length);
+        maxPods = Math.max(maxPods, active.length);
       };
-      pods.on({ add: look, update: look, delete: look });
+      pods.on({ add: sample, update: sample, delete: sample });
       await change((spec) => {
         for (const container of spec.template.spec?.containers ?? []) container.image = "nginx:2";
       });
       await rolledOut();
-      expect({ run, enough: fewest >= replicas - bounds.maxUnavailable, fewest }).toMatchObject({ enough: true });
-      expect({ run, fits: most <= replicas + bounds.maxSurge, most }).toMatchObject({ fits: true });
+      expect({ run, enough: minReady >= replicas - bounds.maxUnavailable, fewest: minReady }).toMatchObject({
+        enough: true,
+      });
+      expect({ run, fits: maxPods <= replicas + bounds.maxSurge, most: maxPods }).toMatchObject({ fits: true });
       expect(pods.list().filter(isPodActive)).toHaveLength(replicas);
       await clock.advance(1000);
     });

@@ -64,11 +64,11 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
       pods: claims.owned.flatMap(({ metadata }) => pods.byIndex(byControllerUid, metadata.uid)),
       nowMs: clock.now(),
     });
-    await carryOut(deployment, plan);
+    await execute(deployment, plan);
     return { requeueAfterMs: plan.requeueAfterMs };
   };
 
-  const carryOut = async (deployment: Observed<Deployment>, plan: DeploymentPlan) => {
+  const execute = async (deployment: Observed<Deployment>, plan: DeploymentPlan) => {
     const { status } = plan;
     if (plan.create !== undefined) await createReplicaSet(deployment, plan.create, plan);
     for (const { replicaSet, from, to } of plan.updates) {

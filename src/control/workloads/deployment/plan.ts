@@ -100,7 +100,7 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
 
   const revision = newDraft === undefined ? undefined : revisionOf(newDraft, old);
   const status = countStatus(deployment, drafts, newDraft, nowMs);
-  if (!deleting) judgePause(deployment, status, nowMs);
+  if (!deleting) updatePausedCondition(deployment, status, nowMs);
   if (rollout) {
     if (hasProgressDeadline(deployment)) {
       const name = create?.metadata?.name ?? newDraft?.observed.metadata.name;
@@ -134,7 +134,7 @@ function noteProgress(status: DeploymentStatus, reason: string, message: string,
  * Updates the Progressing condition on pause and resume. The progress deadline does not run while paused, and restarts
  * on resume.
  */
-function judgePause(deployment: Observed<Deployment>, status: DeploymentStatus, nowMs: number): void {
+function updatePausedCondition(deployment: Observed<Deployment>, status: DeploymentStatus, nowMs: number): void {
   if (!hasProgressDeadline(deployment)) return;
   const present = getCondition(status, "Progressing");
   if (present?.reason === "ProgressDeadlineExceeded") return;
@@ -178,7 +178,7 @@ function sizeAnnotations(deployment: Observed<Deployment>): Record<string, strin
   };
 }
 
-function takenOver(deployment: Observed<Deployment>): Record<string, string> {
+function inheritedAnnotations(deployment: Observed<Deployment>): Record<string, string> {
   return Object.fromEntries(
     Object.entries(deployment.metadata.annotations ?? {}).filter(([key]) => !ownAnnotations.has(key)),
   );
@@ -197,7 +197,7 @@ function updateOf(
   const annotations: Record<string, string> = { ...before };
   if (scaling || draft.replicas !== from) Object.assign(annotations, sizeAnnotations(deployment));
   if (revision !== undefined) {
-    Object.assign(annotations, takenOver(deployment));
+    Object.assign(annotations, inheritedAnnotations(deployment));
     const last = before[revisionAnnotation];
     if (last !== undefined && last !== revision)
       annotations[revisionHistoryAnnotation] = [before[revisionHistoryAnnotation], last].filter(Boolean).join(",");
@@ -225,7 +225,7 @@ function newReplicaSet(deployment: Observed<Deployment>, replicas: number, old: 
       ...(deployment.metadata.namespace === undefined ? {} : { namespace: deployment.metadata.namespace }),
       labels: template.metadata.labels,
       annotations: {
-        ...takenOver(deployment),
+        ...inheritedAnnotations(deployment),
         ...sizeAnnotations(deployment),
         [revisionAnnotation]: String(highestRevision(old) + 1n),
       },

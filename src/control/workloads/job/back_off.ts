@@ -4,10 +4,10 @@ import { backoffDelayMs } from "../../../lib/backoff.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import { finishedAtMs, hasFailed, isTracked } from "./pod.ts";
 
-const firstPauseMs = 10_000;
-const longestPauseMs = 600_000;
+const initialBackoffMs = 10_000;
+const maxBackoffMs = 600_000;
 /** More failures than this do not increase the back-off. */
-const mattering = 8;
+const maxCountedFailures = 8;
 
 export interface PodFailure {
   readonly uid: string;
@@ -29,13 +29,14 @@ export function failuresInARow(
   for (const pod of pods) {
     const { uid, deletionTimestamp } = pod.metadata;
     // A pod that the Job deleted itself, on suspension or scale-down, has no tracking finalizer and is not a failure.
-    const ownDoing = deletionTimestamp !== undefined && !isTracked(pod);
-    if (!failures.has(uid) && hasFailed(job, pod) && !ownDoing) failures.set(uid, { uid, atMs: finishedAtMs(pod) });
+    const isDeletedByJob = deletionTimestamp !== undefined && !isTracked(pod);
+    if (!failures.has(uid) && hasFailed(job, pod) && !isDeletedByJob)
+      failures.set(uid, { uid, atMs: finishedAtMs(pod) });
   }
   return [...failures.values()]
     .filter(({ atMs }) => atMs > successMs)
     .sort((a, b) => a.atMs - b.atMs)
-    .slice(-mattering);
+    .slice(-maxCountedFailures);
 }
 
 /**
@@ -44,5 +45,8 @@ export function failuresInARow(
  */
 export function untilRetryMs(failures: number, lastMs: number, nowMs: number): number {
   if (failures === 0) return 0;
-  return Math.max(0, lastMs + backoffDelayMs(Math.min(failures - 1, mattering), firstPauseMs, longestPauseMs) - nowMs);
+  return Math.max(
+    0,
+    lastMs + backoffDelayMs(Math.min(failures - 1, maxCountedFailures), initialBackoffMs, maxBackoffMs) - nowMs,
+  );
 }

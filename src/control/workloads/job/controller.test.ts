@@ -104,8 +104,8 @@ describe("a Job", () => {
           .stored(podKind)
           .map(({ metadata }) => Date.parse(metadata.creationTimestamp))
           .sort();
-        const pauses = starts.slice(1).map((start, at) => Math.round((start - (starts[at] ?? 0)) / 1000));
-        expect(pauses.map((pause, at) => pause - 10 * 2 ** at < 4 && pause >= 10 * 2 ** at)).toEqual([
+        const delays = starts.slice(1).map((start, at) => Math.round((start - (starts[at] ?? 0)) / 1000));
+        expect(delays.map((delay, at) => delay - 10 * 2 ** at < 4 && delay >= 10 * 2 ** at)).toEqual([
           true,
           true,
           true,
@@ -260,10 +260,10 @@ test("no index succeeds twice and every pod is counted once, despite failed requ
         exit: () => ({ afterMs: random.between(10, 5000), code: random.chance(0.3) ? 1 : 0 }),
       });
       informers.start(sim.signal);
-      const ended = new Map<string, ObservedPod>();
+      const terminated = new Map<string, ObservedPod>();
       api.afterCommit = () => {
         for (const pod of api.stored(podKind))
-          if (pod.status.phase === "Succeeded" || pod.status.phase === "Failed") ended.set(pod.metadata.uid, pod);
+          if (pod.status.phase === "Succeeded" || pod.status.phase === "Failed") terminated.set(pod.metadata.uid, pod);
       };
       const isIndexed = seed % 2 === 0;
       const spec = { completions: 12, parallelism: 5, backoffLimit: 1000 };
@@ -283,13 +283,13 @@ test("no index succeeds twice and every pod is counted once, despite failed requ
       disturb();
       await clock.runUntil(() => api.stored(jobKind).some(isFinished), 24 * 3600_000, "the end of the Job");
       const [job] = api.stored(jobKind);
-      const succeeded = [...ended.values()].filter(({ status }) => status.phase === "Succeeded");
+      const succeeded = [...terminated.values()].filter(({ status }) => status.phase === "Succeeded");
       const indexes = isIndexed ? succeeded.map(indexOf).sort((a, b) => a - b) : succeeded.map((_, at) => at);
       expect({ seed, indexes, counted: job?.status.succeeded, failed: job?.status.failed ?? 0 }).toEqual({
         seed,
         indexes: Array.from({ length: 12 }, (_, at) => at),
         counted: 12,
-        failed: ended.size - succeeded.length,
+        failed: terminated.size - succeeded.length,
       });
     });
   }

@@ -67,16 +67,16 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     // Read the Job after the pods. With an older status, an index whose pod was counted and deleted would run again.
     const job = await client.get(jobKind, { namespace, name });
     if (job.metadata.uid !== cached.metadata.uid || isFinished(job) || !isOurs(job)) return;
-    const before = claims.owned.map(asItIs);
+    const before = claims.owned.map(withPendingWrites);
     const inARow = failuresInARow(job, failures.get(key) ?? [], before);
     failures.set(key, inARow);
     const plan = planJob({ job, pods: before, isSettled, failures: inARow, nowMs: clock.now() });
-    const { created, error } = await carryOut(job, plan);
+    const { created, error } = await execute(job, plan);
 
     const { verdict } = plan;
     const after = claims.owned.flatMap(({ metadata }) => {
       const pod = pods.get(namespace, metadata.name);
-      return pod?.metadata.uid === metadata.uid ? [asItIs(pod)] : [];
+      return pod?.metadata.uid === metadata.uid ? [withPendingWrites(pod)] : [];
     });
     const record = recordJob({ job, pods: after, created, verdict, isSettled, nowMs: clock.now() });
     if (!same(record.status, job.status)) {
@@ -91,7 +91,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   };
 
   /** Applies this controller's pending deletions and finalizer removals to a cached pod. */
-  const asItIs = (pod: ObservedPod): ObservedPod => {
+  const withPendingWrites = (pod: ObservedPod): ObservedPod => {
     const { uid, deletionTimestamp, finalizers = [] } = pod.metadata;
     const isDeleted = deletionTimestamp === undefined && pending.isBeingDeleted(uid);
     if (!isDeleted && !untracked.has(uid)) return pod;
@@ -113,10 +113,10 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     }
   };
 
-  const carryOut = async (job: Observed<Job>, plan: JobPlan): Promise<{ created: number; error?: unknown }> => {
+  const execute = async (job: Observed<Job>, plan: JobPlan): Promise<{ created: number; error?: unknown }> => {
     try {
       await all(plan.track.map((pod) => track(client, pod)));
-      await all(plan.end.map((pod) => control.delete(job, pod)));
+      await all(plan.terminate.map((pod) => control.delete(job, pod)));
       await all(
         plan.dismiss.map(async (pod) => {
           if (isTracked(pod)) await release(pod);

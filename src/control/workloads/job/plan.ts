@@ -39,7 +39,7 @@ export interface JobPlan {
   readonly verdict?: Verdict;
   readonly create: readonly Pod[];
   /** Pods to delete because the Job's outcome is decided. */
-  readonly end: readonly ObservedPod[];
+  readonly terminate: readonly ObservedPod[];
   /** Pods to untrack and delete without counting them, because the Job was suspended or scaled down. */
   readonly dismiss: readonly ObservedPod[];
   /** Active pods that need the tracking finalizer again, because they were untracked but then not deleted. */
@@ -47,14 +47,14 @@ export interface JobPlan {
   readonly requeueAfterMs?: number;
 }
 
-const nothing: JobPlan = { create: [], end: [], dismiss: [], track: [] };
+const nothing: JobPlan = { create: [], terminate: [], dismiss: [], track: [] };
 
 export function planJob({ job, pods, isSettled, failures, nowMs }: JobView): JobPlan {
   if (job.metadata.deletionTimestamp !== undefined) return nothing;
   const tally = tallyJob(job, pods);
   const { active } = tally;
   const soon = isSettled ? {} : { requeueAfterMs: 1000 };
-  if (recordedVerdict(job) !== undefined) return { ...nothing, end: active, ...soon };
+  if (recordedVerdict(job) !== undefined) return { ...nothing, terminate: active, ...soon };
   if (!isSettled) return { ...nothing, ...soon };
   const verdict = jobVerdict(job, pods, tally, nowMs);
   if (verdict !== undefined) return { ...nothing, verdict };
@@ -69,24 +69,24 @@ export function planJob({ job, pods, isSettled, failures, nowMs }: JobView): Job
 
   const limited = job.spec.backoffLimitPerIndex !== undefined;
   const inARow = failuresInARow(job, failures, pods);
-  const pauseMs = limited ? 0 : untilRetryMs(inARow.length, inARow.at(-1)?.atMs ?? 0, nowMs);
-  if (pauseMs > 0) return { ...nothing, track, ...soonest(untilDeadline, pauseMs) };
+  const delayMs = limited ? 0 : untilRetryMs(inARow.length, inARow.at(-1)?.atMs ?? 0, nowMs);
+  if (delayMs > 0) return { ...nothing, track, ...soonest(untilDeadline, delayMs) };
   if (!isIndexed(job))
     return { ...nothing, track, create: Array.from({ length: missing }, () => jobPod(job)), ...soonest(untilDeadline) };
 
   const indexes = missingIndexes(job, tally, waiting, missing);
-  const pauses = indexes.map((index) => {
+  const delays = indexes.map((index) => {
     const failed = tally.toReplace.get(index);
     if (failed === undefined) return 0;
     const { counted, ignored } = earlierFailures(failed);
     return untilRetryMs(counted + ignored + 1, finishedAtMs(failed), nowMs);
   });
-  const due = indexes.filter((_, at) => pauses[at] === 0);
+  const due = indexes.filter((_, at) => delays[at] === 0);
   return {
     ...nothing,
     track,
     create: due.map((index) => jobPod(job, index, tally.toReplace.get(index))),
-    ...soonest(untilDeadline, ...pauses.filter((pause) => pause > 0)),
+    ...soonest(untilDeadline, ...delays.filter((delay) => delay > 0)),
   };
 }
 

@@ -13,7 +13,7 @@ const indexKey = "batch.kubernetes.io/job-completion-index";
 const failuresKey = "batch.kubernetes.io/job-index-failure-count";
 const ignoredFailuresKey = "batch.kubernetes.io/job-index-ignored-failure-count";
 /** A generated name has at most 63 characters, including a random suffix of five. */
-const longestPrefix = 63 - 5;
+const maxPrefixLength = 63 - 5;
 
 export function isIndexed({ spec }: Observed<Job>): boolean {
   return spec.completionMode === "Indexed";
@@ -46,9 +46,9 @@ export function hasFailed(job: Observed<Job>, { metadata, status }: ObservedPod)
 /** The best estimate of when the pod finished, in milliseconds since the epoch. */
 export function finishedAtMs(pod: ObservedPod): number {
   const { metadata, status } = pod;
-  const ends = (status.containerStatuses ?? []).map(({ state }) => timeMs(state?.terminated?.finishedAt));
-  const known = ends.filter((end) => end !== undefined);
-  if (known.length > 0 && known.length === ends.length) return Math.max(...known);
+  const finishTimes = (status.containerStatuses ?? []).map(({ state }) => timeMs(state?.terminated?.finishedAt));
+  const known = finishTimes.filter((end) => end !== undefined);
+  if (known.length > 0 && known.length === finishTimes.length) return Math.max(...known);
   const ready = podCondition(pod, "Ready");
   const unreadyMs = ready?.status === "False" ? timeMs(ready.lastTransitionTime) : undefined;
   if (unreadyMs !== undefined) return unreadyMs;
@@ -75,9 +75,9 @@ export function jobPod(job: Observed<Job>, index?: number, replaced?: ObservedPo
   const metadata = { ...pod.metadata, finalizers: withTracking(pod.metadata?.finalizers) };
   if (index === undefined) return { ...pod, metadata };
   const suffix = `-${index}-`;
-  metadata.generateName = `${job.metadata.name.slice(0, longestPrefix - suffix.length)}${suffix}`;
+  metadata.generateName = `${job.metadata.name.slice(0, maxPrefixLength - suffix.length)}${suffix}`;
   metadata.labels = { ...metadata.labels, [indexKey]: String(index) };
-  metadata.annotations = { ...metadata.annotations, [indexKey]: String(index), ...failureNotes(job, replaced) };
+  metadata.annotations = { ...metadata.annotations, [indexKey]: String(index), ...failureAnnotations(job, replaced) };
   const spec = pod.spec ?? { containers: [] };
   return {
     metadata,
@@ -94,7 +94,7 @@ export function withTracking(finalizers: readonly string[] = []): string[] {
   return finalizers.includes(trackingFinalizer) ? [...finalizers] : [...finalizers, trackingFinalizer];
 }
 
-function failureNotes(job: Observed<Job>, replaced: ObservedPod | undefined): Record<string, string> {
+function failureAnnotations(job: Observed<Job>, replaced: ObservedPod | undefined): Record<string, string> {
   if (job.spec.backoffLimitPerIndex === undefined) return {};
   if (replaced === undefined) return { [failuresKey]: "0" };
   const { counted, ignored } = earlierFailures(replaced);

@@ -12,7 +12,7 @@ import { completionIndex, hasFailed, isIndexed, isTracked } from "./pod.ts";
 import { tallyJob } from "./tally.ts";
 
 /** The maximum number of uncounted pods to record at once, which keeps the status small. */
-const notedAtOnce = 500;
+const maxUncountedPods = 500;
 
 export interface JobOutcome {
   readonly job: Observed<Job>;
@@ -61,24 +61,24 @@ export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: Job
   const succeeded = isIndexed(job) ? tally.succeeded : (before.succeeded ?? 0) + moved("succeeded");
   const failed = (before.failed ?? 0) + moved("failed");
 
-  const standing = recordedVerdict(job);
+  const recorded = recordedVerdict(job);
   const isDeleted = metadata.deletionTimestamp !== undefined;
   const release: ObservedPod[] = [];
   for (const pod of pods) {
-    if (release.length >= notedAtOnce) break;
+    if (release.length >= maxUncountedPods) break;
     const { uid } = pod.metadata;
     const { phase } = pod.status;
     const index = completionIndex(job, pod);
-    const isOver = phase === "Succeeded" || hasFailed(job, pod) || (standing !== undefined && !isPodActive(pod));
-    if (!isTracked(pod) || !(isOver || isDeleted)) continue;
-    if (standing === undefined && index !== undefined && tally.toReplace.get(index) === pod) continue;
+    const isDone = phase === "Succeeded" || hasFailed(job, pod) || (recorded !== undefined && !isPodActive(pod));
+    if (!isTracked(pod) || !(isDone || isDeleted)) continue;
+    if (recorded === undefined && index !== undefined && tally.toReplace.get(index) === pod) continue;
     release.push(pod);
     if (uncounted.succeeded.includes(uid) || uncounted.failed.includes(uid)) continue;
     if (isIndexed(job) && index === undefined) continue;
     if (phase === "Succeeded") {
       if (!isIndexed(job)) uncounted.succeeded.push(uid);
       // Pods that the Job deletes after its outcome is decided count as failures, unless the Job has succeeded.
-    } else if (standing?.succeeded === true ? phase === "Failed" : isOver) {
+    } else if (recorded?.succeeded === true ? phase === "Failed" : isDone) {
       if (matchFailurePolicy(spec.podFailurePolicy, pod).counts) uncounted.failed.push(uid);
     }
   }
@@ -91,12 +91,12 @@ export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: Job
   if (startTime === undefined && spec.suspend !== true) startTime = rfc3339(nowMs);
   if (verdict !== undefined)
     setCondition(conditions, verdict.succeeded ? "SuccessCriteriaMet" : "FailureTarget", "True", verdict, nowMs);
-  else if (standing !== undefined) {
-    const noted = uncounted.succeeded.length + uncounted.failed.length;
-    if (isSettled && active.length + terminating + release.length + noted === 0) {
-      setCondition(conditions, standing.succeeded ? "Complete" : "Failed", "True", standing, nowMs);
-      if (standing.succeeded) completionTime = rfc3339(nowMs);
-      events.push(...farewell(standing, succeeded > (spec.completions ?? Number.POSITIVE_INFINITY)));
+  else if (recorded !== undefined) {
+    const uncountedCount = uncounted.succeeded.length + uncounted.failed.length;
+    if (isSettled && active.length + terminating + release.length + uncountedCount === 0) {
+      setCondition(conditions, recorded.succeeded ? "Complete" : "Failed", "True", recorded, nowMs);
+      if (recorded.succeeded) completionTime = rfc3339(nowMs);
+      events.push(...finalEvents(recorded, succeeded > (spec.completions ?? Number.POSITIVE_INFINITY)));
     }
   } else if (isSettled && !isDeleted) {
     const suspended = spec.suspend === true;
@@ -131,7 +131,7 @@ export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: Job
   };
 }
 
-function farewell({ succeeded, reason, message }: Verdict, tooMany: boolean): JobRecord["events"] {
+function finalEvents({ succeeded, reason, message }: Verdict, tooMany: boolean): JobRecord["events"] {
   if (!succeeded) return [{ type: "Warning", reason, message }];
   const surplus = "Too many succeeded pods running after completion count reached";
   return [

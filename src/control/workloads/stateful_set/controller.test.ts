@@ -27,9 +27,9 @@ const claimTemplates = [
   },
 ];
 
-function cluster(sim: Simulation, play: Partial<FakeNodeOptions> = {}) {
+function cluster(sim: Simulation, options: Partial<FakeNodeOptions> = {}) {
   const made = testCluster(sim);
-  runFakeNode(made, { readyAfterMs: () => 1000, ...play });
+  runFakeNode(made, { readyAfterMs: () => 1000, ...options });
   made.run(runStatefulSetController);
   const { client, informers, clock, api } = made;
   const pods = informers.of(podKind);
@@ -221,14 +221,14 @@ test("scaling down deletes the highest ordinal first, and claims follow the rete
           }),
         );
         await rolledOut();
-        const ended: string[] = [];
-        pods.on({ delete: ({ metadata }) => ended.push(metadata.name) });
+        const terminated: string[] = [];
+        pods.on({ delete: ({ metadata }) => terminated.push(metadata.name) });
         await change((spec) => {
           spec.replicas = 1;
         });
         await rolledOut();
         await clock.advance(10_000);
-        expect(ended).toEqual(["db-2", "db-1"]);
+        expect(terminated).toEqual(["db-2", "db-1"]);
         const left = whenScaled === "Delete" ? ["data-db-0"] : ["data-db-0", "data-db-1", "data-db-2"];
         expect({ whenScaled, claims: claims() }).toEqual({ whenScaled, claims: left });
         await client.delete(statefulSetKind, db, { propagationPolicy: "Background" });
@@ -260,11 +260,11 @@ test("a terminated pod is replaced under both pod management policies", async ()
         const { client, clock, rolledOut, pods } = cluster(sim);
         await client.create(statefulSetKind, statefulSetOf("db", { podManagementPolicy }));
         await rolledOut();
-        const ended = await client.get(podKind, { namespace: "default", name: "db-1" });
-        await client.updateStatus(podKind, { ...editable(ended), status: { phase } });
+        const terminated = await client.get(podKind, { namespace: "default", name: "db-1" });
+        await client.updateStatus(podKind, { ...editable(terminated), status: { phase } });
         await clock.advance(10_000);
         await rolledOut();
-        expect(pods.get("default", "db-1")?.metadata.uid).not.toBe(ended.metadata.uid);
+        expect(pods.get("default", "db-1")?.metadata.uid).not.toBe(terminated.metadata.uid);
       });
 });
 
@@ -320,9 +320,9 @@ test("an update never exceeds maxUnavailable and eventually completes, despite f
       };
       const spec = { replicas, updateStrategy, podManagementPolicy, minReadySeconds };
       await client.create(statefulSetKind, statefulSetOf("db", { ...spec, volumeClaimTemplates: claimTemplates }));
-      const calm = injectFaults(made);
+      const stopFaults = injectFaults(made);
       await rolledOut(600_000);
-      calm();
+      stopFaults();
       const allowed = maxUnavailable === "50%" ? Math.max(1, Math.floor(replicas / 2)) : Number(maxUnavailable ?? 1);
       let fewest = replicas;
       api.afterCommit = () => {
@@ -330,9 +330,9 @@ test("an update never exceeds maxUnavailable and eventually completes, despite f
         fewest = Math.min(fewest, working.length);
       };
       await change(image(2));
-      const calmAgain = injectFaults(made);
+      const stopFaultsAgain = injectFaults(made);
       await rolledOut(900_000);
-      calmAgain();
+      stopFaultsAgain();
       expect({ seed, fewest, enough: fewest >= replicas - allowed }).toMatchObject({ enough: true });
       expect(images()).toEqual(Array.from({ length: replicas }, () => "nginx:2"));
     });

@@ -56,9 +56,9 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
       podsFor(set).filter((pod) => ordinalOf(set, pod) !== undefined),
     );
     const history = claim(set, selector, revisionsFor(set));
-    const tookPods = await enforceClaims(client, statefulSetKind, set, podKind, members);
-    const tookHistory = await enforceClaims(client, statefulSetKind, set, controllerRevisionKind, history);
-    if (tookPods || tookHistory) return;
+    const claimedPods = await enforceClaims(client, statefulSetKind, set, podKind, members);
+    const claimedHistory = await enforceClaims(client, statefulSetKind, set, controllerRevisionKind, history);
+    if (claimedPods || claimedHistory) return;
     // Wait until the cache shows the newly created pods, which would otherwise be mistaken for missing ones.
     if (!pending.isSettled(key)) return { requeueAfterMs: 1000 };
     const { template } = set.spec;
@@ -79,11 +79,11 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
       current,
       update,
       collisionCount,
-      isLeaving: ({ metadata }) => metadata.deletionTimestamp !== undefined || pending.isBeingDeleted(metadata.uid),
+      isTerminating: ({ metadata }) => metadata.deletionTimestamp !== undefined || pending.isBeingDeleted(metadata.uid),
       nowMs: clock.now(),
     });
-    const waits = await carryOut(key, set, plan);
-    await forgetOld(set, history.owned, new Set([current, update].map(({ metadata }) => metadata.name)));
+    const waits = await execute(key, set, plan);
+    await trimHistory(set, history.owned, new Set([current, update].map(({ metadata }) => metadata.name)));
     return { requeueAfterMs: waits ? 1000 : plan.requeueAfterMs };
   };
 
@@ -91,10 +91,10 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
    * Executes the plan, and writes the status even if a step fails. Returns true if a pod is waiting for an old claim to
    * be deleted.
    */
-  const carryOut = async (key: string, set: ObservedSet, plan: StatefulSetPlan): Promise<boolean> => {
+  const execute = async (key: string, set: ObservedSet, plan: StatefulSetPlan): Promise<boolean> => {
     let waits = false;
     try {
-      for (const { pod, condemned } of plan.claims) await keepClaims(set, pod, condemned);
+      for (const { pod, condemned } of plan.claims) await reconcileClaims(set, pod, condemned);
       for (const { pod, labels } of plan.relabel)
         await client.patch(podKind, pod.metadata, "application/merge-patch+json", {
           metadata: { uid: pod.metadata.uid, labels },
@@ -113,11 +113,11 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     return waits;
   };
 
-  const say = (set: ObservedSet, verb: "create" | "delete", podName: string, error?: unknown) => {
+  const report = (set: ObservedSet, verb: "create" | "delete", podName: string, error?: unknown) => {
     const about = `${verb} Pod ${podName} in StatefulSet ${set.metadata.name}`;
-    const word = verb === "create" ? "Create" : "Delete";
-    if (error === undefined) events.report(set, "Normal", `Successful${word}`, `${about} successful`);
-    else events.report(set, "Warning", `Failed${word}`, `${about} failed error: ${describeError(error)}`);
+    const action = verb === "create" ? "Create" : "Delete";
+    if (error === undefined) events.report(set, "Normal", `Successful${action}`, `${about} successful`);
+    else events.report(set, "Warning", `Failed${action}`, `${about} failed error: ${describeError(error)}`);
   };
 
   /** Returns false if a claim of an earlier pod with this ordinal must be deleted first. */
@@ -133,10 +133,10 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     } catch (error) {
       // The cache is stale, so this is not reported as a failure. The pod's watch event triggers another reconcile.
       if (isAlreadyExists(error)) throw error;
-      say(set, "create", name, error);
+      report(set, "create", name, error);
       throw error;
     }
-    say(set, "create", name);
+    report(set, "create", name);
     return true;
   };
 
@@ -159,7 +159,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     }
   };
 
-  const keepClaims = async (set: ObservedSet, pod: ObservedPod, condemned: boolean) => {
+  const reconcileClaims = async (set: ObservedSet, pod: ObservedPod, condemned: boolean) => {
     const ordinal = ordinalOf(set, pod);
     if (ordinal === undefined || set.spec.volumeClaimTemplates === undefined) return;
     if (!condemned && pod.status.phase === "Pending") await createClaims(set, ordinal, pod.metadata.name);
@@ -178,13 +178,13 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     } catch (error) {
       pending.deletionFailed(metadata.uid);
       if (isNotFound(error)) return;
-      say(set, "delete", metadata.name, error);
+      report(set, "delete", metadata.name, error);
       throw error;
     }
-    say(set, "delete", metadata.name);
+    report(set, "delete", metadata.name);
   };
 
-  const forgetOld = async (set: ObservedSet, history: readonly Revision[], live: Set<string>) => {
+  const trimHistory = async (set: ObservedSet, history: readonly Revision[], live: Set<string>) => {
     for (const pod of pods.byIndex(byControllerUid, set.metadata.uid))
       live.add(pod.metadata.labels?.[revisionHashLabel] ?? "");
     const past = history.filter(({ metadata }) => !live.has(metadata.name));

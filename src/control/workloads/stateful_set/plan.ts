@@ -22,7 +22,7 @@ export interface StatefulSetView {
   readonly update: Revision;
   readonly collisionCount: number;
   /** Whether the pod's deletion was requested, even if the cache does not show it yet. */
-  isLeaving(pod: ObservedPod): boolean;
+  isTerminating(pod: ObservedPod): boolean;
   readonly nowMs: number;
 }
 
@@ -46,19 +46,19 @@ interface Steps {
 export function planStatefulSet(view: StatefulSetView): StatefulSetPlan {
   const { set, pods } = view;
   const steps: Steps = { claims: [], create: [], remove: [] };
-  const { replicas, condemned } = places(view);
+  const { replicas, condemned } = splitByOrdinal(view);
   if (set.metadata.deletionTimestamp === undefined) {
     const ordered = set.spec.podManagementPolicy !== "Parallel";
-    const goesOn =
-      keepReplicas(view, replicas, ordered, steps) && removeCondemned(view, replicas, condemned, ordered, steps);
-    if (goesOn && set.spec.updateStrategy?.type !== "OnDelete") updateReplicas(view, replicas, steps);
+    const canUpdate =
+      planReplicas(view, replicas, ordered, steps) && removeCondemned(view, replicas, condemned, ordered, steps);
+    if (canUpdate && set.spec.updateStrategy?.type !== "OnDelete") updateReplicas(view, replicas, steps);
   }
   const waits = pods.flatMap((pod) => untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, view.nowMs) || []);
   return {
     ...steps,
     relabel: pods.flatMap((pod) => {
       const labels = missingIdentity(set, pod);
-      return labels === undefined || view.isLeaving(pod) ? [] : [{ pod, labels }];
+      return labels === undefined || view.isTerminating(pod) ? [] : [{ pod, labels }];
     }),
     status: statefulSetStatus(view),
     ...(waits.length > 0 ? { requeueAfterMs: Math.min(...waits) } : {}),
@@ -71,7 +71,7 @@ interface Replica {
 }
 
 /** Returns the desired ordinals with their pods, and the pods outside that range (condemned), highest ordinal first. */
-function places({ set, pods }: StatefulSetView): { replicas: Replica[]; condemned: ObservedPod[] } {
+function splitByOrdinal({ set, pods }: StatefulSetView): { replicas: Replica[]; condemned: ObservedPod[] } {
   const start = set.spec.ordinals?.start ?? 0;
   const count = set.spec.replicas ?? 1;
   const byOrdinal = new Map(pods.map((pod) => [ordinalOf(set, pod) ?? -1, pod]));
@@ -89,19 +89,19 @@ function isRunningAndReady(pod: ObservedPod): boolean {
 }
 
 /** Whether the pod exists, is not being deleted, and has been ready for `minReadySeconds`. */
-function isAvailable({ set, isLeaving, nowMs }: StatefulSetView, pod: ObservedPod | undefined): pod is ObservedPod {
-  if (pod === undefined || isLeaving(pod) || !isRunningAndReady(pod)) return false;
+function isAvailable({ set, isTerminating, nowMs }: StatefulSetView, pod: ObservedPod | undefined): pod is ObservedPod {
+  if (pod === undefined || isTerminating(pod) || !isRunningAndReady(pod)) return false;
   return untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0;
 }
 
 /**
  * Creates missing pods and deletes terminated ones. If `ordered`, stops and returns false at the first unavailable pod.
  */
-function keepReplicas(view: StatefulSetView, replicas: readonly Replica[], ordered: boolean, steps: Steps): boolean {
+function planReplicas(view: StatefulSetView, replicas: readonly Replica[], ordered: boolean, steps: Steps): boolean {
   for (const { ordinal, pod } of replicas) {
     if (pod === undefined) steps.create.push({ ordinal, revision: revisionFor(view, ordinal) });
     else if (isPodTerminal(pod)) {
-      if (!view.isLeaving(pod)) steps.remove.push(pod);
+      if (!view.isTerminating(pod)) steps.remove.push(pod);
     } else if (pod.status.phase === "Pending" || isAvailable(view, pod) || !ordered)
       steps.claims.push({ pod, condemned: false });
     if (ordered && !isAvailable(view, pod)) return false;
@@ -122,13 +122,15 @@ function removeCondemned(
 ): boolean {
   for (const pod of condemned) steps.claims.push({ pod, condemned: true });
   if (!ordered) {
-    steps.remove.push(...condemned.filter((pod) => !view.isLeaving(pod)));
+    steps.remove.push(...condemned.filter((pod) => !view.isTerminating(pod)));
     return true;
   }
   const [next] = condemned;
   if (next === undefined) return true;
-  const unwell = [...replicas.map(({ pod }) => pod), ...condemned.toReversed()].find((pod) => !isAvailable(view, pod));
-  if (!view.isLeaving(next) && (isAvailable(view, next) || next === unwell)) steps.remove.push(next);
+  const firstUnavailable = [...replicas.map(({ pod }) => pod), ...condemned.toReversed()].find(
+    (pod) => !isAvailable(view, pod),
+  );
+  if (!view.isTerminating(next) && (isAvailable(view, next) || next === firstUnavailable)) steps.remove.push(next);
   return false;
 }
 
@@ -140,18 +142,18 @@ function removeCondemned(
 function updateReplicas(view: StatefulSetView, replicas: readonly Replica[], steps: Steps): void {
   const { partition = 0, maxUnavailable = 1 } = view.set.spec.updateStrategy?.rollingUpdate ?? {};
   const allowed = Math.max(1, scaled(maxUnavailable, replicas.length, Math.floor));
-  let room = allowed - replicas.filter(({ pod }) => !isAvailable(view, pod)).length;
-  let moving = 0;
+  let budget = allowed - replicas.filter(({ pod }) => !isAvailable(view, pod)).length;
+  let inProgress = 0;
   for (const { pod } of replicas.slice(partition).toReversed()) {
-    if (moving >= allowed) return;
-    const works = isAvailable(view, pod);
+    if (inProgress >= allowed) return;
+    const available = isAvailable(view, pod);
     const isOld = pod !== undefined && pod.metadata.labels?.[revisionHashLabel] !== view.update.metadata.name;
-    if (isOld && !view.isLeaving(pod) && !steps.remove.includes(pod)) {
-      if (works && room <= 0) continue;
-      if (works) room--;
+    if (isOld && !view.isTerminating(pod) && !steps.remove.includes(pod)) {
+      if (available && budget <= 0) continue;
+      if (available) budget--;
       steps.remove.push(pod);
-      moving++;
-    } else if (!works) moving++;
+      inProgress++;
+    } else if (!available) inProgress++;
   }
 }
 
@@ -159,15 +161,15 @@ function updateReplicas(view: StatefulSetView, replicas: readonly Replica[], ste
 function revisionFor({ set, current, update }: StatefulSetView, ordinal: number): Revision {
   const { type, rollingUpdate } = set.spec.updateStrategy ?? {};
   if (type === "OnDelete") return update;
-  const kept = rollingUpdate === undefined ? set.status.currentReplicas : rollingUpdate.partition;
-  return ordinal < (set.spec.ordinals?.start ?? 0) + (kept ?? 0) ? current : update;
+  const partition = rollingUpdate === undefined ? set.status.currentReplicas : rollingUpdate.partition;
+  return ordinal < (set.spec.ordinals?.start ?? 0) + (partition ?? 0) ? current : update;
 }
 
 function statefulSetStatus(view: StatefulSetView): StatefulSetStatus {
   const { set, pods, current, update, collisionCount } = view;
   const minReadySeconds = set.spec.minReadySeconds ?? 0;
   const ready = pods.filter(isRunningAndReady);
-  const staying = pods.filter((pod) => !view.isLeaving(pod));
+  const staying = pods.filter((pod) => !view.isTerminating(pod));
   const of = ({ metadata }: Revision) =>
     staying.filter((pod) => pod.metadata.labels?.[revisionHashLabel] === metadata.name).length;
   const wanted = set.spec.replicas ?? 1;

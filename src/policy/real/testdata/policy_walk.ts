@@ -13,8 +13,8 @@ const enter = (child: ChildProcess, ...command: string[]) =>
   spawnSync("nsenter", ["-t", String(child.pid), "-n", ...command], { encoding: "utf8" });
 
 /** Three pods and an external host, each behind a separate veth pair. This network namespace acts as their node. */
-const places = ["10.42.0.2", "10.42.0.3", "10.42.0.4", "192.0.2.7"];
-const sleepers = places.map(() => spawn("unshare", ["-n", "sleep", "600"]));
+const hostAddresses = ["10.42.0.2", "10.42.0.3", "10.42.0.4", "192.0.2.7"];
+const sleepers = hostAddresses.map(() => spawn("unshare", ["-n", "sleep", "600"]));
 const [web, till, guest, outside] = sleepers;
 if (!web || !till || !guest || !outside) throw new Error("nobody to ask");
 
@@ -30,14 +30,14 @@ try {
   run("ip", "link", "set", "lo", "up");
   run("sysctl", "-q", "-w", "net.ipv4.ip_forward=1");
   for (const [at, child] of sleepers.entries()) {
-    const [address = "", link] = [places[at], `link${at}`];
+    const [address = "", link] = [hostAddresses[at], `link${at}`];
     while (run("readlink", `/proc/${child.pid}/ns/net`) === run("readlink", "/proc/self/ns/net")) run("true");
     run("ip", "link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", String(child.pid));
     run("ip", "link", "set", link, "up");
     run("ip", "address", "add", "10.42.0.1/32", "dev", link);
     run("ip", "route", "add", address, "dev", link);
-    for (const words of ["link set lo up", "link set eth0 up", `address add ${address}/32 dev eth0`])
-      enter(child, "ip", ...words.split(" "));
+    for (const command of ["link set lo up", "link set eth0 up", `address add ${address}/32 dev eth0`])
+      enter(child, "ip", ...command.split(" "));
     enter(child, "ip", "route", "add", "10.42.0.1", "dev", "eth0");
     enter(child, "ip", "route", "add", "default", "via", "10.42.0.1");
   }
@@ -45,7 +45,7 @@ try {
   const pods: PolicyPod[] = ["web", "till", "guest"].map((app, at) => ({
     namespace: "shop",
     labels: { app },
-    address: places[at] ?? "",
+    address: hostAddresses[at] ?? "",
     ports: [{ name: "http", protocol: "tcp", port: 80 + at }],
     isLocal: true,
   }));
@@ -64,7 +64,7 @@ try {
   const kernel = new KernelPolicies();
   assert.ok(reaches(till, "10.42.0.2"));
   await kernel.apply(view(pods, { podSelector }));
-  for (const caller of [till, guest, outside]) assert.ok(!reaches(caller, "10.42.0.2"), "nobody reaches it");
+  for (const client of [till, guest, outside]) assert.ok(!reaches(client, "10.42.0.2"), "nobody reaches it");
   assert.ok(reaches(web, "10.42.0.3"), "but it reaches others, and hears them");
   assert.match(spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/80"], { encoding: "utf8" }).stderr, /refused/);
 
@@ -119,7 +119,7 @@ try {
   await kernel.apply(undefined);
   const echo = spawn("nsenter", ["-t", String(web.pid), "-n", process.execPath, "-e", echoing]);
   while (!/ [0-9A-F]+:0051 0+:0000 0A/.test(enter(web, "cat", "/proc/net/tcp").stdout)) run("true");
-  const caller = spawn("nsenter", [
+  const client = spawn("nsenter", [
     "-t",
     String(till.pid),
     "-n",
@@ -127,16 +127,16 @@ try {
     "-c",
     "exec 3<>/dev/tcp/10.42.0.2/81; cat <&3 & cat >&3",
   ]);
-  const heard = (text: string) =>
+  const roundTrip = (text: string) =>
     new Promise((resolve) => {
-      caller.stdout.once("data", resolve);
-      caller.stdin.write(text);
+      client.stdout.once("data", resolve);
+      client.stdin.write(text);
     });
-  assert.equal(String(await heard("before")), "before");
+  assert.equal(String(await roundTrip("before")), "before");
   await kernel.apply(view(pods, { podSelector, policyTypes: ["Ingress", "Egress"] }));
-  assert.equal(String(await heard("after")), "after");
+  assert.equal(String(await roundTrip("after")), "after");
   assert.ok(!reaches(till, "10.42.0.2", 81));
-  caller.kill();
+  client.kill();
   echo.kill();
 
   // Another process removes the rules, and then a restarted node takes over.
