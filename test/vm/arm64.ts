@@ -123,7 +123,7 @@ const machine = await VirtualMachine.start({
 let failed = 0;
 try {
   await machine.put("wherry.tar.xz", archive);
-  await machine.run("tar -xJf wherry.tar.xz");
+  await machine.run("tar -xf wherry.tar.xz");
   await machine.run(`systemctl start docker && ${buildImage}`);
   console.log(await machine.run('uname -rm; echo "pages of $(getconf PAGESIZE) bytes"; docker --version'));
   console.log(await machine.run("./wherry-*-linux-arm64/install.sh --yes 2>&1"));
