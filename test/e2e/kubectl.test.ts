@@ -176,7 +176,8 @@ for (const release of testedReleases())
       const kinds = ["configmap", "secret", "deployment", "job", "cronjob", "service", "ingress", "pdb", "quota", "sa"];
       for (const kind of [...kinds, "role", "rolebinding", "pods"])
         expect(await kubectl(`describe ${kind}`), kind).toMatch(/^Name: /);
-      expect(await kubectl("describe pod -l app=web")).toContain("Successfully assigned");
+      // kubectl 1.37 omits events by default if it describes several objects.
+      expect(await kubectl("describe pod -l app=web --show-events")).toContain("Successfully assigned");
       expect(await kubectl("describe node")).toMatch(/Allocated resources:/);
       expect(await kubectl(`describe namespace ${namespace}`)).toContain("Status:       Active");
     });
