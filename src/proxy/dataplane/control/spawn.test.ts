@@ -120,6 +120,28 @@ describe("the link to the proxy", () => {
     expect(link.pid).toBe(42);
   });
 
+  test.each([false, true])("logs no failure if it is closed while a proxy starts (systemd: %p)", async (systemd) => {
+    const messages: string[] = [];
+    const record = (message: string) => void messages.push(message);
+    const log = { ...silent, warn: record, error: record };
+    let isClosed = false;
+    // The link reads the clock right after it has spawned a proxy.
+    const monotonicMs = () => {
+      if (messages.length > 0) {
+        link?.close();
+        isClosed = true;
+      }
+      return 0;
+    };
+    const clock = { now: () => realClock.now(), monotonicMs, schedule: realClock.schedule.bind(realClock) };
+    await serve();
+    link = await connectProxy({ directory, executable: "/bin/true", args: [], version: "1.0.0", clock, log, systemd });
+    server?.close();
+    await until(() => isClosed);
+    await Bun.sleep(100);
+    expect(messages).toEqual(["the proxy's control socket closed; reconnecting"]);
+  });
+
   test("says why no proxy can be started", async () => {
     await expect(connect()).rejects.toThrow("Cannot start the proxy (/nonexistent/wherry)");
     await expect(connect("/bin/sh", ["-c", "echo out of order >&2; exit 3"])).rejects.toThrow(

@@ -165,6 +165,7 @@ class Link implements ProxyConnection {
         this.#use(connection);
         return;
       } catch (error) {
+        if (this.#closing.signal.aborted) return;
         log.error("cannot start the proxy or connect to it", { error: describeError(error) });
       }
       await sleep(clock, pauseMs, this.#closing.signal);
@@ -185,6 +186,7 @@ class Link implements ProxyConnection {
       try {
         return await this.#start((command) => inScope(command, this.#newScopeId(), this.#directory.path));
       } catch (error) {
+        if (this.#closing.signal.aborted) throw error;
         // A proxy that ends with its unit is better than none.
         log.warn("cannot start the proxy in a systemd scope; it will stop when this unit stops", {
           error: describeError(error),
@@ -201,10 +203,12 @@ class Link implements ProxyConnection {
 
   async #start(around: (command: Command) => Command): Promise<ControlConnection> {
     const { clock } = this.#options;
+    this.#closing.signal.throwIfAborted();
     const started = this.#spawn(around);
     const giveUpMs = clock.monotonicMs() + startTimeoutMs;
-    while (clock.monotonicMs() < giveUpMs && !this.#closing.signal.aborted) {
+    while (clock.monotonicMs() < giveUpMs) {
       await sleep(clock, pollMs, this.#closing.signal);
+      this.#closing.signal.throwIfAborted();
       const connection = await connectControl(this.#directory.socketPath, clock).catch(() => undefined);
       if (connection !== undefined) return connection;
       if (started.failure !== undefined) throw started.failure;
