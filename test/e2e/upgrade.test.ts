@@ -282,21 +282,22 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
     for (const host of servers) await rm(record(host));
   });
 
-  test.skipIf(!isFull)(
-    "a node that keeps crashing returns to its previous version (needs UPGRADE_TEST=full)",
-    async () => {
-      const host = hostOf(third);
-      for (let crashes = 0; crashes < 3; crashes++) {
-        await host.stopNode("SIGKILL");
-        await start(host);
-      }
-      await until("the rollback", async () => (await lastUpgrade()).phase === "failed");
-      expect((await lastUpgrade()).error).toContain(`rolled back to ${current}: version ${later} crashed 3 times`);
-      expect(await versionOf(installed(host))).toBe(current);
-      await until("all members", hasAllMembers);
-      await expectUndisturbed();
-    },
-  );
+  test("a node that keeps crashing returns to its previous version", async () => {
+    const host = hostOf(third);
+    for (let crashes = 0; crashes < 3; crashes++) {
+      await host.stopNode("SIGKILL");
+      // Not /readyz, which passes before the kubelet is ready. A start that fails is forgiven once another succeeds.
+      await host.startNode({ program: [installed(host)], timeoutMs: 240_000 });
+    }
+    await until("the rollback", async () => {
+      expect(host.nodeLog()).toContain(`rolled back to Wherry ${current}`);
+      return (await lastUpgrade()).phase === "failed";
+    });
+    expect((await lastUpgrade()).error).toContain(`rolled back to ${current}: version ${later} crashed 3 times`);
+    expect(await versionOf(installed(host))).toBe(current);
+    await until("all members", hasAllMembers);
+    await expectUndisturbed();
+  });
 
   describe.skipIf(!isFull)("the slower cases (needs UPGRADE_TEST=full)", () => {
     test("a rollback restores every node without a failed request", async () => {

@@ -288,8 +288,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       server = first;
       await setup.afterStart(config, env.log);
       first.ready.then(
-        () => {
-          void installation.markReady();
+        async () => {
+          await installation.markReady();
           process.stdout.write(`ready ${first.url} node=${present.nodeName}\n`);
         },
         (error) => env.log.debug("the node did not become ready", { error: describeError(error) }),
