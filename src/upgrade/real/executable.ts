@@ -25,7 +25,9 @@ async function architectureOfFile(path: string): Promise<string | undefined> {
 /** Extracting to standard output means that the archive cannot choose a path, an owner or a mode. */
 function extract(archive: string, output: number | "pipe") {
   const args = ["-xOf", archive, "--wildcards", "--no-wildcards-match-slash", "wherry-*/wherry"];
-  const tar = spawn("tar", args, { stdio: ["ignore", output, "pipe"], timeout: programTimeoutMs });
+  // Decompression takes most of the staging time, and xz before 5.6 uses one thread by default.
+  const env = { XZ_DEFAULTS: "--threads=2", ...process.env };
+  const tar = spawn("tar", args, { env, stdio: ["ignore", output, "pipe"], timeout: programTimeoutMs });
   let errors = "";
   tar.stderr?.on("data", (chunk: Buffer) => {
     errors = (errors + chunk.toString()).slice(0, 500);
