@@ -35,7 +35,8 @@ export function classify(path: string, source: string): TestFile {
     hasProperties,
     mayRetry: kind === "e2e" && !hasProperties && !/\brunFaults\b/.test(source),
     isIsolated:
-      /\b(DockerInNamespace|consoleUnderTest|RealCluster)\b/.test(source) && !/\bNodeUnderTest\b/.test(source),
+      /\b(DockerInNamespace|SystemdHost|consoleUnderTest|RealCluster)\b/.test(source) &&
+      !/\bNodeUnderTest\b/.test(source),
   };
 }
 

@@ -5,16 +5,16 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync, writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
-import { homedir } from "node:os";
 import { join } from "node:path";
 import { installMissing } from "../../../scripts/docker.ts";
+import { cacheDirectory } from "../../../scripts/docker_releases.ts";
 import { type CommandResult, capture, eventually, must } from "./command.ts";
 import type { TestNetwork } from "./docker_in_namespace.ts";
 import { processesInNamespace, procFile } from "./host_processes.ts";
 
 /** Change the number if you change the packages. */
-const baseRoot = join(homedir(), ".cache/wherry/systemd-host-1");
-const packages = "systemd,systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,procps,curl,ca-certificates,xz-utils";
+const baseRoot = join(cacheDirectory, "systemd-host-2");
+const packages = "systemd,systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,procps,curl,xz-utils";
 const timeoutMs = 300_000;
 const nspawnFlags = ["--quiet", "--register=no", "--keep-unit", "--capability=all", "--console=pipe"];
 /** Docker needs a writable /proc/sys and /sys, and system calls that the default filter denies. */
@@ -28,13 +28,14 @@ async function buildBaseRoot(): Promise<void> {
   const building = `${baseRoot}.${process.pid}`;
   // Use this host's Debian mirror, if it has one.
   const isDebian = /^ID=debian$/m.test(readFileSync("/etc/os-release", "utf8"));
-  const uri = isDebian ? await must("apt-get", ["download", "--print-uris", "debootstrap"]) : "";
+  const uri = isDebian ? await must("apt-get", ["download", "--print-uris", "mmdebstrap"]) : "";
   const mirror = /^'(.*?)\/pool\//.exec(uri)?.slice(1) ?? [];
-  const args = ["--variant=minbase", `--include=${packages}`, "bookworm", building, ...mirror];
+  const options = ["--variant=essential", "--dpkgopt=force-unsafe-io", `--include=${packages}`];
+  const args = [...options, "bookworm", building, ...mirror];
   mkdirSync(building, { recursive: true });
   try {
     // In a mount namespace, so that an interrupted run leaves nothing mounted.
-    await must("unshare", ["--mount", "debootstrap", ...args], { timeoutMs: 900_000 });
+    await must("unshare", ["--mount", "mmdebstrap", ...args], { timeoutMs: 900_000 });
     writeFileSync(join(building, "etc/machine-id"), "");
     await rm(join(building, "etc/hostname"), { force: true });
     renameSync(building, baseRoot);
@@ -82,7 +83,7 @@ export class SystemdHost {
 
   /** Installs the tools, and builds the root file system unless it is cached. */
   static async prepare(): Promise<void> {
-    installMissing({ "systemd-nspawn": "systemd-container", debootstrap: "debootstrap" }, console.log);
+    installMissing({ "systemd-nspawn": "systemd-container", mmdebstrap: "mmdebstrap" }, console.log);
     if (!existsSync(baseRoot)) await buildBaseRoot();
   }
 

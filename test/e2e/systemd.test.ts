@@ -40,15 +40,29 @@ async function cleanUp(): Promise<void> {
   await rm(directory, { recursive: true, force: true });
 }
 
+async function buildPackages(): Promise<void> {
+  const next = join(directory, "next/wherry");
+  await must(process.execPath, ["scripts/build.ts", "--outfile", next, "--version", later], { cwd: root, timeoutMs });
+  for (const [name, path] of Object.entries({ current: executable, later: next })) {
+    await mkdir(join(shared, name));
+    writePackages(path, join(shared, name), [], { compress: false });
+  }
+}
+
+await mkdir(shared);
+// In parallel with mmdebstrap, which uses only one CPU. A failure is reported by beforeAll.
+const packages = buildPackages();
+packages.catch(() => undefined);
+
 /** Resolves to the reason why this host cannot run the test, if there is one. */
 async function bootFirstHost(): Promise<string | undefined> {
   try {
-    await mkdir(shared);
     await SystemdHost.prepare();
     network = await TestNetwork.create("wherry-sd");
     await first.create(network);
     return undefined;
   } catch (error) {
+    await packages.catch(() => undefined);
     await cleanUp();
     return String(error).replaceAll(/\s+/g, " ").slice(0, 400);
   }
@@ -160,16 +174,11 @@ function step(name: string, body: () => Promise<void>): void {
 describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ?? "root"})`, () => {
   beforeAll(async () => {
     await switchOf().inside("ip", "address", "add", "192.0.2.50/24", "dev", "wharf0");
-    const next = join(directory, "next/wherry");
     await Promise.all([
       ...hosts.slice(1).map((host) => host.create(switchOf())),
       must("docker", ["save", "-o", join(shared, "nginx.tar"), "nginx:1.27"], { timeoutMs }),
-      must(process.execPath, ["scripts/build.ts", "--outfile", next, "--version", later], { cwd: root, timeoutMs }),
+      packages,
     ]);
-    for (const [name, path] of Object.entries({ current: executable, later: next })) {
-      await mkdir(join(shared, name));
-      writePackages(path, join(shared, name), [], { compress: false });
-    }
     current = JSON.parse(await must(executable, ["version", "--client", "-o", "json"])).clientVersion.version;
     await Promise.all(nodes.map((host) => host.run("docker load -i /shared/nginx.tar")));
   }, timeoutMs);
@@ -244,14 +253,22 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
     await expectNoFailedRequest();
   });
 
-  step("wherry upgrade, the installer and a rollback keep the edited unit, and no request fails", async () => {
-    await first.run("wherry upgrade /shared/later/*.tar.xz --soak 2s");
+  step("wherry upgrade and the installer keep the edited unit, and no request fails", async () => {
+    await first.run("wherry upgrade /shared/later/*.tar.xz --soak 0s");
     expect(await runningVersions()).toEqual([later, later, later, later]);
     const state = "cat /etc/systemd/system/wherry.service; stat -c %i /usr/local/bin/wherry";
     const before = await first.run(state);
     await first.run("/root/wherry-*/install.sh --yes --force /shared/later/*.tar.xz");
     expect(await first.run(state)).toBe(before);
-    await first.run("wherry upgrade --rollback");
+    await expectNoFailedRequest();
+  });
+
+  step("a rollback skips a node that is down, which then rolls back without the API", async () => {
+    await worker.run("systemctl stop wherry");
+    expect(await first.run("wherry upgrade --rollback 2>&1")).toContain(worker.name);
+    expect(await worker.run("wherry version --client")).toContain(later);
+    await worker.run("unshare --net wherry upgrade --rollback --local; systemctl start wherry");
+    await untilHealthy();
     expect(await runningVersions()).toEqual([current, later, current, current]);
     await expectNoFailedRequest();
   });
