@@ -15,7 +15,7 @@ const unlessThere = (error: unknown) => {
   if (!isAlreadyExists(error)) throw error;
 };
 
-/** Makes the classes by which people ask for what Wherry serves. `others`: the IngressClasses that there are. */
+/** Creates the built-in IngressClass and GatewayClass. `others` lists the existing IngressClasses. */
 export async function ensureClasses(
   { client }: Pick<ControlContext, "client">,
   others: readonly Observed<IngressClass>[],

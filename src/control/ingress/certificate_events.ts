@@ -2,7 +2,7 @@ import type { EventRecorder } from "../../client/events.ts";
 import type { ControlContext } from "../context.ts";
 import type { CertificateSpec } from "./certificate_plan.ts";
 
-/** Events expire after an hour, so a lasting state is reported again. */
+/** Events expire after an hour, so an ongoing state is reported again at this interval. */
 export const eventRepeatMs = 1_800_000;
 
 /** Reports on a certificate in the events of its Ingresses and in the log. */

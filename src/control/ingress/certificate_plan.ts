@@ -29,10 +29,10 @@ export function certificateSpecs(
   for (const ingress of ingresses) {
     const mode = tlsModeOf(ingress);
     const { namespace = "" } = ingress.metadata;
-    // No namespace may get a key for another's hostname. Not even kube-system's other Ingresses get the console's.
+    // A namespace must not get a certificate for another namespace's host. Only the console's Ingress gets its host.
     const isAllowed = (host: string) =>
       isConsoleIngress(ingress) || (!reserved.includes(host) && owners.allows(namespace, host));
-    // The internal CA validates nothing, so its wildcard would be a key for other namespaces' hosts.
+    // The internal CA does no validation, so a wildcard certificate would also cover other namespaces' hosts.
     const narrowed = (host: string, issuer: TlsMode) =>
       issuer === "internal" && owners.foreignHostUnder(namespace, host) !== undefined
         ? owners.hostsUnder(host).filter((one) => owners.ownerOf(one) === namespace)
@@ -57,7 +57,7 @@ export function certificateSpecs(
   return specs;
 }
 
-/** Identifies the current requests to retry early. */
+/** The current values of the retry annotation. A new value requests an early retry. */
 export function retryTokens({ ingresses }: CertificateSpec): string[] {
   return ingresses.flatMap(({ metadata: { namespace, name, annotations } }) => {
     const value = annotations?.[tlsRetryAnnotation];
@@ -82,7 +82,7 @@ export type SecretState =
       readonly owner: "wherry" | "user";
       /** Undefined if the Secret has no usable certificate. */
       readonly current: ServedCertificate | undefined;
-      /** 0: now. Hosts that `current` does not cover are not considered. */
+      /** 0 means now. Hosts that `current` does not cover are not considered. */
       readonly renewAtMs: number;
     };
 
@@ -129,7 +129,7 @@ export function renewalTimeMs({ notBeforeMs, notAfterMs }: Validity): number {
   return notAfterMs - lifetimeMs / (lifetimeMs < 10 * dayMs ? 2 : 3);
 }
 
-/** From then on, a renewal omits the hosts that still fail. */
+/** The time after which a renewal omits the hosts that still fail. */
 export function partialRenewalTimeMs({ notBeforeMs, notAfterMs }: Validity): number {
   return notAfterMs - (notAfterMs - notBeforeMs) / 4;
 }

@@ -37,7 +37,7 @@ export class CertificateCluster implements Disposable {
   readonly client = new Client(new FakeApi(realClock, realRandom));
   /** DNS records. Other hosts resolve to the node. */
   readonly dns = new Map<string, readonly string[]>();
-  /** What other addresses than the node's respond with: an HTTP status, or as the node does. The rest is unreachable. */
+  /** How other addresses respond: with an HTTP status, or like the node. Addresses not listed here are unreachable. */
   readonly otherServers = new Map<string, number | "node">();
   readonly #stop = new AbortController();
   #stopLeader = new AbortController();
@@ -120,7 +120,7 @@ export class CertificateCluster implements Disposable {
     return this.#informers.of(secretKind).get("default", `${name}-tls`);
   }
 
-  /** Waits until the Ingress `name` has another certificate than `previous`. */
+  /** Waits until the Ingress `name` has a certificate other than `previous`. */
   async issued(name: string, previous?: string): Promise<{ readonly pem: string; readonly names: readonly string[] }> {
     return this.until(() => {
       const secret = this.secret(name);

@@ -41,7 +41,7 @@ export async function runCertificates(
   let specs = new Map<string, CertificateSpec>();
   let isSynced = false;
   const enqueueAll = () => {
-    // With only some of the objects, a host could seem to have no owner.
+    // Wait for the caches to sync, because a host could otherwise appear to have no owner.
     if (!isSynced) return;
     const servingOf = servedIngresses(classes.list());
     const served = ingresses.list().filter((ingress) => servingOf(ingress) !== undefined);

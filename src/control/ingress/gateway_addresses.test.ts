@@ -38,7 +38,7 @@ test("with a pool each Gateway has an address of its own, which leads to a port 
     if (service === undefined) throw new Error("no Service");
     expect(service.spec).toMatchObject({ type: "LoadBalancer", ports: [{ port: 80 }] });
 
-    // As the API and the load balancer do.
+    // Simulates the API server and the load balancer controller.
     const ports = service.spec.ports?.map((port) => ({ ...port, nodePort: 30_080 }));
     await client.patch(serviceKind, service.metadata, merge, { spec: { ports } });
     const status = { loadBalancer: { ingress: [{ ip: "192.0.2.100" }] } };

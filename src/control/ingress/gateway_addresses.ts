@@ -45,7 +45,10 @@ function servicePort({ port, transport }: Pick<GatewayPort, "port" | "transport"
   return { name: `${transport === "UDP" ? "udp" : "port"}-${port}`, port, protocol: transport, targetPort: port };
 }
 
-/** From the pool to the nodes. The proxy listens on the Service's node ports, or forwards them to a route's backends. */
+/**
+ * The LoadBalancer Service for a Gateway's pool address. The proxy listens on the Service's node ports, or forwards
+ * them to a route's backends.
+ */
 function gatewayService({ gateway, ports }: GatewayReport): Service {
   const asked = gateway.spec.addresses?.find(({ type = "IPAddress", value }) => type === "IPAddress" && value)?.value;
   // A Service needs a port, even if no listener is accepted.
@@ -57,7 +60,7 @@ function gatewayService({ gateway, ports }: GatewayReport): Service {
     metadata: serviceMetadata(gateway, gatewayServiceName(gateway), asked ? { [wantedAddress]: asked } : {}),
     spec: {
       type: "LoadBalancer",
-      // The node that has the address serves its callers itself, and sees who they are.
+      // The node that announces the address serves the clients itself, which preserves their source IPs.
       externalTrafficPolicy: "Local",
       // TCP comes first, because nodes of earlier releases take the first port with a listener's number.
       ports: [...unique.values()].sort((a, b) => a.port - b.port || (a.protocol < b.protocol ? -1 : 1)),
@@ -66,8 +69,8 @@ function gatewayService({ gateway, ports }: GatewayReport): Service {
 }
 
 /**
- * Without a pool, a TCP or UDP listener competes for the nodes' port like any load balancer. Each has its own Service,
- * so that a refused port does not take the others with it.
+ * Without a pool, a TCP or UDP listener competes for the nodes' port like any load balancer. Each listener has a
+ * separate Service, so that one rejected port does not affect the others.
  */
 function portService(port: GatewayPort): Service {
   const name = portServiceName(port.gateway, port.port, port.transport);
@@ -82,7 +85,7 @@ function portService(port: GatewayPort): Service {
   };
 }
 
-/** Every ready node is behind the ports of the ingress proxy. */
+/** The EndpointSlice for the ingress proxy's ports, with every ready node as an endpoint. */
 function gatewaySlice(
   service: Observed<Service>,
   ports: readonly GatewayPort[],
@@ -164,7 +167,7 @@ function keepService(client: Client, wanted: Service): Promise<Observed<Service>
       labels: { ...foreign(labels), ...wanted.metadata?.labels },
       annotations: { ...foreign(annotations), ...wanted.metadata?.annotations },
     };
-    // Ports that stay keep their node ports.
+    // Existing ports keep their node ports.
     const ports = wanted.spec?.ports?.map(
       (one) => present.spec.ports?.find((old) => portName(old) === portName(one)) ?? one,
     );
@@ -173,7 +176,7 @@ function keepService(client: Client, wanted: Service): Promise<Observed<Service>
   });
 }
 
-/** `changed`: the object as it should be; undefined: it is. */
+/** Creates or updates an object. `changed` returns the updated object, or undefined if no update is needed. */
 async function keep<T extends KubeObject>(
   client: Client,
   kind: Kind<T>,
@@ -188,7 +191,7 @@ async function keep<T extends KubeObject>(
     });
     if (present !== undefined) {
       const next = changed(present);
-      // Sound: what `changed` returns is the object with other parts of it.
+      // Sound: `changed` returns a modified copy of the same object.
       return next === undefined ? present : client.update(kind, editable(next) as NoInfer<T>);
     }
     try {

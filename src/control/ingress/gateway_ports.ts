@@ -41,7 +41,7 @@ export function serviceKeyOf(
   return `${gateway.metadata.namespace}/${hasAddressPool ? gatewayServiceName(gateway) : portServiceName(gateway, port, transport)}`;
 }
 
-/** Without a pool, a port opens on every address of every node. That would expose one that was meant to be private. */
+/** Without a pool, a port opens on every address of every node, which would expose a Gateway meant to be private. */
 export const needsAddressPool = ({ gateway }: GatewayPort): boolean =>
   gateway.spec.addresses?.some(({ value }) => value) === true;
 
@@ -128,9 +128,9 @@ export class GatewayPorts {
     return isEverywhere ? undefined : { state: "partial", message: `the port is open only on ${addresses.join(", ")}` };
   }
 
-  /** What the kernel forwards a port to before the ingress proxy sees it. */
+  /** Describes what else holds the port, if the kernel would forward its traffic before the ingress proxy sees it. */
   #holder({ gateway }: GatewayPort, port: string): string | undefined {
-    // Agents serve Ingresses even if the servers' API has port 443. The servers report it themselves.
+    // Ports 80 and 443 are exempt: agents serve Ingresses even if the API uses one, and servers report the conflict.
     if (this.#record?.has(port) && port !== "443/TCP" && port !== "80/TCP") return "the Wherry server";
     const entries = [port, ...this.#nodes.flatMap(nodeAddresses).map((address) => frontendName(address, port))];
     const holder = this.#view.services.find((service) => {

@@ -15,7 +15,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 type Conditions = readonly DeepReadonly<Condition>[];
 
 /**
- * Builds conditions with their lastTransitionTime. Conditions of other types belong to other controllers and are kept.
+ * Builds conditions with their lastTransitionTime. Conditions of other types, from other controllers, are preserved.
  */
 function conditionsOf(
   findings: readonly Finding[],
@@ -135,11 +135,11 @@ export function gatewayStatus(
   const isCurrent = ({ type }: DeepReadonly<Condition>) => type !== insecureValidation || isTrue({ findings }, type);
   return {
     ...status,
-    // The most that the CRD allows.
+    // The CRD allows at most 16 addresses.
     addresses: addresses.slice(0, 16).map((value) => ({ type: "IPAddress", value })),
     conditions: conditionsOf(all, status?.conditions?.filter(isCurrent) ?? [], generation, nowMs),
     listeners: listenerStatuses(listeners, status?.listeners, generation, nowMs),
-    // Omitted where it can be, because an older CRD would prune it and the status would be written again and again.
+    // Omitted if possible, because an older CRD would prune the field and the status would be rewritten forever.
     ...((sets.length > 0 || gateway.spec.allowedListeners || status?.attachedListenerSets) && {
       attachedListenerSets: sets.filter((set) => isTrue(set, "Accepted")).length,
     }),
@@ -177,7 +177,7 @@ export function routeStatus(
   return { ...route.status, parents: [...before.filter((one) => !isOurs(one)), ...ours] };
 }
 
-/** Undefined as for a route. */
+/** Undefined if Wherry has nothing to report, and has reported nothing before. */
 export function policyStatus(
   { policy, ancestors }: PolicyReport,
   nowMs: number,

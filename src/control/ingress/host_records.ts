@@ -11,7 +11,10 @@ import {
 } from "../../kinds/networking/host_record.ts";
 import { Failures } from "../failures.ts";
 
-/** Times the hosts that their owners no longer use. A new leader starts again, which can only delay a release. */
+/**
+ * Tracks when to release the hosts that their owners no longer use. A new leader restarts the timers, which can only
+ * delay a release.
+ */
 export class HostReleases {
   #dueMs = new Map<string, number>();
 
@@ -26,8 +29,9 @@ export class HostReleases {
 }
 
 /**
- * Stores the owners of hostnames in the Namespaces. It tries every namespace, and then rejects if a write has failed.
- * Nodes may see any prefix of the writes, so a new owner is written after the others' roles, and the marker last.
+ * Stores the hostname ownership records in the Namespaces. It tries every namespace, and then rejects if a write
+ * failed. Nodes may observe any prefix of the writes, so namespaces that gain a host are written after the others, and
+ * the first record of the marker namespace is written last.
  */
 export async function writeHostRecords(
   client: Client,

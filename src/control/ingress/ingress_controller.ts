@@ -27,18 +27,18 @@ import { outdatedNodes, servingAddresses, shadowedPorts } from "./serving_nodes.
 
 /** The only queue key. All objects are reconciled together, because they can conflict with each other. */
 const everything = "all";
-/** Several objects are mostly written at once. */
+/** Related objects are usually written together, so changes are batched. */
 const coalesceMs = 100;
-/** Certificates end without an event. */
+/** A periodic resync is needed because certificates expire without a watch event. */
 const lookAgainMs = 3_600_000;
 
 interface IngressContext extends ControlContext {
   readonly httpPorts?: HttpPorts | undefined;
-  /** There is a pool of addresses: each Gateway has one of its own. */
+  /** If true, each Gateway gets a dedicated address from the load balancer pool. */
   readonly hasAddressPool?: boolean;
 }
 
-/** Keeps the classes that Wherry serves, and tells in the objects of the way in what became of them. */
+/** Creates the built-in classes, writes the status of Ingresses and Gateway API objects, and records host ownership. */
 export async function runIngressController(context: IngressContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, hasAddressPool = false } = context;
   const ingresses = informers.of(ingressKind);

@@ -11,7 +11,7 @@ import { StableFindings } from "./stable_findings.ts";
 /** "all" (the default) lists every node that serves the Ingress in its status; "one" lists a single node. */
 const addressesAnnotation = "wherry.io/addresses";
 
-/** A single address stays the same for as long as its node serves. */
+/** The addresses to list. With "one", the address does not change while its node keeps serving. */
 function listedAddresses({ metadata, status }: Observed<Ingress>, serving: readonly string[]): readonly string[] {
   if (metadata.annotations?.[addressesAnnotation] !== "one") return serving;
   const kept = serving.find((address) => status?.loadBalancer?.ingress?.some(({ ip }) => ip === address));
@@ -25,14 +25,14 @@ function addressesProblem(ingress: Observed<Ingress>): IngressFinding[] {
   return [{ ingress, type: "Warning", reason: "AnnotationIgnored", message }];
 }
 
-/** Says in each Ingress where it is served, and in its events what is not as it asks. */
+/** Writes each Ingress's addresses to its status, and reports its problems as events. */
 export class IngressStatusWriter {
   readonly #context: Pick<ControlContext, "client" | "clock">;
   readonly #events: EventRecorder;
   readonly #findings = new StableFindings();
-  /** By uid: whose addresses came from here. */
+  /** The UIDs of the Ingresses whose addresses this controller has written. */
   readonly #told = new Set<string>();
-  /** The UIDs of the Ingresses with an event that says that they are refused. */
+  /** The UIDs of the Ingresses for which a rejection has been reported. */
   #reportedRefusals = new Set<string>();
 
   constructor(context: Pick<ControlContext, "client" | "clock">, events: EventRecorder) {
@@ -40,7 +40,7 @@ export class IngressStatusWriter {
     this.#events = events;
   }
 
-  /** Resolves to when it wants to look again. */
+  /** Resolves to the delay before the next reconcile, if one is needed. */
   async tell(
     { served, refused, findings }: IngressRoutes,
     all: readonly Observed<Ingress>[],

@@ -8,7 +8,7 @@ import { isOlderRelease } from "../../lib/version.ts";
 /** Kubernetes' label for nodes that receive no external traffic. */
 const excludedLabel = "node.kubernetes.io/exclude-from-external-load-balancers";
 
-/** Where people reach what the nodes serve, sorted: of each that serves its address outside, if it has one, else that on its network. */
+/** The sorted addresses of the nodes that serve Ingresses: each node's ExternalIP, or else its InternalIP. */
 export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
   const addresses = nodes.flatMap(({ metadata, status }) => {
     const isTrue = (type: string) => status.conditions?.some((one) => one.type === type && one.status === "True");
@@ -36,7 +36,7 @@ export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
   return nodes.flatMap((node) => (isOutdated(node) ? node.metadata.name : [])).sort();
 }
 
-/** Which of the ports for Ingresses lead to a Service of type LoadBalancer that had them before. */
+/** Describes the Ingress ports (80 and 443) that are forwarded to a LoadBalancer Service that held them first. */
 export function shadowedPorts(services: readonly Observed<Service>[], addresses: readonly string[]): string[] {
   return services.flatMap((service) => {
     const { metadata, status } = service;

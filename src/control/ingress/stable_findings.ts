@@ -7,12 +7,12 @@ import { refusalReasons, refusalRepeatMs } from "../../kinds/networking/host_rec
  */
 const settleMs = 5_000;
 
-/** Reports each finding once. A refusal is repeated, because events expire and `why` reads it. */
+/** Reports each finding once. A rejection is repeated, because events expire and `wherry why` reads them. */
 export class StableFindings {
   /** When each finding is reported next. */
   readonly #dueMs = new Map<string, number>();
 
-  /** `ready` are those to tell now; `againAfterMs` when to ask again, if something has not settled yet. */
+  /** `ready` lists the findings to report now. `againAfterMs` is the time until the next one is due. */
   settled(
     findings: readonly IngressFinding[],
     nowMs: number,

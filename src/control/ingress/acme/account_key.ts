@@ -7,7 +7,7 @@ export class AccountKey {
   readonly #key: KeyObject;
   readonly #jwk: Readonly<Record<"crv" | "kty" | "x" | "y", string>>;
 
-  /** Throws when it is no key of that kind. */
+  /** Throws if the key is not an ECDSA P-256 key. */
   constructor(privateKeyPem: string) {
     this.#key = createPrivateKey(privateKeyPem);
     const { crv, kty, x, y } = createPublicKey(this.#key).export({ format: "jwk" });
@@ -28,7 +28,9 @@ export class AccountKey {
     return { protected: head, payload, signature: signature.digest("base64url") };
   }
 
-  /** A request's body. `payload` undefined reads (POST-as-GET); without `account` the key itself stands for it. */
+  /**
+   * Signs a request body. An undefined `payload` makes a POST-as-GET. Without `account`, the JWK identifies the signer.
+   */
   signed(url: string, nonce: string, account: string | undefined, payload: object | undefined): string {
     const who = account === undefined ? { jwk: this.#jwk } : { kid: account };
     const head = base64url(JSON.stringify({ alg: "ES256", ...who, nonce, url }));

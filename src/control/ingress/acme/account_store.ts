@@ -1,4 +1,4 @@
-/** The account key and the back-offs. They are stored in a Secret so that they survive restarts and changes of leader. */
+/** The ACME account key and the back-offs. They are stored in a Secret, so they survive restarts and leader changes. */
 import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
@@ -12,7 +12,7 @@ const Backoff = z.object({
   message: z.string(),
   count: z.number(),
   notBeforeMs: z.number(),
-  /** The requests to retry early that have been served. */
+  /** The retry annotation values that have already triggered an attempt. */
   retryTokens: z.array(z.string()),
 });
 export type Backoff = z.infer<typeof Backoff>;
@@ -83,7 +83,10 @@ export class AccountStore {
     }
   }
 
-  /** Replaces the entries that `change` returns; undefined removes one. Entries that expired two days ago are dropped. */
+  /**
+   * Replaces the entries that `change` returns; undefined removes one. Entries that expired more than two days ago are
+   * dropped.
+   */
   update(change: (before: Backoffs) => Readonly<Record<string, Backoff | undefined>>): Promise<void> {
     return this.#serialized(async () => {
       const before = await this.backoffs();

@@ -94,7 +94,7 @@ export class AcmeIssuer {
     for (const host of spec.hosts) this.#hostsInFlight.add(host);
     try {
       const isSameCa = secret?.metadata.annotations?.[directoryAnnotation] === this.#options.directoryUrl;
-      // A certificate of another CA is not worth retaining for a host that has a problem.
+      // A certificate from another CA is replaced even if one of its hosts has a problem.
       const waitMs = await this.#attempt(spec, renewAtMs === 0 ? undefined : state.current, isDue, isSameCa);
       return isDue ? waitMs : Math.min(waitMs, renewAtMs - clock.now());
     } finally {

@@ -68,7 +68,7 @@ export class AcmeError extends Error {
     this.hostErrors = details.hostErrors ?? new Map();
   }
 
-  /** The CA had a fault of its own, so the same request may succeed soon. */
+  /** Whether the failure was on the CA's side, so that the same request may succeed soon. */
   get isTransient(): boolean {
     return (this.status ?? 0) >= 500 || ["", "badNonce", "serverInternal", "accountDoesNotExist"].includes(this.type);
   }

@@ -47,7 +47,8 @@ async function createOrder({ session, hosts, replaces }: OrderOptions): Promise<
     try {
       return await session.post(newOrder, { identifiers, replaces }, hosts);
     } catch (error) {
-      // The certificate may be unknown to the CA, already replaced, or of another account. CAs report that differently.
+      // Retry without `replaces`: the certificate may be unknown, already replaced or from another account, and CAs
+      // report these cases differently.
       if (!(error instanceof AcmeError) || error.type === "rateLimited" || error.retryAfterMs !== undefined)
         throw error;
     }

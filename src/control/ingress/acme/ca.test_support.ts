@@ -18,9 +18,9 @@ export interface TestCa extends AsyncDisposable {
   readonly caPem: string;
   /** "newOrder shop.example.com" and so on. */
   readonly calls: string[];
-  /** What the next order is refused with. */
+  /** If set, new orders are rejected with this problem. */
   refuse: { readonly type: string; readonly detail: string; readonly retryAfter?: string } | undefined;
-  /** Nonces that are refused once. */
+  /** The number of valid nonces to reject as stale. */
   staleNonces: number;
   /** Orders that include one of these hosts get no response. */
   readonly stalledHosts: Set<string>;
@@ -31,8 +31,8 @@ export interface TestCa extends AsyncDisposable {
 }
 
 /**
- * A small authority after RFC 8555, on loopback only. It checks signatures and nonces, and asks `answerOf` in place of the host. Certificates are good
- * for `days`.
+ * A minimal RFC 8555 CA on loopback. It checks signatures and nonces, and validates challenges through a callback
+ * instead of contacting the host. Certificates are valid for `days`.
  */
 export async function startTestCa(
   answerOf: (host: string, token: string) => Promise<string | undefined>,

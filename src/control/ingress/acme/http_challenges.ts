@@ -11,7 +11,7 @@ import { isIpv6 } from "../certificate_plan.ts";
 import { mergeIntoSecret } from "../secret_data.ts";
 
 export interface ChallengeNode {
-  /** Where other nodes reach it. */
+  /** The address at which other nodes reach this node. */
   readonly address: string;
   readonly allAddresses: readonly string[];
 }
@@ -62,7 +62,10 @@ export async function whileServing<T>(
   }
 }
 
-/** Rejects if nodes respond but none serves the challenge. A node that the leader cannot reach may be reachable for the CA. */
+/**
+ * Rejects if nodes respond but none serves the challenge. Unreachable nodes are ignored, because the CA may still be
+ * able to reach them.
+ */
 async function untilServed(options: ChallengeOptions, challenge: Challenge): Promise<void> {
   const { clock, signal } = options;
   const deadlineMs = clock.monotonicMs() + propagationTimeoutMs;
@@ -86,7 +89,10 @@ async function untilServed(options: ChallengeOptions, challenge: Challenge): Pro
 export interface Ipv6Problem {
   readonly host: string;
   readonly message: string;
-  /** Another server responded. Otherwise the address did not respond, which may be because this server lacks IPv6. */
+  /**
+   * True if another server responded. False if the address did not respond, which may be because this server lacks
+   * IPv6.
+   */
   readonly isCertain: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** ACME Renewal Information (ARI, RFC 9773): the CA tells when to renew, for example after it revoked a certificate. */
+/** ACME Renewal Information (ARI, RFC 9773): the CA suggests when to renew, for example after a revocation. */
 import { createHash, X509Certificate } from "node:crypto";
 import type { Clock } from "../../../env/clock.ts";
 import { AcmeError, RenewalInfo } from "./acme_messages.ts";
@@ -42,7 +42,9 @@ export class RenewalAdvisor {
     return advice;
   }
 
-  /** Skips the first hour of a certificate, so that a CA that always advises renewal does not cause a loop. */
+  /**
+   * Ignores the CA's advice for a new certificate's first hour, so that constant advice to renew cannot cause a loop.
+   */
   postpone(certificatePem: string): void {
     const id = certificateId(certificatePem);
     if (id !== undefined)
