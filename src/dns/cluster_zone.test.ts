@@ -27,7 +27,7 @@ const names: ClusterRecords = {
   ],
 };
 
-function ask(name: string, type: RecordType = "A"): string {
+function resolveName(name: string, type: RecordType = "A"): string {
   const zone = new ClusterZone(names, { networks: ["10.42.0.0/16", "10.43.0.0/16"], serial: 1 });
   const query = readQuery(queryOf(name, type));
   if (query === undefined || "code" in query) throw new Error("the query cannot be read");
@@ -41,56 +41,62 @@ function ask(name: string, type: RecordType = "A"): string {
 /** The expected answers are those of CoreDNS 1.12 in a Kubernetes 1.34 cluster. */
 describe("the cluster zone", () => {
   test("resolves a Service to its cluster IP, ignoring case", () => {
-    expect(ask("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
-    expect(ask("WEB.Default.svc.CLUSTER.local")).toContain("A 10.43.0.5");
-    expect(ask("six.default.svc.cluster.local", "AAAA")).toBe("NOERROR, six AAAA fd00::5");
+    expect(resolveName("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
+    expect(resolveName("WEB.Default.svc.CLUSTER.local")).toContain("A 10.43.0.5");
+    expect(resolveName("six.default.svc.cluster.local", "AAAA")).toBe("NOERROR, six AAAA fd00::5");
   });
 
   test("resolves a headless Service to its ready endpoints, each of which also has a name", () => {
-    expect(ask("head.default.svc.cluster.local")).toBe("NOERROR, head A 10.42.0.14, head A 10.42.0.15");
-    expect(ask("front.head.default.svc.cluster.local")).toBe("NOERROR, front.head A 10.42.0.14");
-    expect(ask("10-42-0-15.head.default.svc.cluster.local")).toBe("NOERROR, 10-42-0-15.head A 10.42.0.15");
-    expect(ask("10-42-0-14.web.default.svc.cluster.local")).toBe("NOERROR, 10-42-0-14.web A 10.42.0.14");
-    expect(ask("portless.default.svc.cluster.local")).toBe("NOERROR, portless A 10.42.0.14, portless A 10.42.0.15");
+    expect(resolveName("head.default.svc.cluster.local")).toBe("NOERROR, head A 10.42.0.14, head A 10.42.0.15");
+    expect(resolveName("front.head.default.svc.cluster.local")).toBe("NOERROR, front.head A 10.42.0.14");
+    expect(resolveName("10-42-0-15.head.default.svc.cluster.local")).toBe("NOERROR, 10-42-0-15.head A 10.42.0.15");
+    expect(resolveName("10-42-0-14.web.default.svc.cluster.local")).toBe("NOERROR, 10-42-0-14.web A 10.42.0.14");
+    expect(resolveName("portless.default.svc.cluster.local")).toBe(
+      "NOERROR, portless A 10.42.0.14, portless A 10.42.0.15",
+    );
   });
 
   test("has SRV records by port, with addresses in the additional section", () => {
-    expect(ask("_http._tcp.web.default.svc.cluster.local", "SRV")).toBe("NOERROR, SRV 100 80 web, +web A 10.43.0.5");
-    expect(ask("web.default.svc.cluster.local", "SRV")).toBe("NOERROR, SRV 50 80 web, SRV 50 53 web, +web A 10.43.0.5");
-    expect(ask("_http._tcp.head.default.svc.cluster.local", "SRV")).toBe(
+    expect(resolveName("_http._tcp.web.default.svc.cluster.local", "SRV")).toBe(
+      "NOERROR, SRV 100 80 web, +web A 10.43.0.5",
+    );
+    expect(resolveName("web.default.svc.cluster.local", "SRV")).toBe(
+      "NOERROR, SRV 50 80 web, SRV 50 53 web, +web A 10.43.0.5",
+    );
+    expect(resolveName("_http._tcp.head.default.svc.cluster.local", "SRV")).toBe(
       "NOERROR, SRV 50 8080 front.head, SRV 50 8080 10-42-0-15.head, +front.head A 10.42.0.14, +10-42-0-15.head A 10.42.0.15",
     );
-    expect(ask("_talk._tcp.web.default.svc.cluster.local", "SRV")).toBe("NXDOMAIN, SOA");
-    expect(ask("portless.default.svc.cluster.local", "SRV")).toBe("NOERROR, SOA");
+    expect(resolveName("_talk._tcp.web.default.svc.cluster.local", "SRV")).toBe("NXDOMAIN, SOA");
+    expect(resolveName("portless.default.svc.cluster.local", "SRV")).toBe("NOERROR, SOA");
   });
 
   test("answers NOERROR for a name without the requested type, and NXDOMAIN for a missing name", () => {
     for (const name of ["web.default.svc", "default.svc", "empty.svc", "svc", "pod", "default.pod"])
-      expect([name, ask(`${name}.cluster.local`, "AAAA")]).toEqual([name, "NOERROR, SOA"]);
-    expect(ask("cluster.local")).toBe("NOERROR, SOA");
+      expect([name, resolveName(`${name}.cluster.local`, "AAAA")]).toEqual([name, "NOERROR, SOA"]);
+    expect(resolveName("cluster.local")).toBe("NOERROR, SOA");
     for (const name of ["nope.default.svc", "nobody.default.svc", "none.svc", "none.pod", "x.y", "a.b.web.default.svc"])
-      expect([name, ask(`${name}.cluster.local`)]).toEqual([name, "NXDOMAIN, SOA"]);
+      expect([name, resolveName(`${name}.cluster.local`)]).toEqual([name, "NXDOMAIN, SOA"]);
   });
 
   test("resolves pod names, which are addresses with dashes", () => {
-    expect(ask("1-2-3-4.default.pod.cluster.local")).toContain("A 1.2.3.4");
-    expect(ask("fd00--1.default.pod.cluster.local", "AAAA")).toContain("AAAA fd00::1");
-    expect(ask("1-2-3.default.pod.cluster.local")).toBe("NXDOMAIN, SOA");
-    expect(ask("1-2-3-4.none.pod.cluster.local")).toBe("NXDOMAIN, SOA");
+    expect(resolveName("1-2-3-4.default.pod.cluster.local")).toContain("A 1.2.3.4");
+    expect(resolveName("fd00--1.default.pod.cluster.local", "AAAA")).toContain("AAAA fd00::1");
+    expect(resolveName("1-2-3.default.pod.cluster.local")).toBe("NXDOMAIN, SOA");
+    expect(resolveName("1-2-3-4.none.pod.cluster.local")).toBe("NXDOMAIN, SOA");
   });
 
   test("has PTR records for Services and endpoints, with pod hostnames first, and forwards other addresses", () => {
-    expect(ask("5.0.43.10.in-addr.arpa", "PTR")).toContain("PTR web");
-    expect(ask("14.0.42.10.in-addr.arpa", "PTR")).toMatch(/^NOERROR, [^ ]+ PTR front.head, /);
-    expect(ask("99.0.42.10.in-addr.arpa", "PTR")).toBe("NXDOMAIN, SOA");
-    expect(ask("1.2.0.192.in-addr.arpa", "PTR")).toBe("elsewhere");
-    expect(ask("example.com")).toBe("elsewhere");
+    expect(resolveName("5.0.43.10.in-addr.arpa", "PTR")).toContain("PTR web");
+    expect(resolveName("14.0.42.10.in-addr.arpa", "PTR")).toMatch(/^NOERROR, [^ ]+ PTR front.head, /);
+    expect(resolveName("99.0.42.10.in-addr.arpa", "PTR")).toBe("NXDOMAIN, SOA");
+    expect(resolveName("1.2.0.192.in-addr.arpa", "PTR")).toBe("elsewhere");
+    expect(resolveName("example.com")).toBe("elsewhere");
   });
 
   test("serves its schema version, NS and SOA records, and refuses zone transfers", () => {
-    expect(ask("dns-version.cluster.local", "TXT")).toBe("NOERROR, dns-version.cluster.local TXT 1.1.0");
-    expect(ask("cluster.local", "NS")).toContain("ns.dns.cluster.local A 10.43.0.10");
-    expect(ask("cluster.local", "SOA")).toBe("NOERROR, SOA");
-    expect(ask("cluster.local", "AXFR")).toBe("REFUSED");
+    expect(resolveName("dns-version.cluster.local", "TXT")).toBe("NOERROR, dns-version.cluster.local TXT 1.1.0");
+    expect(resolveName("cluster.local", "NS")).toContain("ns.dns.cluster.local A 10.43.0.10");
+    expect(resolveName("cluster.local", "SOA")).toBe("NOERROR, SOA");
+    expect(resolveName("cluster.local", "AXFR")).toBe("REFUSED");
   });
 });

@@ -59,18 +59,18 @@ export class ClusterZone {
       case undefined:
         return this.#apex(type);
       case "dns-version":
-        if (labels.length > 0) return this.#none();
+        if (labels.length > 0) return this.#nxdomain();
         return this.#found(type, [{ name, ttl: schemaTtl, type: "TXT", text: schemaVersion }]);
       case "dns":
         if (labels.length === 0) return this.#found(type, []);
-        if (name !== this.#server) return this.#none();
+        if (name !== this.#server) return this.#nxdomain();
         return this.#found(type, [addressRecord(name, this.#names.addresses[0] ?? "")]);
       case "svc":
         return this.#inNamespace(labels, type, () => this.#service(name, labels, type));
       case "pod":
         return this.#inNamespace(labels, type, () => this.#pod(name, labels, type));
       default:
-        return this.#none();
+        return this.#nxdomain();
     }
   }
 
@@ -83,7 +83,7 @@ export class ClusterZone {
     return { name: zone, ttl, type: "SOA", server: `ns.dns.${zone}`, mailbox: `hostmaster.${zone}`, serial };
   }
 
-  #none(): Reply {
+  #nxdomain(): Reply {
     return { code: responseCode.NXDOMAIN, authority: [this.#soa()] };
   }
 
@@ -109,7 +109,7 @@ export class ClusterZone {
   /** `labels` are those before "svc" or "pod". The last of them is the namespace. */
   #inNamespace(labels: string[], type: number, below: () => ZoneAnswer): ZoneAnswer {
     const namespace = labels.at(-1);
-    if (namespace !== undefined && !this.#namespaces.has(namespace)) return this.#none();
+    if (namespace !== undefined && !this.#namespaces.has(namespace)) return this.#nxdomain();
     return labels.length < 2 ? this.#found(type, []) : below();
   }
 
@@ -119,7 +119,7 @@ export class ClusterZone {
     const address = dashed.replaceAll("-", /^\d+-\d+-\d+-\d+$/.test(dashed) ? "." : ":");
     return labels.length === 2 && ipFamily(address) !== undefined
       ? this.#found(type, [addressRecord(name, address)])
-      : this.#none();
+      : this.#nxdomain();
   }
 
   #service(name: string, labels: readonly string[], type: number): ZoneAnswer {
@@ -128,20 +128,20 @@ export class ClusterZone {
     if (aliased !== undefined) return this.#found(type, addressesOf(aliased));
     const service = this.#services.get(labels.slice(-2).join("."));
     const before = labels.slice(0, -2);
-    if (service === undefined || before.length > 2) return this.#none();
+    if (service === undefined || before.length > 2) return this.#nxdomain();
     if (service.alias !== undefined)
-      return before.length > 0 ? this.#none() : { alias: { name, ttl, type: "CNAME", target: service.alias } };
+      return before.length > 0 ? this.#nxdomain() : { alias: { name, ttl, type: "CNAME", target: service.alias } };
     if (before.length === 0 && service.addresses !== undefined && service.ports.length === 0)
       return this.#found(type, addressesOf(service.addresses));
     const [port, protocol] = before;
     const hostname = before.length === 1 ? before[0] : undefined;
-    const isAsked = (one: NamedPort) =>
+    const isRequested = (one: NamedPort) =>
       protocol === undefined || (port === `_${one.name}` && protocol === `_${one.protocol}`);
     const found =
       service.addresses === undefined || hostname !== undefined
-        ? this.#endpoints(service, isAsked, hostname)
-        : this.#ofService(service, service.addresses, isAsked);
-    if (found.length === 0) return this.#none();
+        ? this.#endpoints(service, isRequested, hostname)
+        : this.#ofService(service, service.addresses, isRequested);
+    if (found.length === 0) return this.#nxdomain();
     if (type !== recordType.SRV) {
       const addresses = new Set(found.flatMap((each) => each.addresses));
       return this.#found(
@@ -163,22 +163,23 @@ export class ClusterZone {
     return `${name}.${namespace}.svc.${this.#names.domain}`;
   }
 
-  #ofService(service: NamedService, addresses: readonly string[], isAsked: (port: NamedPort) => boolean): Target[] {
+  #ofService(service: NamedService, addresses: readonly string[], isRequested: (port: NamedPort) => boolean): Target[] {
     const target = this.#nameOf(service);
-    return service.ports.filter(isAsked).map(({ port }) => ({ target, port, addresses }));
+    return service.ports.filter(isRequested).map(({ port }) => ({ target, port, addresses }));
   }
 
-  #endpoints(service: NamedService, isAsked: (port: NamedPort) => boolean, hostname: string | undefined): Target[] {
+  #endpoints(service: NamedService, isRequested: (port: NamedPort) => boolean, hostname: string | undefined): Target[] {
     const found = new Map<string, Target>();
     for (const { ports, members } of service.endpoints) {
       // An endpoint without ports still has an address record.
-      const asked = ports.length === 0 ? [{ name: "", protocol: "", port: 0 }].filter(isAsked) : ports.filter(isAsked);
+      const requested =
+        ports.length === 0 ? [{ name: "", protocol: "", port: 0 }].filter(isRequested) : ports.filter(isRequested);
       for (const member of members) {
         const label = labelOf(member);
         if (hostname !== undefined && hostname !== label) continue;
         const target = `${label}.${this.#nameOf(service)}`;
         // Deduplicate, because an endpoint is briefly in two slices while it moves between them.
-        for (const { port } of asked)
+        for (const { port } of requested)
           found.set(`${port} ${member.address} ${label}`, { target, port, addresses: [member.address] });
       }
     }
@@ -242,9 +243,9 @@ function labelOf({ hostname, address }: { readonly hostname?: string; readonly a
 }
 
 function contains(network: string, address: string): boolean {
-  const whole = parseCidr(network);
+  const cidr = parseCidr(network);
   const one = parseIp(address);
-  if (whole === undefined || one === undefined || whole.family !== one.family) return false;
-  const host = BigInt((whole.family === "IPv4" ? 32 : 128) - whole.length);
-  return one.value >> host === whole.value >> host;
+  if (cidr === undefined || one === undefined || cidr.family !== one.family) return false;
+  const host = BigInt((cidr.family === "IPv4" ? 32 : 128) - cidr.length);
+  return one.value >> host === cidr.value >> host;
 }

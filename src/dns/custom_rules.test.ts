@@ -146,9 +146,9 @@ function described(reply: Uint8Array): string {
 
 function resolverOf(given: StaticRecords) {
   const clock = new VirtualClock();
-  const asked: string[] = [];
+  const queried: string[] = [];
   const exchange = async (server: string, query: Uint8Array) => {
-    asked.push(server);
+    queried.push(server);
     return upstream(query);
   };
   const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
@@ -156,14 +156,14 @@ function resolverOf(given: StaticRecords) {
   const ports = [{ name: "", protocol: "tcp", port: 80 }];
   const services = [{ namespace: "default", name: "web", addresses: ["10.43.0.5"], ports, endpoints: [] }];
   resolver.use({ domain: "cluster.local", addresses: ["10.43.0.10"], namespaces: ["default"], services, ...given }, []);
-  const ask = async (name: string, type: RecordType = "A") =>
+  const resolveName = async (name: string, type: RecordType = "A") =>
     described((await resolver.answer(queryOf(name, type), "udp")) ?? new Uint8Array());
-  return { ask, asked };
+  return { ask: resolveName, asked: queried };
 }
 
 describe("Wherry", () => {
   const given = serverRecords(corefile(53, "192.0.2.54"));
-  const { ask } = resolverOf(given);
+  const { ask: resolveName } = resolverOf(given);
 
   test("accepts every rule", () => {
     expect([...given.ignored, ...new CustomRules(given.rules).rejected]).toEqual([]);
@@ -171,17 +171,17 @@ describe("Wherry", () => {
 
   // The later queries are served from the caches.
   test.each(cases)("%s %s", async (name, type, expected) => {
-    expect([await ask(name, type), await ask(name, type), await ask(name, type)].map(sorted)).toEqual(
-      new Array(3).fill(sorted(expected)),
-    );
+    expect(
+      [await resolveName(name, type), await resolveName(name, type), await resolveName(name, type)].map(sorted),
+    ).toEqual(new Array(3).fill(sorted(expected)));
   });
 
   test("chains `rewrite continue` rules and restores the name through both", async () => {
-    expect(await ask("a.first.example", "TXT")).toBe("NOERROR; a.first.example 30 TXT a.up.example");
+    expect(await resolveName("a.first.example", "TXT")).toBe("NOERROR; a.first.example 30 TXT a.up.example");
   });
 
   test("fails a query that is in a template's zone but does not match, unless it falls through", async () => {
-    expect(await ask("cname.example")).toBe("SERVFAIL");
+    expect(await resolveName("cname.example")).toBe("SERVFAIL");
   });
 });
 
@@ -231,16 +231,16 @@ describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COR
 });
 
 test("a rewrite to a Service is answered under the original name, also without an answer rule", async () => {
-  const { ask, asked } = resolverOf(
+  const { ask: resolveName, asked: queried } = resolverOf(
     overrideRecords(String.raw`rewrite name regex .*\.lan web.default.svc.cluster.local`),
   );
-  expect(await ask("shop.lan")).toBe("NOERROR; shop.lan 5 A 10.43.0.5");
-  expect(await ask("shop.lan", "AAAA")).toStartWith("NOERROR; cluster.local 5 SOA");
-  expect(asked).toEqual([]);
+  expect(await resolveName("shop.lan")).toBe("NOERROR; shop.lan 5 A 10.43.0.5");
+  expect(await resolveName("shop.lan", "AAAA")).toStartWith("NOERROR; cluster.local 5 SOA");
+  expect(queried).toEqual([]);
 });
 
 test("a rewritten query goes to the servers of its own block, or to the cluster if the block forwards there", async () => {
-  const { ask, asked } = resolverOf(
+  const { ask: resolveName, asked: queried } = resolverOf(
     serverRecords(`a.example {
       rewrite name suffix a.example up.example
       forward . 192.0.2.1
@@ -250,14 +250,14 @@ test("a rewritten query goes to the servers of its own block, or to the cluster 
       forward . 10.43.0.10
     }`),
   );
-  expect(await ask("x.a.example")).toBe("NOERROR; x.a.example 30 A 192.0.2.12");
-  expect(await ask("x.up.example")).toBe("NOERROR; x.up.example 30 A 192.0.2.12");
-  expect(await ask("x.b.example")).toBe("NOERROR; x.b.example 5 A 10.43.0.5");
-  expect(asked).toEqual(["192.0.2.1:53", "192.0.2.53:53"]);
+  expect(await resolveName("x.a.example")).toBe("NOERROR; x.a.example 30 A 192.0.2.12");
+  expect(await resolveName("x.up.example")).toBe("NOERROR; x.up.example 30 A 192.0.2.12");
+  expect(await resolveName("x.b.example")).toBe("NOERROR; x.b.example 5 A 10.43.0.5");
+  expect(queried).toEqual(["192.0.2.1:53", "192.0.2.53:53"]);
 });
 
 test("in a zone without `forward`, a name from a template exists for every type", async () => {
-  const { ask } = resolverOf(
+  const { ask: resolveName } = resolverOf(
     serverRecords(`lan {
       template IN A {
         match ^ip(?P<hex>..)[.]
@@ -266,22 +266,24 @@ test("in a zone without `forward`, a name from a template exists for every type"
       }
     }`),
   );
-  expect(await ask("ipff.lan")).toBe("NOERROR; ipff.lan 60 A 10.0.0.255");
-  expect([await ask("ipff.lan", "AAAA"), await ask("ipfg.lan"), await ask("other.lan")]).toEqual([
-    "NOERROR",
-    "SERVFAIL",
-    "NXDOMAIN",
-  ]);
+  expect(await resolveName("ipff.lan")).toBe("NOERROR; ipff.lan 60 A 10.0.0.255");
+  expect([
+    await resolveName("ipff.lan", "AAAA"),
+    await resolveName("ipfg.lan"),
+    await resolveName("other.lan"),
+  ]).toEqual(["NOERROR", "SERVFAIL", "NXDOMAIN"]);
 });
 
 test("a template's CNAME to itself fails instead of looping", async () => {
-  const { ask } = resolverOf(overrideRecords('template IN A lan {\nanswer "{{ .Name }} 60 IN CNAME a.lan"\n}'));
-  expect(await ask("b.lan")).toBe("SERVFAIL");
+  const { ask: resolveName } = resolverOf(
+    overrideRecords('template IN A lan {\nanswer "{{ .Name }} 60 IN CNAME a.lan"\n}'),
+  );
+  expect(await resolveName("b.lan")).toBe("SERVFAIL");
 });
 
 test("a pattern that makes a backtracking engine take exponential time is matched promptly", async () => {
-  const { ask } = resolverOf(overrideRecords("rewrite name regex ^(([a.]+)+)+b$ a.up.example"));
-  expect(await ask(new Array(4).fill("a".repeat(60)).join("."))).toBe("NXDOMAIN");
+  const { ask: resolveName } = resolverOf(overrideRecords("rewrite name regex ^(([a.]+)+)+b$ a.up.example"));
+  expect(await resolveName(new Array(4).fill("a".repeat(60)).join("."))).toBe("NXDOMAIN");
 });
 
 test.each([
@@ -316,8 +318,8 @@ test("no damaged configuration stops the server from responding", async () => {
   await fc.assert(
     fc.asyncProperty(edits, async (changes) => {
       const text = changes.reduce((all, [at, cut, added]) => all.slice(0, at) + added + all.slice(at + cut), valid);
-      const { ask } = resolverOf(serverRecords(text));
-      for (const [name, type] of cases) expect(await ask(name, type)).toMatch(/^[A-Z]+(;|$)/);
+      const { ask: resolveName } = resolverOf(serverRecords(text));
+      for (const [name, type] of cases) expect(await resolveName(name, type)).toMatch(/^[A-Z]+(;|$)/);
     }),
     { seed: 21, numRuns: 40 },
   );

@@ -14,15 +14,15 @@ describe("upstream servers", () => {
   let clock: VirtualClock;
   let forwarder: Forwarder;
   /** The time in ms and the server of each upstream query. */
-  let asked: string[];
+  let queried: string[];
   let behaviour: Record<string, Behaviour>;
 
   beforeEach(() => {
     clock = new VirtualClock();
-    asked = [];
+    queried = [];
     behaviour = { [first]: "answers", [second]: "answers" };
     const exchange = async (server: string, query: Uint8Array, over: "udp" | "tcp"): Promise<Uint8Array> => {
-      asked.push(`${clock.monotonicMs()} ${server.slice(8, 9)}${over === "tcp" ? " tcp" : ""}`);
+      queried.push(`${clock.monotonicMs()} ${server.slice(8, 9)}${over === "tcp" ? " tcp" : ""}`);
       const how = behaviour[server];
       if (how === "silent") return new Promise(() => {});
       await new Promise<void>((resolve) => clock.schedule(10, resolve));
@@ -36,20 +36,20 @@ describe("upstream servers", () => {
   });
 
   /** Sends the query from `clients` clients at once, and returns which server responded and after how long. */
-  async function ask(name = "a.example", clients = 1): Promise<string> {
+  async function resolveName(name = "a.example", clients = 1): Promise<string> {
     const query = readQuery(queryOf(name, "A"));
     if (query === undefined || "code" in query) throw new Error("the query cannot be read");
     const from = clock.monotonicMs();
-    const asking = Array.from({ length: clients }, () => forwarder.ask(name, query, servers));
-    const [reply] = await clock.complete(Promise.all(asking), 10_000);
+    const pending = Array.from({ length: clients }, () => forwarder.ask(name, query, servers));
+    const [reply] = await clock.complete(Promise.all(pending), 10_000);
     const [answer] = reply === undefined ? [] : (decode(Buffer.from(reply.bytes)).answers ?? []);
-    const who = answer !== undefined && "data" in answer ? String(answer.data).slice(8) : `code ${reply?.code}`;
-    return `${who} after ${clock.monotonicMs() - from}`;
+    const source = answer !== undefined && "data" in answer ? String(answer.data).slice(8) : `code ${reply?.code}`;
+    return `${source} after ${clock.monotonicMs() - from}`;
   }
 
   test("are tried in order, and identical queries are sent once", async () => {
-    expect(await ask("a.example", 3)).toBe("1 after 10");
-    expect(asked).toEqual(["0 1"]);
+    expect(await resolveName("a.example", 3)).toBe("1 after 10");
+    expect(queried).toEqual(["0 1"]);
   });
 
   test("get at most 256 concurrent queries", async () => {
@@ -57,19 +57,19 @@ describe("upstream servers", () => {
     const query = readQuery(queryOf("a.example", "A"));
     if (query === undefined || "code" in query) throw new Error("the query cannot be read");
     for (let n = 0; n < 256; n++) forwarder.ask(String(n), query, servers);
-    expect(await ask("one too many")).toBe("code undefined after 0");
+    expect(await resolveName("one too many")).toBe("code undefined after 0");
     await clock.advance(3000);
     behaviour[first] = "answers";
-    expect(await ask("one too many")).toBe("1 after 10");
+    expect(await resolveName("one too many")).toBe("1 after 10");
   });
 
   test("are skipped for a while after they fail to respond", async () => {
     behaviour[first] = "silent";
-    expect(await ask()).toBe("2 after 410");
-    expect(await ask()).toBe("2 after 10");
+    expect(await resolveName()).toBe("2 after 410");
+    expect(await resolveName()).toBe("2 after 10");
     await clock.advance(10_000);
     behaviour[first] = "answers";
-    expect(await ask()).toBe("1 after 10");
+    expect(await resolveName()).toBe("1 after 10");
   });
 
   test("are retried after a lost datagram, long before a pod's resolver would retry", async () => {
@@ -77,32 +77,32 @@ describe("upstream servers", () => {
     clock.schedule(1000, () => {
       behaviour[first] = "answers";
     });
-    expect(await ask()).toBe("1 after 1210");
-    expect(asked).toEqual(["0 1", "400 2", "1200 1"]);
+    expect(await resolveName()).toBe("1 after 1210");
+    expect(queried).toEqual(["0 1", "400 2", "1200 1"]);
   });
 
   test("that refuse or fail are skipped immediately, and the error is returned if all do", async () => {
     behaviour[first] = "refuses";
-    expect(await ask()).toBe("2 after 20");
+    expect(await resolveName()).toBe("2 after 20");
     behaviour[first] = "fails";
-    expect(await ask()).toBe("2 after 20");
+    expect(await resolveName()).toBe("2 after 20");
     behaviour[second] = "fails";
-    expect(await ask()).toBe("code 2 after 20");
+    expect(await resolveName()).toBe("code 2 after 20");
   });
 
   test("that truncate their response are queried over TCP", async () => {
     behaviour[first] = "truncates";
-    expect(await ask()).toBe("1 after 20");
-    expect(asked).toEqual(["0 1", "10 1 tcp"]);
+    expect(await resolveName()).toBe("1 after 20");
+    expect(queried).toEqual(["0 1", "10 1 tcp"]);
   });
 
   test("that are all unreachable delay the first query by 3 s and later ones by 0.3 s, until one returns", async () => {
     behaviour = { [first]: "silent", [second]: "silent" };
-    expect(await ask()).toBe("code undefined after 3000");
-    expect(await ask()).toBe("code undefined after 300");
+    expect(await resolveName()).toBe("code undefined after 3000");
+    expect(await resolveName()).toBe("code undefined after 300");
     behaviour[second] = "answers";
-    expect(await ask("b.example")).toBe("2 after 10");
+    expect(await resolveName("b.example")).toBe("2 after 10");
     await clock.advance(5000);
-    expect(await ask()).toBe("2 after 10");
+    expect(await resolveName()).toBe("2 after 10");
   });
 });

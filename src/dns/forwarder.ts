@@ -35,11 +35,11 @@ export interface ForwarderOptions {
  */
 const retryDelayMs = 400;
 /** Allows two round trips over a satellite link, and still fails before clients retry after 5 s. */
-const giveUpMs = 3000;
+const timeoutMs = 3000;
 /** While the host is offline, queries fail after this time. A later response still clears the offline state. */
-const cutOffMs = 300;
+const offlineTimeoutMs = 300;
 /** Each query holds a few sockets. Beyond this limit, which normally only a flood reaches, queries fail immediately. */
-const mostQuestions = 256;
+const maxQueriesInFlight = 256;
 /** For this long, an unresponsive server is tried only after the others. */
 const silentMs = 10_000;
 
@@ -53,7 +53,7 @@ export class Forwarder {
   readonly #silentUntilMs = new Map<ServerAddress, number>();
   #lastReplyMs = Number.NEGATIVE_INFINITY;
   /** True if a query timed out with no response from any server, and none has responded since. */
-  #isCutOff = false;
+  #isOffline = false;
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
@@ -63,10 +63,10 @@ export class Forwarder {
   ask(key: string, query: Query, servers: readonly ServerAddress[]): Promise<UpstreamReply | undefined> {
     const same = this.#inFlight.get(key);
     if (same !== undefined) return same;
-    if (this.#inFlight.size >= mostQuestions) return Promise.resolve(undefined);
-    const asking = this.#race(query, servers).finally(() => this.#inFlight.delete(key));
-    this.#inFlight.set(key, asking);
-    return asking;
+    if (this.#inFlight.size >= maxQueriesInFlight) return Promise.resolve(undefined);
+    const pending = this.#race(query, servers).finally(() => this.#inFlight.delete(key));
+    this.#inFlight.set(key, pending);
+    return pending;
   }
 
   #isSilent(server: ServerAddress): boolean {
@@ -75,64 +75,64 @@ export class Forwarder {
 
   #race(query: Query, servers: readonly ServerAddress[]): Promise<UpstreamReply | undefined> {
     const { clock, random } = this.#options;
-    const answering = servers.filter((server) => !this.#isSilent(server));
+    const responsive = servers.filter((server) => !this.#isSilent(server));
     const startedMs = clock.monotonicMs();
-    const order = [...answering, ...servers.filter((server) => this.#isSilent(server))];
+    const order = [...responsive, ...servers.filter((server) => this.#isSilent(server))];
     const [high = 0, low = 0] = random.bytes(2);
     const id = (high << 8) | low;
     const done = new AbortController();
     const { promise, resolve } = Promise.withResolvers<UpstreamReply | undefined>();
-    const answered = new Set<ServerAddress>();
-    let refusal: UpstreamReply | undefined;
-    let asked = 0;
+    const responded = new Set<ServerAddress>();
+    let errorReply: UpstreamReply | undefined;
+    let attempts = 0;
     let waiting = 0;
-    let again: Timer | undefined;
+    let retry: Timer | undefined;
     const finish = (reply: UpstreamReply | undefined) => {
-      again?.cancel();
+      retry?.cancel();
       limit.cancel();
-      soon?.cancel();
+      offlineTimer?.cancel();
       done.abort();
       resolve(reply);
     };
-    const askNext = () => {
-      const server = order[asked++ % order.length];
+    const tryNext = () => {
+      const server = order[attempts++ % order.length];
       if (server === undefined) return finish(undefined);
       waiting++;
-      this.#askOne(server, query, id, done.signal).then((reply) => {
+      this.#queryServer(server, query, id, done.signal).then((reply) => {
         waiting--;
         if (done.signal.aborted) return;
         if (reply !== undefined) {
-          this.#isCutOff = false;
+          this.#isOffline = false;
           this.#lastReplyMs = clock.monotonicMs();
-          answered.add(server);
+          responded.add(server);
           this.#silentUntilMs.delete(server);
           if (reply.code === responseCode.NOERROR || reply.code === responseCode.NXDOMAIN) return finish(reply);
-          refusal = reply;
+          errorReply = reply;
         }
         // Try the next server. When all have failed, return the last error response.
-        if (asked < order.length) askNext();
-        else if (waiting === 0) finish(refusal);
+        if (attempts < order.length) tryNext();
+        else if (waiting === 0) finish(errorReply);
       });
     };
-    const askAgain = (pauseMs: number) => {
-      again = clock.schedule(pauseMs, () => {
-        for (const server of order.slice(0, asked))
-          if (!answered.has(server)) this.#silentUntilMs.set(server, clock.monotonicMs() + silentMs);
-        askNext();
-        askAgain(2 * pauseMs);
+    const scheduleRetry = (pauseMs: number) => {
+      retry = clock.schedule(pauseMs, () => {
+        for (const server of order.slice(0, attempts))
+          if (!responded.has(server)) this.#silentUntilMs.set(server, clock.monotonicMs() + silentMs);
+        tryNext();
+        scheduleRetry(2 * pauseMs);
       });
     };
-    const limit = clock.schedule(giveUpMs, () => {
-      if (this.#lastReplyMs < startedMs) this.#isCutOff = true;
-      finish(refusal);
+    const limit = clock.schedule(timeoutMs, () => {
+      if (this.#lastReplyMs < startedMs) this.#isOffline = true;
+      finish(errorReply);
     });
-    const soon = this.#isCutOff ? clock.schedule(cutOffMs, () => resolve(refusal)) : undefined;
-    for (let count = this.#isCutOff ? order.length : 1; count > 0; count--) askNext();
-    if (!done.signal.aborted) askAgain(retryDelayMs);
+    const offlineTimer = this.#isOffline ? clock.schedule(offlineTimeoutMs, () => resolve(errorReply)) : undefined;
+    for (let count = this.#isOffline ? order.length : 1; count > 0; count--) tryNext();
+    if (!done.signal.aborted) scheduleRetry(retryDelayMs);
     return promise;
   }
 
-  async #askOne(
+  async #queryServer(
     server: ServerAddress,
     query: Query,
     id: number,

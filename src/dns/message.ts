@@ -199,11 +199,11 @@ export interface Reply {
  * Encodes a reply of at most `maxBytes`. Answers that do not fit are omitted, and the TC bit is set. Most clients then
  * retry over TCP. Those that do not (musl before 1.2.4) use the partial answer.
  */
-export function writeReply(query: Query, reply: Reply, mostBytes: number): Uint8Array {
+export function writeReply(query: Query, reply: Reply, maxBytes: number): Uint8Array {
   try {
-    return writeSections(query, reply, mostBytes);
+    return writeSections(query, reply, maxBytes);
   } catch (error) {
-    if (error instanceof InvalidName) return writeSections(query, { code: responseCode.SERVFAIL }, mostBytes);
+    if (error instanceof InvalidName) return writeSections(query, { code: responseCode.SERVFAIL }, maxBytes);
     throw error;
   }
 }
@@ -211,11 +211,11 @@ export function writeReply(query: Query, reply: Reply, mostBytes: number): Uint8
 /** A record has a name that cannot be encoded, such as an ExternalName with a label of 64 characters. */
 class InvalidName extends Error {}
 
-function writeSections(query: Query, reply: Reply, mostBytes: number): Uint8Array {
+function writeSections(query: Query, reply: Reply, maxBytes: number): Uint8Array {
   const writer = new Writer(query.bytes.subarray(0, query.questionEnd), query.name);
-  const room = mostBytes - (query.hasEdns ? optBytes : 0);
+  const limit = maxBytes - (query.hasEdns ? optBytes : 0);
   const write = (records: readonly ResourceRecord[] = []) => {
-    const unwritten = records.findIndex((record) => !writer.fits(record, room));
+    const unwritten = records.findIndex((record) => !writer.fits(record, limit));
     return unwritten < 0 ? records.length : unwritten;
   };
   const count = write(reply.answers);
@@ -261,21 +261,21 @@ class Writer {
 
   constructor(head: Uint8Array, question: string) {
     this.#append(head);
-    let place = headerBytes;
+    let position = headerBytes;
     for (let rest = question; rest !== "" && !rest.includes("\\"); rest = rest.slice(rest.indexOf(".") + 1)) {
-      this.#offsets.set(rest, place);
+      this.#offsets.set(rest, position);
       if (!rest.includes(".")) break;
-      place += rest.indexOf(".") + 1;
+      position += rest.indexOf(".") + 1;
     }
   }
 
   /** Writes a record if it fits, and returns whether it did. */
-  fits(record: ResourceRecord, room: number): boolean {
+  fits(record: ResourceRecord, limit: number): boolean {
     const before = this.#length;
     this.#record(record);
-    if (this.#length <= room) return true;
+    if (this.#length <= limit) return true;
     this.#length = before;
-    for (const [name, place] of this.#offsets) if (place >= before) this.#offsets.delete(name);
+    for (const [name, position] of this.#offsets) if (position >= before) this.#offsets.delete(name);
     return false;
   }
 
@@ -345,9 +345,9 @@ class Writer {
   }
 
   #name(name: string, isCompressed = true): void {
-    const whole = isCompressed ? this.#offsets.get(name) : undefined;
-    if (whole !== undefined) {
-      this.#uint16(0xc000 | whole);
+    const pointer = isCompressed ? this.#offsets.get(name) : undefined;
+    if (pointer !== undefined) {
+      this.#uint16(0xc000 | pointer);
       return;
     }
     const labels = labelsOf(name);

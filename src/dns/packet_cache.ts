@@ -1,16 +1,16 @@
 import { at, headerBytes, recordType, uint16 } from "./message.ts";
 
-interface Answer {
+interface Entry {
   readonly query: Uint8Array;
   readonly reply: Uint8Array;
   /** The address records that are rotated round robin: their start offset, the length of each, and their end offset. */
-  readonly turn: { readonly start: number; readonly size: number; readonly end: number } | undefined;
+  readonly rotation: { readonly start: number; readonly size: number; readonly end: number } | undefined;
   readonly untilMs: number;
 }
 
 /** Repeated queries, and their replies, differ only in the message ID in the first two bytes. */
 const identifierBytes = 2;
-const longestQuery = 300;
+const maxQueryBytes = 300;
 
 /**
  * Caches encoded replies by the bytes of the query. Pods repeat the same queries, and parsing and encoding are most of
@@ -18,7 +18,7 @@ const longestQuery = 300;
  */
 export class PacketCache {
   readonly #limit: number;
-  readonly #answers = new Map<number, Answer>();
+  readonly #entries = new Map<number, Entry>();
 
   constructor(limit = 2048) {
     this.#limit = limit;
@@ -26,28 +26,33 @@ export class PacketCache {
 
   /** Send the result immediately, because the next call may modify it. */
   get(query: Uint8Array, nowMs: number): Uint8Array | undefined {
-    const answer = this.#answers.get(hashOf(query));
-    if (answer === undefined || answer.untilMs <= nowMs || !isSame(answer.query, query)) return undefined;
-    const { reply, turn } = answer;
+    const entry = this.#entries.get(hashOf(query));
+    if (entry === undefined || entry.untilMs <= nowMs || !isSame(entry.query, query)) return undefined;
+    const { reply, rotation } = entry;
     reply[0] = at(query, 0);
     reply[1] = at(query, 1);
-    if (turn !== undefined) {
-      const first = reply.slice(turn.start, turn.start + turn.size);
-      reply.copyWithin(turn.start, turn.start + turn.size, turn.end);
-      reply.set(first, turn.end - turn.size);
+    if (rotation !== undefined) {
+      const first = reply.slice(rotation.start, rotation.start + rotation.size);
+      reply.copyWithin(rotation.start, rotation.start + rotation.size, rotation.end);
+      reply.set(first, rotation.end - rotation.size);
     }
     return reply;
   }
 
   put(query: Uint8Array, questionEnd: number, reply: Uint8Array, untilMs = Number.POSITIVE_INFINITY): void {
-    if (query.length > longestQuery) return;
+    if (query.length > maxQueryBytes) return;
     // Clearing everything is enough, because frequent queries are soon cached again.
-    if (this.#answers.size >= this.#limit) this.#answers.clear();
-    this.#answers.set(hashOf(query), { query, reply: reply.slice(), turn: turnOf(reply, questionEnd), untilMs });
+    if (this.#entries.size >= this.#limit) this.#entries.clear();
+    this.#entries.set(hashOf(query), {
+      query,
+      reply: reply.slice(),
+      rotation: rotationOf(reply, questionEnd),
+      untilMs,
+    });
   }
 
   clear(): void {
-    this.#answers.clear();
+    this.#entries.clear();
   }
 }
 
@@ -66,13 +71,13 @@ function isSame(one: Uint8Array, other: Uint8Array): boolean {
 }
 
 /** Returns undefined unless the answer consists of two or more address records for the queried name. */
-function turnOf(reply: Uint8Array, start: number): Answer["turn"] {
+function rotationOf(reply: Uint8Array, start: number): Entry["rotation"] {
   const count = uint16(reply, 6);
   const type = uint16(reply, start + 2);
   const size = type === recordType.A ? 16 : 28;
   const end = start + count * size;
   if (count < 2 || (type !== recordType.A && type !== recordType.AAAA) || end > reply.length) return undefined;
-  for (let place = start; place < end; place += size)
-    if (uint16(reply, place) !== (0xc000 | headerBytes) || uint16(reply, place + 2) !== type) return undefined;
+  for (let position = start; position < end; position += size)
+    if (uint16(reply, position) !== (0xc000 | headerBytes) || uint16(reply, position + 2) !== type) return undefined;
   return { start, size, end };
 }

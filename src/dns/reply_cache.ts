@@ -1,11 +1,11 @@
 import type { UpstreamReply } from "./upstream_reply.ts";
 
 /** The maximum time to cache a response, whatever its TTL. */
-const longestSeconds = 86_400;
+const maxTtlSeconds = 86_400;
 /** A response over TCP can have 64 KiB, so the number of entries is not enough of a limit. */
 const maxBytes = 2 << 20;
 
-interface Kept {
+interface Entry {
   readonly reply: UpstreamReply;
   readonly sinceMs: number;
   readonly untilMs: number;
@@ -14,7 +14,7 @@ interface Kept {
 /** Caches upstream replies for their TTL. When it is full, the oldest entry is evicted. */
 export class ReplyCache {
   readonly #limit: number;
-  readonly #kept = new Map<string, Kept>();
+  readonly #entries = new Map<string, Entry>();
   #bytes = 0;
 
   constructor(limit = 4096) {
@@ -22,9 +22,9 @@ export class ReplyCache {
   }
 
   get(key: string, nowMs: number): { readonly reply: UpstreamReply; readonly ageSeconds: number } | undefined {
-    const kept = this.#kept.get(key);
-    if (kept === undefined) return undefined;
-    if (kept.untilMs > nowMs) return { reply: kept.reply, ageSeconds: Math.floor((nowMs - kept.sinceMs) / 1000) };
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return undefined;
+    if (entry.untilMs > nowMs) return { reply: entry.reply, ageSeconds: Math.floor((nowMs - entry.sinceMs) / 1000) };
     this.#delete(key);
     return undefined;
   }
@@ -32,22 +32,22 @@ export class ReplyCache {
   put(key: string, reply: UpstreamReply, nowMs: number): void {
     if (reply.ttlSeconds <= 0 || reply.isTruncated) return;
     this.#delete(key);
-    const untilMs = nowMs + 1000 * Math.min(reply.ttlSeconds, longestSeconds);
-    this.#kept.set(key, { reply, sinceMs: nowMs, untilMs });
+    const untilMs = nowMs + 1000 * Math.min(reply.ttlSeconds, maxTtlSeconds);
+    this.#entries.set(key, { reply, sinceMs: nowMs, untilMs });
     this.#bytes += reply.bytes.length;
-    for (const oldest of this.#kept.keys()) {
-      if (this.#kept.size <= this.#limit && this.#bytes <= maxBytes) break;
+    for (const oldest of this.#entries.keys()) {
+      if (this.#entries.size <= this.#limit && this.#bytes <= maxBytes) break;
       this.#delete(oldest);
     }
   }
 
   #delete(key: string): void {
-    this.#bytes -= this.#kept.get(key)?.reply.bytes.length ?? 0;
-    this.#kept.delete(key);
+    this.#bytes -= this.#entries.get(key)?.reply.bytes.length ?? 0;
+    this.#entries.delete(key);
   }
 
   clear(): void {
-    this.#kept.clear();
+    this.#entries.clear();
     this.#bytes = 0;
   }
 }

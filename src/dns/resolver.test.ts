@@ -40,33 +40,40 @@ const known: Answer[] = [
   { name: "text.example.com", type: "TXT", ttl: 100, data: "y".repeat(250) },
   { name: "text.example.com", type: "TXT", ttl: 100, data: "z".repeat(250) },
 ];
-const denial: Answer = {
+const negativeSoa: Answer = {
   name: "example.com",
   type: "SOA",
   ttl: 3600,
   data: { mname: "ns", rname: "who", serial: 1, refresh: 1, retry: 1, expire: 1, minimum: 60 },
 };
 
-function elsewhere(query: Uint8Array): Uint8Array {
+function upstream(query: Uint8Array): Uint8Array {
   const { id = 0, questions = [] } = decode(Buffer.from(query));
   const name = questions[0]?.name.toLowerCase() ?? "";
   const own = known.filter((record) => record.name === name);
   const answers = own[0]?.type === "CNAME" ? known.slice(0, 2) : own.filter(({ type }) => type === questions[0]?.type);
   const flags = own.length > 0 ? 0 : 3;
-  return encode({ type: "response", id, flags, questions, answers, authorities: answers.length > 0 ? [] : [denial] });
+  return encode({
+    type: "response",
+    id,
+    flags,
+    questions,
+    answers,
+    authorities: answers.length > 0 ? [] : [negativeSoa],
+  });
 }
 
 describe("the resolver", () => {
   let clock: VirtualClock;
   let resolver: Resolver;
-  let asked: string[];
+  let queried: string[];
 
   beforeEach(() => {
     clock = new VirtualClock();
-    asked = [];
+    queried = [];
     const exchange = async (server: string, query: Uint8Array) => {
-      asked.push(`${server} ${decode(Buffer.from(query)).questions?.[0]?.name}`);
-      return elsewhere(query);
+      queried.push(`${server} ${decode(Buffer.from(query)).questions?.[0]?.name}`);
+      return upstream(query);
     };
     const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
     resolver = new Resolver({ clock, forwarder, servers: () => ["10.43.0.10:53", "192.0.2.53:53"] });
@@ -92,7 +99,7 @@ describe("the resolver", () => {
     ];
     const use = (services: NamedService[]) =>
       resolver.use({ ...names, namespaces: ["edge", "shop", "staging"], services }, []);
-    const ask = async (name: string, host: number) => {
+    const resolveName = async (name: string, host: number) => {
       const reply = Promise.resolve(resolver.answer(queryOf(name, "A"), "udp", `10.42.0.${host}`));
       return shown((await clock.complete(reply, 5000)) ?? new Uint8Array())
         .split(/[ ,]+/)
@@ -101,21 +108,35 @@ describe("the resolver", () => {
 
     test("resolves the names in its networks without the search list, and no others", async () => {
       use([proxy, ...others]);
-      expect([await ask("db", 2), await ask("db", 4), await ask("db", 1)]).toEqual(["10.43.0.3", "10.43.0.4", "SOA"]);
-      expect([await ask("app", 1), await ask("app.edge.svc.cluster.local", 1)]).toEqual(["10.43.0.2", "10.43.0.2"]);
-      expect([await ask("app", 4), await ask("app", 99), await ask("db-pod", 2)]).toEqual(["SOA", "SOA", "10.42.0.3"]);
-      expect([await ask("app.example.com", 3), await ask("app.example.com", 1)]).toEqual(["10.43.0.2", "SOA"]);
+      expect([await resolveName("db", 2), await resolveName("db", 4), await resolveName("db", 1)]).toEqual([
+        "10.43.0.3",
+        "10.43.0.4",
+        "SOA",
+      ]);
+      expect([await resolveName("app", 1), await resolveName("app.edge.svc.cluster.local", 1)]).toEqual([
+        "10.43.0.2",
+        "10.43.0.2",
+      ]);
+      expect([await resolveName("app", 4), await resolveName("app", 99), await resolveName("db-pod", 2)]).toEqual([
+        "SOA",
+        "SOA",
+        "10.42.0.3",
+      ]);
+      expect([await resolveName("app.example.com", 3), await resolveName("app.example.com", 1)]).toEqual([
+        "10.43.0.2",
+        "SOA",
+      ]);
     });
 
     test("waits briefly for the address of a pod that has just started", async () => {
       use([{ ...proxy, pods: [] }, ...others]);
-      expect(await ask("app.edge.svc.cluster.local", 1)).toBe("SOA");
+      expect(await resolveName("app.edge.svc.cluster.local", 1)).toBe("SOA");
       clock.schedule(300, () => use([proxy, ...others]));
-      expect(await ask("app.edge.svc.cluster.local", 1)).toBe("10.43.0.2");
+      expect(await resolveName("app.edge.svc.cluster.local", 1)).toBe("10.43.0.2");
     });
   });
 
-  async function ask(
+  async function resolveName(
     name: string,
     type: RecordType = "A",
     { over = "udp", ...query }: { over?: "udp" | "tcp"; udpBytes?: number; id?: number } = {},
@@ -124,8 +145,8 @@ describe("the resolver", () => {
     if (reply === undefined) throw new Error("there is no answer");
     return reply.slice();
   }
-  const answer = async (...question: Parameters<typeof ask>) =>
-    shown(await ask(...question)).replaceAll(".default.svc.cluster.local", "");
+  const answer = async (...question: Parameters<typeof resolveName>) =>
+    shown(await resolveName(...question)).replaceAll(".default.svc.cluster.local", "");
 
   test("echoes each query's ID and letter case, even from the cache", async () => {
     for (const [id, name] of [
@@ -135,26 +156,26 @@ describe("the resolver", () => {
       [4, "WWW.example.com"],
       [5, "www.EXAMPLE.com"],
     ] as const) {
-      const reply = decode(Buffer.from(await ask(name, "A", { id })));
+      const reply = decode(Buffer.from(await resolveName(name, "A", { id })));
       expect([reply.id, reply.questions?.[0]?.name, reply.answers?.length]).toEqual([id, name, id < 4 ? 1 : 2]);
     }
-    expect(asked).toEqual(["192.0.2.53:53 WWW.example.com"]);
+    expect(queried).toEqual(["192.0.2.53:53 WWW.example.com"]);
   });
 
   test("truncates a response to the UDP size limit, and sends all records over TCP", async () => {
     const name = "crowd.default.svc.cluster.local";
-    for (const [options, count, isWhole] of [
+    for (const [options, count, isComplete] of [
       [{}, 28, false],
       [{ udpBytes: 100 }, 28, false],
       [{ udpBytes: 65_000 }, 73, false],
       [{ over: "tcp" }, 100, true],
     ] as const) {
-      const reply = await ask(name, "A", options);
+      const reply = await resolveName(name, "A", options);
       const { answers = [], flag_tc: isCut } = decode(Buffer.from(reply));
-      expect([answers.length, !isCut]).toEqual([count, isWhole]);
-      if (!isWhole) expect(reply.length).toBeLessThanOrEqual(count < 50 ? 512 : 1232);
+      expect([answers.length, !isCut]).toEqual([count, isComplete]);
+      if (!isComplete) expect(reply.length).toBeLessThanOrEqual(count < 50 ? 512 : 1232);
     }
-    expect(decode(Buffer.from(await ask("text.example.com", "TXT")))).toMatchObject({
+    expect(decode(Buffer.from(await resolveName("text.example.com", "TXT")))).toMatchObject({
       flag_tc: true,
       answers: [{ ttl: 100 }],
     });
@@ -187,23 +208,23 @@ describe("the resolver", () => {
     expect(await answer("outer.default.svc.cluster.local")).toBe(found);
     expect(await answer("outer.default.svc.cluster.local", "CNAME")).toBe(`NOERROR, ${outer}`);
     expect(await answer("one.default.svc.cluster.local")).toBe("SERVFAIL");
-    expect(asked).toHaveLength(1);
+    expect(queried).toHaveLength(1);
   });
 
   test("caches positive and negative upstream responses for their TTL, and counts the TTL down", async () => {
     const ttl = async (name: string) => {
-      const { answers = [], authorities = [] } = decode(Buffer.from(await ask(name)));
+      const { answers = [], authorities = [] } = decode(Buffer.from(await resolveName(name)));
       return [...answers, ...authorities].map((record) => ("ttl" in record ? record.ttl : undefined));
     };
     expect([await ttl("www.example.com"), await ttl("no.example.com")]).toEqual([[300, 100], [3600]]);
     await clock.advance(59_000);
     expect([await ttl("www.example.com"), await ttl("no.example.com")]).toEqual([[241, 41], [3541]]);
-    expect(asked).toHaveLength(2);
+    expect(queried).toHaveLength(2);
     await clock.advance(2000);
     expect([await ttl("www.example.com"), await ttl("no.example.com")]).toEqual([[239, 39], [3600]]);
     await clock.advance(40_000);
     expect(await ttl("www.example.com")).toEqual([300, 100]);
-    expect(asked).toHaveLength(4);
+    expect(queried).toHaveLength(4);
   });
 
   test("forwards each zone to its own servers, and does not forward a zone without servers", async () => {
@@ -215,8 +236,9 @@ describe("the resolver", () => {
     const hosts = [{ address: "192.0.2.9", names: ["nas.closed.example", "nas"] }];
     const aliases = [{ name: "shop.example.com", target: "web.default.svc.cluster.local" }];
     resolver.use({ ...names, forwards, hosts, aliases }, []);
-    for (const name of ["a.example.com", "b.deep.example.com", "example.org", "notexample.com"]) await ask(name);
-    expect(asked).toEqual([
+    for (const name of ["a.example.com", "b.deep.example.com", "example.org", "notexample.com"])
+      await resolveName(name);
+    expect(queried).toEqual([
       "192.0.2.1:53 a.example.com",
       "192.0.2.2:5353 b.deep.example.com",
       "192.0.2.53:53 example.org",
@@ -227,7 +249,7 @@ describe("the resolver", () => {
     expect(await answer("9.2.0.192.in-addr.arpa", "PTR")).toEndWith("PTR nas.closed.example");
     expect(await answer("other.closed.example")).toBe("NXDOMAIN");
     expect(await answer("shop.example.com")).toBe("NOERROR, shop.example.com A 10.43.0.5");
-    expect(asked).toHaveLength(4);
+    expect(queried).toHaveLength(4);
   });
 
   test("serves a cluster domain under .arpa itself, beside reverse names", async () => {
@@ -235,8 +257,8 @@ describe("the resolver", () => {
     expect(await answer("web.default.svc.k8s.home.arpa")).toEndWith("A 10.43.0.5");
     expect(await answer("no.default.svc.k8s.home.arpa")).toBe("NXDOMAIN, SOA");
     expect(await answer("5.0.43.10.in-addr.arpa", "PTR")).toEndWith("PTR web.default.svc.k8s.home.arpa");
-    await ask("nas.home.arpa");
-    expect(asked).toEqual(["192.0.2.53:53 nas.home.arpa"]);
+    await resolveName("nas.home.arpa");
+    expect(queried).toEqual(["192.0.2.53:53 nas.home.arpa"]);
   });
 
   test("follows an ExternalName for every record type, and fails for one that is not a valid name", async () => {
@@ -262,7 +284,7 @@ describe("the resolver", () => {
       addresses: ["10.43.0.5"],
       ttlSeconds: 5,
     });
-    const exchange = async (_: string, query: Uint8Array) => elsewhere(query);
+    const exchange = async (_: string, query: Uint8Array) => upstream(query);
     const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
     const bare = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
     expect(await bare.lookup("www.example.com")).toEqual({ addresses: ["192.0.2.80"], ttlSeconds: 100 });
@@ -291,9 +313,9 @@ describe("the resolver", () => {
 
   test("survives arbitrary bytes from clients and upstream servers", async () => {
     const query = queryOf("www.example.com", "A", { udpBytes: 1232 });
-    const mangled = (whole: Uint8Array) =>
+    const mangled = (intact: Uint8Array) =>
       uint8Array({ minLength: 3, maxLength: 3 }).map(([place = 0, value = 0, length = 0]) => {
-        const bytes = whole.slice(0, whole.length - (length > 200 ? length % whole.length : 0));
+        const bytes = intact.slice(0, intact.length - (length > 200 ? length % intact.length : 0));
         if (bytes.length > 0) bytes[place % bytes.length] = value;
         return bytes;
       });
@@ -307,7 +329,7 @@ describe("the resolver", () => {
     fuzzed.use(names, []);
     const anything = oneof(uint8Array({ maxLength: 80 }), mangled(query), constant(query));
     await holds(
-      property(anything, oneof(uint8Array({ maxLength: 80 }), mangled(elsewhere(query))), (message, reply) => {
+      property(anything, oneof(uint8Array({ maxLength: 80 }), mangled(upstream(query))), (message, reply) => {
         replies.push(reply);
         const answered = fuzzed.answer(message, "udp");
         if (answered instanceof Uint8Array) expect(answered.length).toBeLessThanOrEqual(1232);

@@ -29,9 +29,9 @@ export interface ResolverOptions {
 }
 
 /** DNS over TCP has a two-byte length prefix. */
-const mostTcpBytes = 65_535;
+const maxTcpBytes = 65_535;
 /** The longest CNAME chain that is followed. */
-const mostAliases = 8;
+const maxCnameDepth = 8;
 /** A query from a pod whose address is not known yet waits for it, so that the pod's first lookup works too. */
 const [earlyPollMs, earlyWaitMs, maxEarlyQueries] = [100, 2000, 64];
 const shortNameTtl = 5;
@@ -41,7 +41,7 @@ export class Resolver {
   readonly #options: ResolverOptions;
   readonly #cache = new ReplyCache();
   /** Used only for UDP, which carries nearly all queries. */
-  readonly #quick = new PacketCache();
+  readonly #packetCache = new PacketCache();
   #zone: ClusterZone | undefined;
   #static: StaticZone | undefined;
   #short: ShortNames | undefined;
@@ -57,7 +57,7 @@ export class Resolver {
   }
 
   use(names: ClusterRecords, networks: readonly string[]): void {
-    this.#quick.clear();
+    this.#packetCache.clear();
     const forwards = JSON.stringify(names.forwards ?? []);
     // The upstream servers have changed, and may give different answers.
     if (forwards !== this.#forwards) this.#cache.clear();
@@ -80,22 +80,22 @@ export class Resolver {
     const short = client === undefined || this.#short?.isEmpty ? undefined : this.#answerShort(message, client);
     if (short !== undefined) return short;
     const nowMs = this.#options.clock.monotonicMs();
-    const quick = over === "udp" ? this.#quick.get(message, nowMs) : undefined;
-    if (quick !== undefined) return quick;
+    const cached = over === "udp" ? this.#packetCache.get(message, nowMs) : undefined;
+    if (cached !== undefined) return cached;
     const query = readQuery(new Uint8Array(message));
     if (query === undefined) return undefined;
     if ("code" in query) return writeErrorReply(message, query.code);
-    const mostBytes = over === "udp" ? query.udpBytes : mostTcpBytes;
+    const maxBytes = over === "udp" ? query.udpBytes : maxTcpBytes;
     const ruled = this.#rules.apply(query.name, query.type);
     const own = ruled === undefined ? this.#known(query.name, query.type) : undefined;
     const isFinal = own !== undefined && !("alias" in own);
     let reply: Eventually<Uint8Array>;
-    if (isFinal) reply = writeReply(query, own, mostBytes);
-    else if (own === undefined && ruled === undefined) reply = this.#forward(query, mostBytes);
-    else reply = after(this.#resolve(query, query.name, ruled, 0), (found) => writeReply(query, found, mostBytes));
+    if (isFinal) reply = writeReply(query, own, maxBytes);
+    else if (own === undefined && ruled === undefined) reply = this.#forward(query, maxBytes);
+    else reply = after(this.#resolve(query, query.name, ruled, 0), (found) => writeReply(query, found, maxBytes));
     // Any other reply may contain upstream records, whose TTL counts down.
     if (over === "udp" && !(reply instanceof Promise))
-      this.#quick.put(query.bytes, query.questionEnd, reply, isFinal ? undefined : nowMs + 1000);
+      this.#packetCache.put(query.bytes, query.questionEnd, reply, isFinal ? undefined : nowMs + 1000);
     return reply;
   }
 
@@ -158,11 +158,11 @@ export class Resolver {
   }
 
   /** Passes the upstream response on as bytes. */
-  #forward(query: Query, mostBytes: number): Eventually<Uint8Array> {
+  #forward(query: Query, maxBytes: number): Eventually<Uint8Array> {
     return after(this.#lookUp(query), (found) =>
       found === undefined
-        ? writeReply(query, { code: responseCode.SERVFAIL, isForwarded: true }, mostBytes)
-        : writeForwarded(query, found.reply, found.ageSeconds, mostBytes),
+        ? writeReply(query, { code: responseCode.SERVFAIL, isForwarded: true }, maxBytes)
+        : writeForwarded(query, found.reply, found.ageSeconds, maxBytes),
     );
   }
 
@@ -172,8 +172,8 @@ export class Resolver {
     const key = servers === undefined ? questionKey(query) : `${servers.join()} ${questionKey(query)}`;
     const cached = this.#cache.get(key, clock.monotonicMs());
     if (cached !== undefined) return cached;
-    const asked = servers ?? this.#upstreams(this.#static?.serversOf(query.name) ?? [hostServers]);
-    return forwarder.ask(key, query, asked).then((reply) => {
+    const upstreams = servers ?? this.#upstreams(this.#static?.serversOf(query.name) ?? [hostServers]);
+    return forwarder.ask(key, query, upstreams).then((reply) => {
       if (reply !== undefined) this.#cache.put(key, reply, clock.monotonicMs());
       return reply && { reply, ageSeconds: 0 };
     });
@@ -216,7 +216,7 @@ export class Resolver {
     const { answers = [] } = reply;
     const last = answers.at(-1);
     if (last?.type !== "CNAME" || query.type === recordType.CNAME) return reply;
-    if (depth >= mostAliases) return { code: responseCode.SERVFAIL };
+    if (depth >= maxCnameDepth) return { code: responseCode.SERVFAIL };
     const rest = this.#resolve(query, last.target, this.#rules.apply(last.target, query.type), depth + 1);
     return after(rest, (found) =>
       found.code === responseCode.SERVFAIL

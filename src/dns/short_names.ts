@@ -51,12 +51,12 @@ export class ShortNames {
 
   /** The addresses of `name` for the pod at `client`. `name` may end with the first domain of its search list. */
   find(name: string, client: string): string[] {
-    const asking = this.#clients.get(client);
-    if (asking === undefined) return [];
-    const suffix = `.${asking.namespace}${this.#suffix}`;
+    const source = this.#clients.get(client);
+    if (source === undefined) return [];
+    const suffix = `.${source.namespace}${this.#suffix}`;
     const short = name.endsWith(suffix) ? name.slice(0, -suffix.length) : name;
-    const visible = (this.#entries.get(short) ?? []).filter(({ service }) => shareNetwork(asking, service));
-    const own = visible.filter(({ service }) => service.namespace === asking.namespace);
+    const visible = (this.#entries.get(short) ?? []).filter(({ service }) => shareNetwork(source, service));
+    const own = visible.filter(({ service }) => service.namespace === source.namespace);
     // Any namespace can join a shared network, and must not be able to take over a name such as example.com.
     const found = own.length > 0 || short.includes(".") ? own : visible;
     return [...new Set(found.flatMap(({ addresses }) => addresses))];

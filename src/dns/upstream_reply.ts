@@ -31,9 +31,9 @@ export interface UpstreamReply {
 }
 
 /** The TTL of a negative response that has no SOA record. */
-const plainDenialSeconds = 5;
+const defaultNegativeTtlSeconds = 5;
 /** CoreDNS's default limit, so that a new record is found soon. RFC 2308, 5 advises at most three hours. */
-const maxDenialSeconds = 1800;
+const maxNegativeTtlSeconds = 1800;
 
 /** Returns undefined if the response is malformed. */
 export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined {
@@ -48,7 +48,7 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
   const ttlOffsets: number[] = [];
   let end = questionEnd;
   let ttlSeconds = Number.POSITIVE_INFINITY;
-  let denialSeconds: number | undefined;
+  let negativeTtlSeconds: number | undefined;
   for (let index = 0; index < answers + uint16(bytes, 8); index++) {
     const fixed = skipName(bytes, end);
     if (fixed === undefined || fixed + 10 + uint16(bytes, fixed + 8) > bytes.length) {
@@ -63,12 +63,12 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
       answerEnds.push(end);
       ttlSeconds = Math.min(ttlSeconds, ttl);
     } else if (uint16(bytes, fixed) === recordType.SOA)
-      denialSeconds = Math.min(ttl, ttlAt(bytes, end - 4), maxDenialSeconds);
+      negativeTtlSeconds = Math.min(ttl, ttlAt(bytes, end - 4), maxNegativeTtlSeconds);
   }
   const isAnswer = code === responseCode.NOERROR && answers > 0;
-  const isDenial = !isAnswer && (code === responseCode.NOERROR || code === responseCode.NXDOMAIN);
+  const isNegative = !isAnswer && (code === responseCode.NOERROR || code === responseCode.NXDOMAIN);
   // An SOA record beside answers means that a CNAME chain ends without the requested type.
-  const limitSeconds = denialSeconds ?? (isAnswer ? ttlSeconds : plainDenialSeconds);
+  const limitSeconds = negativeTtlSeconds ?? (isAnswer ? ttlSeconds : defaultNegativeTtlSeconds);
   const kept = new Uint8Array(bytes.subarray(0, end));
   const authority = ttlOffsets.length - answerEnds.length;
   kept.set([answerEnds.length >> 8, answerEnds.length & 255, authority >> 8, authority & 255, 0, 0], 6);
@@ -78,7 +78,7 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
     questionEnd,
     answerEnds,
     ttlOffsets,
-    ttlSeconds: isAnswer || isDenial ? Math.min(ttlSeconds, limitSeconds) : 0,
+    ttlSeconds: isAnswer || isNegative ? Math.min(ttlSeconds, limitSeconds) : 0,
     isTruncated,
   };
 }
@@ -92,10 +92,10 @@ export function mayLackEdns(reply: Uint8Array): boolean {
 }
 
 /** Encodes an upstream reply for a client's query, reducing the TTLs by `ageSeconds`. */
-export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: number, mostBytes: number): Uint8Array {
+export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: number, maxBytes: number): Uint8Array {
   const opt = query.hasEdns ? optRecord(0, query.dnssecOk) : new Uint8Array();
-  const isTooLong = reply.bytes.length + opt.length > mostBytes;
-  const fitting = isTooLong ? reply.answerEnds.filter((end) => end + opt.length <= mostBytes) : reply.answerEnds;
+  const isTooLong = reply.bytes.length + opt.length > maxBytes;
+  const fitting = isTooLong ? reply.answerEnds.filter((end) => end + opt.length <= maxBytes) : reply.answerEnds;
   const length = isTooLong ? (fitting.at(-1) ?? reply.questionEnd) : reply.bytes.length;
   const bytes = new Uint8Array(length + opt.length);
   bytes.set(reply.bytes.subarray(0, length));
@@ -113,8 +113,8 @@ export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: n
   bytes[10] = 0;
   bytes[11] = query.hasEdns ? 1 : 0;
   if (ageSeconds > 0)
-    for (const place of reply.ttlOffsets)
-      if (place < length) writeUint32(bytes, place, Math.max(0, uint32(bytes, place) - ageSeconds));
+    for (const position of reply.ttlOffsets)
+      if (position < length) writeUint32(bytes, position, Math.max(0, uint32(bytes, position) - ageSeconds));
   return bytes;
 }
 

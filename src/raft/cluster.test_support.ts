@@ -41,9 +41,9 @@ export interface Mutations {
   /** Applies the entries of a Ready backwards. */
   readonly appliesOutOfOrder?: boolean;
   /** The leader serves reads without consulting a quorum. */
-  readonly readsWithoutAsking?: boolean;
+  readonly readsWithoutQuorum?: boolean;
   /** A starting member skips recovery, as if every response had been empty. */
-  readonly startsWithoutAsking?: boolean;
+  readonly skipsRecovery?: boolean;
 }
 
 export interface ClusterOptions {
@@ -123,7 +123,7 @@ export class Cluster {
   readonly #leaders = new Map<number, MemberId>();
   readonly #reads = new Map<number, { readonly atLeast: number; readonly by: MemberId }>();
   /** The completed reads, for the scripts' output. */
-  readonly answered: string[] = [];
+  readonly completedReads: string[] = [];
   #nextRead = 1;
   readonly #options: ClusterOptions;
   readonly #random: () => number;
@@ -220,7 +220,7 @@ export class Cluster {
   }
 
   /** Rolls back the disk of a member that is down. */
-  goBack(id: MemberId, image: Durable): void {
+  rollBack(id: MemberId, image: Durable): void {
     Object.assign(this.#member(id).durable, image);
   }
 
@@ -248,8 +248,8 @@ export class Cluster {
     const context = this.#nextRead++;
     // Any entry that was applied on any member may have been acknowledged to a client.
     this.#reads.set(context, { atLeast: this.committed.length - 1, by: id });
-    if (this.#mutations.readsWithoutAsking && member.raft.role === "leader")
-      this.#answer(context, member.raft.log.commit);
+    if (this.#mutations.readsWithoutQuorum && member.raft.role === "leader")
+      this.#completeRead(context, member.raft.log.commit);
     else this.act(id, (raft) => raft.readIndex(context));
   }
 
@@ -265,24 +265,24 @@ export class Cluster {
   }
 
   #post(sender: Member, messages: readonly Message[]): void {
-    const { votesTwice, votersIgnoreLease, commitsWithoutQuorum, startsWithoutAsking } = this.#mutations;
+    const { votesTwice, votersIgnoreLease, commitsWithoutQuorum, skipsRecovery } = this.#mutations;
     for (const message of messages) {
-      if (startsWithoutAsking && message.type === "recovery") {
+      if (skipsRecovery && message.type === "recovery") {
         const { context, to: from } = message;
         const log = { lastIndex: 0, lastTerm: 0, commit: 0, commitTerm: 0, match: 0, matchTerm: 0, pair: false };
         sender.raft?.step({ type: "recoveryResponse", from, to: sender.id, term: 0, context, vote: noMember, ...log });
         continue;
       }
-      const asked = sender.lastVoteRequest;
+      const request = sender.lastVoteRequest;
       if (votersIgnoreLease && (message.type === "requestVote" || message.type === "requestPreVote"))
         this.network.push({ ...message, transfer: true });
       else if (
         votesTwice &&
         message.type === "requestVoteResponse" &&
         message.reject &&
-        asked?.type === "requestVote" &&
-        asked.term === message.term &&
-        sender.raft?.log.isUpToDate(asked.lastIndex, asked.lastTerm)
+        request?.type === "requestVote" &&
+        request.term === message.term &&
+        sender.raft?.log.isUpToDate(request.lastIndex, request.lastTerm)
       )
         this.network.push({ ...message, reject: false });
       else this.network.push(message);
@@ -363,7 +363,7 @@ export class Cluster {
       if (ready.snapshot !== undefined) member.appliedIndex = ready.snapshot.index;
       const entries = this.#mutations.appliesOutOfOrder ? ready.committedEntries.toReversed() : ready.committedEntries;
       for (const entry of entries) this.#apply(member, raft, entry);
-      for (const { context, index } of ready.readStates) this.#answer(context, index);
+      for (const { context, index } of ready.readStates) this.#completeRead(context, index);
       if (ready.hardState !== undefined) {
         if (member.writing !== undefined) throw new Error(`Member ${member.id} was asked to write twice at once`);
         member.writing = ready;
@@ -389,7 +389,7 @@ export class Cluster {
     if (entry.type === "confChange") raft.applyConf(changed(raft.conf, entry.data));
   }
 
-  #answer(context: number, index: number): void {
+  #completeRead(context: number, index: number): void {
     const read = this.#reads.get(context);
     if (read === undefined) return;
     this.#reads.delete(context);
@@ -397,7 +397,7 @@ export class Cluster {
       throw new Error(
         `A read of member ${read.by} may see index ${index}, but ${read.atLeast} was applied before it began`,
       );
-    this.answered.push(`member ${read.by} reads at ${index}`);
+    this.completedReads.push(`member ${read.by} reads at ${index}`);
   }
 
   /** Takes a snapshot at the applied index and compacts the log. */

@@ -29,7 +29,7 @@ interface Draft {
 }
 
 /** Adds or removes one server (§4.1). */
-function take(draft: Draft, { type, id }: ConfStep): void {
+function applyStep(draft: Draft, { type, id }: ConfStep): void {
   const isWitness = draft.witnesses.has(id);
   if (isWitness && (type === "addVoter" || type === "addLearner"))
     throw new ConfChangeError(
@@ -73,7 +73,7 @@ export function changeConf(conf: ConfState, change: ConfChange): ConfState {
     learners: new Set(conf.learners),
     witnesses: new Set(conf.witnesses),
   };
-  for (const step of change.type === "simple" ? [change.step] : change.steps) take(draft, step);
+  for (const step of change.type === "simple" ? [change.step] : change.steps) applyStep(draft, step);
   check(draft);
   if (change.type === "simple")
     return {

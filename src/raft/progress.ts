@@ -19,9 +19,9 @@ export class Progress {
   /** Whether the follower has been heard from since the last quorum check (§6.2). */
   recentActive = false;
   /** The heartbeat round in which the follower was last unreachable. Responses up to this round may be stale. */
-  doubtedRound = 0;
+  staleRound = 0;
   /** The newest heartbeat round that the follower has acknowledged (§6.4). */
-  answeredRound = 0;
+  ackedRound = 0;
   /** Whether the follower responds and acknowledges entries within an election timeout. Assumed true at first. */
   inSync = true;
   /** How long the follower has been missing entries without acknowledging any. */
@@ -120,8 +120,8 @@ export class Progress {
    * Whether the follower was heard from within `limit` ticks, and has acknowledged a heartbeat since it was last
    * unreachable.
    */
-  answers(limit: number): boolean {
-    return this.answeredRound > this.doubtedRound && this.#silentTicks < limit;
+  isResponsive(limit: number): boolean {
+    return this.ackedRound > this.staleRound && this.#silentTicks < limit;
   }
 
   /** Marks the follower as active (§6.2). */
@@ -131,9 +131,9 @@ export class Progress {
   }
 
   /** Records a heartbeat response (§6.4). Messages sent before that heartbeat have arrived by now, or are lost. */
-  answeredHeartbeat(round: number): void {
+  heartbeatAcked(round: number): void {
     this.heard();
-    this.answeredRound = Math.max(this.answeredRound, round);
+    this.ackedRound = Math.max(this.ackedRound, round);
     if (round <= this.#sentRound) return;
     this.probeSent = false;
     // Probe the follower's position without sending more entries, because its disk may be stuck.
@@ -160,7 +160,7 @@ export class Progress {
   }
 
   /** Marks the follower as out of sync until it has caught up, like a new server (§4.2.1). */
-  doubt(lastIndex: number): void {
+  markOutOfSync(lastIndex: number): void {
     this.inSync = false;
     this.#roundGoal = lastIndex;
     this.#roundTicks = 0;
@@ -176,13 +176,13 @@ export class Progress {
     this.stuckTicks = moves ? 0 : this.stuckTicks + 1;
     this.#matchAtTick = this.match;
     if (this.inSync) {
-      if (this.#silentTicks >= limit || this.stuckTicks >= limit) this.doubt(lastIndex);
+      if (this.#silentTicks >= limit || this.stuckTicks >= limit) this.markOutOfSync(lastIndex);
       return;
     }
     this.#roundTicks++;
     if (this.#silentTicks >= limit || this.match < this.#roundGoal) return;
     if (this.#roundTicks > limit) {
-      this.doubt(lastIndex);
+      this.markOutOfSync(lastIndex);
       return;
     }
     this.inSync = true;

@@ -47,13 +47,13 @@ interface Batch {
   readonly bytes: number;
 }
 
-interface Mail {
+interface Outbox {
   readonly toSelf: readonly Message[];
   readonly toOthers: readonly Message[];
 }
 
-const nothing = new Uint8Array(0);
-const noMail: Mail = { toSelf: [], toOthers: [] };
+const noData = new Uint8Array(0);
+const emptyOutbox: Outbox = { toSelf: [], toOthers: [] };
 const noBatch: Batch = { low: 0, lastIndex: 0, entries: [], bytes: 0 };
 
 /**
@@ -86,9 +86,9 @@ export class Raft {
   /** The leader whose silence caused this member to campaign. Cleared when a message from it arrives. */
   #silentLeader: MemberId = noMember;
   /** The index up to which the log has been verified against this term's leader since startup (§3.5). */
-  #agreed = 0;
+  #verifiedIndex = 0;
   /** The index that this term's leader says this member has acknowledged, possibly before a restart. */
-  #saidToHold = 0;
+  #reportedMatch = 0;
   #hasForgotten = false;
   readonly #recovery: Recovery;
   /** A term in which this member must not vote, because it may have voted before startup and lost the record. */
@@ -106,7 +106,7 @@ export class Raft {
   #lastBatch: Batch = noBatch;
   /** The target of a leadership transfer, during which proposals are rejected (§3.10). */
   #transferee: MemberId = noMember;
-  #handOverSent = false;
+  #timeoutNowSent = false;
   /** No further membership change is accepted until this entry is applied (§4.1). */
   #pendingConfIndex = 0;
   #uncommittedBytes = 0;
@@ -127,8 +127,8 @@ export class Raft {
   #reads: PendingRead[] = [];
   /** Reads that are waiting for this leader's first commit. */
   #earlyReads: { readonly from: MemberId; readonly context: number }[] = [];
-  readonly #asked: ForwardedReads;
-  #askWanted = false;
+  readonly #forwardedReads: ForwardedReads;
+  #readForwardWanted = false;
 
   // Output for the next Ready
   #hardStateDirty = false;
@@ -163,7 +163,7 @@ export class Raft {
     this.log.commit = Math.max(this.log.commit, Math.min(config.hardState.commit, this.log.lastIndex));
     // It may have confirmed a leader's lease just before the restart, unless it has never been in a term.
     this.#sinceLeader = this.#term === 0 ? config.electionTicks : 0;
-    this.#asked = new ForwardedReads(config.random);
+    this.#forwardedReads = new ForwardedReads(config.random);
     this.#recovery = new Recovery(config.random, config.electionTicks, this.#term > 0);
     this.#resetTimeout();
   }
@@ -210,8 +210,8 @@ export class Raft {
    * On the leader: whether the member has responded within an election timeout (§6.2). An open connection does not
    * prove that, because the member may have lost its data and be requesting a new ID.
    */
-  answers(id: MemberId): boolean {
-    return id === this.id || this.#progress.get(id)?.answers(this.#config.electionTicks) === true;
+  isResponsive(id: MemberId): boolean {
+    return id === this.id || this.#progress.get(id)?.isResponsive(this.#config.electionTicks) === true;
   }
 
   /** On the leader: whether commits need the witness, because too few data members are in sync. */
@@ -238,9 +238,9 @@ export class Raft {
       this.#tickLeader();
       return;
     }
-    this.#askAgain(this.#config.electionTicks);
+    this.#retryReads(this.#config.electionTicks);
     if (!this.#recovery.isOver) {
-      if (this.#now % this.#config.electionTicks === 1) this.#askOthers();
+      if (this.#now % this.#config.electionTicks === 1) this.#queryVoters();
       this.#considerRecovery();
     }
     // A member that cannot campaign does not reset its timer, which would look like recent contact with a leader
@@ -265,7 +265,7 @@ export class Raft {
       this.#transferee = noMember;
       this.#checkQuorum();
       if (this.#role !== "leader") return;
-      this.#greetWitness();
+      this.#pingWitness();
     }
     if (++this.#heartbeatElapsed >= heartbeatTicks) {
       this.#heartbeatElapsed = 0;
@@ -280,18 +280,18 @@ export class Raft {
   #considerOwnDisk(): void {
     const self = this.#progress.get(this.id);
     if (self === undefined || self.stuckTicks < 2 * this.#config.electionTicks || this.#transferee !== noMember) return;
-    this.transferLeadership(this.#heir());
+    this.transferLeadership(this.#bestSuccessor());
   }
 
   /** Picks the best transfer target (§3.10): the in-sync data voter with the longest log. */
-  #heir(): MemberId {
-    let heir: MemberId = noMember;
+  #bestSuccessor(): MemberId {
+    let successor: MemberId = noMember;
     for (const id of this.#conf.voters) {
       const progress = this.#progress.get(id);
       if (id === this.id || this.#isWitness(id) || progress?.inSync !== true) continue;
-      if (progress.match > (this.#progress.get(heir)?.match ?? 0)) heir = id;
+      if (progress.match > (this.#progress.get(successor)?.match ?? 0)) successor = id;
     }
-    return heir;
+    return successor;
   }
 
   /**
@@ -300,7 +300,7 @@ export class Raft {
    * (which is assumed after a restart).
    */
   campaign(): boolean {
-    if (this.#role === "leader" || !this.#mayStand()) return false;
+    if (this.#role === "leader" || !this.#mayCampaign()) return false;
     const alone = votersOf(this.#conf).length === 1;
     if (!alone && this.#sinceLeader < this.#config.electionTicks) return false;
     this.#campaign(alone ? "election" : "preElection");
@@ -310,7 +310,7 @@ export class Raft {
   /**
    * Requires startup recovery to be complete (§3.8), and no unapplied membership change that may remove this member.
    */
-  #mayStand(): boolean {
+  #mayCampaign(): boolean {
     this.#considerRecovery();
     const { lastTerm, lastIndex } = this.log;
     if (!this.#recovery.isOver || !this.#recovery.allows(lastTerm, lastIndex, this.#now)) return false;
@@ -341,8 +341,8 @@ export class Raft {
     if (this.#role === "leader") this.#leaderRead(this.id, context);
     else if (this.#leader === noMember) return false;
     else {
-      this.#asked.add(context);
-      this.#askWanted = true;
+      this.#forwardedReads.add(context);
+      this.#readForwardWanted = true;
     }
     return true;
   }
@@ -353,7 +353,7 @@ export class Raft {
    */
   forgetLease(): void {
     this.#leaseFloor = this.#round;
-    for (const progress of this.#progress.values()) progress.doubtedRound = this.#round;
+    for (const progress of this.#progress.values()) progress.staleRound = this.#round;
   }
 
   /**
@@ -365,7 +365,7 @@ export class Raft {
     if (!this.#conf.voters.includes(to) || this.#isWitness(to) || !this.#progress.has(to)) return false;
     if (to === this.#transferee) return true;
     this.#transferee = to;
-    this.#handOverSent = false;
+    this.#timeoutNowSent = false;
     this.#electionElapsed = 0;
     this.#replicateWanted = true;
     return true;
@@ -373,7 +373,7 @@ export class Raft {
 
   /** Transfers leadership to the best candidate. Returns false if there is none. */
   handOver(): boolean {
-    return this.transferLeadership(this.#heir());
+    return this.transferLeadership(this.#bestSuccessor());
   }
 
   /** Sets the membership after a confChange entry was applied (§4.1, §4.3). */
@@ -390,7 +390,7 @@ export class Raft {
       // A new member counts as active because it has had no chance to respond, and as out of sync because it has no
       // log.
       progress.recentActive = true;
-      progress.doubt(this.log.lastIndex);
+      progress.markOutOfSync(this.log.lastIndex);
       this.#progress.set(id, progress);
     }
     for (const [id, progress] of this.#progress) {
@@ -400,7 +400,7 @@ export class Raft {
       this.#progress.delete(id);
     }
     if (!this.#mayLead(this.id)) {
-      this.#abdicate();
+      this.#stepDownAfterRemoval();
       return;
     }
     if (this.#transferee !== noMember && !conf.voters.includes(this.#transferee)) this.#transferee = noMember;
@@ -411,10 +411,10 @@ export class Raft {
   }
 
   /** Steps down once this leader's removal is committed (§4.2.2), and asks a successor to campaign immediately. */
-  #abdicate(): void {
+  #stepDownAfterRemoval(): void {
     for (const [id, progress] of this.#progress) if (id !== this.id) this.#replicate(id, progress);
-    const heir = this.#heir();
-    if (heir !== noMember) this.#send(heir, { type: "timeoutNow" });
+    const successor = this.#bestSuccessor();
+    if (successor !== noMember) this.#send(successor, { type: "timeoutNow" });
     this.#becomeFollower(this.#term, noMember);
   }
 
@@ -445,7 +445,7 @@ export class Raft {
    * recovery query (§3.8).
    */
   reportReachable(id: MemberId): void {
-    if (!this.#recovery.isOver) this.#ask(id);
+    if (!this.#recovery.isOver) this.#sendRecoveryQuery(id);
     const progress = this.#progress.get(id);
     if (this.#role !== "leader" || id === this.id || progress === undefined) return;
     this.#round = roundAfter(this.#round, this.#now);
@@ -456,7 +456,7 @@ export class Raft {
   reportUnreachable(id: MemberId): void {
     const progress = this.#progress.get(id);
     if (progress === undefined) return;
-    progress.doubtedRound = this.#round;
+    progress.staleRound = this.#round;
     if (progress.state === "replicate") progress.becomeProbe();
   }
 
@@ -483,7 +483,7 @@ export class Raft {
     if (applies && this.canApply) return true;
     if (this.#appending === undefined && (this.#mustWrite() || this.#messagesAfterAppend.length > 0)) return true;
     if (this.#role === "leader") return this.#replicateWanted || this.#roundWanted || this.#leaveIsDue();
-    return this.#leader !== noMember && (this.#askWanted || this.#forwards.length > 0);
+    return this.#leader !== noMember && (this.#readForwardWanted || this.#forwards.length > 0);
   }
 
   /** Whether committed entries remain to be applied. The driver may yield to other work first. */
@@ -532,20 +532,21 @@ export class Raft {
       this.#gatherRequests();
       return;
     }
-    if (this.#leaveIsDue()) this.#push("confChange", nothing);
+    if (this.#leaveIsDue()) this.#push("confChange", noData);
     if (this.#roundWanted) this.#broadcastHeartbeat();
     if (!this.#replicateWanted) return;
     this.#replicateWanted = false;
     for (const [id, progress] of this.#progress) if (id !== this.id) this.#replicate(id, progress);
-    this.#handOver();
+    this.#sendTimeoutNow();
   }
 
   /** Forwards reads and proposals to the leader (§6.2). */
   #gatherRequests(): void {
     if (this.#leader === noMember) return;
-    if (this.#askWanted) {
-      this.#askWanted = false;
-      for (const context of this.#asked.due(this.#now)) this.#send(this.#leader, { type: "readIndex", context });
+    if (this.#readForwardWanted) {
+      this.#readForwardWanted = false;
+      for (const context of this.#forwardedReads.due(this.#now))
+        this.#send(this.#leader, { type: "readIndex", context });
     }
     if (this.#forwards.length === 0) return;
     let entries: Proposal[] = [];
@@ -570,7 +571,7 @@ export class Raft {
     const { entries } = this.log.batch(this.log.stable + 1, this.#config.maxReadyBytes);
     const lastIndex = this.log.stable + entries.length;
     // If some entries did not fit, hold back the acknowledgements too, because they may cover those entries.
-    const { toSelf, toOthers } = lastIndex === this.log.lastIndex ? this.#takeAfterAppend() : noMail;
+    const { toSelf, toOthers } = lastIndex === this.log.lastIndex ? this.#takeAfterAppend() : emptyOutbox;
     this.#appending = { term: this.#term, lastIndex, lastTerm: this.log.term(lastIndex) ?? 0, toSelf, snapshot };
     this.#hardStateDirty = false;
     this.#snapshotToInstall = undefined;
@@ -580,8 +581,8 @@ export class Raft {
   }
 
   /** Takes the messages that were waiting for a write (§3.8). */
-  #takeAfterAppend(): Mail {
-    if (this.#messagesAfterAppend.length === 0) return noMail;
+  #takeAfterAppend(): Outbox {
+    if (this.#messagesAfterAppend.length === 0) return emptyOutbox;
     const toSelf: Message[] = [];
     const toOthers: Message[] = [];
     for (const message of this.#messagesAfterAppend) {
@@ -624,7 +625,7 @@ export class Raft {
     if (this.#hasForgotten) return;
     if (message.from === this.#silentLeader) this.#silentLeader = noMember;
     if (message.type === "recovery") {
-      this.#answerRecovery(message);
+      this.#onRecoveryQuery(message);
       return;
     }
     if (message.type === "recoveryResponse") {
@@ -634,19 +635,19 @@ export class Raft {
     if (!this.#recovery.isOver) {
       this.#recovery.hold(message, this.#now);
       // Also query a sender that is not a known voter, because this member's configuration may be outdated.
-      if (!this.#othersWithVote().includes(message.from)) this.#ask(message.from);
+      if (!this.#otherVoters().includes(message.from)) this.#sendRecoveryQuery(message.from);
       return;
     }
     if (message.term > this.#term) {
-      if (!this.#meetNewerTerm(message)) return;
+      if (!this.#onNewerTerm(message)) return;
     } else if (message.term < this.#term && !isRequest(message)) {
-      this.#answerOlderTerm(message);
+      this.#onOlderTerm(message);
       return;
     }
     switch (message.type) {
       case "requestVote":
       case "requestPreVote":
-        if (!this.#standsByLeader(message)) this.#onVoteRequest(message);
+        if (!this.#supportsLeader(message)) this.#onVoteRequest(message);
         return;
       case "requestVoteResponse":
       case "requestPreVoteResponse":
@@ -671,7 +672,7 @@ export class Raft {
         if (this.#role === "leader") this.#onHeartbeatResponse(message);
         return;
       case "timeoutNow":
-        if (this.#role === "follower" && this.#mayStand()) this.#campaign("transfer");
+        if (this.#role === "follower" && this.#mayCampaign()) this.#campaign("transfer");
         return;
       case "propose":
         if (this.#role !== "leader") return;
@@ -681,7 +682,7 @@ export class Raft {
         if (this.#role === "leader") this.#leaderRead(message.from, message.context);
         return;
       case "readIndexResponse": {
-        const context = this.#asked.answered(message.context);
+        const context = this.#forwardedReads.complete(message.context);
         if (context !== undefined) this.#readStates.push({ index: message.index, context });
         return;
       }
@@ -695,7 +696,7 @@ export class Raft {
    * Leader stickiness (§4.2.3, §6.4.1). The leader, and a member that has heard from it within the minimum election
    * timeout, ignore vote requests of any term. A leadership transfer is exempt.
    */
-  #standsByLeader(message: Of<"requestVote"> | Of<"requestPreVote">): boolean {
+  #supportsLeader(message: Of<"requestVote"> | Of<"requestPreVote">): boolean {
     if (message.transfer) return false;
     return this.#role === "leader" || this.#sinceLeader < this.#config.electionTicks;
   }
@@ -703,8 +704,8 @@ export class Raft {
   /**
    * Handles a message from a newer term, usually by becoming a follower (§3.3). Returns false to ignore the message.
    */
-  #meetNewerTerm(message: Message): boolean {
-    if (message.type === "requestVote" && this.#standsByLeader(message)) return false;
+  #onNewerTerm(message: Message): boolean {
+    if (message.type === "requestVote" && this.#supportsLeader(message)) return false;
     // A pre-vote carries a term that no member has entered yet (§9.6).
     if (message.type === "requestPreVote") return true;
     if (message.type === "requestPreVoteResponse" && !message.reject) return true;
@@ -715,7 +716,7 @@ export class Raft {
     return true;
   }
 
-  #answerOlderTerm(message: Message): void {
+  #onOlderTerm(message: Message): void {
     if (message.type === "appendEntries" || message.type === "heartbeat" || message.type === "installSnapshot") {
       // A stale leader must learn of the newer term this way, because pre-votes do not advance its term (§9.6).
       this.#sendAfterAppend(message.from, {
@@ -739,32 +740,32 @@ export class Raft {
     if (this.#leader === leader) return;
     this.#leader = leader;
     this.#leaderLeases = false;
-    this.#askAgain(0);
+    this.#retryReads(0);
   }
 
   // Startup recovery (recovery.ts)
 
   /** The other voters, from both halves of a joint configuration (§4.3). */
-  #othersWithVote(): MemberId[] {
+  #otherVoters(): MemberId[] {
     return votersOf(this.#conf).filter((id) => id !== this.id);
   }
 
   /** Sends the recovery query to the other voters (§3.8). */
-  #askOthers(): void {
-    for (const id of this.#othersWithVote()) this.#ask(id);
+  #queryVoters(): void {
+    for (const id of this.#otherVoters()) this.#sendRecoveryQuery(id);
   }
 
   /** Sends the recovery query (§3.8) unless the member has already responded. */
-  #ask(id: MemberId): void {
+  #sendRecoveryQuery(id: MemberId): void {
     const { context } = this.#recovery;
-    if (!this.#recovery.hasAnswered(id)) this.#send(id, { type: "recovery", context });
+    if (!this.#recovery.hasResponded(id)) this.#send(id, { type: "recovery", context });
   }
 
   /**
    * Responds to a recovery query (§3.8). The response promises nothing, so it is sent even during this member's own
    * recovery, and does not wait for the disk.
    */
-  #answerRecovery({ from, context }: Of<"recovery">): void {
+  #onRecoveryQuery({ from, context }: Of<"recovery">): void {
     const progress = this.#progress.get(from);
     progress?.heard();
     const match = progress?.match ?? 0;
@@ -809,7 +810,7 @@ export class Raft {
   #considerRecovery(): void {
     // The voters are unknown until committed membership changes are applied.
     if (this.#recovery.isOver || this.log.hasConfChange(this.log.applied, this.log.commit)) return;
-    if (!this.#recovery.end(this.#othersWithVote(), this.#now)) return;
+    if (!this.#recovery.end(this.#otherVoters(), this.#now)) return;
     if (this.#recovery.term > this.#term) this.#becomeFollower(this.#recovery.term, noMember);
     if (this.#vote === noMember) this.#spentTerm = this.#term;
     for (const message of this.#recovery.takeHeld()) this.step(message);
@@ -841,8 +842,8 @@ export class Raft {
       this.#term = term;
       this.#vote = noMember;
       this.#hardStateDirty = true;
-      this.#agreed = 0;
-      this.#saidToHold = 0;
+      this.#verifiedIndex = 0;
+      this.#reportedMatch = 0;
     }
     this.#leader = noMember;
     this.#electionElapsed = 0;
@@ -853,7 +854,7 @@ export class Raft {
     this.#replicateWanted = false;
     this.#lastBatch = noBatch;
     this.#transferee = noMember;
-    this.#handOverSent = false;
+    this.#timeoutNowSent = false;
     this.#pendingConfIndex = 0;
     this.#uncommittedBytes = 0;
     this.#witnessNeeded = false;
@@ -863,9 +864,9 @@ export class Raft {
     this.#leaseFloor = this.#round;
     this.#forwards = [];
     // This member's own reads are sent to the next leader.
-    for (const { from, context } of this.#reads.splice(0)) if (from === this.id) this.#asked.add(context);
-    for (const { from, context } of this.#earlyReads.splice(0)) if (from === this.id) this.#asked.add(context);
-    this.#askAgain(0);
+    for (const { from, context } of this.#reads.splice(0)) if (from === this.id) this.#forwardedReads.add(context);
+    for (const { from, context } of this.#earlyReads.splice(0)) if (from === this.id) this.#forwardedReads.add(context);
+    this.#retryReads(0);
   }
 
   /** §3.3, §3.4. */
@@ -974,14 +975,14 @@ export class Raft {
     if (self !== undefined) self.match = this.log.stable;
     // Assume that all members are in sync except the silent former leader, so that a brief delay does not involve the
     // witness.
-    this.#progress.get(this.#silentLeader)?.doubt(this.log.lastIndex + 1);
+    this.#progress.get(this.#silentLeader)?.markOutOfSync(this.log.lastIndex + 1);
     this.#considerWitness();
-    this.#greetWitness();
+    this.#pingWitness();
     this.#uncommittedBytes = this.log.bytesBetween(this.log.commit, this.log.lastIndex);
-    this.#push("normal", nothing);
+    this.#push("normal", noData);
     // The unapplied entries may include a membership change, and none may start before this term's first commit.
     this.#pendingConfIndex = this.log.lastIndex;
-    for (const context of this.#asked.takeAll()) this.#leaderRead(this.id, context);
+    for (const context of this.#forwardedReads.takeAll()) this.#leaderRead(this.id, context);
   }
 
   /** Creates a follower's progress at the start of a term, or when it joins (§3.5). */
@@ -1104,7 +1105,7 @@ export class Raft {
       return;
     }
     if (this.log.term(prevIndex) !== prevTerm) {
-      if (prevIndex <= this.#saidToHold) {
+      if (prevIndex <= this.#reportedMatch) {
         this.#forget();
         return;
       }
@@ -1132,7 +1133,7 @@ export class Raft {
 
   /** Acknowledges entries once they are durable (§3.5). Acknowledgements that wait for the same write are merged. */
   #acknowledge(to: MemberId, index: number): void {
-    this.#agreed = Math.max(this.#agreed, index);
+    this.#verifiedIndex = Math.max(this.#verifiedIndex, index);
     const before = this.#messagesAfterAppend[this.#messagesAfterAppend.length - 1];
     if (before?.type === "appendEntriesResponse" && !before.reject && before.to === to && before.term === this.#term) {
       if (before.index >= index) return;
@@ -1146,10 +1147,10 @@ export class Raft {
     if (message.lease) this.#leaderLeases = true;
     this.#learnHeld(message);
     if (message.context === 0 || this.#hasForgotten) return;
-    const answer: Body = { type: "heartbeatResponse", context: message.context };
+    const response: Body = { type: "heartbeatResponse", context: message.context };
     // The response promises only the term. If the term is durable, it need not wait for a slow disk.
-    if (this.#durableTerm === this.#term) this.#send(message.from, answer);
-    else this.#sendAfterAppend(message.from, answer);
+    if (this.#durableTerm === this.#term) this.#send(message.from, response);
+    else this.#sendAfterAppend(message.from, response);
   }
 
   /**
@@ -1158,9 +1159,9 @@ export class Raft {
    * committed only if an entry of this term, or an accepted append, shows that they match the leader's.
    */
   #learnHeld({ commit, from }: Of<"heartbeat">): void {
-    if (!this.#recovery.isGivingAgain(from)) this.#saidToHold = Math.max(this.#saidToHold, commit);
-    if (this.#saidToHold > this.log.lastIndex) this.#forget();
-    else if (commit <= this.#agreed || this.log.term(commit) === this.#term)
+    if (!this.#recovery.isResending(from)) this.#reportedMatch = Math.max(this.#reportedMatch, commit);
+    if (this.#reportedMatch > this.log.lastIndex) this.#forget();
+    else if (commit <= this.#verifiedIndex || this.log.term(commit) === this.#term)
       this.log.commit = Math.max(this.log.commit, commit);
   }
 
@@ -1212,15 +1213,15 @@ export class Raft {
       else progress.reject(message.index, hint);
       return;
     }
-    const news = progress.acknowledge(message.index);
+    const advanced = progress.acknowledge(message.index);
     if (this.#isWitness(message.from)) progress.probeSent = false;
-    else if (progress.state === "probe" && (news || progress.match === message.index)) progress.becomeReplicate();
+    else if (progress.state === "probe" && (advanced || progress.match === message.index)) progress.becomeReplicate();
     // The follower may also have caught up without the snapshot. Either way, replication resumes from its position.
-    else if (progress.state === "snapshot" && progress.match + 1 >= this.log.firstIndex && news) {
+    else if (progress.state === "snapshot" && progress.match + 1 >= this.log.firstIndex && advanced) {
       progress.becomeProbe();
       progress.becomeReplicate();
     }
-    if (news) this.#maybeCommit();
+    if (advanced) this.#maybeCommit();
   }
 
   /** Commits by counting replicas only for entries of the current term. Earlier entries commit with them (§3.6.2). */
@@ -1250,7 +1251,7 @@ export class Raft {
   /**
    * Sends an unused witness one heartbeat per election timeout, so that it counts as active when it is needed (§6.2).
    */
-  #greetWitness(): void {
+  #pingWitness(): void {
     if (this.#witnessNeeded || this.#conf.witnesses.length === 0) return;
     this.#round = roundAfter(this.#round, this.#now);
     for (const [id, progress] of this.#progress) if (this.#isWitness(id)) this.#sendHeartbeat(id, progress);
@@ -1299,9 +1300,9 @@ export class Raft {
   #onHeartbeatResponse(message: Of<"heartbeatResponse">): void {
     const progress = this.#progress.get(message.from);
     if (progress === undefined) return;
-    progress.answeredHeartbeat(message.context);
+    progress.heartbeatAcked(message.context);
     // The timeoutNow message may have been lost.
-    if (message.from === this.#transferee) this.#handOverSent = false;
+    if (message.from === this.#transferee) this.#timeoutNowSent = false;
     this.#replicateWanted = true;
     this.#confirmReads();
   }
@@ -1315,7 +1316,7 @@ export class Raft {
     }
     const read: PendingRead = { from, context, index: this.log.commit, round: this.#round + 1 };
     if (votersOf(this.#conf).length === 1 || this.#holdsLease()) {
-      this.#answerRead(read);
+      this.#respondToRead(read);
       return;
     }
     this.#reads.push(read);
@@ -1324,9 +1325,7 @@ export class Raft {
 
   /** The newest heartbeat round that a quorum has acknowledged (§6.4). */
   #confirmedRound(): number {
-    return quorumValue(this.#conf, (id) =>
-      id === this.id ? this.#round : (this.#progress.get(id)?.answeredRound ?? 0),
-    );
+    return quorumValue(this.#conf, (id) => (id === this.id ? this.#round : (this.#progress.get(id)?.ackedRound ?? 0)));
   }
 
   /** Responds to the reads whose heartbeat round a quorum has acknowledged (§6.4). */
@@ -1335,12 +1334,12 @@ export class Raft {
     const alone = votersOf(this.#conf).length === 1;
     const confirmed = alone ? Number.POSITIVE_INFINITY : this.#confirmedRound();
     const open = this.#reads.findIndex(({ round }) => round > confirmed);
-    for (const read of this.#reads.splice(0, open < 0 ? this.#reads.length : open)) this.#answerRead(read);
+    for (const read of this.#reads.splice(0, open < 0 ? this.#reads.length : open)) this.#respondToRead(read);
   }
 
   /**
    * Whether the leader holds a lease (§6.4.1): a quorum has acknowledged a heartbeat sent within `electionTicks` minus
-   * a margin. Those members do not vote until that time is over (`#standsByLeader`), so no other leader can exist. A
+   * a margin. Those members do not vote until that time is over (`#supportsLeader`), so no other leader can exist. A
    * witness has no clock and does not count. A transfer (§3.10) ends leases for this term, because its election
    * bypasses that rule.
    */
@@ -1348,30 +1347,30 @@ export class Raft {
     if (!this.#leases || this.#leaseForfeited || this.#transferee !== noMember) return false;
     const round = quorumValue(this.#conf, (id) => {
       if (id === this.id) return this.#round;
-      return this.#isWitness(id) ? 0 : (this.#progress.get(id)?.answeredRound ?? 0);
+      return this.#isWitness(id) ? 0 : (this.#progress.get(id)?.ackedRound ?? 0);
     });
     return round > this.#leaseFloor && this.#now - roundSentAt(round) < this.#leaseTicks;
   }
 
   /** Responds to a local or forwarded read (§6.4). */
-  #answerRead({ from, context, index }: PendingRead): void {
+  #respondToRead({ from, context, index }: PendingRead): void {
     if (from === this.id) this.#readStates.push({ index, context });
     else this.#send(from, { type: "readIndexResponse", context, index });
   }
 
   /** Retries the forwarded reads that were sent at least `retryTicks` ticks ago (§6.4). */
-  #askAgain(retryTicks: number): void {
-    this.#asked.askAgain(this.#now, retryTicks);
-    if (this.#asked.isDue) this.#askWanted = true;
+  #retryReads(retryTicks: number): void {
+    this.#forwardedReads.requeueStale(this.#now, retryTicks);
+    if (this.#forwardedReads.isDue) this.#readForwardWanted = true;
   }
 
   // Sending
 
   /** Sends timeoutNow once the transfer target has the complete log (§3.10). */
-  #handOver(): void {
-    if (this.#transferee === noMember || this.#handOverSent) return;
+  #sendTimeoutNow(): void {
+    if (this.#transferee === noMember || this.#timeoutNowSent) return;
     if (this.#progress.get(this.#transferee)?.match !== this.log.lastIndex) return;
-    this.#handOverSent = true;
+    this.#timeoutNowSent = true;
     this.#leaseForfeited = true;
     this.#send(this.#transferee, { type: "timeoutNow" });
   }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { Mutations } from "./cluster.test_support.ts";
-import { type Loss, type Return, runLoss, runReturn, runTrial, type Trial } from "./random_runs.test_support.ts";
+import { type Loss, type Rollback, runLoss, runRollback, runTrial, type Trial } from "./random_runs.test_support.ts";
 
 /*
  * By default, each test runs 40 seeds. `SEEDS=5000 bun test src/raft/raft_random.test.ts` runs that many, and
@@ -36,18 +36,18 @@ const restless = {
   often: { deliver: 25, tick: 60, write: 30, crash: 2, restart: 4, cut: 0, hang: 0, propose: 3, read: 0 },
 };
 
-const patient = 3_600_000;
+const timeoutMs = 3_600_000;
 
 describe("Under message loss, duplication, reordering, crashes, hung disks and partitions, members", () => {
   for (const members of [1, 2, 3, 5])
-    test(`agree and make progress: ${members}`, () => expect(committed({ members })).toBeGreaterThan(10), patient);
+    test(`agree and make progress: ${members}`, () => expect(committed({ members })).toBeGreaterThan(10), timeoutMs);
 
   for (const witness of ["process", "register"] as const)
     for (const members of [2, 4])
       test(
         `agree and make progress: ${members} and a witness that is a ${witness}`,
         () => expect(committed({ members, witness })).toBeGreaterThan(10),
-        patient,
+        timeoutMs,
       );
 
   test(
@@ -56,7 +56,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
       expect(committed({ members: 3, ...restless })).toBeGreaterThan(10);
       expect(committed({ members: 2, witness: "register", ...restless })).toBeGreaterThan(5);
     },
-    patient,
+    timeoutMs,
   );
 
   test(
@@ -64,7 +64,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
     () => {
       expect(committed({ members: 5, changes: "simple" })).toBeGreaterThan(10);
     },
-    patient,
+    timeoutMs,
   );
 
   test(
@@ -72,7 +72,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
     () => {
       expect(committed({ members: 5, witness: "process", changes: "joint" })).toBeGreaterThan(10);
     },
-    patient,
+    timeoutMs,
   );
 
   test(
@@ -80,7 +80,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
     () => {
       expect(committed({ members: 3, lease: true })).toBeGreaterThan(10);
     },
-    patient,
+    timeoutMs,
   );
 
   test(
@@ -89,7 +89,7 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
       expect(committed({ members: 2, witness: "register", lease: true })).toBeGreaterThan(10);
       expect(committed({ members: 5, witness: "process", changes: "joint", lease: true })).toBeGreaterThan(10);
     },
-    patient,
+    timeoutMs,
   );
 });
 
@@ -114,30 +114,30 @@ describe("A healthy cluster", () => {
     test(
       `survives the loss of any ${loss.lost} of ${loss.members}${loss.witness ? ` and a witness (${loss.witness})` : ""}: ${loss.how}`,
       () => expect(tryAll((seed) => runLoss({ ...loss, seed }))).toBeLessThan(60),
-      patient,
+      timeoutMs,
     );
 });
 
 describe("A cluster with one rolled-back disk", () => {
-  const cases: Omit<Return, "seed" | "powerCut">[] = [
+  const cases: Omit<Rollback, "seed" | "powerCut">[] = [
     { members: 2 },
     { members: 3 },
     { members: 5 },
     { members: 2, witness: "process" },
     { members: 2, witness: "register" },
   ];
-  for (const returning of cases)
+  for (const rollback of cases)
     for (const powerCut of [false, true])
       test(
-        `loses nothing and makes progress: ${returning.members}${returning.witness ? ` and a witness (${returning.witness})` : ""}${powerCut ? ", after a cluster-wide power cut" : ""}`,
-        () => expect(tryAll((seed) => runReturn({ ...returning, powerCut, seed }))).toBeLessThan(60),
-        patient,
+        `loses nothing and makes progress: ${rollback.members}${rollback.witness ? ` and a witness (${rollback.witness})` : ""}${powerCut ? ", after a cluster-wide power cut" : ""}`,
+        () => expect(tryAll((seed) => runRollback({ ...rollback, powerCut, seed }))).toBeLessThan(60),
+        timeoutMs,
       );
 
   test("fails the checks if startup recovery is skipped", () => {
-    const mutations = { startsWithoutAsking: true };
+    const mutations = { skipsRecovery: true };
     for (const powerCut of [false, true])
-      expect(() => tryAll((seed) => runReturn({ members: 3, powerCut, seed, mutations }))).toThrow(
+      expect(() => tryAll((seed) => runRollback({ members: 3, powerCut, seed, mutations }))).toThrow(
         /log was lost|[Tt]wo leaders|applied before/,
       );
   });
@@ -180,7 +180,7 @@ describe("An implementation", () => {
 
   // Startup recovery usually hides a forgotten vote, so it is disabled here.
   test("that does not persist its vote and skips recovery is caught", () => {
-    const mutations = { forgetsVotes: true, startsWithoutAsking: true };
+    const mutations = { forgetsVotes: true, skipsRecovery: true };
     expect(caught(mutations, { members: 3, cuts: "member", ...crashing })).toContain("Two leaders of term");
   }, 120_000);
 
@@ -211,6 +211,6 @@ describe("An implementation", () => {
   }, 120_000);
 
   test("whose leader serves reads without a quorum is caught", () => {
-    expect(caught({ readsWithoutAsking: true })).toContain("was applied before it began");
+    expect(caught({ readsWithoutQuorum: true })).toContain("was applied before it began");
   }, 120_000);
 });

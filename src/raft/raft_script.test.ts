@@ -24,7 +24,7 @@ import { type ConfState, type MemberId, type Message, noConf } from "./types.ts"
  *   forget 1 3                  compacts the log up to 3 without a snapshot
  *   state | answers | members 1 | progress 1 | witness 3
  */
-const folder = join(import.meta.dirname, "testdata");
+const directory = join(import.meta.dirname, "testdata");
 const rewrite = process.env.REWRITE === "1";
 
 function describeMessage(message: Message): string {
@@ -196,7 +196,7 @@ class Script {
         cluster.act(id, (member) => member.reportSnapshot(other, false));
         return [];
       case "answers":
-        return cluster.answered.splice(0);
+        return cluster.completedReads.splice(0);
       case "write":
         cluster.completeWrite(id);
         return [];
@@ -274,7 +274,7 @@ const listOf = (words: readonly string[], name: string): MemberId[] =>
     .map(BigInt);
 
 /** Runs a script and returns it with the actual output filled in. */
-function carryOut(source: string, mutations: Mutations = {}): string {
+function runScript(source: string, mutations: Mutations = {}): string {
   const script = new Script(mutations);
   const blocks = source.trimEnd().split(/\n\n+/);
   const printed = blocks.map((block) => {
@@ -287,22 +287,22 @@ function carryOut(source: string, mutations: Mutations = {}): string {
 }
 
 describe("The script", () => {
-  for (const name of readdirSync(folder).filter((file) => file.endsWith(".txt")))
+  for (const name of readdirSync(directory).filter((file) => file.endsWith(".txt")))
     test(`${name} produces its expected output`, () => {
-      const path = join(folder, name);
+      const path = join(directory, name);
       const source = readFileSync(path, "utf8");
-      const printed = carryOut(source);
+      const printed = runScript(source);
       if (rewrite) writeFileSync(path, printed);
       else expect(printed).toBe(source);
     });
 
   test("figure_8.txt catches a build that commits an entry of an earlier term by counting", () => {
-    const source = readFileSync(join(folder, "figure_8.txt"), "utf8");
-    expect(() => carryOut(source, { commitsEarlierTerms: true })).toThrow("was applied before");
+    const source = readFileSync(join(directory, "figure_8.txt"), "utf8");
+    expect(() => runScript(source, { commitsEarlierTerms: true })).toThrow("was applied before");
   });
 
   test("witness.txt catches a witness that forgets its mark", () => {
-    const source = readFileSync(join(folder, "witness.txt"), "utf8");
-    expect(() => carryOut(source, { witnessForgetsMark: true })).toThrow("was applied before");
+    const source = readFileSync(join(directory, "witness.txt"), "utf8");
+    expect(() => runScript(source, { witnessForgetsMark: true })).toThrow("was applied before");
   });
 });

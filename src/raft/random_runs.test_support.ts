@@ -81,7 +81,7 @@ function start({ members, witness, changes, lease, slow, mutations }: Trial, dic
 }
 
 /** The weight of each action. Fault rates vary by seed, because unusual mixes find rare bugs. */
-function habits(trial: Trial, dice: Dice) {
+function actionWeights(trial: Trial, dice: Dice) {
   const some = (weight: number) => weight * (dice.pick([0, 0.3, 1, 2]) ?? 1);
   return {
     // Lease runs need many events per tick, or the leases would expire before they are used.
@@ -104,7 +104,7 @@ function habits(trial: Trial, dice: Dice) {
   };
 }
 
-type Action = keyof ReturnType<typeof habits>;
+type Action = keyof ReturnType<typeof actionWeights>;
 
 /**
  * Injects random faults while checking the invariants. Once the faults stop, all members must agree and make progress.
@@ -114,7 +114,7 @@ export function runTrial(trial: Trial): Cluster {
   const cluster = start(trial, dice);
   const ids = [...cluster.members.keys(), ...cluster.witnesses.keys()];
   const clocks = new DriftingClocks([...cluster.members.keys()], dice);
-  const weights = Object.entries({ ...habits(trial, dice), ...trial.often });
+  const weights = Object.entries({ ...actionWeights(trial, dice), ...trial.often });
   const total = weights.reduce((sum, [, weight]) => sum + weight, 0);
   const choose = (): string => {
     let left = dice.fraction() * total;
@@ -182,7 +182,7 @@ export function runTrial(trial: Trial): Cluster {
     if (id !== undefined && isAction(action)) actions[action](id);
     if (cluster.network.length > 500) cluster.network.splice(0, 100);
   }
-  goOn(cluster, ids);
+  checkProgress(cluster, ids);
   return cluster;
 }
 
@@ -202,7 +202,7 @@ function randomCuts(ids: readonly MemberId[], dice: Dice, wanted?: CutKind): Set
 }
 
 /** Ends the faults, and checks that the remaining members agree and commit a new entry. */
-function goOn(cluster: Cluster, ids: readonly MemberId[]): void {
+function checkProgress(cluster: Cluster, ids: readonly MemberId[]): void {
   for (const id of ids) if (!cluster.isUp(id)) cluster.restart(id);
   for (const id of ids) cluster.hang(id, false);
   let goal = 0;
@@ -329,7 +329,7 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
   throw new Error(`Without ${[...gone]} (${how}) the others do not go on: ${describe(cluster)}`);
 }
 
-export interface Return {
+export interface Rollback {
   readonly seed: number;
   readonly members: number;
   readonly witness?: "process" | "register";
@@ -343,14 +343,14 @@ export interface Return {
  * second member lacks may thus have been on the rolled-back disk. No committed entry may be lost, and the cluster must
  * make progress. Returns how many ticks that took.
  */
-export function runReturn({ seed, members, witness, powerCut, mutations }: Return): number {
+export function runRollback({ seed, members, witness, powerCut, mutations }: Rollback): number {
   const dice = new Dice(seed);
   const trial = { seed, members, steps: 0, ...(witness === undefined ? {} : { witness }) };
   const cluster = start({ ...trial, ...(mutations === undefined ? {} : { mutations }) }, dice);
   const ids = [...cluster.members.keys()];
   const all = [...ids, ...cluster.witnesses.keys()];
   const clocks = new DriftingClocks(ids, dice);
-  let away: MemberId = 0n;
+  let partitioned: MemberId = 0n;
   const old = new Map<MemberId, Durable>();
   let proposal = 0;
   const work = (steps: number) => {
@@ -358,7 +358,8 @@ export function runReturn({ seed, members, witness, powerCut, mutations }: Retur
       const { network } = cluster;
       if (dice.chance(0.6) && network.length > 0) {
         const [message] = network.splice(Math.floor(dice.fraction() * Math.min(network.length, 4)), 1);
-        if (message !== undefined && message.from !== away && message.to !== away) cluster.deliver(message);
+        if (message !== undefined && message.from !== partitioned && message.to !== partitioned)
+          cluster.deliver(message);
       } else if (dice.chance(0.9)) cluster.completeWrite(dice.pick(all) ?? 1n);
       else cluster.act(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposal}`)));
     }
@@ -375,13 +376,13 @@ export function runReturn({ seed, members, witness, powerCut, mutations }: Retur
   const behind = witness === undefined ? ids : [];
   pass(Math.floor(80 * dice.fraction()));
   const back = (dice.chance(0.5) ? cluster.leader?.id : undefined) ?? dice.pick(ids) ?? 1n;
-  away = dice.chance(0.7) ? (dice.pick(behind.filter((id) => id !== back)) ?? 0n) : 0n;
+  partitioned = dice.chance(0.7) ? (dice.pick(behind.filter((id) => id !== back)) ?? 0n) : 0n;
   pass(Math.floor(40 * dice.fraction()));
-  away = 0n;
+  partitioned = 0n;
   work(Math.floor(20 * dice.fraction()));
   for (const id of powerCut ? all : [back]) cluster.crash(id);
   if (powerCut) cluster.network = [];
-  cluster.goBack(back, old.get(back) ?? cluster.image(back));
+  cluster.rollBack(back, old.get(back) ?? cluster.image(back));
   for (const id of powerCut ? all : [back]) cluster.restart(id);
   const before = cluster.committed.length;
   for (let ticks = 1; ticks <= 300; ticks++) {

@@ -27,7 +27,7 @@ export function roundAfter(last: number, now: number): number {
  * Request numbers start at a random value, so a response from before a restart cannot match a current read.
  */
 export class ForwardedReads {
-  #reads: { readonly context: number; readonly number: number; askedAt: number | undefined }[] = [];
+  #reads: { readonly context: number; readonly number: number; sentAt: number | undefined }[] = [];
   #next: number;
 
   constructor(random: () => number) {
@@ -37,29 +37,29 @@ export class ForwardedReads {
   /** Queues a read, or requeues it if it was already sent (§6.4). */
   add(context: number): void {
     const before = this.#reads.find((read) => read.context === context);
-    if (before !== undefined) before.askedAt = undefined;
-    else this.#reads.push({ context, number: this.#next++, askedAt: undefined });
+    if (before !== undefined) before.sentAt = undefined;
+    else this.#reads.push({ context, number: this.#next++, sentAt: undefined });
   }
 
   /** Returns the request numbers to send to the leader now, and marks them as sent (§6.4). */
   due(now: number): number[] {
-    const due = this.#reads.filter(({ askedAt }) => askedAt === undefined);
-    for (const read of due) read.askedAt = now;
+    const due = this.#reads.filter(({ sentAt }) => sentAt === undefined);
+    for (const read of due) read.sentAt = now;
     return due.map(({ number }) => number);
   }
 
   get isDue(): boolean {
-    return this.#reads.some(({ askedAt }) => askedAt === undefined);
+    return this.#reads.some(({ sentAt }) => sentAt === undefined);
   }
 
   /** Requeues the reads sent at least `retryTicks` ticks ago, because messages may be lost (§6.4). */
-  askAgain(now: number, retryTicks: number): void {
+  requeueStale(now: number, retryTicks: number): void {
     for (const read of this.#reads)
-      if (read.askedAt !== undefined && now - read.askedAt >= retryTicks) read.askedAt = undefined;
+      if (read.sentAt !== undefined && now - read.sentAt >= retryTicks) read.sentAt = undefined;
   }
 
   /** Removes the read with this request number and returns its context (§6.4), or undefined for a stale response. */
-  answered(number: number): number | undefined {
+  complete(number: number): number | undefined {
     const at = this.#reads.findIndex((read) => read.number === number);
     return at < 0 ? undefined : this.#reads.splice(at, 1)[0]?.context;
   }

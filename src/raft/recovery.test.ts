@@ -3,7 +3,7 @@ import { Raft } from "./raft.ts";
 import { type Message, noConf } from "./types.ts";
 
 /** Starts member 2 of three in term 3, with entries 1 to 3 of term 1 and commit index 2. */
-function starts(witnesses: readonly bigint[] = []): Raft {
+function startMember(witnesses: readonly bigint[] = []): Raft {
   const conf = { ...noConf, voters: [1n, 2n, 3n], witnesses };
   return new Raft({
     id: 2n,
@@ -25,49 +25,49 @@ function starts(witnesses: readonly bigint[] = []): Raft {
   });
 }
 
-type Answer = Partial<Extract<Message, { readonly type: "recoveryResponse" }>>;
+type Response = Partial<Extract<Message, { readonly type: "recoveryResponse" }>>;
 
 /** Responds to the recovery query to `from`. Omitted fields match the starting member's own state. */
-function told(raft: Raft, from: bigint, answer: Answer = {}): void {
+function respond(raft: Raft, from: bigint, response: Response = {}): void {
   raft.reportReachable(from);
-  const asked = raft.ready().messages.find(({ type, to }) => type === "recovery" && to === from);
-  if (asked?.type !== "recovery") throw new Error(`${from} was not asked`);
+  const query = raft.ready().messages.find(({ type, to }) => type === "recovery" && to === from);
+  if (query?.type !== "recovery") throw new Error(`${from} was not asked`);
   const log = { lastIndex: 3, lastTerm: 1, commit: 2, commitTerm: 1, match: 0, matchTerm: 0, pair: false };
-  const { context } = asked;
-  raft.step({ type: "recoveryResponse", from, to: 2n, term: 3, context, vote: 0n, ...log, ...answer });
+  const { context } = query;
+  raft.step({ type: "recoveryResponse", from, to: 2n, term: 3, context, vote: 0n, ...log, ...response });
 }
 
 /** Whether the member votes for member 3 in `term`, given the candidate's last log position. */
 function votes(raft: Raft, term: number, lastIndex = 3, lastTerm = 1): boolean {
-  const place = { lastIndex, lastTerm, commit: 0, commitTerm: 0 };
-  raft.step({ type: "requestVote", from: 3n, to: 2n, term, ...place, transfer: true });
+  const position = { lastIndex, lastTerm, commit: 0, commitTerm: 0 };
+  raft.step({ type: "requestVote", from: 3n, to: 2n, term, ...position, transfer: true });
   while (raft.hasReady()) {
     const ready = raft.ready();
     if (ready.hardState !== undefined) raft.advance();
-    const answers = [...ready.messages, ...ready.messagesAfterAppend];
-    for (const message of answers) if (message.type === "requestVoteResponse") return !message.reject;
+    const messages = [...ready.messages, ...ready.messagesAfterAppend];
+    for (const message of messages) if (message.type === "requestVoteResponse") return !message.reject;
   }
   return false;
 }
 
 test("a starting member votes only after all others have responded, and not in a term in which it may have voted", () => {
-  const raft = starts();
-  told(raft, 1n, { term: 5 });
+  const raft = startMember();
+  respond(raft, 1n, { term: 5 });
   expect([raft.isRecovering, votes(raft, 6)]).toEqual([true, false]);
-  told(raft, 3n);
+  respond(raft, 3n);
   expect([raft.isRecovering, raft.term]).toEqual([false, 6]);
 
-  const other = starts();
-  told(other, 1n, { term: 5 });
-  told(other, 3n);
+  const other = startMember();
+  respond(other, 1n, { term: 5 });
+  respond(other, 3n);
   expect([other.term, votes(other, 5), votes(other, 6)]).toEqual([5, false, true]);
 });
 
 test("recovery waits one election timeout for a silent member, counted from the first response", () => {
-  const raft = starts();
+  const raft = startMember();
   for (let tick = 0; tick < 100; tick++) raft.tick();
   expect(raft.isRecovering).toBe(true);
-  told(raft, 1n);
+  respond(raft, 1n);
   for (let tick = 0; tick < 9; tick++) raft.tick();
   expect(raft.isRecovering).toBe(true);
   raft.tick();
@@ -75,39 +75,39 @@ test("recovery waits one election timeout for a silent member, counted from the 
 });
 
 test("an acknowledgement or a candidacy that is missing from the disk proves data loss", () => {
-  const proofs: readonly Answer[] = [
+  const proofs: readonly Response[] = [
     { match: 4, matchTerm: 1 },
     { match: 3, matchTerm: 2 },
     { term: 4, match: 1, matchTerm: 1 },
     { term: 4, vote: 2n },
   ];
   for (const proof of proofs) {
-    const raft = starts();
-    told(raft, 1n, proof);
+    const raft = startMember();
+    respond(raft, 1n, proof);
     expect(raft.hasForgotten).toBe(true);
   }
-  const nothing: readonly Answer[] = [{ match: 3, matchTerm: 1 }, { term: 2, match: 9, matchTerm: 2 }, { vote: 2n }];
-  for (const answer of [...nothing, { term: 4, vote: 2n, pair: true }]) {
-    const raft = starts();
-    told(raft, 1n, answer);
+  const nothing: readonly Response[] = [{ match: 3, matchTerm: 1 }, { term: 2, match: 9, matchTerm: 2 }, { vote: 2n }];
+  for (const response of [...nothing, { term: 4, vote: 2n, pair: true }]) {
+    const raft = startMember();
+    respond(raft, 1n, response);
     expect(raft.hasForgotten).toBe(false);
   }
 });
 
 test("a candidate never gets a vote without the reported commits, and only after a delay without the longest log", () => {
-  const raft = starts();
-  told(raft, 1n, { lastIndex: 6, lastTerm: 3, commit: 5, commitTerm: 3 });
-  told(raft, 3n);
+  const raft = startMember();
+  respond(raft, 1n, { lastIndex: 6, lastTerm: 3, commit: 5, commitTerm: 3 });
+  respond(raft, 3n);
   expect([votes(raft, 4), votes(raft, 5, 5, 3), votes(raft, 6, 6, 3)]).toEqual([false, false, true]);
   for (let tick = 0; tick < 40; tick++) raft.tick();
   expect([votes(raft, 50), votes(raft, 51, 5, 3)]).toEqual([false, true]);
 });
 
 test("a witness's mark does not advance the commit index, but still restricts votes", () => {
-  const raft = starts([3n]);
+  const raft = startMember([3n]);
   raft.ready();
-  told(raft, 3n, { commit: 3, commitTerm: 1 });
-  told(raft, 1n);
+  respond(raft, 3n, { commit: 3, commitTerm: 1 });
+  respond(raft, 1n);
   expect([raft.isRecovering, raft.log.commit]).toEqual([false, 2]);
   expect(votes(raft, 4, 2)).toBe(false);
 });

@@ -7,9 +7,9 @@ interface LogPoint {
   readonly index: number;
 }
 
-const nowhere: LogPoint = { term: 0, index: 0 };
+const logStart: LogPoint = { term: 0, index: 0 };
 /** The maximum number of messages held during recovery. Senders resend the ones that are dropped. */
-const mostHeld = 64;
+const maxHeldMessages = 64;
 
 /** Whether a log that ends at `end` is at least as up to date as one that ends at `point` (§3.6.1). */
 function reaches(end: LogPoint, point: LogPoint): boolean {
@@ -35,14 +35,14 @@ export class Recovery {
   /** Identifies this startup, so that responses to an earlier one are ignored. */
   readonly context: number;
   readonly #electionTicks: number;
-  readonly #answered = new Set<MemberId>();
-  readonly #givingAgain = new Set<MemberId>();
-  #firstWordAt: number | undefined;
+  readonly #responded = new Set<MemberId>();
+  readonly #resending = new Set<MemberId>();
+  #firstMessageAt: number | undefined;
   #overAt: number | undefined;
   /** The highest term that any member has reported. */
   term = 0;
-  #committed = nowhere;
-  #longest = nowhere;
+  #committed = logStart;
+  #longest = logStart;
   #held: Message[] = [];
 
   /**
@@ -59,22 +59,22 @@ export class Recovery {
     return this.#overAt !== undefined;
   }
 
-  hasAnswered(id: MemberId): boolean {
-    return this.#answered.has(id);
+  hasResponded(id: MemberId): boolean {
+    return this.#responded.has(id);
   }
 
   /**
    * Whether `id` is the other member of a pair. Its heartbeats may count acknowledgements from before this restart
    * (§3.8).
    */
-  isGivingAgain(id: MemberId): boolean {
-    return this.#givingAgain.has(id);
+  isResending(id: MemberId): boolean {
+    return this.#resending.has(id);
   }
 
   /** Holds a message until recovery is complete (§3.8). */
   hold(message: Message, now: number): void {
-    this.#firstWordAt ??= now;
-    if (this.#held.length < mostHeld) this.#held.push(message);
+    this.#firstMessageAt ??= now;
+    if (this.#held.length < maxHeldMessages) this.#held.push(message);
   }
 
   /** Removes and returns the held messages (§3.8). */
@@ -83,13 +83,13 @@ export class Recovery {
   }
 
   /** Records a response (§3.8). A witness reports its mark in place of a log (witness.ts). */
-  heard(answer: Extract<Message, { readonly type: "recoveryResponse" }>, now: number): void {
-    this.#firstWordAt ??= now;
-    this.#answered.add(answer.from);
-    if (answer.pair) this.#givingAgain.add(answer.from);
-    this.term = Math.max(this.term, answer.term);
-    const committed = { term: answer.commitTerm, index: answer.commit };
-    const end = { term: answer.lastTerm, index: answer.lastIndex };
+  heard(response: Extract<Message, { readonly type: "recoveryResponse" }>, now: number): void {
+    this.#firstMessageAt ??= now;
+    this.#responded.add(response.from);
+    if (response.pair) this.#resending.add(response.from);
+    this.term = Math.max(this.term, response.term);
+    const committed = { term: response.commitTerm, index: response.commit };
+    const end = { term: response.lastTerm, index: response.lastIndex };
     if (reaches(committed, this.#committed)) this.#committed = committed;
     if (reaches(end, this.#longest)) this.#longest = end;
   }
@@ -100,8 +100,8 @@ export class Recovery {
    */
   end(others: readonly MemberId[], now: number): boolean {
     if (this.isOver) return false;
-    const isLate = this.#firstWordAt !== undefined && now - this.#firstWordAt >= this.#electionTicks;
-    if (!isLate && !others.every((id) => this.#answered.has(id))) return false;
+    const isLate = this.#firstMessageAt !== undefined && now - this.#firstMessageAt >= this.#electionTicks;
+    if (!isLate && !others.every((id) => this.#responded.has(id))) return false;
     this.#overAt = now;
     return true;
   }

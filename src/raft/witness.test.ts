@@ -99,7 +99,7 @@ const reaches = (log: End, mark: End): boolean =>
 /**
  * A register that completes calls in random order, sometimes fails after a successful swap, and records its history.
  */
-class ShakyRegister implements WitnessRegister<number> {
+class FlakyRegister implements WitnessRegister<number> {
   record: WitnessRecord = emptyWitnessRecord;
   #version = 0;
   readonly history: WitnessRecord[] = [];
@@ -115,7 +115,7 @@ class ShakyRegister implements WitnessRegister<number> {
   }
 
   /** Resumes a random pending call. Returns false if there is none. */
-  goOn(): boolean {
+  resumeOne(): boolean {
     const at = Math.floor(this.#dice.fraction() * this.#waiting.length);
     const [resume] = this.#waiting.splice(at, 1);
     resume?.();
@@ -144,7 +144,7 @@ describe("A witness's register", () => {
     let acknowledgements = 0;
     for (let seed = 1; seed <= 300; seed++) {
       const dice = new Dice(seed);
-      const register = new ShakyRegister(dice);
+      const register = new FlakyRegister(dice);
       const replies: { readonly message: Message; readonly reply: Message }[] = [];
       let open = 0;
       const send = (message: Message) => {
@@ -164,7 +164,7 @@ describe("A witness's register", () => {
         else send(append(term % 2 === 0 ? 1n : 2n, term, index));
       }
       while (open > 0) {
-        register.goOn();
+        register.resumeOne();
         await Promise.resolve();
         await Promise.resolve();
       }

@@ -64,16 +64,16 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
     case "witnessAppend": {
       if (message.term < record.term) return { record, reply: outdated(id, record, message) };
       // Replication without a log (§3.5). The mark never moves back, even if messages are reordered.
-      const news = message.term > record.lastTerm || message.index > record.lastIndex;
+      const advances = message.term > record.lastTerm || message.index > record.lastIndex;
       const next: WitnessRecord = {
         term: message.term,
         // Record a vote for this leader, so that no other candidate gets one in this term.
         vote: message.term > record.term ? message.from : record.vote,
         lastTerm: message.term,
-        lastIndex: news ? message.index : record.lastIndex,
+        lastIndex: advances ? message.index : record.lastIndex,
       };
       return {
-        record: news || message.term > record.term ? next : record,
+        record: advances || message.term > record.term ? next : record,
         reply: {
           ...envelope,
           type: "appendEntriesResponse",

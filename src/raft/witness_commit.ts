@@ -31,8 +31,8 @@ export interface Marking {
  * membership change must also be on a data member that remains. Otherwise the witness could be the only member that the
  * old and new majorities share (§4.1), and the departing member could take the only copy of the data with it.
  */
-export function markable({ conf: present, log, pendingConfIndex, match, confAfter }: Marking): number {
-  let index = quorumValue(present, (id) => (present.witnesses.includes(id) ? Number.POSITIVE_INFINITY : match(id)));
+export function markable({ conf: current, log, pendingConfIndex, match, confAfter }: Marking): number {
+  let index = quorumValue(current, (id) => (current.witnesses.includes(id) ? Number.POSITIVE_INFINITY : match(id)));
   if (pendingConfIndex <= log.applied) return index;
   const changes: Entry[] = [];
   for (let at = log.applied + 1; at <= index; at++) {

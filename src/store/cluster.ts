@@ -70,7 +70,7 @@ export interface ClusterStore extends Store {
    */
   wasRemoved(): boolean;
   /** Whether this member has applied its own removal. Unlike `wasRemoved`, this is final. */
-  hasReadOfRemoval(): boolean;
+  hasAppliedRemoval(): boolean;
   /** The current state of the connection to each other member. */
   connections(): readonly MemberConnection[];
   /** The members that report a full disk, each with the directory that needs space. */

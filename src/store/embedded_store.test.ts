@@ -42,8 +42,8 @@ storeContract("The embedded store on a real disk", () => {
 });
 
 test("a put and a delete in one revision are both delivered, even at the compaction revision", async () => {
-  const made = await storeOn(new SimulatedDisk({ random: new SeededRandom(7) }), "/data", () => {});
-  let { store } = made;
+  const subject = await storeOn(new SimulatedDisk({ random: new SeededRandom(7) }), "/data", () => {});
+  let { store } = subject;
   const key = new TextEncoder().encode("a");
   const of = (...success: Operation[]): TxnRequest => ({ compare: [], success, failure: [] });
   const put: Operation = { type: "put", key, value: key };
@@ -51,18 +51,18 @@ test("a put and a delete in one revision are both delivered, even at the compact
   await store.txn(of(put));
   await store.txn(of(nested(put), nested({ type: "deleteRange", key })));
   await store.compact(3);
-  const told = () =>
+  const firstEvents = () =>
     new Promise<string[]>((resolve, reject) => {
       store.watch(
         { key, startRevision: 3 },
         { events: (revision, events) => resolve(events.map(({ type }) => `${revision} ${type}`)), ended: reject },
       );
     });
-  expect(await told()).toEqual(["3 put", "3 delete"]);
+  expect(await firstEvents()).toEqual(["3 put", "3 delete"]);
   const before = store.status();
-  if (made.reopen === undefined) throw new Error("It cannot be opened again");
-  store = await made.reopen();
-  expect(await told()).toEqual(["3 put", "3 delete"]);
+  if (subject.reopen === undefined) throw new Error("It cannot be opened again");
+  store = await subject.reopen();
+  expect(await firstEvents()).toEqual(["3 put", "3 delete"]);
   await store.txn(of(put));
   await store.txn(of({ type: "deleteRange", key }));
   await store.compact(5);
@@ -70,5 +70,5 @@ test("a put and a delete in one revision are both delivered, even at the compact
   await store.compact(6);
   // The deleted key's versions have been freed.
   expect(store.status().bytesInUse).toBeLessThan(before.bytesInUse);
-  await made.dispose();
+  await subject.dispose();
 });

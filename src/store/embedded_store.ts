@@ -128,7 +128,7 @@ export async function startEmbeddedStore(
     });
     const slot = await requestMemberSlot(known, options.cluster, options);
     const aside = await replaceStore(disk, directory, async (target) => {
-      await makeFirstSnapshot({ ...options, directory: target, slot });
+      await createInitialSnapshot({ ...options, directory: target, slot });
       await writeMembersFile(disk, target, slot);
     });
     options.log.warn("the damaged files were kept for inspection", { aside });
@@ -150,13 +150,13 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
         `${directory} has a log but no snapshot: part of the data directory is missing. Restore it from a backup`,
       );
     if (options.slot !== undefined) await writeMembersFile(disk, directory, options.slot);
-    snapshot = await makeFirstSnapshot(options);
+    snapshot = await createInitialSnapshot(options);
   } else {
     // The previous process may have been killed between renaming the snapshot and syncing the directory. The rename
     // must be durable before the segments that the snapshot covers are deleted.
     await disk.syncDirectory(directory);
   }
-  if (!hasLog && snapshot.state.index > foundingIndex) {
+  if (!hasLog && snapshot.state.index > bootstrapIndex) {
     throw new StoreError(
       "Corrupt",
       `${walDirectory} has no log, but the snapshot is not the initial one: part of the data directory is missing. Restore it from a backup`,
@@ -179,33 +179,33 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
     throw new StoreError("Corrupt", `The log in ${walDirectory} and the snapshot belong to different clusters`);
   }
   // A joining member that stopped before it received a snapshot knows its peers only from the list it got when joining.
-  const told = options.slot ?? (await readMembersFile(disk, directory));
-  return EmbeddedStore.start(options, snapshot, contents, told?.members ?? []);
+  const knownMembers = options.slot ?? (await readMembersFile(disk, directory));
+  return EmbeddedStore.start(options, snapshot, contents, knownMembers?.members ?? []);
 }
 
 /**
  * The initial snapshot of a new cluster takes the place of entry 1 in term 1. The log therefore never holds the initial
  * state, and a joining member always needs a snapshot, from which it learns the membership.
  */
-const foundingIndex = 1;
+const bootstrapIndex = 1;
 
-async function makeFirstSnapshot(options: EmbeddedStoreOptions): Promise<LoadedSnapshot> {
+async function createInitialSnapshot(options: EmbeddedStoreOptions): Promise<LoadedSnapshot> {
   const { disk, directory, random, slot, cluster } = options;
   const memberId = slot?.memberId ?? randomId(random);
-  const founder: Member = {
+  const self: Member = {
     id: memberId,
     ...(cluster?.self ?? { name: "", peerAddresses: [], clientUrls: [] }),
     publicKey: cluster?.publicKey ?? "",
     role: "voter",
   };
-  const founding = slot === undefined;
+  const isBootstrap = slot === undefined;
   const state: SnapshotState = {
     clusterId: slot?.clusterId ?? randomId(random),
     memberId,
-    index: founding ? foundingIndex : 0,
-    term: founding ? 1 : 0,
-    conf: { ...noConf, voters: founding ? [memberId] : [] },
-    members: founding ? [founder] : [],
+    index: isBootstrap ? bootstrapIndex : 0,
+    term: isBootstrap ? 1 : 0,
+    conf: { ...noConf, voters: isBootstrap ? [memberId] : [] },
+    members: isBootstrap ? [self] : [],
     revision: 1,
     compactRevision: 0,
     leases: [],
@@ -225,17 +225,17 @@ class EmbeddedStore implements ClusterStore {
   #compactionInFlight = false;
   #alarmInFlight = false;
   #isCaughtUp = false;
-  readonly #comparison: CorruptionCheck;
+  readonly #corruptionCheck: CorruptionCheck;
 
   static async start(
     options: EmbeddedStoreOptions,
     snapshot: LoadedSnapshot,
     contents: Awaited<ReturnType<typeof Wal.open>>,
-    told: readonly Member[],
+    knownMembers: readonly Member[],
   ): Promise<EmbeddedStore> {
     const store = new EmbeddedStore(options, snapshot, contents);
     try {
-      await store.#replica.start(told);
+      await store.#replica.start(knownMembers);
     } catch (error) {
       await store.close();
       throw error;
@@ -269,7 +269,7 @@ class EmbeddedStore implements ClusterStore {
         reads: options.reads ?? "quorum",
         onCall: (publicKey, call) => this.#handleLeaderRequest(publicKey, call),
         checkChange: (command) => this.#changes.check(command),
-        onApplied: (leads) => this.#maintain(leads),
+        onApplied: (isLeading) => this.#maintain(isLeading),
         onFailure: options.onFailure,
       },
       snapshot,
@@ -278,12 +278,12 @@ class EmbeddedStore implements ClusterStore {
     const hasRegister = cluster?.witness !== undefined;
     const guardRename = cluster?.guardRename;
     this.#changes = new MemberChanges({ replica: this.#replica, clock, random, hasRegister, guardRename });
-    this.#comparison = new CorruptionCheck({
+    this.#corruptionCheck = new CorruptionCheck({
       clock,
       log,
       everyMs: options.compareStatesMs ?? 10 * 60_000,
       hash: (point) => this.#replica.hashState(point),
-      ask: (member, point) => this.#replica.askForHash(member, point),
+      requestHash: (member, point) => this.#replica.requestHash(member, point),
       propose: async (change) => {
         await this.#replica.propose(change);
       },
@@ -299,8 +299,8 @@ class EmbeddedStore implements ClusterStore {
         break;
       } catch (error) {
         this.#replica.checkAlive();
-        const why = this.#replica.leaderId === 0n ? this.noLeaderReason() : describeError(error);
-        log.warn("the store is waiting for a quorum of its members", { error: why });
+        const reason = this.#replica.leaderId === 0n ? this.noLeaderReason() : describeError(error);
+        log.warn("the store is waiting for a quorum of its members", { error: reason });
       }
     }
     this.#replica.caughtUp();
@@ -375,21 +375,21 @@ class EmbeddedStore implements ClusterStore {
   }
 
   async leaseKeepAlive(id: bigint): Promise<{ readonly ttlSeconds: number }> {
-    const { grantedSeconds } = await this.#askForLease({ type: "leaseKeepAlive", id });
+    const { grantedSeconds } = await this.#queryLease({ type: "leaseKeepAlive", id });
     return { ttlSeconds: grantedSeconds };
   }
 
   async leaseTimeToLive(
     id: bigint,
   ): Promise<{ readonly grantedSeconds: number; readonly remainingSeconds: number; readonly keys: Uint8Array[] }> {
-    const { grantedSeconds, remainingSeconds, keys } = await this.#askForLease({ type: "leaseTimeToLive", id });
+    const { grantedSeconds, remainingSeconds, keys } = await this.#queryLease({ type: "leaseTimeToLive", id });
     return { grantedSeconds, remainingSeconds, keys: [...keys] };
   }
 
-  async #askForLease(call: LeaderRequest): Promise<Extract<PeerResponse, { readonly type: "lease" }>> {
-    const answer = await this.#replica.callLeader(call);
-    if (answer.type !== "lease") throw new Error(`A lease query had the unexpected response ${answer.type}`);
-    return answer;
+  async #queryLease(call: LeaderRequest): Promise<Extract<PeerResponse, { readonly type: "lease" }>> {
+    const response = await this.#replica.callLeader(call);
+    if (response.type !== "lease") throw new Error(`A lease query had the unexpected response ${response.type}`);
+    return response;
   }
 
   async leaseList(): Promise<bigint[]> {
@@ -406,7 +406,7 @@ class EmbeddedStore implements ClusterStore {
     return this.#replica.state.members.list();
   }
 
-  hasReadOfRemoval(): boolean {
+  hasAppliedRemoval(): boolean {
     const members = this.members();
     const ownKey = this.#options.cluster?.publicKey;
     const isOwn = ({ id, publicKey }: Member) => id === this.#replica.memberId || publicKey === ownKey;
@@ -416,7 +416,7 @@ class EmbeddedStore implements ClusterStore {
 
   wasRemoved(): boolean {
     // A member that was offline, or was disconnected before it applied the removal, only sees its peers reject it.
-    return this.hasReadOfRemoval() || this.#replica.peers?.isShutOut === true;
+    return this.hasAppliedRemoval() || this.#replica.peers?.isShutOut === true;
   }
 
   connections(): readonly MemberConnection[] {
@@ -482,7 +482,7 @@ class EmbeddedStore implements ClusterStore {
       case "leave":
       case "rejoin":
       case "update":
-        return this.#changes.carryOut(publicKey, call);
+        return this.#changes.handleRequest(publicKey, call);
     }
   }
 
@@ -550,7 +550,7 @@ class EmbeddedStore implements ClusterStore {
   }
 
   /** The leader checks the quota and raises the alarm through the log, so that all members reject the same writes. */
-  #watchQuota(): void {
+  #checkQuota(): void {
     const { state, memberId, isLeader } = this.#replica;
     const quotaBytes = this.#options.quotaBytes ?? 1024 * 1024 * 1024;
     const usage = { bytesInUse: state.mvcc.bytesInUse, quotaBytes };
@@ -567,7 +567,7 @@ class EmbeddedStore implements ClusterStore {
             usage,
           );
         else log.info("the store is within its quota again; writes have resumed", usage);
-        this.#watchQuota();
+        this.#checkQuota();
       },
       (error: unknown) => {
         this.#alarmInFlight = false;
@@ -576,12 +576,12 @@ class EmbeddedStore implements ClusterStore {
     );
   }
 
-  #maintain(leads: boolean): void {
-    if (leads) {
-      this.#watchQuota();
-      this.#comparison.maintain(() => this.#compared());
-    } else this.#comparison.rest();
-    if (!leads || this.#compactionInFlight) return;
+  #maintain(isLeading: boolean): void {
+    if (isLeading) {
+      this.#checkQuota();
+      this.#corruptionCheck.maintain(() => this.#corruptionCheckView());
+    } else this.#corruptionCheck.reset();
+    if (!isLeading || this.#compactionInFlight) return;
     const { mvcc } = this.#replica.state;
     const target = this.#compaction?.due(mvcc.revision, mvcc.compactRevision);
     if (target === undefined) return;
@@ -593,7 +593,7 @@ class EmbeddedStore implements ClusterStore {
       });
   }
 
-  #compared(): CorruptionCheckView {
+  #corruptionCheckView(): CorruptionCheckView {
     const { memberId, state } = this.#replica;
     const { revision, compactRevision } = state.mvcc;
     const point = { revision, compactRevision };

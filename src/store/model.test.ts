@@ -134,13 +134,13 @@ describe("Keys, transactions, compaction and watches", () => {
             watchFrom(model.revision + 1);
           } else if (next.type === "compact") {
             const to = Math.max(1, model.revision - next.back);
-            const refused = to <= model.compacted;
+            const rejected = to <= model.compacted;
             const error = await store.compact(to).then(
               () => undefined,
               (thrown: unknown) => thrown,
             );
-            expect(error instanceof StoreError ? error.code : error).toBe(refused ? "Compacted" : undefined);
-            if (!refused) model.compacted = to;
+            expect(error instanceof StoreError ? error.code : error).toBe(rejected ? "Compacted" : undefined);
+            if (!rejected) model.compacted = to;
           } else if (next.type === "txn") {
             const names = next.steps.flatMap((s) => (s.type === "put" ? [s.key] : []));
             const clash =
@@ -150,36 +150,36 @@ describe("Keys, transactions, compaction and watches", () => {
             const operand = guard === null ? 0 : (model.now().get(guard.key)?.mod ?? 0) - guard.back;
             const holds = guard === null || guard.back === 0;
             if (operand < 0) continue;
-            const answer = await store
+            const result = await store
               .txn({
                 compare: guard === null ? [] : [{ key: bytes(guard.key), target: "mod", result: "=", operand }],
                 success: next.steps.map(toOperation),
                 failure: [],
               })
               .catch((error: StoreError) => error);
-            if (answer instanceof Error) {
-              expect([answer.code, clash]).toEqual(["DuplicateKey", true]);
+            if (result instanceof Error) {
+              expect([result.code, clash]).toEqual(["DuplicateKey", true]);
               continue;
             }
-            expect([answer.succeeded, clash]).toEqual([holds, false]);
+            expect([result.succeeded, clash]).toEqual([holds, false]);
             if (holds) model.change(next.steps);
-            expect(answer.revision).toBe(model.revision);
+            expect(result.revision).toBe(model.revision);
           } else {
             const revision = Math.max(1, model.revision - next.back);
-            const answer = await store
+            const result = await store
               .range({ key: Uint8Array.of(0), end: Uint8Array.of(0), revision, limit: next.limit })
               .catch((error: StoreError) => error);
-            if (answer instanceof Error) {
-              expect([answer.code, revision < model.compacted]).toEqual(["Compacted", true]);
+            if (result instanceof Error) {
+              expect([result.code, revision < model.compacted]).toEqual(["Compacted", true]);
               continue;
             }
             expect(revision).toBeGreaterThanOrEqual(model.compacted);
             const all = expected(model.states[revision] ?? new Map());
             const limited = next.limit > 0 ? all.slice(0, next.limit) : all;
-            expect(answer.count).toBe(all.length);
-            expect(answer.more).toBe(limited.length < all.length);
+            expect(result.count).toBe(all.length);
+            expect(result.more).toBe(limited.length < all.length);
             expect(
-              answer.kvs.map((kv) => [text(kv.key), text(kv.value), kv.createRevision, kv.modRevision, kv.version]),
+              result.kvs.map((kv) => [text(kv.key), text(kv.value), kv.createRevision, kv.modRevision, kv.version]),
             ).toEqual(limited);
           }
         }

@@ -43,7 +43,7 @@ const txn = (success: Operation[], more: Partial<TxnRequest> = {}): TxnRequest =
 });
 const brief = (kv: KeyValue) => `${text(kv.key)}=${text(kv.value)}`;
 
-async function refusal(promise: Promise<unknown>): Promise<StoreError> {
+async function rejection(promise: Promise<unknown>): Promise<StoreError> {
   try {
     await promise;
   } catch (error) {
@@ -53,22 +53,22 @@ async function refusal(promise: Promise<unknown>): Promise<StoreError> {
   throw new Error("It was not refused");
 }
 
-async function expectRefused(promise: Promise<unknown>, code: StoreErrorCode): Promise<void> {
-  expect((await refusal(promise)).code).toBe(code);
+async function expectRejected(promise: Promise<unknown>, code: StoreErrorCode): Promise<void> {
+  expect((await rejection(promise)).code).toBe(code);
 }
 
 /** The guarantees of every Store. Each implementation's tests call this with a factory for a new store. */
 export function storeContract(name: string, makeStore: () => Promise<StoreUnderTest>): void {
   describe(`${name} satisfies the store contract`, () => {
-    let made: StoreUnderTest;
+    let subject: StoreUnderTest;
     let store: Store;
 
     beforeEach(async () => {
-      made = await makeStore();
-      store = made.store;
+      subject = await makeStore();
+      store = subject.store;
     });
     afterEach(async () => {
-      await made.dispose();
+      await subject.dispose();
     });
 
     const write = async (key: string, value: string) => (await store.txn(txn([put(key, value)]))).revision;
@@ -112,8 +112,8 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     };
 
     test("a fresh store is at revision 1 and empty", async () => {
-      const answer = await store.range(everything);
-      expect(answer).toEqual({ revision: 1, kvs: [], count: 0, more: false });
+      const response = await store.range(everything);
+      expect(response).toEqual({ revision: 1, kvs: [], count: 0, more: false });
       expect(store.status().revision).toBe(1);
     });
 
@@ -136,17 +136,17 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     });
 
     test("deleting a missing key does not create a revision", async () => {
-      const answer = await store.txn(txn([remove("a")]));
-      expect(answer.revision).toBe(1);
-      expect(answer.results).toMatchObject([{ type: "deleteRange", deleted: 0 }]);
+      const response = await store.txn(txn([remove("a")]));
+      expect(response.revision).toBe(1);
+      expect(response.results).toMatchObject([{ type: "deleteRange", deleted: 0 }]);
     });
 
     test("keys are ordered by their bytes, and any byte may be in a key", async () => {
       const keys = [[255], [0, 1], [1], [128, 0], [1, 0], [127]].map((key) => Uint8Array.from(key));
       for (const key of keys) await store.txn(txn([{ type: "put", key, value: key }]));
-      const answer = await store.range(everything);
-      expect(answer.kvs.map((kv) => [...kv.key])).toEqual([[0, 1], [1], [1, 0], [127], [128, 0], [255]]);
-      expect(answer.kvs.map((kv) => [...kv.value])).toEqual(answer.kvs.map((kv) => [...kv.key]));
+      const response = await store.range(everything);
+      expect(response.kvs.map((kv) => [...kv.key])).toEqual([[0, 1], [1], [1, 0], [127], [128, 0], [255]]);
+      expect(response.kvs.map((kv) => [...kv.value])).toEqual(response.kvs.map((kv) => [...kv.key]));
     });
 
     test("a range includes its start but not its end, and an empty or reversed range has no keys", async () => {
@@ -198,21 +198,21 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await list({ revision: 4 })).toEqual(["a=2", "b=1"]);
       expect(await list({ revision: 5 })).toEqual(["a=2"]);
       await store.compact(4);
-      await expectRefused(store.range({ ...everything, revision: 3 }), "Compacted");
+      await expectRejected(store.range({ ...everything, revision: 3 }), "Compacted");
       expect(await list({ revision: 4 })).toEqual(["a=2", "b=1"]);
       expect(await list()).toEqual(["a=2"]);
     });
 
     test("a future revision is rejected", async () => {
-      await expectRefused(store.range({ ...everything, revision: 2 }), "FutureRevision");
-      await expectRefused(store.compact(2), "FutureRevision");
+      await expectRejected(store.range({ ...everything, revision: 2 }), "FutureRevision");
+      await expectRejected(store.compact(2), "FutureRevision");
     });
 
     test("compacting to the current compaction revision is rejected", async () => {
       await write("a", "1");
       await write("a", "2");
       await store.compact(2);
-      const error = await refusal(store.compact(2));
+      const error = await rejection(store.compact(2));
       expect(error.code).toBe("Compacted");
       await write("a", "3");
       const kv = await get("a");
@@ -257,9 +257,9 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("all changes of a transaction share one revision, and later operations see earlier ones", async () => {
       await write("a", "1");
-      const answer = await store.txn(txn([put("a", "2", { previous: true }), put("b", "1"), read("a"), remove("c")]));
-      expect(answer.revision).toBe(3);
-      const [first, second, third, fourth] = answer.results;
+      const response = await store.txn(txn([put("a", "2", { previous: true }), put("b", "1"), read("a"), remove("c")]));
+      expect(response.revision).toBe(3);
+      const [first, second, third, fourth] = response.results;
       expect(first?.type === "put" && first.previous && brief(first.previous)).toBe("a=1");
       expect(second?.type === "put" && second.previous).toBeUndefined();
       expect(third?.type === "range" && third.kvs.map(brief)).toEqual(["a=2"]);
@@ -275,12 +275,12 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
           success: [put("a", value)],
           failure: [read("a")],
         });
-      const answers = await Promise.all(Array.from({ length: 8 }, (_, at) => swap(`${at}`)));
-      expect(answers.filter((answer) => answer.succeeded)).toHaveLength(1);
-      const winner = answers.findIndex((answer) => answer.succeeded);
+      const responses = await Promise.all(Array.from({ length: 8 }, (_, at) => swap(`${at}`)));
+      expect(responses.filter((response) => response.succeeded)).toHaveLength(1);
+      const winner = responses.findIndex((response) => response.succeeded);
       expect(text((await get("a"))?.value ?? bytes(""))).toBe(`${winner}`);
-      for (const answer of answers.filter(({ succeeded }) => !succeeded))
-        expect(answer.results).toMatchObject([{ type: "range", count: 1 }]);
+      for (const response of responses.filter(({ succeeded }) => !succeeded))
+        expect(response.results).toMatchObject([{ type: "range", count: 1 }]);
     });
 
     test("nested comparisons see the state before the outer transaction", async () => {
@@ -292,15 +292,15 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
           failure: [put("b", "a was there")],
         },
       };
-      const answer = await store.txn(txn([put("a", "1"), inner]));
-      expect(answer.results[1]).toMatchObject({ type: "txn", succeeded: true });
+      const response = await store.txn(txn([put("a", "1"), inner]));
+      expect(response.results[1]).toMatchObject({ type: "txn", succeeded: true });
       expect(await list()).toEqual(["a=1", "b=a was absent"]);
     });
 
     test("a key may be changed only once in a transaction", async () => {
-      await expectRefused(store.txn(txn([put("a", "1"), put("a", "2")])), "DuplicateKey");
-      await expectRefused(store.txn(txn([put("a", "1"), { type: "deleteRange", ...prefix("a") }])), "DuplicateKey");
-      await expectRefused(
+      await expectRejected(store.txn(txn([put("a", "1"), put("a", "2")])), "DuplicateKey");
+      await expectRejected(store.txn(txn([put("a", "1"), { type: "deleteRange", ...prefix("a") }])), "DuplicateKey");
+      await expectRejected(
         store.txn(txn([put("a", "1"), { type: "txn", request: txn([put("a", "2")]) }])),
         "DuplicateKey",
       );
@@ -314,13 +314,13 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
         type: "txn",
         request: txn(success, { failure }),
       });
-      const refused = (...operations: Operation[]) => expectRefused(store.txn(txn(operations)), "DuplicateKey");
-      await refused(nested([put("a", "1")]), nested([put("a", "2")]));
-      await refused(nested([put("a", "1")]), nested([], [put("a", "2")]));
-      await refused(nested([remove("a")]), nested([put("a", "1")]));
-      await refused(nested([remove("a")]), put("a", "1"));
-      await refused(nested([put("a", "1")]), remove("a"));
-      await refused(nested([], [put("a", "1")]), put("a", "2"));
+      const rejected = (...operations: Operation[]) => expectRejected(store.txn(txn(operations)), "DuplicateKey");
+      await rejected(nested([put("a", "1")]), nested([put("a", "2")]));
+      await rejected(nested([put("a", "1")]), nested([], [put("a", "2")]));
+      await rejected(nested([remove("a")]), nested([put("a", "1")]));
+      await rejected(nested([remove("a")]), put("a", "1"));
+      await rejected(nested([put("a", "1")]), remove("a"));
+      await rejected(nested([], [put("a", "1")]), put("a", "2"));
       await write("a", "before");
       const w = watcher({ previous: true });
       await store.txn(txn([nested([put("a", "1"), put("b", "1")]), nested([remove("a"), remove("b")])]));
@@ -342,17 +342,17 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("a transaction with too many operations is rejected, and nested results keep their position", async () => {
       const many = Array.from({ length: 3000 }, (_, at) => put(`k${at}`, ""));
-      await expectRefused(store.txn(txn(many)), "InvalidArgument");
-      await expectRefused(store.txn(txn([], { failure: many })), "InvalidArgument");
-      await expectRefused(store.txn(txn([{ type: "txn", request: txn(many) }])), "InvalidArgument");
+      await expectRejected(store.txn(txn(many)), "InvalidArgument");
+      await expectRejected(store.txn(txn([], { failure: many })), "InvalidArgument");
+      await expectRejected(store.txn(txn([{ type: "txn", request: txn(many) }])), "InvalidArgument");
       const compare = many.map(
         (_, at) => ({ ...prefix(`k${at}`), target: "version", result: "=", operand: 0 }) as const,
       );
-      await expectRefused(store.txn({ ...txn([]), compare }), "InvalidArgument");
+      await expectRejected(store.txn({ ...txn([]), compare }), "InvalidArgument");
       expect(store.status().revision).toBe(1);
       const inner = txn([put("b", "2", { previous: true }), read("b"), { type: "txn", request: txn([read("a")]) }]);
-      const answer = await store.txn(txn([put("a", "1"), { type: "txn", request: inner }, read("b")]));
-      expect(answer.results).toMatchObject([
+      const response = await store.txn(txn([put("a", "1"), { type: "txn", request: inner }, read("b")]));
+      expect(response.results).toMatchObject([
         { type: "put" },
         {
           type: "txn",
@@ -371,9 +371,9 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       for (let at = 0; at < 4; at++) await write("a", `${at}`);
       await store.compact(3);
       const readAt = (revision: number): Operation => ({ type: "range", request: { ...everything, revision } });
-      await expectRefused(store.txn(txn([put("b", "1"), readAt(2)])), "Compacted");
-      await expectRefused(store.txn(txn([put("b", "1"), readAt(6)])), "FutureRevision");
-      await expectRefused(store.txn(txn([readAt(2)])), "Compacted");
+      await expectRejected(store.txn(txn([put("b", "1"), readAt(2)])), "Compacted");
+      await expectRejected(store.txn(txn([put("b", "1"), readAt(6)])), "FutureRevision");
+      await expectRejected(store.txn(txn([readAt(2)])), "Compacted");
       expect(await list()).toEqual(["a=3"]);
       // The branch that is not taken is not checked.
       await store.txn(txn([put("b", "1")], { failure: [readAt(2)] }));
@@ -381,12 +381,12 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     });
 
     test("ignoreValue and ignoreLease exclude a new value or lease, and the put returns the previous value", async () => {
-      await expectRefused(store.txn(txn([put("a", "1", { ignoreValue: true })])), "InvalidArgument");
-      await expectRefused(store.txn(txn([put("a", "1", { ignoreLease: true, lease: 7n })])), "InvalidArgument");
-      await expectRefused(store.txn(txn([put("a", "1", { ignoreLease: true })])), "KeyNotFound");
+      await expectRejected(store.txn(txn([put("a", "1", { ignoreValue: true })])), "InvalidArgument");
+      await expectRejected(store.txn(txn([put("a", "1", { ignoreLease: true, lease: 7n })])), "InvalidArgument");
+      await expectRejected(store.txn(txn([put("a", "1", { ignoreLease: true })])), "KeyNotFound");
       await write("a", "1");
-      const answer = await store.txn(txn([put("a", "", { ignoreValue: true, previous: true })]));
-      const [result] = answer.results;
+      const response = await store.txn(txn([put("a", "", { ignoreValue: true, previous: true })]));
+      const [result] = response.results;
       expect(result?.type === "put" && result.previous && brief(result.previous)).toBe("a=1");
     });
 
@@ -400,8 +400,8 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       ] as const)
         await write(key, value);
       const page = async (request: Partial<RangeRequest>) => {
-        const answer = await store.range({ ...everything, ...request });
-        return [answer.kvs.map(brief).join(" "), answer.count, answer.more];
+        const response = await store.range({ ...everything, ...request });
+        return [response.kvs.map(brief).join(" "), response.count, response.more];
       };
       const sort = (by: NonNullable<RangeRequest["sort"]>["by"], order: "ascend" | "descend" = "descend") => ({
         sort: { by, order },
@@ -420,19 +420,19 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("compacting to the current revision keeps it readable, and a future revision is rejected", async () => {
       for (let at = 0; at < 3; at++) await write("a", `${at}`);
-      await expectRefused(store.compact(5), "FutureRevision");
+      await expectRejected(store.compact(5), "FutureRevision");
       await store.compact(4);
       expect(await list({ revision: 4 })).toEqual(["a=2"]);
-      await expectRefused(store.range({ ...everything, revision: 3 }), "Compacted");
+      await expectRejected(store.range({ ...everything, revision: 3 }), "Compacted");
     });
 
     test("an empty key is rejected", async () => {
-      await expectRefused(store.txn(txn([put("", "1")])), "InvalidArgument");
-      await expectRefused(store.range({ key: bytes("") }), "InvalidArgument");
+      await expectRejected(store.txn(txn([put("", "1")])), "InvalidArgument");
+      await expectRejected(store.range({ key: bytes("") }), "InvalidArgument");
     });
 
     test("a put can keep the value or the lease only of an existing key", async () => {
-      await expectRefused(store.txn(txn([put("a", "", { ignoreValue: true })])), "KeyNotFound");
+      await expectRejected(store.txn(txn([put("a", "", { ignoreValue: true })])), "KeyNotFound");
       const { id } = await store.leaseGrant(60);
       await store.txn(txn([put("a", "1", { lease: id })]));
       await store.txn(txn([put("a", "2", { ignoreLease: true })]));
@@ -443,7 +443,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     });
 
     test("a rejected transaction changes nothing, even by its earlier operations", async () => {
-      await expectRefused(store.txn(txn([put("a", "1"), put("b", "1", { lease: 4711n })])), "LeaseNotFound");
+      await expectRejected(store.txn(txn([put("a", "1"), put("b", "1", { lease: 4711n })])), "LeaseNotFound");
       expect(await list()).toEqual([]);
       expect(store.status().revision).toBe(1);
     });
@@ -452,7 +452,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       const large = new Uint8Array(1_400_000).fill(7);
       await store.txn(txn([{ type: "put", key: bytes("large"), value: large }]));
       expect((await get("large"))?.value).toEqual(large);
-      await expectRefused(
+      await expectRejected(
         store.txn(txn([{ type: "put", key: bytes("larger"), value: new Uint8Array(4_000_000) }])),
         "TooLarge",
       );
@@ -461,8 +461,8 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("a range deletion returns the deleted values", async () => {
       for (const key of ["a1", "a2", "b1"]) await write(key, key);
-      const answer = await store.txn(txn([{ type: "deleteRange", ...prefix("a"), previous: true }]));
-      const [result] = answer.results;
+      const response = await store.txn(txn([{ type: "deleteRange", ...prefix("a"), previous: true }]));
+      const [result] = response.results;
       expect(result?.type === "deleteRange" && result.previous.map(brief)).toEqual(["a1=a1", "a2=a2"]);
       expect(await list()).toEqual(["b1=b1"]);
     });
@@ -634,9 +634,9 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await w.until(() => w.seen.length >= 2);
       expect(w.seen).toEqual(["3 delete a", "3 delete b"]);
       expect(await list()).toEqual(["c=1"]);
-      await expectRefused(store.leaseTimeToLive(id), "LeaseNotFound");
-      await expectRefused(store.leaseRevoke(id), "LeaseNotFound");
-      await expectRefused(store.leaseKeepAlive(id), "LeaseNotFound");
+      await expectRejected(store.leaseTimeToLive(id), "LeaseNotFound");
+      await expectRejected(store.leaseRevoke(id), "LeaseNotFound");
+      await expectRejected(store.leaseKeepAlive(id), "LeaseNotFound");
       w.cancel();
     });
 
@@ -651,7 +651,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     test("a lease can have a chosen ID, which must be unique", async () => {
       const { id } = await store.leaseGrant(60, 77n);
       expect(id).toBe(77n);
-      await expectRefused(store.leaseGrant(60, 77n), "LeaseExists");
+      await expectRejected(store.leaseGrant(60, 77n), "LeaseExists");
     });
 
     test("existing leases are listed in ID order", async () => {
@@ -664,23 +664,23 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("a lease with an invalid TTL or ID is rejected", async () => {
       for (const ttlSeconds of [0, -1, 9_000_000_001, 1.5])
-        await expectRefused(store.leaseGrant(ttlSeconds), "InvalidArgument");
-      await expectRefused(store.leaseGrant(60, -1n), "InvalidArgument");
+        await expectRejected(store.leaseGrant(ttlSeconds), "InvalidArgument");
+      await expectRejected(store.leaseGrant(60, -1n), "InvalidArgument");
     });
 
     test("a lease expires if it is not renewed", async () => {
       const { id, ttlSeconds } = await store.leaseGrant(4);
       await store.txn(txn([put("a", "1", { lease: id })]));
       const w = watcher();
-      await made.elapse(ttlSeconds * 500);
+      await subject.elapse(ttlSeconds * 500);
       expect(await list()).toEqual(["a=1"]);
       expect((await store.leaseKeepAlive(id)).ttlSeconds).toBe(ttlSeconds);
-      await made.elapse(ttlSeconds * 550);
+      await subject.elapse(ttlSeconds * 550);
       expect(await list()).toEqual(["a=1"]);
-      await made.elapse(ttlSeconds * 450);
+      await subject.elapse(ttlSeconds * 450);
       await w.until(() => w.seen.length >= 1);
       expect(w.seen).toEqual(["3 delete a"]);
-      await expectRefused(store.leaseKeepAlive(id), "LeaseNotFound");
+      await expectRejected(store.leaseKeepAlive(id), "LeaseNotFound");
       w.cancel();
     });
 
@@ -700,18 +700,18 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       const term = terms.at(-1) ?? 0;
       expect([store.status().term, store.status().isLeader]).toEqual([term, true]);
       const mine = () => list(prefix("a"));
-      await expectRefused(store.txn(txn([put("a", "1")], { term: term + 1 })), "Unavailable");
-      await expectRefused(store.txn(txn([put("a", "1")], { term: 0 })), "Unavailable");
+      await expectRejected(store.txn(txn([put("a", "1")], { term: term + 1 })), "Unavailable");
+      await expectRejected(store.txn(txn([put("a", "1")], { term: 0 })), "Unavailable");
       expect(await mine()).toEqual([]);
-      const answer = await store.txn(
+      const response = await store.txn(
         txn([put("a", "1"), read("a")], {
           term,
           compare: [{ key: bytes("a"), target: "version", result: "=", operand: 0 }],
           failure: [read("a")],
         }),
       );
-      expect(answer).toMatchObject({ succeeded: true, results: [{ type: "put" }, { type: "range", count: 1 }] });
-      expect((await get("a"))?.modRevision).toBe(answer.revision);
+      expect(response).toMatchObject({ succeeded: true, results: [{ type: "put" }, { type: "range", count: 1 }] });
+      expect((await get("a"))?.modRevision).toBe(response.revision);
       const second = await store.txn(
         txn([put("a", "2")], {
           term,
@@ -720,7 +720,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
         }),
       );
       expect(second).toMatchObject({ succeeded: false, results: [{ type: "range", count: 1 }] });
-      await expectRefused(store.txn(txn([put("b", ""), put("b", "")], { term })), "DuplicateKey");
+      await expectRejected(store.txn(txn([put("b", ""), put("b", "")], { term })), "DuplicateKey");
       expect(await mine()).toEqual(["a=1"]);
       forget();
     });
@@ -733,13 +733,13 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     });
 
     test("all data survives reopening the store", async () => {
-      if (made.reopen === undefined) return;
+      if (subject.reopen === undefined) return;
       const { id } = await store.leaseGrant(600);
       await store.txn(txn([put("a", "1", { lease: id }), put("b", "1")]));
       await write("a", "2");
       await store.txn(txn([remove("b")]));
       const before = await store.range(everything);
-      store = await made.reopen();
+      store = await subject.reopen();
       expect(await store.range(everything)).toEqual(before);
       expect(await list({ revision: 2 })).toEqual(["a=1", "b=1"]);
       expect((await store.leaseTimeToLive(id)).keys).toEqual([]);
@@ -754,8 +754,8 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       const w = watcher();
       await store.close();
       expect(w.ends.map(({ code }) => code)).toEqual(["Unavailable"]);
-      await expectRefused(store.range(everything), "Unavailable");
-      await expectRefused(store.txn(txn([put("a", "1")])), "Unavailable");
+      await expectRejected(store.range(everything), "Unavailable");
+      await expectRejected(store.txn(txn([put("a", "1")])), "Unavailable");
     });
   });
 }

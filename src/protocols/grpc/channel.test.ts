@@ -31,18 +31,18 @@ function open(options: Pick<OpenChannelOptions, "endpoints"> & Partial<OpenChann
 interface RawConnection {
   readonly socket: Socket;
   /** What the client has sent, its preface included. */
-  heard: Buffer;
+  received: Buffer;
 }
 
 /** A raw TCP server that passes each connection to `accept`. */
 async function rawServer(accept: (connection: RawConnection) => void, address = "127.0.0.1") {
   const connections: RawConnection[] = [];
   const server: Server = createServer((socket) => {
-    const connection: RawConnection = { socket, heard: Buffer.alloc(0) };
+    const connection: RawConnection = { socket, received: Buffer.alloc(0) };
     connections.push(connection);
     socket.on("error", () => undefined);
     socket.on("data", (chunk: Buffer) => {
-      connection.heard = Buffer.concat([connection.heard, chunk]);
+      connection.received = Buffer.concat([connection.received, chunk]);
     });
     accept(connection);
   });
@@ -58,15 +58,15 @@ async function rawServer(accept: (connection: RawConnection) => void, address = 
 
 const settingsFrame = frame(frameType.settings, 0, 0);
 const { goaway, rstStream, headers, data } = frameType;
-const answer = (id: number, message: string) =>
+const responseFrames = (id: number, message: string) =>
   Buffer.concat([
     frame(headers, 4, id, responseHeaders),
     frame(data, 0, id, prefixed(bytes(message))),
     frame(headers, 5, id, okTrailers),
   ]);
 /** Whether the client has sent HEADERS for that stream. */
-const hasAsked = ({ heard }: RawConnection, id: number) =>
-  heard.includes(Buffer.concat([Uint8Array.of(1, 4), uint32(id)]));
+const hasRequested = ({ received }: RawConnection, id: number) =>
+  received.includes(Buffer.concat([Uint8Array.of(1, 4), uint32(id)]));
 
 test("endpoints are tried in order, and again after the connection is lost", async () => {
   const [first, second] = [await serve(), await serve()];
@@ -119,7 +119,7 @@ test("connecting to a silent server times out, and the calls are reported as not
     code: grpcCodes.deadlineExceeded,
     sent: false,
   });
-  expect(silent.connections.every(({ heard }) => !heard.includes("/t.T/Echo"))).toBe(true);
+  expect(silent.connections.every(({ received }) => !received.includes("/t.T/Echo"))).toBe(true);
 });
 
 test("a server that goes silent is pinged, then disconnected", async () => {
@@ -128,14 +128,14 @@ test("a server that goes silent is pinged, then disconnected", async () => {
   const error = await failure(channel.unary("/t.T/Echo", bytes("")));
   expect(error).toMatchObject({ code: grpcCodes.unavailable, sent: true });
   expect(error.message).toContain("silent for 100 ms");
-  expect(connections[0]?.heard.includes(frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0")))).toBe(true);
+  expect(connections[0]?.received.includes(frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0")))).toBe(true);
   // A server that responds to pings stays connected.
   let pings = 0;
   const living = await rawServer(({ socket }) => {
     socket.write(settingsFrame);
     socket.on("data", (chunk: Buffer) => {
       if (!chunk.includes(frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0")))) return;
-      socket.write(++pings < 5 ? frame(frameType.ping, 1, 0, Buffer.from("wherry\0\0")) : answer(1, "late"));
+      socket.write(++pings < 5 ? frame(frameType.ping, 1, 0, Buffer.from("wherry\0\0")) : responseFrames(1, "late"));
     });
   });
   const patient = open({ endpoints: [living.url], keepAliveMs: 10, keepAliveTimeoutMs: 2000 });
@@ -148,14 +148,14 @@ test("calls beyond GOAWAY's last stream are reported as not sent, and later call
   const channel = open({ endpoints: [url] });
   const calls = [1, 2].map((at) => channel.unary("/t.T/Echo", bytes(`${at}`)));
   const second = failure(calls[1] ?? Promise.resolve());
-  await until(() => connections[0] !== undefined && hasAsked(connections[0], 3), "both requests");
+  await until(() => connections[0] !== undefined && hasRequested(connections[0], 3), "both requests");
   connections[0]?.socket.write(frame(goaway, 0, 0, Buffer.concat([uint32(1, 0), Buffer.from("maintenance")])));
   expect(await second).toMatchObject({ code: grpcCodes.unavailable, sent: false });
   expect((await second).message).toContain("maintenance");
   const third = channel.unary("/t.T/Echo", bytes("3"));
-  await until(() => connections[1] !== undefined && hasAsked(connections[1], 1), "the new connection");
-  connections[1]?.socket.write(answer(1, "third"));
-  connections[0]?.socket.write(answer(1, "first"));
+  await until(() => connections[1] !== undefined && hasRequested(connections[1], 1), "the new connection");
+  connections[1]?.socket.write(responseFrames(1, "third"));
+  connections[0]?.socket.write(responseFrames(1, "first"));
   expect([text(await third), text((await calls[0]) ?? bytes(""))]).toEqual(["third", "first"]);
   await until(() => connections[0]?.socket.destroyed === true, "the end of the old one");
 });
@@ -168,7 +168,7 @@ test.each<[string, number, number, boolean]>([
 ])("a call that ends with %s", async (_, reset, code, sent) => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const call = failure(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")));
-  await until(() => connections[0] !== undefined && hasAsked(connections[0], 1), "the request");
+  await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
   connections[0]?.socket.write(frame(rstStream, 0, 1, uint32(reset)));
   expect(await call).toMatchObject({ code, sent });
 });
@@ -180,21 +180,21 @@ test("calls beyond the server's stream limit wait, and can time out while waitin
   const channel = open({ endpoints: [url] });
   const calls = [1, 3, 5].map((id) => channel.unary("/t.T/Echo", bytes(`${id}`)));
   const late = failure(channel.unary("/t.T/Echo", bytes("late"), { timeoutMs: 20 }));
-  await until(() => connections[0] !== undefined && hasAsked(connections[0], 3), "two requests");
+  await until(() => connections[0] !== undefined && hasRequested(connections[0], 3), "two requests");
   expect(await late).toMatchObject({ code: grpcCodes.deadlineExceeded, sent: false });
   const [connection] = connections;
   if (connection === undefined) throw new Error("no connection");
-  expect(hasAsked(connection, 5)).toBe(false);
-  connection.socket.write(answer(3, "three"));
-  await until(() => hasAsked(connection, 5), "the third request");
-  connection.socket.write(Buffer.concat([answer(1, "one"), answer(5, "five")]));
+  expect(hasRequested(connection, 5)).toBe(false);
+  connection.socket.write(responseFrames(3, "three"));
+  await until(() => hasRequested(connection, 5), "the third request");
+  connection.socket.write(Buffer.concat([responseFrames(1, "one"), responseFrames(5, "five")]));
   expect((await Promise.all(calls)).map(text)).toEqual(["one", "three", "five"]);
   // The expired call is never sent.
   const last = channel.unary("/t.T/Echo", bytes("last"));
-  await until(() => hasAsked(connection, 7), "the last request");
-  connection.socket.write(answer(7, "seven"));
+  await until(() => hasRequested(connection, 7), "the last request");
+  connection.socket.write(responseFrames(7, "seven"));
   expect(text(await last)).toBe("seven");
-  expect(connection.heard.includes("late")).toBe(false);
+  expect(connection.received.includes("late")).toBe(false);
 });
 
 test.each<[string, Uint8Array, number, string]>([
@@ -240,7 +240,7 @@ test.each<[string, Uint8Array, number, string]>([
 ])("a response with %s is an error", async (_, sent, code, message) => {
   const { url, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const call = failure(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")));
-  await until(() => connections[0] !== undefined && hasAsked(connections[0], 1), "the request");
+  await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
   connections[0]?.socket.write(sent);
   const error = await call;
   expect(error).toMatchObject({ code, sent: true });
@@ -254,11 +254,11 @@ test("calls that are waiting for a stream use the next connection if the current
   const channel = open({ endpoints: [url] });
   const first = failure(channel.unary("/t.T/Echo", bytes("1")));
   const second = channel.unary("/t.T/Echo", bytes("2"));
-  await until(() => connections[0] !== undefined && hasAsked(connections[0], 1), "the request");
+  await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
   connections[0]?.socket.destroy();
   expect(await first).toMatchObject({ code: grpcCodes.unavailable, sent: true });
-  await until(() => connections[1] !== undefined && hasAsked(connections[1], 1), "the other request");
-  connections[1]?.socket.write(answer(1, "two"));
+  await until(() => connections[1] !== undefined && hasRequested(connections[1], 1), "the other request");
+  connections[1]?.socket.write(responseFrames(1, "two"));
   expect(text(await second)).toBe("two");
 });
 
@@ -269,7 +269,7 @@ test("reconnecting backs off exponentially, and a success resets the backoff", a
     else {
       socket.write(settingsFrame);
       socket.on("data", (chunk: Buffer) => {
-        if (chunk.includes("/t.T/Echo")) socket.write(answer(1, "x"));
+        if (chunk.includes("/t.T/Echo")) socket.write(responseFrames(1, "x"));
       });
     }
   });
@@ -308,10 +308,10 @@ test("the client resets a stream that the server ends first", async () => {
     ended: (error) => void ends.push(error),
   });
   stream.send(bytes("x"));
-  await until(() => connections[0] !== undefined && hasAsked(connections[0], 1), "the request");
-  connections[0]?.socket.write(answer(1, "bye"));
+  await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
+  connections[0]?.socket.write(responseFrames(1, "bye"));
   await until(() => ends.length === 1, "the end");
-  await until(() => connections[0]?.heard.includes(frame(rstStream, 0, 1, uint32(0))) === true, "the reset");
+  await until(() => connections[0]?.received.includes(frame(rstStream, 0, 1, uint32(0))) === true, "the reset");
   expect(ends).toEqual([undefined]);
 });
 
@@ -333,10 +333,10 @@ test("a TLS server without HTTP/2 is unavailable", async () => {
 test("a stream can be used before it is connected, and `ended` is called once", async () => {
   const { url } = await serve();
   const channel = open({ endpoints: [url] });
-  const heard: string[] = [];
+  const received: string[] = [];
   const ends: (GrpcError | undefined)[] = [];
   const receiver = {
-    message: (message: Uint8Array) => void heard.push(text(message)),
+    message: (message: Uint8Array) => void received.push(text(message)),
     ended: (error: GrpcError | undefined) => void ends.push(error),
   };
   const stream = channel.stream("/t.T/Stream", receiver);
@@ -345,7 +345,7 @@ test("a stream can be used before it is connected, and `ended` is called once", 
   stream.send(bytes("too late"));
   await until(() => ends.length === 1, "the end");
   stream.cancel();
-  expect(heard).toEqual(["early"]);
+  expect(received).toEqual(["early"]);
   expect(ends).toEqual([undefined]);
 
   const nowhere = open({ endpoints: ["http://127.0.0.1:1"] });
@@ -377,11 +377,11 @@ test("the client starts with the HTTP/2 preface, and sends the gRPC request head
   const { url, port, connections } = await rawServer(({ socket }) => socket.write(settingsFrame));
   const channel = open({ endpoints: [url] });
   const call = failure(channel.unary("/t.T/Echo", bytes("x"), { timeoutMs: 60_000 }));
-  await until(() => connections[0] !== undefined && hasAsked(connections[0], 1), "the request");
-  const heard = connections[0]?.heard.toString("latin1") ?? "";
-  expect(heard).toStartWith(preface.toString("latin1"));
+  await until(() => connections[0] !== undefined && hasRequested(connections[0], 1), "the request");
+  const received = connections[0]?.received.toString("latin1") ?? "";
+  expect(received).toStartWith(preface.toString("latin1"));
   for (const part of ["/t.T/Echo", `127.0.0.1:${port}`, "application/grpc", "trailers", "60000m"])
-    expect(heard).toContain(part);
+    expect(received).toContain(part);
   channel.close();
   await call;
 });

@@ -32,16 +32,16 @@ import { Deadlines, type Expiring, formatTimeout } from "./timeouts.ts";
 
 const defaultConnectTimeoutMs = 5000;
 const defaultKeepAliveMs = 10_000;
-const defaultMaxAnswerBytes = 256 << 20;
+const defaultMaxResponseBytes = 256 << 20;
 /** The buffer budget for the partially received responses of all calls, in addition to the largest one. */
-const partialAnswerBytes = 256 << 20;
+const partialResponseBytes = 256 << 20;
 /** A response up to this declared size gets its full buffer up front. */
-const trustedAnswerBytes = 16 << 20;
+const trustedResponseBytes = 16 << 20;
 const streamWindowBytes = 4 << 20;
 const connectionWindowBytes = 16 << 20;
 /** The backoff between rounds of connection attempts. */
-const firstWaitMs = 50;
-const longestWaitMs = 2000;
+const initialBackoffMs = 50;
+const maxBackoffMs = 2000;
 /** The maximum number of calls waiting for a connection or a free stream. */
 const maxWaitingCalls = 65_536;
 const maxKnownBlocks = 256;
@@ -62,7 +62,7 @@ class Channel implements GrpcChannel {
   readonly options: OpenChannelOptions;
   readonly deadlines: Deadlines;
   readonly budget: ByteBudget;
-  readonly maxAnswerBytes: number;
+  readonly maxResponseBytes: number;
   readonly #endpoints: readonly Endpoint[];
   /** The connection for new calls. */
   #link: Link | undefined;
@@ -81,8 +81,8 @@ class Channel implements GrpcChannel {
     this.#endpoints = options.endpoints.map(parseEndpoint);
     if (this.#endpoints.length === 0) throw new Error("Cannot open a channel without an endpoint");
     this.deadlines = new Deadlines(options.clock);
-    this.maxAnswerBytes = options.maxAnswerBytes ?? defaultMaxAnswerBytes;
-    this.budget = new ByteBudget(this.maxAnswerBytes + partialAnswerBytes);
+    this.maxResponseBytes = options.maxResponseBytes ?? defaultMaxResponseBytes;
+    this.budget = new ByteBudget(this.maxResponseBytes + partialResponseBytes);
   }
 
   unary(path: string, request: Uint8Array, options?: { readonly timeoutMs?: number }): Promise<Uint8Array> {
@@ -102,7 +102,7 @@ class Channel implements GrpcChannel {
     this.#link.http2.leave("switching to another server");
     this.#link = undefined;
     this.#next++;
-    if (this.#waiting.length > 0) this.#seek();
+    if (this.#waiting.length > 0) this.#connect();
   }
 
   close(): void {
@@ -123,7 +123,7 @@ class Channel implements GrpcChannel {
       call.fail(new GrpcCallError(grpcCodes.resourceExhausted, "Too many calls are waiting", { sent: false }));
     else {
       this.#waiting.push(call);
-      if (link === undefined) this.#seek();
+      if (link === undefined) this.#connect();
     }
   }
 
@@ -145,7 +145,7 @@ class Channel implements GrpcChannel {
     const current = this.#usable();
     if (this.#waiting.length === 0) return;
     if (current === undefined) {
-      this.#seek();
+      this.#connect();
       return;
     }
     let begun = 0;
@@ -160,12 +160,12 @@ class Channel implements GrpcChannel {
   ended(link: Link): void {
     this.#links.delete(link);
     if (this.#link === link) this.#link = undefined;
-    if (this.#waiting.length > 0) this.#seek();
+    if (this.#waiting.length > 0) this.#connect();
   }
 
   // Connecting
 
-  #seek(): void {
+  #connect(): void {
     if (this.#isClosed || this.#timer !== undefined || this.#stopAttempt !== undefined) return;
     if (this.#waitMs === 0) this.#attempt(this.#endpoints.length, []);
     else
@@ -189,7 +189,7 @@ class Channel implements GrpcChannel {
         this.#attempt(left - 1, all);
         return;
       }
-      this.#waitMs = nextBackoffMs(this.#waitMs, longestWaitMs, firstWaitMs);
+      this.#waitMs = nextBackoffMs(this.#waitMs, maxBackoffMs, initialBackoffMs);
       this.options.log.debug("cannot reach a gRPC server", { reasons: all });
       this.#failWaiting(unavailable("Cannot connect", all.join("; ")));
     };
@@ -228,8 +228,8 @@ class Channel implements GrpcChannel {
   }
 }
 
-function unavailable(what: string, why: string | undefined): GrpcCallError {
-  return new GrpcCallError(grpcCodes.unavailable, why === undefined ? what : `${what}: ${why}`, { sent: false });
+function unavailable(what: string, reason: string | undefined): GrpcCallError {
+  return new GrpcCallError(grpcCodes.unavailable, reason === undefined ? what : `${what}: ${reason}`, { sent: false });
 }
 
 /** A connection and the state that its calls share. */
@@ -250,11 +250,11 @@ class Link implements Http2ConnectionOwner {
     channel: Channel,
     bytes: ConstructorParameters<typeof Http2Connection>[0],
     endpoint: Endpoint,
-    told: { greeted(): void; refused(reason: string): void },
+    callbacks: { greeted(): void; refused(reason: string): void },
   ) {
     this.channel = channel;
     this.#endpoint = endpoint;
-    this.#callbacks = told;
+    this.#callbacks = callbacks;
     const { clock } = channel.options;
     this.http2 = new Http2Connection(
       bytes,
@@ -332,8 +332,8 @@ class Link implements Http2ConnectionOwner {
   #tick(): void {
     const { clock, keepAliveMs = defaultKeepAliveMs, keepAliveTimeoutMs = defaultKeepAliveMs } = this.channel.options;
     const tickMs = Math.min(keepAliveMs, keepAliveTimeoutMs);
-    const askAfter = Math.ceil(keepAliveMs / tickMs);
-    const endAfter = askAfter + Math.ceil(keepAliveTimeoutMs / tickMs);
+    const pingAfter = Math.ceil(keepAliveMs / tickMs);
+    const endAfter = pingAfter + Math.ceil(keepAliveTimeoutMs / tickMs);
     this.#keepAlive = clock.schedule(tickMs, () => {
       this.#keepAlive = undefined;
       if (this.http2.isOver || this.http2.size === 0) return;
@@ -342,7 +342,7 @@ class Link implements Http2ConnectionOwner {
         this.end(`silent for ${keepAliveMs + keepAliveTimeoutMs} ms`);
         return;
       }
-      if (this.#quietTicks === askAfter) this.http2.ping();
+      if (this.#quietTicks === pingAfter) this.http2.ping();
       this.#tick();
     });
   }
@@ -366,7 +366,7 @@ abstract class ResponseReader implements Call, StreamOwner {
   abstract begin(link: Link): void;
   protected abstract message(message: Uint8Array): void;
   /** Called once when the call ends, after `settle`. */
-  protected abstract over(error: GrpcError | undefined): void;
+  protected abstract onEnd(error: GrpcError | undefined): void;
 
   headers(headers: HeaderList, isEnd: boolean): void {
     if (this.isOver || this.link === undefined) return;
@@ -384,16 +384,16 @@ abstract class ResponseReader implements Call, StreamOwner {
       this.#broken("it has no headers");
       return;
     }
-    const { maxAnswerBytes, budget } = this.channel;
+    const { maxResponseBytes, budget } = this.channel;
     try {
       if (
         (this.#reader === undefined || !this.#reader.isWithin) &&
         isOneMessage(bytes, from, to) &&
-        to - from - prefixBytes <= maxAnswerBytes
+        to - from - prefixBytes <= maxResponseBytes
       )
         this.message(bytes.subarray(from + prefixBytes, to));
       else if (to > from) {
-        this.#reader ??= new MessageReader(maxAnswerBytes, budget, trustedAnswerBytes);
+        this.#reader ??= new MessageReader(maxResponseBytes, budget, trustedResponseBytes);
         this.#reader.read(bytes, from, to, (message) => {
           this.message(message);
           return !this.isOver;
@@ -439,7 +439,7 @@ abstract class ResponseReader implements Call, StreamOwner {
   #end(error: GrpcError | undefined): void {
     this.settle();
     try {
-      this.over(error);
+      this.onEnd(error);
     } catch (thrown) {
       const { log } = this.channel.options;
       log.error("unexpected error while finishing a gRPC call", { path: this.path, error: describeError(thrown) });
@@ -507,7 +507,7 @@ class UnaryCall extends ResponseReader implements Expiring {
   readonly deadlineMs: number;
   readonly #request: Uint8Array;
   readonly #timeoutMs: number | undefined;
-  readonly #resolve: (answer: Uint8Array) => void;
+  readonly #resolve: (response: Uint8Array) => void;
   readonly #reject: (error: GrpcError) => void;
   #response: Uint8Array | undefined;
 
@@ -516,7 +516,7 @@ class UnaryCall extends ResponseReader implements Expiring {
     path: string,
     request: Uint8Array,
     timeoutMs: number | undefined,
-    resolve: (answer: Uint8Array) => void,
+    resolve: (response: Uint8Array) => void,
     reject: (error: GrpcError) => void,
   ) {
     super(channel, path);
@@ -548,7 +548,7 @@ class UnaryCall extends ResponseReader implements Expiring {
     if (this.#timeoutMs !== undefined) this.channel.deadlines.forget(this);
   }
 
-  protected override over(error: GrpcError | undefined): void {
+  protected override onEnd(error: GrpcError | undefined): void {
     if (error !== undefined) this.#reject(error);
     else if (this.#response !== undefined) this.#resolve(this.#response);
     else this.#reject(new GrpcCallError(grpcCodes.internal, `The response to ${this.path} is empty`, { sent: true }));
@@ -595,7 +595,7 @@ class StreamCall extends ResponseReader implements ClientStream {
     this.#receiver.message(message);
   }
 
-  protected override over(error: GrpcError | undefined): void {
+  protected override onEnd(error: GrpcError | undefined): void {
     this.#receiver.ended(error);
   }
 }

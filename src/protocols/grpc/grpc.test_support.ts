@@ -32,11 +32,11 @@ export interface TestPki {
   readonly stranger: Credentials;
 }
 
-let made: Promise<TestPki> | undefined;
+let cached: Promise<TestPki> | undefined;
 
 /** Created once and shared by all tests in a file. */
 export function testPki(): Promise<TestPki> {
-  made ??= (async () => {
+  cached ??= (async () => {
     const [ours, foreign] = [await pki.createCa("ours", 1), await pki.createCa("foreign", 1)];
     const server = await pki.issue(ours, {
       commonName: "etcd",
@@ -54,14 +54,14 @@ export function testPki(): Promise<TestPki> {
       stranger: { authority, certificate: stranger.certificatePem, key: stranger.privateKeyPem },
     };
   })();
-  return made;
+  return cached;
 }
 
 /** The events that the test methods record, and the calls that are waiting for the test. */
 export interface CallRecord {
   readonly lines: string[];
   readonly log: string[];
-  readonly held: { resolve(answer: Uint8Array): void; reject(error: Error): void }[];
+  readonly held: { resolve(response: Uint8Array): void; reject(error: Error): void }[];
   readonly streams: ServerStream[];
 }
 
@@ -81,7 +81,7 @@ export const bytes = (message: string) => new Uint8Array(Buffer.from(message));
  * - Reject: throws when the stream is opened.
  * - Trip: throws from its receiver.
  */
-export function testMethods(witness: CallRecord): GrpcMethods {
+export function testMethods(record: CallRecord): GrpcMethods {
   return new Map<string, UnaryMethod | StreamMethod>([
     ["/t.T/Echo", { kind: "unary", handle: (request) => request }],
     ["/t.T/EchoLater", { kind: "unary", handle: async (request) => request }],
@@ -110,8 +110,8 @@ export function testMethods(witness: CallRecord): GrpcMethods {
         kind: "unary",
         handle: (_request, call) =>
           new Promise((resolve, reject) => {
-            witness.held.push({ resolve, reject });
-            call.onCancel(() => witness.lines.push("unary cancelled"));
+            record.held.push({ resolve, reject });
+            call.onCancel(() => record.lines.push("unary cancelled"));
           }),
       },
     ],
@@ -122,7 +122,7 @@ export function testMethods(witness: CallRecord): GrpcMethods {
         open: (call) => ({
           message: (message) => void call.send(message),
           halfClosed: () => call.end(),
-          cancelled: () => witness.lines.push("stream cancelled"),
+          cancelled: () => record.lines.push("stream cancelled"),
         }),
       },
     ],
@@ -146,11 +146,11 @@ export function testMethods(witness: CallRecord): GrpcMethods {
       {
         kind: "stream",
         open: (call) => {
-          witness.streams.push(call);
+          record.streams.push(call);
           return {
-            message: (message) => witness.lines.push(`message ${text(message)}`),
-            halfClosed: () => witness.lines.push("half-closed"),
-            cancelled: () => witness.lines.push("stream cancelled"),
+            message: (message) => record.lines.push(`message ${text(message)}`),
+            halfClosed: () => record.lines.push("half-closed"),
+            cancelled: () => record.lines.push("stream cancelled"),
           };
         },
       },
@@ -173,7 +173,7 @@ export function testMethods(witness: CallRecord): GrpcMethods {
             throw new TypeError("tripped");
           },
           halfClosed: () => undefined,
-          cancelled: () => witness.lines.push("trip cancelled"),
+          cancelled: () => record.lines.push("trip cancelled"),
         }),
       },
     ],
@@ -192,13 +192,13 @@ export async function startServer(
   options: Partial<ServeGrpcOptions> & { readonly isSecure?: boolean } = {},
 ): Promise<TestServer> {
   const { isSecure = false, ...more } = options;
-  const witness: CallRecord = { lines: [], log: [], held: [], streams: [] };
-  const log = createLog({ level: "debug", format: "text", clock: realClock, write: (line) => witness.log.push(line) });
+  const record: CallRecord = { lines: [], log: [], held: [], streams: [] };
+  const log = createLog({ level: "debug", format: "text", clock: realClock, write: (line) => record.log.push(line) });
   const credentials = await testPki();
   const server = await serveGrpc({
     listen: { address: "127.0.0.1", port: 0 },
     tls: isSecure ? credentials.server : undefined,
-    methods: testMethods(witness),
+    methods: testMethods(record),
     log,
     clock: realClock,
     ...more,
@@ -206,7 +206,7 @@ export async function startServer(
   const url = `${isSecure ? "https" : "http"}://127.0.0.1:${server.port}`;
   const channels: GrpcChannel[] = [];
   return {
-    ...witness,
+    ...record,
     server,
     url,
     open(options = {}) {
@@ -230,7 +230,7 @@ export async function startServer(
 /** The error that a call ends with. */
 export async function failure(call: Promise<unknown>): Promise<GrpcCallError> {
   const outcome = await call.then(
-    (answer) => answer,
+    (response) => response,
     (error: unknown) => error,
   );
   if (outcome instanceof GrpcCallError) return outcome;

@@ -178,7 +178,7 @@ export interface OpenChannelOptions {
   /** How long to wait after that ping before closing the connection. Default 10 s. */
   readonly keepAliveTimeoutMs?: number;
   /** Larger responses fail with `resourceExhausted`. Default 256 MiB. */
-  readonly maxAnswerBytes?: number;
+  readonly maxResponseBytes?: number;
   readonly log: Log;
   readonly clock: Clock;
 }

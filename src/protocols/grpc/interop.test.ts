@@ -38,9 +38,9 @@ function prefixed(message: Uint8Array): Buffer {
   return Buffer.concat([prefix, message]);
 }
 
-let folder = "";
+let directory = "";
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), "wherry-grpc-"));
+  directory = mkdtempSync(join(tmpdir(), "wherry-grpc-"));
   const { server, client } = await testPki();
   for (const [name, content] of Object.entries({
     "ca.crt": client.authority,
@@ -49,9 +49,9 @@ beforeAll(async () => {
     "server.crt": server.certificate,
     "server.key": server.key,
   }))
-    writeFileSync(join(folder, name), content, { mode: 0o600 });
+    writeFileSync(join(directory, name), content, { mode: 0o600 });
 });
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 describe("our server", () => {
   /** Makes a call with node:http2. */
@@ -90,18 +90,18 @@ describe("our server", () => {
     session.on("error", () => undefined);
     const large = prefixed(new Uint8Array(1_000_000).fill(9));
     const parts = [large.subarray(0, 3), large.subarray(3, 70_000), large.subarray(70_000)];
-    const answers = await Promise.all([
+    const responses = await Promise.all([
       call(session, "/t.T/Echo", [prefixed(bytes("one"))]),
       call(session, "/t.T/Stream", [prefixed(bytes("two")), prefixed(bytes("three"))]),
       call(session, "/t.T/Echo", parts),
       call(session, "/t.T/Fail", [prefixed(bytes("größe"))]),
     ]);
-    for (const { headers } of answers)
+    for (const { headers } of responses)
       expect(headers).toMatchObject({ ":status": 200, "content-type": "application/grpc" });
-    expect(answers[0].body.equals(prefixed(bytes("one")))).toBe(true);
-    expect(answers[1].body.equals(Buffer.concat([prefixed(bytes("two")), prefixed(bytes("three"))]))).toBe(true);
-    expect(answers[2].body.equals(large)).toBe(true);
-    expect(answers.map(({ headers, trailers }) => trailers["grpc-status"] ?? headers["grpc-status"])).toEqual([
+    expect(responses[0].body.equals(prefixed(bytes("one")))).toBe(true);
+    expect(responses[1].body.equals(Buffer.concat([prefixed(bytes("two")), prefixed(bytes("three"))]))).toBe(true);
+    expect(responses[2].body.equals(large)).toBe(true);
+    expect(responses.map(({ headers, trailers }) => trailers["grpc-status"] ?? headers["grpc-status"])).toEqual([
       "0",
       "0",
       "0",
@@ -118,14 +118,14 @@ describe("our server", () => {
   });
 
   test.skipIf(Bun.which("etcdctl") === null)("serves etcdctl, over mutual TLS (needs etcdctl)", async () => {
-    const asked: string[] = [];
+    const requests: string[] = [];
     const methods: GrpcMethods = new Map<string, UnaryMethod>([
       [
         "/etcdserverpb.KV/Put",
         {
           kind: "unary",
           handle: (request) => {
-            asked.push(text(request));
+            requests.push(text(request));
             return new Uint8Array();
           },
         },
@@ -139,11 +139,11 @@ describe("our server", () => {
           "--endpoints",
           url,
           "--cacert",
-          join(folder, "ca.crt"),
+          join(directory, "ca.crt"),
           "--cert",
-          join(folder, "client.crt"),
+          join(directory, "client.crt"),
           "--key",
-          join(folder, "client.key"),
+          join(directory, "client.key"),
         ];
         const child = spawn("etcdctl", [...flags, ...args], { env: { ...process.env, ETCDCTL_API: "3" } });
         let output = "";
@@ -155,8 +155,8 @@ describe("our server", () => {
         child.on("close", (code) => resolve({ code, output }));
       });
     expect(await etcdctl("put", "a-key", "v".repeat(100_000))).toEqual({ code: 0, output: "OK\n" });
-    expect(asked).toHaveLength(1);
-    expect(asked[0]).toContain("a-key");
+    expect(requests).toHaveLength(1);
+    expect(requests[0]).toContain("a-key");
     expect(await etcdctl("get", "a-key")).toEqual({ code: 0, output: "" });
     const unknown = await etcdctl("member", "list");
     expect(unknown.code).not.toBe(0);
@@ -165,7 +165,7 @@ describe("our server", () => {
 
   test.skipIf(Bun.which("h2load") === null)("serves nghttp2's load generator (needs h2load)", async () => {
     const { url } = await serve();
-    writeFileSync(join(folder, "message"), prefixed(new Uint8Array(512)));
+    writeFileSync(join(directory, "message"), prefixed(new Uint8Array(512)));
     const args = [
       "-n",
       "20000",
@@ -174,7 +174,7 @@ describe("our server", () => {
       "-m",
       "100",
       "-d",
-      join(folder, "message"),
+      join(directory, "message"),
       "-H",
       "content-type: application/grpc",
       `${url}/t.T/EchoLater`,
@@ -240,18 +240,18 @@ describe("our channel", () => {
 
   async function startEtcd(isSecure: boolean): Promise<string> {
     const [client, peer] = [await freePort(), await freePort()];
-    const data = mkdtempSync(join(folder, "etcd-"));
+    const data = mkdtempSync(join(directory, "etcd-"));
     const scheme = isSecure ? "https" : "http";
     const url = `${scheme}://127.0.0.1:${client}`;
     const peerUrl = `http://127.0.0.1:${peer}`;
     const tls = [
       "--client-cert-auth",
       "--trusted-ca-file",
-      join(folder, "ca.crt"),
+      join(directory, "ca.crt"),
       "--cert-file",
-      join(folder, "server.crt"),
+      join(directory, "server.crt"),
       "--key-file",
-      join(folder, "server.key"),
+      join(directory, "server.key"),
     ];
     const child: ChildProcess = spawn(
       "etcd",

@@ -57,7 +57,7 @@ export class MessageReader {
   }
 
   /** Calls `onMessage` for each complete message, until it returns false. Throws GrpcError. */
-  read(bytes: Uint8Array, from: number, to: number, give: (message: Uint8Array) => boolean): void {
+  read(bytes: Uint8Array, from: number, to: number, onMessage: (message: Uint8Array) => boolean): void {
     let at = from;
     while (at < to || (this.#prefixFilled === prefixBytes && this.#length === 0)) {
       if (this.#prefixFilled < prefixBytes) {
@@ -69,16 +69,16 @@ export class MessageReader {
       if (taken === this.#length) {
         // The complete message is in this chunk, so no copy is needed.
         this.#prefixFilled = 0;
-        if (!give(bytes.subarray(at, at + taken))) return;
+        if (!onMessage(bytes.subarray(at, at + taken))) return;
         at += taken;
         continue;
       }
-      this.#keep(bytes, at, taken);
+      this.#append(bytes, at, taken);
       at += taken;
       if (this.#filled < this.#length) continue;
       const message = this.#buffer?.subarray(0, this.#length) ?? bytes.subarray(at, at);
       this.drop();
-      if (!give(message)) return;
+      if (!onMessage(message)) return;
     }
   }
 
@@ -106,7 +106,7 @@ export class MessageReader {
       );
   }
 
-  #keep(bytes: Uint8Array, from: number, taken: number): void {
+  #append(bytes: Uint8Array, from: number, taken: number): void {
     const needed = this.#filled + taken;
     const old = this.#buffer;
     if (old === undefined || needed > old.length) {

@@ -26,14 +26,14 @@ async function serve(...options: Parameters<typeof startServer>): Promise<TestSe
 
 /** Records a stream's messages and its end. */
 function listen() {
-  const heard = { messages: [] as string[], error: undefined as GrpcError | undefined, ends: 0 };
+  const received = { messages: [] as string[], error: undefined as GrpcError | undefined, ends: 0 };
   return {
-    heard,
+    received,
     receiver: {
-      message: (message: Uint8Array) => void heard.messages.push(text(message)),
+      message: (message: Uint8Array) => void received.messages.push(text(message)),
       ended: (error: GrpcError | undefined) => {
-        heard.error = error;
-        heard.ends++;
+        received.error = error;
+        received.ends++;
       },
     },
   };
@@ -72,7 +72,7 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
   });
 
   test("large messages work in both directions, and oversized ones are rejected", async () => {
-    const channel = (await serve({ isSecure, maxRequestBytes: 3_000_000 })).open({ maxAnswerBytes: 2_999_999 });
+    const channel = (await serve({ isSecure, maxRequestBytes: 3_000_000 })).open({ maxResponseBytes: 2_999_999 });
     const large = new Uint8Array(2_999_999).fill(7);
     expect(await channel.unary("/t.T/Echo", large)).toEqual(large);
     expect(text(await channel.unary("/t.T/Size", new Uint8Array(3_000_000)))).toBe("3000000");
@@ -87,36 +87,36 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
 
   test("streams carry messages in both directions, and end with the server's status", async () => {
     const channel = (await serve({ isSecure })).open();
-    const { heard, receiver } = listen();
+    const { received, receiver } = listen();
     const stream = channel.stream("/t.T/Stream", receiver);
     for (const word of ["one", "two", ""]) stream.send(bytes(word));
-    await until(() => heard.messages.length === 3, "the echo");
-    expect(heard.ends).toBe(0);
+    await until(() => received.messages.length === 3, "the echo");
+    expect(received.ends).toBe(0);
     stream.send(bytes("x".repeat(100_000)));
     stream.halfClose();
-    await until(() => heard.ends > 0, "the end");
-    expect(heard.messages.map((message) => message.length)).toEqual([3, 3, 0, 100_000]);
-    expect(heard.error).toBeUndefined();
+    await until(() => received.ends > 0, "the end");
+    expect(received.messages.map((message) => message.length)).toEqual([3, 3, 0, 100_000]);
+    expect(received.error).toBeUndefined();
 
     const given = listen();
     channel.stream("/t.T/Give", given.receiver).send(bytes("5000"));
-    await until(() => given.heard.ends > 0, "the end");
-    expect(given.heard.messages).toEqual(Array.from({ length: 5000 }, (_, at) => `${at}`));
-    expect(given.heard.error).toMatchObject({ code: grpcCodes.outOfRange, message: "no more" });
+    await until(() => given.received.ends > 0, "the end");
+    expect(given.received.messages).toEqual(Array.from({ length: 5000 }, (_, at) => `${at}`));
+    expect(given.received.error).toMatchObject({ code: grpcCodes.outOfRange, message: "no more" });
 
     const rejected = listen();
     channel.stream("/t.T/Reject", rejected.receiver);
-    await until(() => rejected.heard.ends > 0, "the refusal");
-    expect(rejected.heard.error).toMatchObject({ code: grpcCodes.permissionDenied, message: "not for you" });
+    await until(() => rejected.received.ends > 0, "the refusal");
+    expect(rejected.received.error).toMatchObject({ code: grpcCodes.permissionDenied, message: "not for you" });
   });
 });
 
 test("a stream whose receiver throws ends with `unknown`, and the receiver is cancelled", async () => {
   const { open, lines, log } = await serve();
-  const { heard, receiver } = listen();
+  const { received, receiver } = listen();
   open().stream("/t.T/Trip", receiver).send(bytes("x"));
-  await until(() => heard.ends > 0, "the end");
-  expect(heard.error).toMatchObject({ code: grpcCodes.unknown, message: "tripped" });
+  await until(() => received.ends > 0, "the end");
+  expect(received.error).toMatchObject({ code: grpcCodes.unknown, message: "tripped" });
   expect(lines).toEqual(["trip cancelled"]);
   expect(log.filter((line) => line.includes("tripped"))).toHaveLength(1);
 });
@@ -131,12 +131,12 @@ test("a call that the client abandons is cancelled on the server", async () => {
   });
   await until(() => lines.length === 1, "the cancel");
   held[0]?.resolve(bytes("late"));
-  const { heard, receiver } = listen();
+  const { received, receiver } = listen();
   const stream = channel.stream("/t.T/Keep", receiver);
   stream.send(bytes("a"));
   await until(() => lines.includes("message a"), "the message");
   stream.cancel();
-  expect(heard).toMatchObject({ ends: 1, error: { code: grpcCodes.cancelled } });
+  expect(received).toMatchObject({ ends: 1, error: { code: grpcCodes.cancelled } });
   await until(() => lines.includes("stream cancelled"), "the cancel");
   expect(streams[0]?.send(bytes("nobody"))).toBe(true);
   streams[0]?.end();
@@ -168,12 +168,12 @@ test("a cancelled call counts against the limit until its handler finishes", asy
 test("a unary call must have exactly one request message", async () => {
   const channel = (await serve()).open();
   for (const messages of [[], ["one", "two"]]) {
-    const { heard, receiver } = listen();
+    const { received, receiver } = listen();
     const stream = channel.stream("/t.T/Echo", receiver);
     for (const message of messages) stream.send(bytes(message));
     stream.halfClose();
-    await until(() => heard.ends > 0, "the end");
-    expect(heard.error).toMatchObject({ code: grpcCodes.internal });
+    await until(() => received.ends > 0, "the end");
+    expect(received.error).toMatchObject({ code: grpcCodes.internal });
   }
 });
 
@@ -203,18 +203,18 @@ test.each([false, true])(
 
 describe("a silent client", () => {
   /** Opens a raw connection, and returns all bytes received until it closes. */
-  function hear(port: number, ...says: Uint8Array[]) {
+  function rawExchange(port: number, ...chunks: Uint8Array[]) {
     const socket = connect(port, "127.0.0.1");
     const all: Buffer[] = [];
     socket.on("data", (chunk: Buffer) => all.push(chunk));
     socket.on("error", () => undefined);
-    for (const bytes of says) socket.write(bytes);
+    for (const bytes of chunks) socket.write(bytes);
     return new Promise<Buffer>((resolve) => socket.on("close", () => resolve(Buffer.concat(all))));
   }
 
   test("has ten seconds to complete the handshake", async () => {
     const { server } = await serve({ clock: fastClock(100) });
-    const [silent, halfway] = [hear(server.port), hear(server.port, preface.subarray(0, 10))];
+    const [silent, halfway] = [rawExchange(server.port), rawExchange(server.port, preface.subarray(0, 10))];
     expect((await silent).length).toBe(0);
     // This client got the server's SETTINGS, and then GOAWAY.
     expect((await halfway).includes("no SETTINGS")).toBe(true);
@@ -223,23 +223,23 @@ describe("a silent client", () => {
   test("is pinged after 30 s and disconnected after 50 s, unless it responds", async () => {
     const { server } = await serve({ clock: fastClock(100) });
     const greeting = Buffer.concat([preface, frame(frameType.settings, 0, 0)]);
-    const question = frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0"));
+    const pingFrame = frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0"));
     const socket = connect(server.port, "127.0.0.1");
-    let questions = 0;
+    let pings = 0;
     let isClosed = false;
     socket.on("data", (chunk: Buffer) => {
-      if (!chunk.includes(question)) return;
-      questions++;
+      if (!chunk.includes(pingFrame)) return;
+      pings++;
       socket.write(frame(frameType.ping, 1, 0, Buffer.from("wherry\0\0")));
     });
     socket.on("close", () => {
       isClosed = true;
     });
     socket.write(greeting);
-    const heard = await hear(server.port, greeting);
-    expect(heard.includes(question)).toBe(true);
-    expect(heard.includes("silent for too long")).toBe(true);
-    await until(() => questions === 4, "two minutes");
+    const received = await rawExchange(server.port, greeting);
+    expect(received.includes(pingFrame)).toBe(true);
+    expect(received.includes("silent for too long")).toBe(true);
+    await until(() => pings === 4, "two minutes");
     expect(isClosed).toBe(false);
     socket.destroy();
   });
@@ -253,7 +253,7 @@ describe("a silent client", () => {
       http1: undefined,
       log: silentLog,
       clock: realClock,
-      maxStrangers: 3,
+      maxHandshakes: 3,
       accept: (duplex) => {
         accepted.push(duplex);
         return { receive: () => undefined, drained: () => undefined, lost: () => undefined };
@@ -273,7 +273,7 @@ describe("a silent client", () => {
       await until(() => accepted.length === at + 1, "a connection");
     }
     const closed: number[] = [];
-    for (let at = 0; at < 8; at++) void hear(port).then(() => closed.push(at));
+    for (let at = 0; at < 8; at++) void rawExchange(port).then(() => closed.push(at));
     await until(() => closed.length === 5, "the end of the oldest");
     expect(lost).toBe(0);
     listener.stop();
@@ -289,15 +289,15 @@ describe("TLS", () => {
     const { stranger, client } = await testPki();
     for (const credentials of [stranger, { ...client, certificate: undefined, key: undefined }]) {
       const ended = new Promise<string>((resolve) => {
-        let heard = "";
+        let received = "";
         const { authority: ca, certificate: cert, key } = credentials;
         const shown = cert === undefined || key === undefined ? {} : { cert, key };
         const socket = connectTls({ host: "127.0.0.1", port: server.port, ca, ...shown, ALPNProtocols: ["h2"] });
         socket.on("data", (chunk: Buffer) => {
-          heard += chunk.toString("latin1");
+          received += chunk.toString("latin1");
         });
         socket.on("error", () => undefined);
-        socket.on("close", () => resolve(heard));
+        socket.on("close", () => resolve(received));
         socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0");
       });
       expect(await ended).toBe("");
@@ -354,25 +354,25 @@ describe("TLS and HTTP/1.1", () => {
   test("a client without a certificate from the CA is not served, even after a certificate renewal", async () => {
     const { server } = await serve({ isSecure: true, http1: (_request, response) => response.end("served") });
     const { server: tls, client, stranger } = await testPki();
-    const heardBy = ({ certificate, key }: Partial<Credentials>, protocols: string[] | undefined) =>
+    const responseTo = ({ certificate, key }: Partial<Credentials>, protocols: string[] | undefined) =>
       new Promise<string>((resolve) => {
-        let heard = "";
+        let received = "";
         const shown = certificate === undefined || key === undefined ? {} : { cert: certificate, key };
         const alpn = protocols === undefined ? {} : { ALPNProtocols: protocols };
         const socket = connectTls({ host: "127.0.0.1", port: server.port, ca: client.authority, ...shown, ...alpn });
         socket.on("data", (chunk: Buffer) => {
-          heard += chunk.toString("latin1");
+          received += chunk.toString("latin1");
         });
         socket.on("error", () => undefined);
-        socket.on("close", () => resolve(heard));
+        socket.on("close", () => resolve(received));
         socket.write("GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
       });
     for (const renewed of [false, true]) {
       if (renewed) server.setTls(tls);
       for (const protocols of [["http/1.1"], undefined]) {
-        expect(await heardBy({}, protocols)).toBe("");
-        expect(await heardBy(stranger, protocols)).toBe("");
-        expect(await heardBy(client, protocols)).toContain("served");
+        expect(await responseTo({}, protocols)).toBe("");
+        expect(await responseTo(stranger, protocols)).toBe("");
+        expect(await responseTo(client, protocols)).toContain("served");
       }
     }
   });
@@ -403,24 +403,24 @@ describe("HTTP/1.1 on the same port", () => {
         else response.end("done");
       },
     });
-    const heard: string[] = [];
-    const hear = (path: string) => {
+    const received: string[] = [];
+    const rawExchange = (path: string) => {
       const socket = connect(server.port, "127.0.0.1");
       socket.on("error", () => undefined);
-      socket.on("data", (chunk: Buffer) => heard.push(chunk.toString()));
+      socket.on("data", (chunk: Buffer) => received.push(chunk.toString()));
       socket.write(`GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`);
       return new Promise<void>((resolve) => socket.on("close", () => resolve()));
     };
-    const idle = hear("/");
-    await until(() => heard.join("").includes("done"), "the answer");
-    const running = hear("/wait");
+    const idle = rawExchange("/");
+    await until(() => received.join("").includes("done"), "the answer");
+    const running = rawExchange("/wait");
     await until(() => waiting.length === 1, "the request");
     const closing = server.close(60_000);
     await idle;
     waiting[0]?.end("at last");
     await running;
     await closing;
-    expect(heard.join("")).toContain("at last");
+    expect(received.join("")).toContain("at last");
   });
 
   test("is selected by ALPN, or else by the first bytes", async () => {
@@ -428,24 +428,24 @@ describe("HTTP/1.1 on the same port", () => {
     const { client } = await testPki();
     const { authority: ca, certificate: cert, key } = client;
     for (const alpn of [{ ALPNProtocols: ["http/1.1"] }, {}]) {
-      const answer = await new Promise<string>((resolve, reject) => {
-        let heard = "";
+      const response = await new Promise<string>((resolve, reject) => {
+        let received = "";
         const socket = connectTls({ host: "127.0.0.1", port: server.port, ca, cert, key, ...alpn });
         socket.on("data", (chunk: Buffer) => {
-          heard += chunk.toString("latin1");
+          received += chunk.toString("latin1");
         });
         socket.on("error", reject);
-        socket.on("close", () => resolve(heard));
+        socket.on("close", () => resolve(received));
         socket.write("GET /v3 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
       });
-      expect(answer).toStartWith("HTTP/1.1 200");
-      expect(answer).toEndWith("got /v3");
+      expect(response).toStartWith("HTTP/1.1 200");
+      expect(response).toEndWith("got /v3");
     }
   });
 
   test("is rejected if there is no HTTP/1.1 handler", async () => {
     const { server } = await serve();
-    const heard = await new Promise<string>((resolve) => {
+    const received = await new Promise<string>((resolve) => {
       let all = "";
       const socket = connect(server.port, "127.0.0.1");
       socket.on("data", (chunk: Buffer) => {
@@ -455,7 +455,7 @@ describe("HTTP/1.1 on the same port", () => {
       socket.on("error", () => undefined);
       socket.write("GET / HTTP/1.1\r\n\r\n");
     });
-    expect(heard).toBe("");
+    expect(received).toBe("");
   });
 });
 
@@ -517,12 +517,12 @@ describe("close", () => {
     const { server, open, held, streams, lines, url } = await serve();
     const channel = open();
     const running = channel.unary("/t.T/Hold", bytes(""));
-    const { heard, receiver } = listen();
+    const { received, receiver } = listen();
     channel.stream("/t.T/Keep", receiver);
     await until(() => held.length === 1 && streams.length === 1, "the calls");
     const closing = server.close(5000);
-    await until(() => heard.ends > 0, "the stream's end");
-    expect(heard.error).toMatchObject({ code: grpcCodes.unavailable, message: "The server is shutting down" });
+    await until(() => received.ends > 0, "the stream's end");
+    expect(received.error).toMatchObject({ code: grpcCodes.unavailable, message: "The server is shutting down" });
     expect(lines).toEqual(["stream cancelled"]);
     expect(await failure(open({ endpoints: [url] }).unary("/t.T/Echo", bytes("")))).toMatchObject({
       code: grpcCodes.unavailable,

@@ -47,7 +47,7 @@ const defaultMaxRequestBytes = 2 << 20;
 const partialRequestBytes = 128 << 20;
 /** The keepalive tick. A silent connection is pinged after three ticks and closed after five. */
 const tickMs = 10_000;
-const askAfterTicks = 3;
+const pingAfterTicks = 3;
 const deadAfterTicks = 5;
 const defaultGraceMs = 1000;
 
@@ -143,12 +143,18 @@ interface RequestHead {
   readonly timeoutMs: number | undefined;
   readonly headers: HeaderList;
   /** If there is no method to call: the error response, or undefined to reset the stream. */
-  readonly refusal: Uint8Array | undefined;
+  readonly errorResponse: Uint8Array | undefined;
   /** Not a gRPC request. It is reset with HTTP_1_1_REQUIRED, so that the client retries over HTTP/1.1 (RFC 9113, 7). */
   readonly isForHttp1?: boolean;
 }
 
-const malformed: RequestHead = { path: "", method: undefined, timeoutMs: undefined, headers: [], refusal: undefined };
+const malformed: RequestHead = {
+  path: "",
+  method: undefined,
+  timeoutMs: undefined,
+  headers: [],
+  errorResponse: undefined,
+};
 
 class ServerConnection implements Http2ConnectionOwner {
   readonly http2: Http2Connection;
@@ -183,9 +189,9 @@ class ServerConnection implements Http2ConnectionOwner {
     const head = this.#knownHead;
     const { method } = head;
     if (method === undefined) {
-      if (head.refusal === undefined)
+      if (head.errorResponse === undefined)
         this.http2.reset(stream, head.isForHttp1 ? errorCode.http11Required : errorCode.protocolError);
-      else this.http2.finish(stream, head.refusal);
+      else this.http2.finish(stream, head.errorResponse);
       return discardingOwner;
     }
     const call =
@@ -218,14 +224,14 @@ class ServerConnection implements Http2ConnectionOwner {
     this.#quietTicks++;
     if (this.#quietTicks >= deadAfterTicks) this.http2.end(errorCode.noError, "silent for too long");
     else if (!this.http2.hasGreeted) this.http2.end(errorCode.settingsTimeout, "no SETTINGS");
-    else if (this.#quietTicks >= askAfterTicks) this.http2.ping();
+    else if (this.#quietTicks >= pingAfterTicks) this.http2.ping();
   }
 
   #parse(headers: HeaderList): RequestHead {
     if (headers === oversizedHeaders)
       return {
         ...malformed,
-        refusal: trailersOnlyResponse(new GrpcError(grpcCodes.resourceExhausted, "The headers are too large")),
+        errorResponse: trailersOnlyResponse(new GrpcError(grpcCodes.resourceExhausted, "The headers are too large")),
       };
     const head = readRequestHead(headers);
     if (head === undefined) return malformed;
@@ -240,16 +246,18 @@ class ServerConnection implements Http2ConnectionOwner {
         if (timeoutMs === undefined)
           return {
             ...malformed,
-            refusal: trailersOnlyResponse(new GrpcError(grpcCodes.internal, `"${value}" is not a valid grpc-timeout`)),
+            errorResponse: trailersOnlyResponse(
+              new GrpcError(grpcCodes.internal, `"${value}" is not a valid grpc-timeout`),
+            ),
           };
       }
     }
     const isGrpc = type === contentType || /^application\/grpc[+;]/.test(type);
     if (!isGrpc && this.shared.options.http1 !== undefined) return { ...malformed, path, isForHttp1: true };
-    if (httpMethod !== "POST") return { ...malformed, path, refusal: httpErrorResponse(405) };
-    if (!isGrpc) return { ...malformed, path, refusal: httpErrorResponse(415) };
+    if (httpMethod !== "POST") return { ...malformed, path, errorResponse: httpErrorResponse(405) };
+    if (!isGrpc) return { ...malformed, path, errorResponse: httpErrorResponse(415) };
     const method = this.shared.methods.get(path);
-    return { path, method, timeoutMs, headers, refusal: method === undefined ? this.#unknown(path) : undefined };
+    return { path, method, timeoutMs, headers, errorResponse: method === undefined ? this.#unknown(path) : undefined };
   }
 
   #unknown(path: string): Uint8Array {
@@ -324,7 +332,7 @@ abstract class ServerCall implements StreamOwner, Expiring {
       this.halfClosed();
     } catch (error) {
       this.failUnexpected(error);
-      this.tellCancelled();
+      this.notifyCancelled();
     }
   }
 
@@ -342,7 +350,7 @@ abstract class ServerCall implements StreamOwner, Expiring {
   expired(): void {
     if (this.isOver) return;
     this.fail(new GrpcError(grpcCodes.deadlineExceeded, "The call's deadline was exceeded"));
-    this.tellCancelled();
+    this.notifyCancelled();
   }
 
   protected failUnexpected(error: unknown): void {
@@ -366,10 +374,10 @@ abstract class ServerCall implements StreamOwner, Expiring {
 
   #cancel(): void {
     this.settle();
-    this.tellCancelled();
+    this.notifyCancelled();
   }
 
-  protected tellCancelled(): void {
+  protected notifyCancelled(): void {
     try {
       this.cancelled();
     } catch (error) {
@@ -404,13 +412,13 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
   protected override halfClosed(): void {
     const request = this.#request;
     if (request === undefined) throw new GrpcError(grpcCodes.internal, "The request has no message");
-    const answer = this.#method.handle(request, this);
-    if (answer instanceof Uint8Array) {
-      this.#respond(answer);
+    const result = this.#method.handle(request, this);
+    if (result instanceof Uint8Array) {
+      this.#respond(result);
       return;
     }
     this.#isRunning = true;
-    answer.then(
+    result.then(
       (message) => {
         if (this.#hasStopped()) this.#respond(message);
       },
@@ -422,7 +430,7 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
 
   #respond(message: Uint8Array): void {
     this.settle();
-    this.connection.http2.answer(this.stream, responseHeaders, message, okTrailers);
+    this.connection.http2.respondUnary(this.stream, responseHeaders, message, okTrailers);
   }
 
   protected override fail(error: GrpcError): void {
@@ -469,7 +477,7 @@ class StreamCall extends ServerCall implements ServerStream {
     if (this.isOver) return;
     const { stopText = "The server is shutting down" } = this.connection.shared.options;
     this.fail(new GrpcError(grpcCodes.unavailable, stopText));
-    this.tellCancelled();
+    this.notifyCancelled();
   }
 
   get queuedBytes(): number {

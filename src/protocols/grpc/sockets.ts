@@ -11,9 +11,9 @@ import { connectUnix } from "./unix_socket.ts";
 /** The TCP and TLS sockets underneath gRPC connections. This file does real I/O. */
 
 /** The time limit for the TLS handshake and the first bytes. */
-const greetingLimitMs = 10_000;
+const handshakeTimeoutMs = 10_000;
 /** The maximum number of connections still in their handshake. Beyond it, the oldest is closed. */
-const maxStrangers = 1024;
+const maxHandshakes = 1024;
 const maxConnections = 16_384;
 /** The idle time before the kernel sends TCP keepalive probes. */
 const kernelKeepAliveMs = 30_000;
@@ -25,7 +25,7 @@ export interface ListenerOptions {
   readonly log: Log;
   readonly clock: Clock;
   /** Default 1024. */
-  readonly maxStrangers?: number;
+  readonly maxHandshakes?: number;
   /** Accepts an HTTP/2 connection, and returns the receiver for its input. */
   accept(bytes: ByteDuplex): ByteReceiver;
 }
@@ -37,7 +37,7 @@ export class Listener {
   readonly #setContext: ((tls: GrpcServerTls) => void) | undefined;
   readonly #sockets = new Set<Socket>();
   /** Connections whose protocol is not known yet, by `handshakeKey`. */
-  readonly #strangers = new Map<string | Socket, { readonly socket: Socket; readonly limit: Timer }>();
+  readonly #handshakes = new Map<string | Socket, { readonly socket: Socket; readonly limit: Timer }>();
   readonly #http1 = createHttpServer();
   /** The HTTP/1.1 connections, with the number of requests in flight on each. */
   readonly #requests = new Map<Socket, number>();
@@ -110,7 +110,7 @@ export class Listener {
   stop(): void {
     this.#isClosing = true;
     this.#server.close();
-    for (const { socket } of this.#strangers.values()) socket.destroy();
+    for (const { socket } of this.#handshakes.values()) socket.destroy();
     for (const [socket, running] of this.#requests) if (running === 0) socket.destroy();
   }
 
@@ -142,24 +142,24 @@ export class Listener {
   }
 
   #began(socket: Socket): void {
-    const from = strangerKey(socket);
-    const limit = this.#options.clock.schedule(greetingLimitMs, () => socket.destroy());
-    this.#strangers.set(from, { socket, limit });
+    const from = handshakeKey(socket);
+    const limit = this.#options.clock.schedule(handshakeTimeoutMs, () => socket.destroy());
+    this.#handshakes.set(from, { socket, limit });
     socket.on("error", () => socket.destroy());
     socket.once("close", () => {
       limit.cancel();
-      if (this.#strangers.get(from)?.socket === socket) this.#strangers.delete(from);
+      if (this.#handshakes.get(from)?.socket === socket) this.#handshakes.delete(from);
     });
-    const [oldest] = this.#strangers;
-    if (this.#strangers.size <= (this.#options.maxStrangers ?? maxStrangers) || oldest === undefined) return;
-    this.#strangers.delete(oldest[0]);
+    const [oldest] = this.#handshakes;
+    if (this.#handshakes.size <= (this.#options.maxHandshakes ?? maxHandshakes) || oldest === undefined) return;
+    this.#handshakes.delete(oldest[0]);
     oldest[1].socket.destroy();
   }
 
-  #hasGreeted(socket: Socket): void {
-    const from = strangerKey(socket);
-    this.#strangers.get(from)?.limit.cancel();
-    this.#strangers.delete(from);
+  #endHandshake(socket: Socket): void {
+    const from = handshakeKey(socket);
+    this.#handshakes.get(from)?.limit.cancel();
+    this.#handshakes.delete(from);
   }
 
   #secured(socket: TLSSocket): void {
@@ -196,7 +196,7 @@ export class Listener {
   }
 
   #http2(socket: Socket, first: Uint8Array | undefined): void {
-    this.#hasGreeted(socket);
+    this.#endHandshake(socket);
     socket.setNoDelay(true);
     socket.setKeepAlive(true, kernelKeepAliveMs);
     const bytes = new SocketDuplex(socket, this.#options.clock);
@@ -204,7 +204,7 @@ export class Listener {
   }
 
   #useHttp1(socket: Socket, first: Uint8Array | undefined): void {
-    this.#hasGreeted(socket);
+    this.#endHandshake(socket);
     if (this.#options.http1 === undefined) {
       socket.destroy();
       return;
@@ -244,7 +244,7 @@ export class Listener {
  * Identifies a connection by its remote address, which the TLS socket shares with the TCP socket beneath it. A Unix
  * socket has no remote address, so the object itself is the key.
  */
-function strangerKey(socket: Socket): string | Socket {
+function handshakeKey(socket: Socket): string | Socket {
   return socket.remotePort === undefined ? socket : `${socket.remoteAddress} ${socket.remotePort}`;
 }
 

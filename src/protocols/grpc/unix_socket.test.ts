@@ -14,7 +14,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-function folder(): string {
+function tempDirectory(): string {
   const path = mkdtempSync(join(tmpdir(), "wherry-unix-"));
   cleanups.push(() => rmSync(path, { recursive: true }));
   return path;
@@ -36,14 +36,14 @@ function open(path: string) {
 }
 
 test("several clients can call over a Unix socket concurrently", async () => {
-  const path = join(folder(), "a.sock");
+  const path = join(tempDirectory(), "a.sock");
   await serve(path);
-  const answers = await Promise.all(["a", "b", "c"].map((name) => open(path).unary("/t.T/Echo", bytes(name))));
-  expect(answers.map(text)).toEqual(["a", "b", "c"]);
+  const responses = await Promise.all(["a", "b", "c"].map((name) => open(path).unary("/t.T/Echo", bytes(name))));
+  expect(responses.map(text)).toEqual(["a", "b", "c"]);
 });
 
 test("a socket path may exceed the kernel's length limit", async () => {
-  const top = folder();
+  const top = tempDirectory();
   const deep = join(top, "d".repeat(100), "e".repeat(100));
   mkdirSync(deep, { recursive: true });
   // The server binds a short path, as it would in a container that mounts the directory.
@@ -60,7 +60,7 @@ test("a socket path may exceed the kernel's length limit", async () => {
 });
 
 test("a socket is unavailable until a server listens on it", async () => {
-  const path = join(folder(), "a.sock");
+  const path = join(tempDirectory(), "a.sock");
   const channel = open(path);
   expect(await failure(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
     code: grpcCodes.unavailable,

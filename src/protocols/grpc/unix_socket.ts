@@ -3,24 +3,24 @@ import { connect, Socket } from "node:net";
 import { basename, dirname } from "node:path";
 
 /** The kernel's limit for a socket path (sun_path), without the terminating zero. */
-const longestPathBytes = 107;
+const maxPathBytes = 107;
 
 /**
  * Connects to a Unix socket. A path that exceeds the kernel's limit is reached through /proc/self/fd, using an open
  * descriptor of its directory.
  */
 export function connectUnix(path: string): Socket {
-  if (Buffer.byteLength(path) <= longestPathBytes) return connect({ path });
-  let folder: number;
+  if (Buffer.byteLength(path) <= maxPathBytes) return connect({ path });
+  let directory: number;
   try {
-    folder = openSync(dirname(path), "r");
+    directory = openSync(dirname(path), "r");
   } catch (error) {
     return new Socket().destroy(error instanceof Error ? error : undefined);
   }
-  const socket = connect({ path: `/proc/self/fd/${folder}/${basename(path)}` });
+  const socket = connect({ path: `/proc/self/fd/${directory}/${basename(path)}` });
   const close = () => {
     socket.off("connect", close).off("close", close);
-    closeSync(folder);
+    closeSync(directory);
   };
   return socket.once("connect", close).once("close", close);
 }

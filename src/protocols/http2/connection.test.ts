@@ -46,7 +46,7 @@ test("a server sends its SETTINGS, and acknowledges the client's SETTINGS and PI
 });
 
 test("the output of one tick is sent in one write", () => {
-  const { wire, receive, connection, turns } = greetedServer();
+  const { wire, receive, connection, ticks } = greetedServer();
   const before = wire.writes;
   receive(
     Buffer.concat(
@@ -59,7 +59,7 @@ test("the output of one tick is sent in one write", () => {
   expect(wire.writes).toBe(before + 1);
   connection.ping();
   connection.ping();
-  turns.run();
+  ticks.run();
   expect(wire.writes).toBe(before + 2);
 });
 
@@ -78,7 +78,7 @@ test("a response that completes before the request resets the stream with NO_ERR
   const { wire, receive, owner, connection } = greetedServer();
   receive(open(1));
   const [stream] = owner.streams;
-  if (stream) connection.answer(stream, requestHeaders, Buffer.from("x"), encodeHeaders([["grpc-status", "0"]]));
+  if (stream) connection.respondUnary(stream, requestHeaders, Buffer.from("x"), encodeHeaders([["grpc-status", "0"]]));
   receive(
     frame(data, 0, 1, Buffer.from("late")),
     frame(windowUpdate, 0, 1, uint32(5)),
@@ -432,7 +432,7 @@ describe("flow control", () => {
 
   test("unread data keeps the windows closed until it is read or its stream ends", () => {
     const limits = { isPaced: true, streamWindowBytes: 100_000, connectionWindowBytes: 100_000 };
-    const { receive, wire, owner, connection, turns } = greetedServer(limits);
+    const { receive, wire, owner, connection, ticks } = greetedServer(limits);
     owner.isEcho = false;
     receive(open(1), open(3));
     const opened = (id: number) =>
@@ -445,7 +445,7 @@ describe("flow control", () => {
     const read = (index: number, bytes: number) => {
       const stream = owner.streams[index];
       if (stream) connection.hasRead(stream, bytes);
-      turns.run();
+      ticks.run();
       return stream;
     };
     const first = read(0, 60_000);
@@ -547,7 +547,7 @@ function pair(
   options: { serverWindow: number; clientWindow: number; connectionWindow: number },
   choose: (below: number) => number,
 ) {
-  const turns = new TickQueue();
+  const ticks = new TickQueue();
   const queue = { toServer: [] as Uint8Array[], toClient: [] as Uint8Array[] };
   const duplex = (bytes: Uint8Array[]): ByteDuplex => ({
     write: (chunk) => void bytes.push(chunk),
@@ -559,7 +559,7 @@ function pair(
     },
   });
   const serverOwner = new EchoOwner();
-  const common = { defer: turns.defer, monotonicMs: () => 0, connectionWindowBytes: options.connectionWindow };
+  const common = { defer: ticks.defer, monotonicMs: () => 0, connectionWindowBytes: options.connectionWindow };
   const server = new Http2Connection(
     duplex(queue.toClient),
     { role: "server", ...common, streamWindowBytes: options.serverWindow },
@@ -582,7 +582,7 @@ function pair(
   /** Moves bytes until none are left. */
   const run = () => {
     for (let steps = 0; ; steps++) {
-      turns.run();
+      ticks.run();
       const directions = [queue.toServer, queue.toClient].filter((bytes) => bytes.length > 0);
       const bytes = directions[choose(directions.length)];
       if (bytes === undefined) return;
@@ -666,25 +666,25 @@ test("a client and a server interoperate with any windows and any split of the b
 describe("a client", () => {
   function rawClient() {
     const wire = new Wire(preface.length);
-    const turns = new TickQueue();
-    const told: string[] = [];
+    const ticks = new TickQueue();
+    const events: string[] = [];
     const connection = new Http2Connection(
       wire,
-      { role: "client", defer: turns.defer, monotonicMs: () => 0 },
+      { role: "client", defer: ticks.defer, monotonicMs: () => 0 },
       {
         opened: () => {
           throw new Error("a server opens no streams");
         },
-        changed: () => void told.push(`changed ${connection.takesStreams} ${connection.hasRoom}`),
-        ended: (reason) => void told.push(`ended ${reason}`),
+        changed: () => void events.push(`changed ${connection.takesStreams} ${connection.hasRoom}`),
+        ended: (reason) => void events.push(`ended ${reason}`),
       },
     );
     const start = (name: string) =>
       connection.request(
         {
-          headers: (_, isEnd) => void told.push(`${name} headers${isEnd ? " end" : ""}`),
-          data: (_, from, to) => void told.push(`${name} data ${to - from}`),
-          closed: (code, _, wasSeen) => void told.push(`${name} closed ${code} ${wasSeen}`),
+          headers: (_, isEnd) => void events.push(`${name} headers${isEnd ? " end" : ""}`),
+          data: (_, from, to) => void events.push(`${name} data ${to - from}`),
+          closed: (code, _, wasSeen) => void events.push(`${name} closed ${code} ${wasSeen}`),
           writable: () => undefined,
         },
         requestHeaders,
@@ -692,34 +692,34 @@ describe("a client", () => {
       );
     const receive = (...frames: Uint8Array[]) => {
       for (const bytes of frames) connection.receive(bytes);
-      turns.run();
+      ticks.run();
     };
-    return { wire, connection, told, start, receive };
+    return { wire, connection, events, start, receive };
   }
 
   test("sends a request as two frames, and receives the response", () => {
-    const { wire, told, start, receive, connection } = rawClient();
+    const { wire, events, start, receive, connection } = rawClient();
     start("a");
     receive(frame(settings, 0, 0, settingsPayload([setting.maxConcurrentStreams, 2])));
     expect(wire.frames.map(({ type }) => type)).toEqual([settings, windowUpdate, headers, data, settings]);
     start("b");
     expect(connection.hasRoom).toBe(false);
     receive(open(1), frame(data, 0, 1, prefixed(Buffer.from("x"))), open(1, endStream));
-    expect(told).toEqual(["changed true true", "a headers", "a data 6", "a headers end", "changed true true"]);
+    expect(events).toEqual(["changed true true", "a headers", "a data 6", "a headers end", "changed true true"]);
   });
 
   test("reports the requests that the server did not process before GOAWAY", () => {
-    const { told, start, receive, wire } = rawClient();
+    const { events, start, receive, wire } = rawClient();
     for (const name of ["a", "b", "c"]) start(name);
     receive(frame(settings, 0, 0), frame(rstStream, 0, 5, uint32(errorCode.refusedStream)));
     receive(frame(goaway, 0, 0, Buffer.concat([uint32(1, 0), Buffer.from("bye")])));
-    expect(told.filter((line) => line.includes("closed"))).toEqual([
+    expect(events.filter((line) => line.includes("closed"))).toEqual([
       `c closed ${errorCode.refusedStream} false`,
       `b closed ${errorCode.refusedStream} false`,
     ]);
-    expect(told.at(-1)).toBe("changed false true");
+    expect(events.at(-1)).toBe("changed false true");
     receive(open(1, endStream));
-    expect(told.slice(-3)).toEqual(["a headers end", "changed false true", "ended no stream is left"]);
+    expect(events.slice(-3)).toEqual(["a headers end", "changed false true", "ended no stream is left"]);
     expect(wire.isEnded).toBe(true);
   });
 
@@ -729,11 +729,11 @@ describe("a client", () => {
     ["a push", frame(pushPromise, endHeaders, 1, Buffer.concat([uint32(2), requestHeaders]))],
     ["SETTINGS_ENABLE_PUSH of 1", frame(settings, 0, 0, settingsPayload([setting.enablePush, 1]))],
   ])("rejects %s", (_, bytes) => {
-    const { start, receive, wire, told } = rawClient();
+    const { start, receive, wire, events } = rawClient();
     start("a");
     receive(frame(settings, 0, 0), bytes);
     expect(wire.goaway).toBe(errorCode.protocolError);
-    expect(told).toContain(`a closed ${errorCode.protocolError} true`);
+    expect(events).toContain(`a closed ${errorCode.protocolError} true`);
   });
 });
 
@@ -763,11 +763,11 @@ describe("arbitrary bytes", () => {
         fc.array(fc.oneof(usual, anyFrame, fc.uint8Array({ maxLength: 30 })), { maxLength: 40 }),
         fc.integer({ min: 1, max: 100 }),
         (frames, cut) => {
-          const { wire, connection, turns, owner } = greetedServer();
+          const { wire, connection, ticks, owner } = greetedServer();
           const bytes = Buffer.concat(frames);
           for (let at = 0; at < bytes.length; at += cut)
             connection.receive(Uint8Array.from(bytes.subarray(at, at + cut)));
-          turns.run();
+          ticks.run();
           expect(wire.bytesWritten).toBeLessThan(1000 + 4 * bytes.length + 40 * frames.length);
           expect(owner.endings.length).toBe(connection.isOver ? 1 : 0);
           for (const ending of owner.endings) expect(ending).not.toContain("internal error:");
@@ -783,11 +783,11 @@ describe("arbitrary bytes", () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(usual, anyFrame), { maxLength: 40 }), (frames) => {
         const wire = new Wire(preface.length);
-        const turns = new TickQueue();
+        const ticks = new TickQueue();
         const endings: string[] = [];
         const connection = new Http2Connection(
           wire,
-          { role: "client", defer: turns.defer, monotonicMs: () => 0 },
+          { role: "client", defer: ticks.defer, monotonicMs: () => 0 },
           {
             opened: () => {
               throw new Error("a server opens no streams");
@@ -805,7 +805,7 @@ describe("arbitrary bytes", () => {
         for (let at = 0; at < 4; at++) connection.request(nothing, requestHeaders, Buffer.from("x"));
         connection.receive(frame(settings, 0, 0));
         for (const bytes of frames) connection.receive(bytes);
-        turns.run();
+        ticks.run();
         for (const ending of endings) expect(ending).not.toContain("internal error:");
         connection.lost("the end");
         expect(endings).toHaveLength(1);

@@ -112,8 +112,8 @@ export const highWaterBytes = 256 << 10;
 /**
  * The rate limit for control and empty frames, which cost the receiver more than the sender. Useful traffic earns more.
  */
-const nuisanceBurst = 4096;
-const nuisancesPerSecond = 500;
+const controlFrameBurst = 4096;
+const controlFramesPerSecond = 500;
 /**
  * Streams that the client resets (CVE-2023-44487) or makes the server reset (CVE-2025-8671), per second. The burst is
  * the stream limit.
@@ -194,7 +194,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   readonly #connectionWindow: number;
   readonly #transportBytes: number;
   readonly #maxHeaderListBytes: number;
-  readonly #nuisances: TokenBucket;
+  readonly #controlFrames: TokenBucket;
   readonly #resets: TokenBucket;
   readonly #closed = new ClosedStreams();
   #hasTooManyResets = false;
@@ -258,12 +258,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#transportBytes = options.transportBytes ?? defaultTransportBytes;
     this.#maxHeaderListBytes = options.maxHeaderListBytes ?? defaultHeaderListBytes;
     const now = options.monotonicMs;
-    this.#nuisances = new TokenBucket(nuisanceBurst, nuisancesPerSecond, now);
+    this.#controlFrames = new TokenBucket(controlFrameBurst, controlFramesPerSecond, now);
     this.#resets = new TokenBucket(this.#maxStreams, resetsPerSecond, now);
-    this.#greet();
+    this.#sendPreface();
   }
 
-  #greet(): void {
+  #sendPreface(): void {
     const settings: [number, number][] = [[setting.initialWindowSize, this.#streamWindow]];
     if (this.#isServer) settings.push([setting.maxConcurrentStreams, this.#maxStreams]);
     else settings.push([setting.enablePush, 0]);
@@ -450,7 +450,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /** Server: sends a unary gRPC response, which is headers, one message and trailers. */
-  answer(stream: Http2Stream, headers: Uint8Array, message: Uint8Array, trailers: Uint8Array): void {
+  respondUnary(stream: Http2Stream, headers: Uint8Array, message: Uint8Array, trailers: Uint8Array): void {
     if (stream.isOver || stream.localEnded) return;
     this.#headersFrame(stream.id, headers, 0);
     this.sendMessage(stream, message);
@@ -458,7 +458,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /** Server: sends headers and a complete body. */
-  answerWhole(stream: Http2Stream, headers: Uint8Array, body: Uint8Array): void {
+  respond(stream: Http2Stream, headers: Uint8Array, body: Uint8Array): void {
     if (stream.isOver || stream.localEnded) return;
     const isEmpty = body.length === 0;
     this.#headersFrame(stream.id, headers, isEmpty ? flag.endStream : 0);
@@ -505,7 +505,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   #grow(size: number): void {
-    if (this.#outBytes + size > pooledBufferBytes) this.#handOver();
+    if (this.#outBytes + size > pooledBufferBytes) this.#writeOutput();
     const needed = this.#outBytes + size;
     // Expect about as much output as in the last flush.
     let length = Math.max(256, this.#lastOutBytes, this.#out.length * 2);
@@ -516,7 +516,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#out = out;
   }
 
-  #handOver(): void {
+  #writeOutput(): void {
     if (this.#outBytes === 0) return;
     const buffer = this.#out;
     const out = this.#outBytes === buffer.length ? buffer : buffer.subarray(0, this.#outBytes);
@@ -529,7 +529,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   readonly #flush = (): void => {
     this.#isFlushDue = false;
-    this.#handOver();
+    this.#writeOutput();
   };
 
   #headersFrame(streamId: number, block: Uint8Array, flags: number): void {
@@ -595,7 +595,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     stream.sendWindow -= length;
     this.#sendWindow -= length;
     // Allow more control frames, because some clients send WINDOW_UPDATE every few kilobytes.
-    this.#nuisances.earn(2 + (length >> 10));
+    this.#controlFrames.earn(2 + (length >> 10));
   }
 
   /** Called after this side has sent END_STREAM. */
@@ -694,20 +694,20 @@ export class Http2Connection implements FrameSink, HeaderSink {
     stream.waitingBytes -= length;
     this.#waitingBytes -= length;
     this.#sent(stream, length);
-    let whole = 0;
+    let consumed = 0;
     while (length > 0) {
-      const next = waiting[whole];
+      const next = waiting[consumed];
       if (next === undefined) break;
       const to = Math.min(next.length, stream.waitingFrom + length);
       this.#out.set(next.subarray(stream.waitingFrom, to), at);
       at += to - stream.waitingFrom;
       length -= to - stream.waitingFrom;
       if (to === next.length) {
-        whole++;
+        consumed++;
         stream.waitingFrom = 0;
       } else stream.waitingFrom = to;
     }
-    if (whole > 0) waiting.splice(0, whole);
+    if (consumed > 0) waiting.splice(0, consumed);
     if (ends) {
       stream.last = undefined;
       this.#ended(stream);
@@ -754,7 +754,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (this.#isLeaving) this.#endIfEmpty();
   }
 
-  #cutOff(stream: Http2Stream, code: number, reason: string, wasSeen: boolean): void {
+  #abort(stream: Http2Stream, code: number, reason: string, wasSeen: boolean): void {
     this.#drop(stream);
     stream.owner.closed(code, reason, wasSeen);
     this.#dropped();
@@ -768,7 +768,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #breakStream(stream: Http2Stream, code: number, reason: string): void {
     this.#countReset();
     this.#resetFrame(stream.id, code);
-    this.#cutOff(stream, code, reason, true);
+    this.#abort(stream, code, reason, true);
   }
 
   /** A client that exceeds the limit loses its connection when it opens the next stream. */
@@ -786,7 +786,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#isLeaving = true;
-    this.#handOver();
+    this.#writeOutput();
     this.#bytes.end();
     this.#ready.clear();
     this.#waitingBytes = 0;
@@ -832,12 +832,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
       throw new Http2Error(errorCode.protocolError, "PUSH_PROMISE, but push is disabled");
     else if (type === frameType.priority) this.#priority(streamId, bytes, from, to);
     // Unknown frame types are ignored (RFC 9113, 4.1).
-    else this.#nuisance();
+    else this.#countControlFrame();
     return !this.#isOver;
   }
 
-  #nuisance(): void {
-    if (!this.#nuisances.take()) throw new Http2Error(errorCode.enhanceYourCalm, "too many control or empty frames");
+  #countControlFrame(): void {
+    if (!this.#controlFrames.take())
+      throw new Http2Error(errorCode.enhanceYourCalm, "too many control or empty frames");
   }
 
   /** Returns the end of the payload without its padding. The first byte is the pad length. */
@@ -855,7 +856,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const end = this.#unpadded(flags, bytes, from, to);
     const isEnd = (flags & flag.endStream) !== 0;
     const start = (flags & flag.padded) === 0 ? from : from + 1;
-    if (start === end && !isEnd) this.#nuisance();
+    if (start === end && !isEnd) this.#countControlFrame();
     const stream = this.#streams.get(streamId);
     if (stream !== undefined && !stream.remoteEnded && this.#options.isPaced === true) {
       stream.unreadBytes += end - start;
@@ -863,7 +864,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     }
     this.#reopen();
     if (stream === undefined) {
-      this.#isKnown(streamId, "DATA");
+      this.#checkNotIdle(streamId, "DATA");
       if (this.#wasClosedByClient(streamId)) this.#resetFrame(streamId, errorCode.streamClosed);
       return;
     }
@@ -906,7 +907,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (streamId === 0) throw new Http2Error(errorCode.protocolError, "PRIORITY on stream 0");
     if (to - from !== priorityBytes) throw new Http2Error(errorCode.frameSizeError, `PRIORITY of ${to - from} bytes`);
     checkDependency(streamId, bytes, from);
-    this.#nuisance();
+    this.#countControlFrame();
   }
 
   /** Refills the connection's window if it has shrunk by more than `threshold` bytes. */
@@ -927,12 +928,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /**
    * Validates a frame for a stream that is not open. It is a connection error if the stream is idle (RFC 9113, 5.1).
    */
-  #isKnown(streamId: number, what: string): void {
+  #checkNotIdle(streamId: number, what: string): void {
     // Streams beyond GOAWAY's last stream are never created.
     const isIgnored = this.#isServer && this.#isLeaving;
     if (streamId === 0 || streamId % 2 === 0 || (streamId > this.#lastOpened && !isIgnored))
       throw new Http2Error(errorCode.protocolError, `${what} on stream ${streamId}, which is idle`);
-    this.#nuisance();
+    this.#countControlFrame();
   }
 
   #headersBegin(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
@@ -983,21 +984,21 @@ export class Http2Connection implements FrameSink, HeaderSink {
       return;
     }
     if (!this.#isServer || streamId <= this.#lastOpened) {
-      this.#isKnown(streamId, "HEADERS");
+      this.#checkNotIdle(streamId, "HEADERS");
       if (!this.#wasClosedByClient(streamId)) return;
       const code = this.#closed.mayHaveBeenSkipped(streamId) ? errorCode.protocolError : errorCode.streamClosed;
       throw new Http2Error(code, `HEADERS on stream ${streamId}, which is closed`);
     }
     // Beyond GOAWAY's last stream: the client knows that the request is ignored.
     if (this.#isLeaving) {
-      this.#nuisance();
+      this.#countControlFrame();
       return;
     }
     if (this.#hasTooManyResets) throw new Http2Error(errorCode.enhanceYourCalm, "too many malformed streams");
     if (streamId > this.#lastOpened + 2) this.#closed.skipped(streamId - 2);
     this.#lastOpened = streamId;
     if (this.#streams.size + this.lingering >= this.#maxStreams) {
-      this.#nuisance();
+      this.#countControlFrame();
       this.#resetFrame(streamId, errorCode.refusedStream);
       return;
     }
@@ -1005,7 +1006,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     opened.remoteEnded = isEnd;
     if (!isEnd) opened.expectedBytes = declaredLength(headers);
     this.#streams.add(streamId, opened);
-    this.#nuisances.earn(2);
+    this.#controlFrames.earn(2);
     opened.owner = this.#owner.opened(opened, headers, isEnd);
   }
 
@@ -1039,7 +1040,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #windowUpdate(streamId: number, bytes: Uint8Array, from: number, to: number): void {
     if (to - from !== 4) throw new Http2Error(errorCode.frameSizeError, "WINDOW_UPDATE with a length other than 4");
     const increment = readUint32(bytes, from) & maxWindowBytes;
-    this.#nuisance();
+    this.#countControlFrame();
     if (streamId === 0) {
       if (increment === 0) throw new Http2Error(errorCode.protocolError, "WINDOW_UPDATE by 0");
       this.#sendWindow += increment;
@@ -1050,7 +1051,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     }
     const stream = this.#streams.get(streamId);
     if (stream === undefined) {
-      this.#isKnown(streamId, "WINDOW_UPDATE");
+      this.#checkNotIdle(streamId, "WINDOW_UPDATE");
       return;
     }
     stream.sendWindow += increment;
@@ -1067,19 +1068,19 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (to - from !== 4) throw new Http2Error(errorCode.frameSizeError, "RST_STREAM with a length other than 4");
     const stream = this.#streams.get(streamId);
     if (stream === undefined) {
-      this.#isKnown(streamId, "RST_STREAM");
+      this.#checkNotIdle(streamId, "RST_STREAM");
       return;
     }
     if (this.#isServer && !this.#resets.take())
       throw new Http2Error(errorCode.enhanceYourCalm, "too many cancelled requests");
     const code = readUint32(bytes, from);
-    this.#cutOff(stream, code, `${errorName(code)} from the peer`, code !== errorCode.refusedStream);
+    this.#abort(stream, code, `${errorName(code)} from the peer`, code !== errorCode.refusedStream);
   }
 
   #ping(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
     if (to - from !== 8) throw new Http2Error(errorCode.frameSizeError, "PING with a length other than 8");
     if (streamId !== 0) throw new Http2Error(errorCode.protocolError, "PING on a stream");
-    this.#nuisance();
+    this.#countControlFrame();
     if ((flags & flag.ack) !== 0) return;
     const at = this.#reserve(frameHeaderBytes + 8);
     putFrameHeader(this.#out, at, 8, frameType.ping, flag.ack, 0);
@@ -1095,7 +1096,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       throw new Http2Error(errorCode.enhanceYourCalm, `SETTINGS with more than ${maxSettings} entries`);
     if (isAck && !this.#hasPeerSettings)
       throw new Http2Error(errorCode.protocolError, "SETTINGS acknowledged before they were sent");
-    this.#nuisance();
+    this.#countControlFrame();
     if (isAck) {
       this.#newWindow = this.#streamWindow;
       return;
@@ -1133,7 +1134,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #goawayReceived(streamId: number, bytes: Uint8Array, from: number, to: number): void {
     if (streamId !== 0) throw new Http2Error(errorCode.protocolError, "GOAWAY on a stream");
     if (to - from < 8) throw new Http2Error(errorCode.frameSizeError, "GOAWAY too short");
-    this.#nuisance();
+    this.#countControlFrame();
     const last = readUint32(bytes, from) & lastStreamId;
     const code = readUint32(bytes, from + 4);
     const text = Buffer.prototype.latin1Slice.call(bytes, from + 8, Math.min(to, from + 208));
@@ -1141,7 +1142,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (!this.#isServer) {
       const unseen = this.#streams.list().filter(({ id }) => id > last);
       const reason = `the server sent GOAWAY (${errorName(code)}${text === "" ? "" : `: ${text}`})`;
-      for (const stream of unseen) this.#cutOff(stream, errorCode.refusedStream, reason, false);
+      for (const stream of unseen) this.#abort(stream, errorCode.refusedStream, reason, false);
     }
     if (this.#isOver) return;
     this.#owner.changed();

@@ -151,14 +151,14 @@ export class FrameReader {
         continue;
       }
       this.#held = undefined;
-      if (!give(held, 0, length, sink)) return;
+      if (!emitFrame(held, 0, length, sink)) return;
     }
     const end = chunk.length;
     while (end - at >= frameHeaderBytes) {
       const length = this.#length(chunk, at);
       const next = at + frameHeaderBytes + length;
       if (next > end) break;
-      if (!give(chunk, at, length, sink)) return;
+      if (!emitFrame(chunk, at, length, sink)) return;
       at = next;
     }
     if (at === end) return;
@@ -179,7 +179,7 @@ export class FrameReader {
   }
 }
 
-function give(bytes: Uint8Array, at: number, length: number, sink: FrameSink): boolean {
+function emitFrame(bytes: Uint8Array, at: number, length: number, sink: FrameSink): boolean {
   const from = at + frameHeaderBytes;
   return sink.frame(
     bytes[at + 3] ?? 0,

@@ -184,9 +184,9 @@ export class HpackDecoder {
 /** The static table's index for each name, and for each of that name's values. */
 const staticIndex = new Map<string, { readonly index: number; readonly values: Map<string, number> }>();
 for (const [at, [name, value]] of staticTable.entries()) {
-  const place = staticIndex.get(name) ?? { index: at + 1, values: new Map<string, number>() };
-  place.values.set(value, at + 1);
-  staticIndex.set(name, place);
+  const entry = staticIndex.get(name) ?? { index: at + 1, values: new Map<string, number>() };
+  entry.values.set(value, at + 1);
+  staticIndex.set(name, entry);
 }
 
 /**
@@ -206,14 +206,14 @@ export function encodeHeaderList(list: readonly string[]): Uint8Array {
   let at = 0;
   for (let item = 0; item < list.length; item += 2) {
     const [name, value] = [list[item] ?? "", list[item + 1] ?? ""];
-    const place = staticIndex.get(name);
-    const whole = place?.values.get(value);
-    if (whole !== undefined) {
-      at = putInteger(bytes, at, 0x80, 0x7f, whole);
+    const entry = staticIndex.get(name);
+    const exactIndex = entry?.values.get(value);
+    if (exactIndex !== undefined) {
+      at = putInteger(bytes, at, 0x80, 0x7f, exactIndex);
       continue;
     }
-    at = putInteger(bytes, at, 0, 0x0f, place?.index ?? 0);
-    if (place === undefined) at = putString(bytes, at, name);
+    at = putInteger(bytes, at, 0, 0x0f, entry?.index ?? 0);
+    if (entry === undefined) at = putString(bytes, at, name);
     at = putString(bytes, at, value);
   }
   return bytes.subarray(0, at);

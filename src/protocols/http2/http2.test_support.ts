@@ -162,19 +162,19 @@ export class EchoOwner implements Http2ConnectionOwner {
 export function rawServer(options: Partial<Http2Options> = {}) {
   const wire = new Wire();
   const owner = new EchoOwner();
-  const turns = new TickQueue();
+  const ticks = new TickQueue();
   const time = { now: 0 };
   const connection = new Http2Connection(
     wire,
-    { role: "server", defer: turns.defer, monotonicMs: () => time.now, ...options },
+    { role: "server", defer: ticks.defer, monotonicMs: () => time.now, ...options },
     owner,
   );
   owner.connection = connection;
   const receive = (...frames: Uint8Array[]) => {
     for (const frame of frames) connection.receive(frame);
-    turns.run();
+    ticks.run();
   };
-  return { wire, owner, connection, receive, turns, time };
+  return { wire, owner, connection, receive, ticks, time };
 }
 
 /** Like `rawServer`, after the client's preface and SETTINGS. */

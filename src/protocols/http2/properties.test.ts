@@ -143,13 +143,13 @@ describe("a server that receives any frames", () => {
   function run(bytes: Uint8Array, sizes: readonly number[]) {
     const limits = { maxStreams: 4, streamWindowBytes: windowBytes, connectionWindowBytes: 2 * windowBytes };
     const server = greetedServer({ ...limits, isPaced: true, clock: new VirtualClock() });
-    const { connection, owner, wire, turns } = server;
+    const { connection, owner, wire, ticks } = server;
     const opened = owner.opened.bind(owner);
     const unread = new Map<{ isOver: boolean }, number>();
     const bodies = new Bun.CryptoHasher("sha1");
     owner.opened = (stream, list, isEnd) => {
       const echo = opened(stream, list, isEnd);
-      if (stream.id === 3) connection.answerWhole(stream, encodeHeaderList([":status", "413"]), new Uint8Array(9));
+      if (stream.id === 3) connection.respond(stream, encodeHeaderList([":status", "413"]), new Uint8Array(9));
       return {
         ...echo,
         data(chunk, from, to, isLast) {
@@ -167,12 +167,12 @@ describe("a server that receives any frames", () => {
     for (let at = 0, turn = 0; at < bytes.length; turn++) {
       const size = Math.max(sizes[turn % sizes.length] ?? 1, turn > 500 ? 1000 : 1);
       connection.receive(Uint8Array.from(bytes.subarray(at, at + size)));
-      turns.run();
+      ticks.run();
       at += size;
     }
     // Everything that is counted as buffered belongs to a stream that is still open.
     for (const stream of owner.streams) connection.reset(stream, 8);
-    turns.run();
+    ticks.run();
     expect(connection.bufferedBytes).toBe(0);
     expect(wire.bytesWritten).toBeLessThan(500 + 3 * bytes.length);
     expect(owner.endings.join()).not.toContain("internal error:");

@@ -27,8 +27,8 @@ function server(options: Partial<Http2Options> = {}, ...peerSettings: [number, n
     return stream;
   };
   const respond = () => {
-    greeted.connection.answerWhole(latest(), encodeHeaderList([":status", "413"]), Buffer.from("too large"));
-    greeted.turns.run();
+    greeted.connection.respond(latest(), encodeHeaderList([":status", "413"]), Buffer.from("too large"));
+    greeted.ticks.run();
   };
   return { ...greeted, latest, respond };
 }
@@ -133,7 +133,7 @@ describe("a response that is complete before the upload", () => {
   }
 
   test("is not followed by a reset while the client finishes, and the upload is discarded", async () => {
-    const { wire, receive, owner, connection, clock, turns, latest } = earlyResponse();
+    const { wire, receive, owner, connection, clock, ticks, latest } = earlyResponse();
     expect(latest().isOver).toBe(true);
     const lines = owner.lines.length;
     for (let count = 0; count < 100; count++) receive(body(1, 16_000));
@@ -141,7 +141,7 @@ describe("a response that is complete before the upload", () => {
     receive(body(1, 0, endStream));
     expect(connection.size).toBe(0);
     await clock.advance(discardMs);
-    turns.run();
+    ticks.run();
     expect([wire.resets().size, wire.goaway, owner.lines.length]).toEqual([0, undefined, lines]);
   });
 

@@ -130,10 +130,10 @@ export type CustomWriter = (writer: WireWriter, value: Readonly<Record<string, u
 export function message<F extends FieldsOf<F>>(
   name: string,
   fields: F,
-  byHand?: CustomWriter,
+  customWriter?: CustomWriter,
 ): Message<{ readonly [K in keyof F]: ValueOf<F[K]> }, { readonly [K in keyof F]?: InputOf<F[K]> | undefined }>;
-export function message(name: string, fields: Readonly<Record<string, Field>>, byHand?: CustomWriter): Message {
-  const codec = tableCodec(name, fields, byHand);
+export function message(name: string, fields: Readonly<Record<string, Field>>, customWriter?: CustomWriter): Message {
+  const codec = tableCodec(name, fields, customWriter);
   const finish = (frame: boolean, value: unknown): Uint8Array => {
     try {
       codec.write(shared, value);
@@ -331,7 +331,7 @@ function messageCodec(message: () => Message): ValueCodec {
   };
 }
 
-function tableCodec(name: string, fields: Readonly<Record<string, Field>>, byHand?: CustomWriter): Codec {
+function tableCodec(name: string, fields: Readonly<Record<string, Field>>, customWriter?: CustomWriter): Codec {
   const entries = Object.entries(fields)
     .map(([member, field]) => {
       const value = codecOf(field.of);
@@ -379,7 +379,7 @@ function tableCodec(name: string, fields: Readonly<Record<string, Field>>, byHan
     },
     write(writer, value) {
       if (!isObject(value)) throw mismatch(name, value);
-      if (byHand !== undefined) return byHand(writer, value);
+      if (customWriter !== undefined) return customWriter(writer, value);
       for (let at = 0; at < writers.length; at++) {
         const { member, write } = writers[at] ?? nothing;
         const given = value[member];

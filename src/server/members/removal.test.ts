@@ -8,7 +8,7 @@ test("a member is taken for removed only when that lasts", async () => {
   const clock = new VirtualClock();
   let isRefused = true;
   let isOver = false;
-  const member = { connections, wasRemoved: () => isRefused, hasReadOfRemoval: () => false };
+  const member = { connections, wasRemoved: () => isRefused, hasAppliedRemoval: () => false };
   const removed = untilRemoved(member, { clock }, new AbortController().signal).then((is) => {
     isOver = is;
   });
@@ -27,7 +27,7 @@ test("a member is taken for removed only when that lasts", async () => {
 test("a member that has read of its removal waits only for the answer to whoever asked it for that", async () => {
   const clock = new VirtualClock();
   let isOver = false;
-  const member = { connections, wasRemoved: () => true, hasReadOfRemoval: () => true };
+  const member = { connections, wasRemoved: () => true, hasAppliedRemoval: () => true };
   const removed = untilRemoved(member, { clock }, new AbortController().signal).then((is) => {
     isOver = is;
   });
@@ -54,7 +54,7 @@ test("a look that comes late does not make two of one moment", async () => {
   const lacksItself = () => clock.monotonicMs() < untilMs;
   const ending = new AbortController();
   const removed = untilRemoved(
-    { connections, wasRemoved: lacksItself, hasReadOfRemoval: lacksItself },
+    { connections, wasRemoved: lacksItself, hasAppliedRemoval: lacksItself },
     { clock: busy },
     ending.signal,
   );

@@ -18,12 +18,12 @@ const sureOnceReadAfterLooks = 2;
 
 /** Resolves with true once this member is surely none any more, with false when `signal` is aborted. Never rejects. */
 export async function untilRemoved(
-  member: Pick<ClusterStore, "wasRemoved" | "hasReadOfRemoval" | "connections">,
+  member: Pick<ClusterStore, "wasRemoved" | "hasAppliedRemoval" | "connections">,
   { clock }: Pick<Env, "clock">,
   signal: AbortSignal,
 ): Promise<boolean> {
   let looks = 0;
-  while (looks < (member.hasReadOfRemoval() ? sureOnceReadAfterLooks : sureAfterLooks)) {
+  while (looks < (member.hasAppliedRemoval() ? sureOnceReadAfterLooks : sureAfterLooks)) {
     // The beat after a look that came late is near, and looks that count are a whole second apart.
     if (looks > 0) await sleep(clock, lookEveryMs, signal);
     else await nextAlignedTick(clock, member.connections().length > 0 ? lookEveryMs : lookAloneEveryMs, signal);

@@ -20,9 +20,9 @@ setDefaultTimeout(30_000);
 
 const supply = new EtcdSupply();
 afterAll(() => supply.dispose());
-const ends: (() => Promise<void>)[] = [];
+const cleanups: (() => Promise<void>)[] = [];
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end();
+  for (const end of cleanups.splice(0).reverse()) await end();
 });
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -48,8 +48,8 @@ class Requests {
     return chosen;
   }
 
-  some<T>(most: number, make: () => T): T[] {
-    return Array.from({ length: this.below(most + 1) }, make);
+  some<T>(max: number, make: () => T): T[] {
+    return Array.from({ length: this.below(max + 1) }, make);
   }
 
   key(): Uint8Array {
@@ -189,11 +189,11 @@ for (const seed of [1, 2, 3])
     `random requests get the same responses as from etcd, seed ${seed} (needs etcd)`,
     async () => {
       const etcd = await supply.take();
-      ends.push(() => etcd.dispose());
+      cleanups.push(() => etcd.dispose());
       const random = new SeededRandom(seed);
       const disk = new SimulatedDisk({ random });
       const theirs = await openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
-      ends.push(() => theirs.close());
+      cleanups.push(() => theirs.close());
       const ours = await openEmbeddedStore({
         ...realEffects,
         clock: realClock,
@@ -201,14 +201,14 @@ for (const seed of [1, 2, 3])
         directory: "/data",
         compaction: "off",
       });
-      ends.push(() => ours.close());
+      cleanups.push(() => ours.close());
       const requests = new Requests(seed);
       let compacted = 0;
-      let refused = 0;
+      let rejected = 0;
       const both = async (what: unknown, work: (store: Store) => Promise<unknown>) => {
         const [a, b] = [await outcome(work(theirs)), await outcome(work(ours))];
         expect({ what, answer: b }).toEqual({ what, answer: a });
-        if (typeof a === "string") refused++;
+        if (typeof a === "string") rejected++;
         requests.revision = ours.status().revision;
         expect(theirs.status().revision).toBeLessThanOrEqual(requests.revision);
         return a;
@@ -241,7 +241,7 @@ for (const seed of [1, 2, 3])
         }
       }
       // Check that the generator produced enough failures and enough successful writes.
-      expect(refused).toBeGreaterThan(30);
+      expect(rejected).toBeGreaterThan(30);
       expect(requests.revision).toBeGreaterThan(80);
       const from = compacted + 1;
       const last = {

@@ -135,20 +135,20 @@ export class EtcdSupply {
     this.#flags = flags;
   }
 
-  #make(): Promise<RealEtcd> {
-    const made = RealEtcd.start({ flags: this.#flags });
-    made.catch(() => undefined);
-    return made;
+  #start(): Promise<RealEtcd> {
+    const starting = RealEtcd.start({ flags: this.#flags });
+    starting.catch(() => undefined);
+    return starting;
   }
 
   async take(): Promise<RealEtcd> {
-    const made = this.#next ?? this.#make();
-    this.#next = this.#make();
-    const etcd = await made;
+    const starting = this.#next ?? this.#start();
+    this.#next = this.#start();
+    const etcd = await starting;
     // When a test times out, the runner kills all child processes, including this one.
     if (etcd.isRunning) return etcd;
     await etcd.dispose();
-    return this.#make();
+    return this.#start();
   }
 
   async dispose(): Promise<void> {
@@ -163,8 +163,8 @@ export async function putFromElsewhere(etcd: RealEtcd, key: string, value: strin
   try {
     const encoder = new TextEncoder();
     const request = methods.put.request.encode({ key: encoder.encode(key), value: encoder.encode(value) });
-    const answer = methods.put.response.decode(await channel.unary(methods.put.path, request));
-    return answer.header?.revision ?? 0;
+    const response = methods.put.response.decode(await channel.unary(methods.put.path, request));
+    return response.header?.revision ?? 0;
   } finally {
     channel.close();
   }

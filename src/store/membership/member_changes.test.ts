@@ -48,8 +48,8 @@ describe("membership changes", () => {
     cluster = await membersOf(1);
     const [only] = cluster.machines;
     if (only === undefined) throw new Error("there is one");
-    const refused = only.store.memberRemove(only.store.status().memberId).catch((error) => error.code);
-    expect(await cluster.wait(refused)).toBe("InvalidArgument");
+    const rejected = only.store.memberRemove(only.store.status().memberId).catch((error) => error.code);
+    expect(await cluster.wait(rejected)).toBe("InvalidArgument");
     await cluster.wait(put(only.store, "a", "1"));
     await cluster.wait(put(only.store, "a", "2"));
     only.kill();
@@ -175,8 +175,8 @@ describe("membership changes", () => {
   test("removing an unknown member fails", async () => {
     cluster = await membersOf(3);
     const [follower] = cluster.followers();
-    const refused = follower?.store.memberRemove(77n).catch(String);
-    expect(await cluster.wait(refused ?? Promise.resolve())).toMatch(
+    const rejected = follower?.store.memberRemove(77n).catch(String);
+    expect(await cluster.wait(rejected ?? Promise.resolve())).toMatch(
       /^StoreError: Cannot remove member 0*4d: no such member/,
     );
   });
@@ -219,15 +219,15 @@ describe("membership changes", () => {
   test("a member that was offline accepts a leader that joined meanwhile", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
-    const [away] = cluster.followers();
-    if (away === undefined) throw new Error("there are followers");
-    away.kill();
+    const [offline] = cluster.followers();
+    if (offline === undefined) throw new Error("there are followers");
+    offline.kill();
     const fresh = await cluster.machine();
     await cluster.join(fresh);
     await cluster.wait(leader.store.moveLeader(fresh.store.status().memberId));
-    await cluster.wait(away.start());
-    await cluster.until(() => away.store.members().length === 4);
-    await cluster.wait(put(away.store, "a", "1"));
+    await cluster.wait(offline.start());
+    await cluster.until(() => offline.store.members().length === 4);
+    await cluster.wait(put(offline.store, "a", "1"));
     expect(fresh.store.status().isLeader).toBe(true);
   });
 

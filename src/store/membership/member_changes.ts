@@ -9,7 +9,7 @@ import { registerKey } from "../witness/register.ts";
 import type { RenameGuard } from "./peer_discovery.ts";
 
 /** The maximum number of entries by which a learner may lag when it is promoted. */
-const mayLagEntries = 1000;
+const maxLagEntries = 1000;
 /** Slightly more than an election timeout, because a witness is contacted only once per timeout. */
 const responseTimeoutMs = 2000;
 
@@ -46,8 +46,8 @@ export class MemberChanges {
     await this.#replica.openPeers();
     await this.#replica.readBarrier();
     const { members } = this.#replica.state;
-    const present = members.byPublicKey(member.publicKey);
-    if (present !== undefined) return this.#addAgain(present, member);
+    const existing = members.byPublicKey(member.publicKey);
+    if (existing !== undefined) return this.#addAgain(existing, member);
     const added = { ...member, id: randomId(this.#options.random) };
     try {
       await this.#replica.propose({ type: "memberAdd", member: added });
@@ -60,8 +60,8 @@ export class MemberChanges {
     return added;
   }
 
-  #addAgain(present: Member, member: NewMember): Promise<Member> {
-    return present.role === "witness" ? this.#changeWitness(present, member) : this.#replace(present, member);
+  #addAgain(existing: Member, member: NewMember): Promise<Member> {
+    return existing.role === "witness" ? this.#changeWitness(existing, member) : this.#replace(existing, member);
   }
 
   /**
@@ -93,7 +93,7 @@ export class MemberChanges {
 
   async promote(id: bigint): Promise<void> {
     const isLearner = () => this.#replica.state.members.get(id)?.role === "learner";
-    await this.#proposeOnceHeard({ type: "memberPromote", id }, isLearner);
+    await this.#proposeWithRetry({ type: "memberPromote", id }, isLearner);
   }
 
   async remove(id: bigint): Promise<void> {
@@ -105,14 +105,14 @@ export class MemberChanges {
   }
 
   #remove(id: bigint): Promise<void> {
-    return this.#proposeOnceHeard({ type: "memberRemove", id }, () => this.#isOneOfMore(id));
+    return this.#proposeWithRetry({ type: "memberRemove", id }, () => this.#isOneOfSeveral(id));
   }
 
   /**
    * Proposes a change, and retries a rejection briefly while `mayChange` returns true. A leader that is new or was
    * stalled has not heard from every member yet, and rejects changes that it would allow a moment later.
    */
-  async #proposeOnceHeard(command: Command, mayChange: () => boolean): Promise<void> {
+  async #proposeWithRetry(command: Command, mayChange: () => boolean): Promise<void> {
     const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + responseTimeoutMs;
     while (true) {
@@ -120,14 +120,14 @@ export class MemberChanges {
         await this.#replica.propose(command);
         return;
       } catch (error) {
-        const isRefused = error instanceof StoreError && error.code === "InvalidArgument";
-        if (!isRefused || !mayChange() || clock.monotonicMs() >= deadlineMs) throw error;
+        const isRejected = error instanceof StoreError && error.code === "InvalidArgument";
+        if (!isRejected || !mayChange() || clock.monotonicMs() >= deadlineMs) throw error;
         await sleep(clock, 100);
       }
     }
   }
 
-  #isOneOfMore(id: bigint): boolean {
+  #isOneOfSeveral(id: bigint): boolean {
     const members = this.#replica.state.members.list();
     return members.length > 1 && members.some((member) => member.id === id);
   }
@@ -152,7 +152,7 @@ export class MemberChanges {
   // Leader-only requests
 
   /** Handles a membership request from another member. */
-  async carryOut(
+  async handleRequest(
     publicKey: string,
     call: Extract<LeaderRequest, { readonly type: "leave" | "rejoin" | "update" }>,
   ): Promise<PeerResponse> {
@@ -209,12 +209,12 @@ export class MemberChanges {
           `Cannot promote member ${state.members.nameOf(command.id)}: it is not a learner`,
         );
       // An unresponsive voter would raise the quorum size without helping to reach it.
-      if (!raft.answers(command.id))
+      if (!raft.isResponsive(command.id))
         throw new StoreError(
           "InvalidArgument",
           `Cannot promote member ${state.members.nameOf(command.id)}: it is not responding. Start it, then try again`,
         );
-      if (lag > mayLagEntries)
+      if (lag > maxLagEntries)
         throw new StoreError(
           "InvalidArgument",
           `Cannot promote member ${state.members.nameOf(command.id)}: it has not caught up yet and is ${lag} entries behind. Try again`,
@@ -226,7 +226,7 @@ export class MemberChanges {
       const rest = state.members.list().filter(({ id, role }) => id !== command.id && role !== "learner");
       // Removing the last voter is rejected when the entry is applied.
       if (rest.length === 0) return;
-      const alive = rest.filter(({ id }) => raft.answers(id));
+      const alive = rest.filter(({ id }) => raft.isResponsive(id));
       if (alive.length < Math.floor(rest.length / 2) + 1)
         throw new StoreError(
           // A rejoining member retries on Unavailable.
@@ -234,8 +234,8 @@ export class MemberChanges {
           `Cannot remove member ${state.members.nameOf(command.id)}: only ${alive.length} of the ${rest.length} remaining members can be reached, which is not a quorum. Start the others first`,
         );
       // With a witness, this may be the only up-to-date member. Removing it would block writes until another caught up.
-      const heirs = rest.filter(({ role }) => role === "voter");
-      if (heirs.length > 0 && heirs.every(({ id }) => (lagOf(id) ?? 0) > mayLagEntries))
+      const dataMembers = rest.filter(({ role }) => role === "voter");
+      if (dataMembers.length > 0 && dataMembers.every(({ id }) => (lagOf(id) ?? 0) > maxLagEntries))
         throw new StoreError(
           command.type === "memberReplace" ? "Unavailable" : "InvalidArgument",
           `Cannot remove member ${state.members.nameOf(command.id)}: none of the remaining members with data has caught up yet. Try again`,

@@ -34,10 +34,14 @@ const clusterOf = (count: number, seed: number, segmentBytes = 8192) =>
 const roles = ({ store }: StoreMachine) => store.members().map(({ role }) => role);
 
 /** Starts a member and waits until it votes and has caught up. Returns false if its power is cut first. */
-async function comesIn(cluster: StoreCluster, machine: StoreMachine, start: () => Promise<unknown>): Promise<boolean> {
+async function startAndCatchUp(
+  cluster: StoreCluster,
+  machine: StoreMachine,
+  start: () => Promise<unknown>,
+): Promise<boolean> {
   let done = false;
   let failure: unknown;
-  const way = async () => {
+  const run = async () => {
     await start();
     await machine.store.ready;
     const { memberId } = machine.store.status();
@@ -47,7 +51,7 @@ async function comesIn(cluster: StoreCluster, machine: StoreMachine, start: () =
     await Promise.all(Array.from({ length: 20 }, (_, at) => put(machine, `new${at}`)));
     done = true;
   };
-  way().catch((error: unknown) => {
+  run().catch((error: unknown) => {
     if (machine.disk.isDown) return;
     failure = error;
     done = true;
@@ -72,15 +76,15 @@ async function join(cluster: StoreCluster, machine: StoreMachine): Promise<void>
 }
 
 /** Restarts like a joining server: it requests a slot unless it already has a store. */
-async function comeBack(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
+async function restart(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
   if (machine.disk.isDown) machine.disk.restore();
-  const isThere = await containsStore(machine.disk, directory);
-  const isIn = await comesIn(cluster, machine, () => (isThere ? machine.start() : join(cluster, machine)));
+  const hasStore = await containsStore(machine.disk, directory);
+  const isIn = await startAndCatchUp(cluster, machine, () => (hasStore ? machine.start() : join(cluster, machine)));
   expect(isIn).toBe(true);
 }
 
 /** Checks that there are three voters with the same complete state, and that the cluster survives losing one. */
-async function checkWell(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
+async function checkHealthy(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
   await cluster.until(() => cluster.machines.every((each) => roles(each).join() === "voter,voter,voter"));
   const { count, revision } = await cluster.wait(
     machine.store.range({ key: bytes("k"), end: bytes("l"), countOnly: true }),
@@ -115,14 +119,14 @@ describe("After a power cut at any disk operation, a member that", () => {
       await fill(cluster, cluster.leader(), keys);
       const machine = await cluster.machine();
       machine.disk.cutPowerAt = cut;
-      const isOver = await comesIn(cluster, machine, () => join(cluster, machine));
+      const isOver = await startAndCatchUp(cluster, machine, () => join(cluster, machine));
       if (!isOver) {
         machine.disk.restore();
         if (await containsStore(machine.disk, directory)) begun++;
         else empty++;
-        await comeBack(cluster, machine);
+        await restart(cluster, machine);
       }
-      await checkWell(cluster, machine);
+      await checkHealthy(cluster, machine);
       await cluster.close();
       return isOver;
     });
@@ -142,13 +146,13 @@ describe("After a power cut at any disk operation, a member that", () => {
       await fill(cluster, cluster.leader(), 4 * keys, 6000);
       machine.disk.operations = 0;
       machine.disk.cutPowerAt = cut;
-      const isOver = await comesIn(cluster, machine, () => machine.start());
+      const isOver = await startAndCatchUp(cluster, machine, () => machine.start());
       if (!isOver) {
         machine.disk.restore();
         if ((await machine.disk.list(directory)).some((name) => name.startsWith("incoming-"))) partial++;
-        await comeBack(cluster, machine);
+        await restart(cluster, machine);
       }
-      await checkWell(cluster, machine);
+      await checkHealthy(cluster, machine);
       await cluster.close();
       return isOver;
     });
@@ -166,9 +170,9 @@ describe("After a power cut at any disk operation, a member that", () => {
       await damageLog(machine);
       machine.disk.operations = 0;
       machine.disk.cutPowerAt = cut;
-      const isOver = await comesIn(cluster, machine, () => machine.start());
-      if (!isOver) expect(await comesIn(cluster, machine, () => machine.start())).toBe(true);
-      await checkWell(cluster, machine);
+      const isOver = await startAndCatchUp(cluster, machine, () => machine.start());
+      if (!isOver) expect(await startAndCatchUp(cluster, machine, () => machine.start())).toBe(true);
+      await checkHealthy(cluster, machine);
       await cluster.close();
       return isOver;
     });
@@ -213,7 +217,7 @@ describe("Bit rot in members.json", () => {
         break;
       }
       machine.disk.flipBit(path, offset, offset % 8);
-      expect(await comesIn(cluster, machine, () => machine.start())).toBe(true);
+      expect(await startAndCatchUp(cluster, machine, () => machine.start())).toBe(true);
       await cluster.wait(machine.stop());
       // The start may have rewritten the file, so flip the bit again.
       machine.disk.flipBit(path, offset, offset % 8);

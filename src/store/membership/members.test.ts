@@ -123,12 +123,12 @@ describe("a store of several members", () => {
     for (let seed = 1; seed <= 6; seed++) {
       cluster = await membersOf(3, seed, { snapshotBytes: 2000 });
       const leader = cluster.leader();
-      const [follower, away] = cluster.followers();
-      if (follower === undefined || away === undefined) throw new Error("there are followers");
+      const [follower, offline] = cluster.followers();
+      if (follower === undefined || offline === undefined) throw new Error("there are followers");
       // Once the snapshots include the members, a restart triggers no write that would sync the entries by chance.
       for (let at = 0; at < 100; at++) await cluster.wait(put(leader.store, `k${at}`, "1"));
       await cluster.clock.advance(500);
-      away.kill();
+      offline.kill();
       follower.disk.syncMs = [5000, 5000];
       const written = put(leader.store, "a", "1");
       await cluster.clock.advance(500);
@@ -139,7 +139,7 @@ describe("a store of several members", () => {
       // Both members with the entry lose power, and only the follower returns.
       leader.cutPower();
       follower.cutPower();
-      for (const machine of [follower, away]) await cluster.wait(machine.start());
+      for (const machine of [follower, offline]) await cluster.wait(machine.start());
       await cluster.wait(follower.store.ready);
       expect([seed, await cluster.wait(get(follower.store, "a"))]).toEqual([seed, "1"]);
       await cluster.close();
@@ -262,7 +262,7 @@ describe("a store of several members", () => {
   });
 
   test("a write that reaches its former leader a second time is applied only once", async () => {
-    let deafKey: string | undefined;
+    let blockedKey: string | undefined;
     let sendAgain: (() => void) | undefined;
     /** Allows a forwarded proposal to be replayed, and drops log entries (but not heartbeats) for one member. */
     const wrapped = (link: PeerLink): PeerLink => ({
@@ -278,7 +278,7 @@ describe("a store of several members", () => {
             if (frame.kind === "proposals") sendAgain = () => void network.send(to, sent);
             const message = frame.kind === "raft" ? frame.message : undefined;
             const hasEntries = message?.type === "appendEntries" && message.entries.length > 0;
-            return (hasEntries && to === deafKey) || network.send(to, sent);
+            return (hasEntries && to === blockedKey) || network.send(to, sent);
           },
           queuedBytes: (to) => network.queuedBytes(to),
           status: () => network.status(),
@@ -293,14 +293,14 @@ describe("a store of several members", () => {
     const before = cluster.leader();
     const [follower, after] = cluster.followers();
     if (follower === undefined || after === undefined) throw new Error("there are followers");
-    deafKey = follower.identity.publicKeySha256;
+    blockedKey = follower.identity.publicKeySha256;
     const write = put(follower.store, "a", "1");
     await cluster.until(() => before.store.status().revision === 2);
     await cluster.wait(before.store.moveLeader(after.store.status().memberId));
     await cluster.until(() => follower.store.status().leaderId === after.store.status().memberId);
     sendAgain?.();
     await cluster.clock.advance(100);
-    deafKey = undefined;
+    blockedKey = undefined;
     await cluster.wait(write);
     await cluster.wait(put(follower.store, "b", "1"));
     expect(after.store.status().revision).toBe(3);
@@ -308,12 +308,12 @@ describe("a store of several members", () => {
 
   test("a first member that is killed after adding a learner, but before its next snapshot, still accepts it", async () => {
     cluster = await membersOf(1);
-    const [founder] = cluster.machines;
-    if (founder === undefined) throw new Error("there is one");
+    const [first] = cluster.machines;
+    if (first === undefined) throw new Error("there is one");
     const newcomer = await cluster.machine();
-    const { clusterId } = founder.store.status();
+    const { clusterId } = first.store.status();
     const added = await cluster.wait(
-      founder.store.memberAdd({
+      first.store.memberAdd({
         name: newcomer.name,
         publicKey: newcomer.identity.publicKeySha256,
         peerAddresses: [`${newcomer.host.addresses[0]}:2380`],
@@ -321,9 +321,9 @@ describe("a store of several members", () => {
         role: "learner",
       }),
     );
-    const members = founder.store.members();
-    founder.kill();
-    await cluster.wait(founder.start());
+    const members = first.store.members();
+    first.kill();
+    await cluster.wait(first.start());
     await cluster.wait(newcomer.start({ clusterId, memberId: added.id, members }));
     await cluster.wait(newcomer.store.ready);
     await cluster.wait(newcomer.store.memberPromote(added.id));
@@ -336,23 +336,23 @@ describe("a store of several members", () => {
     const { clock } = cluster;
     const leader = cluster.leader();
     await cluster.wait(put(leader.store, "a", "1"));
-    const answerAfterMs = async () => {
+    const timedRead = async () => {
       const from = clock.monotonicMs();
       const value = await cluster?.wait(Promise.race([get(leader.store, "a"), sleep(clock, 500).then(() => "none")]));
       return [value, Math.round(clock.monotonicMs() - from)];
     };
-    expect(await answerAfterMs()).toEqual(["1", 0]);
+    expect(await timedRead()).toEqual(["1", 0]);
     for (const how of ["pause", "suspend"] as const) {
       leader[how]();
       await clock.advance(800);
       // This read arrives before any tick, so by its tick count the lease would still be valid.
-      const [value, afterMs] = await answerAfterMs();
+      const [value, afterMs] = await timedRead();
       expect([value, afterMs]).toEqual(["none", 500]);
       leader.goOn();
       await clock.advance(5000);
       await cluster.wait(cluster.leader().store.moveLeader(leader.store.status().memberId));
       await clock.advance(2000);
-      expect(await answerAfterMs()).toEqual(["1", 0]);
+      expect(await timedRead()).toEqual(["1", 0]);
     }
     const quorum = await membersOf(3);
     const from = quorum.clock.monotonicMs();
@@ -383,15 +383,15 @@ describe("a store of several members", () => {
   test("a member that was partitioned for long gets a snapshot, and its watchers miss nothing", async () => {
     cluster = await membersOf(3, 1, { snapshotBytes: 50_000, compaction: "off" });
     const leader = cluster.leader();
-    const [away] = cluster.followers();
-    if (away === undefined) throw new Error("there are followers");
+    const [offline] = cluster.followers();
+    if (offline === undefined) throw new Error("there are followers");
     const seen: number[] = [];
-    away.store.watch(
+    offline.store.watch(
       { key: Uint8Array.of(0), end: Uint8Array.of(0), startRevision: 2 },
       { events: (revision) => seen.push(revision), ended: () => undefined },
     );
-    const rest = cluster.machines.filter((machine) => machine !== away).map(({ name }) => name);
-    cluster.network.partition([away.name], rest);
+    const rest = cluster.machines.filter((machine) => machine !== offline).map(({ name }) => name);
+    cluster.network.partition([offline.name], rest);
     const value = "x".repeat(1000);
     for (let at = 0; at < 11_000; at += 100)
       await cluster.wait(
@@ -399,13 +399,13 @@ describe("a store of several members", () => {
       );
     cluster.network.heal();
     const target = leader.store.status().revision;
-    await cluster.until(() => away.store.status().revision === target);
+    await cluster.until(() => offline.store.status().revision === target);
     expect(seen).toEqual(Array.from({ length: target - 1 }, (_, at) => at + 2));
-    const before = away.store.status();
-    away.cutPower();
-    await cluster.wait(away.start());
-    await cluster.wait(away.store.ready);
-    expect(away.store.status().revision).toBe(before.revision);
+    const before = offline.store.status();
+    offline.cutPower();
+    await cluster.wait(offline.start());
+    await cluster.wait(offline.store.ready);
+    expect(offline.store.status().revision).toBe(before.revision);
   }, 120_000);
 
   test("a member that is writing a smaller snapshot when a peer's snapshot arrives keeps the newer one", async () => {
@@ -415,13 +415,13 @@ describe("a store of several members", () => {
     cluster = new StoreCluster({ clock: new VirtualClock(), random: new SeededRandom(1), log, store });
     await cluster.found(3);
     const leader = cluster.leader();
-    const [away] = cluster.followers();
-    if (away === undefined) throw new Error("there are followers");
+    const [offline] = cluster.followers();
+    if (offline === undefined) throw new Error("there are followers");
     for (let at = 0; at < 30; at++) await cluster.wait(put(leader.store, `k${at}`, "x".repeat(20_000)));
     await cluster.clock.advance(1000);
 
     // Delay the first of the two snapshots that the member writes after its state shrinks.
-    const { disk } = away;
+    const { disk } = offline;
     const { open } = disk;
     const slow = Promise.withResolvers<void>();
     let isMaking = false;
@@ -438,8 +438,8 @@ describe("a store of several members", () => {
     await cluster.wait(leader.store.compact(revision + 1));
     await cluster.until(() => isMaking);
 
-    const rest = cluster.machines.filter((machine) => machine !== away).map(({ name }) => name);
-    cluster.network.partition([away.name], rest);
+    const rest = cluster.machines.filter((machine) => machine !== offline).map(({ name }) => name);
+    cluster.network.partition([offline.name], rest);
     for (let at = 0; at < 200; at++) {
       const written = await cluster.wait(put(leader.store, "a", `${at} ${"x".repeat(1000)}`));
       await cluster.wait(leader.store.compact(written.revision));
@@ -454,11 +454,11 @@ describe("a store of several members", () => {
     disk.syncMs = [1000, 1000];
     slow.resolve();
     await cluster.clock.advance(10_000);
-    away.kill();
+    offline.kill();
     disk.syncMs = [0, 0];
-    await cluster.wait(away.start());
+    await cluster.wait(offline.start());
     expect(errors).toEqual([]);
-    expect(await cluster.wait(get(away.store, "a"))).toStartWith("199 ");
+    expect(await cluster.wait(get(offline.store, "a"))).toStartWith("199 ");
   });
 
   test("a member with a damaged log rejoins with a new ID, and its old files are kept", async () => {
@@ -533,12 +533,12 @@ describe("a store of several members", () => {
       full.disk.capacityBytes = full.disk.usedBytes();
       const [other] = cluster.followers();
       if (other === undefined) throw new Error("there are followers");
-      const refusals: string[] = [];
-      const note = (error: StoreError) => void refusals.push(error.message);
+      const errors: string[] = [];
+      const note = (error: StoreError) => void errors.push(error.message);
       await cluster.wait(
         Promise.all(Array.from({ length: 40 }, () => put(other.store, "a", "v".repeat(1000)).catch(note))),
       );
-      expect(refusals[0]).toStartWith(`The disk of member ${full.name} is full`);
+      expect(errors[0]).toStartWith(`The disk of member ${full.name} is full`);
       await cluster.until(() => !full.store.status().isLeader, 5000);
       await cluster.clock.advance(3000);
       for (let at = 0; at < 20; at++) await cluster.wait(put(other.store, `k${at}`, "v".repeat(1000)));
@@ -621,8 +621,8 @@ describe("a store of several members", () => {
     if (wiped === undefined) throw new Error("there are followers");
     const before = wiped.store.status().memberId;
     await cluster.wait(wiped.stop());
-    for (const folder of ["/store", "/store/wal"])
-      for (const name of await wiped.disk.list(folder)) await wiped.disk.remove(`${folder}/${name}`);
+    for (const directory of ["/store", "/store/wal"])
+      for (const name of await wiped.disk.list(directory)) await wiped.disk.remove(`${directory}/${name}`);
     await cluster.join(wiped);
     expect(wiped.store.status().memberId).not.toBe(before);
     expect(leader.store.members().length).toBe(3);

@@ -42,9 +42,9 @@ export interface PeerDiscoveryOptions {
 }
 
 /** The delay before another attempt to listen, such as after a port conflict. */
-const openAgainMs = 1000;
+const listenRetryMs = 1000;
 /** How long a removed member stays connected. */
-const farewellMs = 1000;
+const removalGraceMs = 1000;
 
 /**
  * Tracks which peers this member accepts. It opens the peer network, sends the member list to peers, and saves the list
@@ -55,16 +55,16 @@ export class PeerDiscovery {
   #peers: Peers | undefined;
   #opening: Promise<Peers> | undefined;
   /** The member list from joining or from members.json. Used until the state has caught up. */
-  #told: readonly Member[] = [];
+  #hints: readonly Member[] = [];
   /** The newest member list received from a peer. Used while its index is ahead of the applied index. */
-  #heard: { readonly members: readonly Member[]; readonly index: number } = { members: [], index: 0 };
+  #received: { readonly members: readonly Member[]; readonly index: number } = { members: [], index: 0 };
   #isCaughtUp = false;
   /** The witness to which member lists are sent. Kept briefly after its removal. */
   #witness: Member | undefined;
   /** The member list before the last change. `#leaving` holds the members that were just removed. */
   #before: readonly Member[] = [];
   #leaving: readonly Member[] = [];
-  #noting: Promise<void> = Promise.resolve();
+  #saving: Promise<void> = Promise.resolve();
 
   constructor(options: PeerDiscoveryOptions) {
     this.#options = options;
@@ -80,8 +80,8 @@ export class PeerDiscovery {
   }
 
   /** Sets the member list to use until the state has caught up. */
-  wereSaid(members: readonly Member[]): void {
-    this.#told = members;
+  setHints(members: readonly Member[]): void {
+    this.#hints = members;
   }
 
   /** Opens the peer network, which a single-member store does not need. Rejects if the port is in use. */
@@ -120,7 +120,7 @@ export class PeerDiscovery {
         await this.open();
       } catch (error) {
         log.error("cannot reach the other members; retrying", { error: describeError(error) });
-        await sleep(clock, openAgainMs);
+        await sleep(clock, listenRetryMs);
       }
     }
   }
@@ -128,30 +128,35 @@ export class PeerDiscovery {
   /** The applied members, plus those known only from hints. The applied state wins if an ID or key appears in both. */
   #known(): readonly Member[] {
     const { members, index } = this.#options.state();
-    const heard = this.#heard.index > index ? this.#heard.members : [];
+    const receive = this.#received.index > index ? this.#received.members : [];
     const keys = new Set(members.map(({ publicKey }) => publicKey));
     const ids = new Set(members.map(({ id }) => id));
-    const others = [...this.#told, ...heard, ...this.#leaving, ...(this.#witness === undefined ? [] : [this.#witness])];
+    const others = [
+      ...this.#hints,
+      ...receive,
+      ...this.#leaving,
+      ...(this.#witness === undefined ? [] : [this.#witness]),
+    ];
     return [...members, ...others.filter(({ id, publicKey }) => !ids.has(id) && !keys.has(publicKey))];
   }
 
   /** Called once the state includes everything acknowledged before startup. The initial hints are then dropped. */
   caughtUp(): void {
     this.#isCaughtUp = true;
-    this.#told = [];
+    this.#hints = [];
     this.#before = this.#options.state().members;
     this.#peers?.setMembers(this.#known());
     this.notifyWitness();
-    this.#note();
+    this.#saveInBackground();
   }
 
   /** Called after the applied member list has changed. */
   changed(): void {
-    this.#bidFarewell();
+    this.#retainRemoved();
     this.notifyWitness();
     this.#peers?.setMembers(this.#known());
-    for (const { id, role } of this.#options.state().members) if (role !== "witness") this.tell(id);
-    this.#note();
+    for (const { id, role } of this.#options.state().members) if (role !== "witness") this.announce(id);
+    this.#saveInBackground();
   }
 
   /**
@@ -160,28 +165,28 @@ export class PeerDiscovery {
    * newer. Witnesses are skipped, because a witness may have forgotten its last index and would mistake an old list for
    * its removal (see `notifyWitness`).
    */
-  tell(id: bigint): void {
+  announce(id: bigint): void {
     const role = this.#known().find((member) => member.id === id)?.role;
     if (role === undefined || role === "witness") return;
     this.#peers?.sendFrame(id, { kind: "members", ...this.#options.state() });
   }
 
   /** Handles a member list from a peer. */
-  heard(members: readonly Member[], index: number): void {
-    if (index <= Math.max(this.#heard.index, this.#options.state().index)) return;
-    this.#heard = { members, index };
+  receive(members: readonly Member[], index: number): void {
+    if (index <= Math.max(this.#received.index, this.#options.state().index)) return;
+    this.#received = { members, index };
     this.#peers?.setMembers(this.#known());
   }
 
   /** Keeps removed members connected briefly, so that a member that requested its own removal gets the response. */
-  #bidFarewell(): void {
+  #retainRemoved(): void {
     const { clock, isStopped, state } = this.#options;
     const { members } = state();
     const leaving = this.#before.filter(({ id, role }) => role !== "witness" && !members.some((now) => now.id === id));
     this.#before = members;
     if (leaving.length === 0) return;
     this.#leaving = [...this.#leaving, ...leaving];
-    clock.schedule(farewellMs, () => {
+    clock.schedule(removalGraceMs, () => {
       this.#leaving = this.#leaving.filter((member) => !leaving.includes(member));
       if (!isStopped()) this.#peers?.setMembers(this.#known());
     });
@@ -194,39 +199,39 @@ export class PeerDiscovery {
   notifyWitness(): void {
     if (!this.#isCaughtUp || this.#peers === undefined) return;
     const { members, index } = this.#options.state();
-    const told = this.#witness;
-    this.#witness = members.find(({ role }) => role === "witness") ?? told;
+    const previous = this.#witness;
+    this.#witness = members.find(({ role }) => role === "witness") ?? previous;
     if (this.#witness === undefined) return;
     this.#peers.sendFrame(this.#witness.id, { kind: "members", index, members });
     if (members.some(({ role }) => role === "witness")) return;
-    this.#options.clock.schedule(farewellMs, () => {
-      if (this.#witness === told) this.#witness = undefined;
+    this.#options.clock.schedule(removalGraceMs, () => {
+      if (this.#witness === previous) this.#witness = undefined;
       if (!this.#options.isStopped()) this.#peers?.setMembers(this.#known());
     });
   }
 
   /** Saves the member list in the background, as a hint for a start with corrupt files. */
-  #note(): void {
+  #saveInBackground(): void {
     const { members } = this.#options.state();
     if (this.#isCaughtUp) void this.#write(members);
   }
 
   /** Saves all known members, including hints, before this member stops in order to rejoin. */
-  noteKnown(): Promise<void> {
+  saveKnown(): Promise<void> {
     return this.#write(this.#known());
   }
 
   #write(members: readonly Member[]): Promise<void> {
     const { disk, directory, clusterId, log } = this.#options;
-    if (members.length < 2) return this.#noting;
-    this.#noting = this.#noting
+    if (members.length < 2) return this.#saving;
+    this.#saving = this.#saving
       .then(() => writeMembersFile(disk, directory, { clusterId, members }))
       .catch((error: unknown) => log.debug("cannot save the member list", { error: describeError(error) }));
-    return this.#noting;
+    return this.#saving;
   }
 
   /** Resolves when pending writes of the member list have finished. */
-  noted(): Promise<void> {
-    return this.#noting;
+  saved(): Promise<void> {
+    return this.#saving;
   }
 }

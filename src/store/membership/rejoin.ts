@@ -6,8 +6,8 @@ import { StoreError } from "../store.ts";
 import type { KnownMembers } from "./members_file.ts";
 import type { ClusterOptions } from "./peer_discovery.ts";
 
-const callLimitMs = 5000;
-const tryAgainMs = 500;
+const callTimeoutMs = 5000;
+const retryMs = 500;
 
 /**
  * Requests a new ID from the other members, which recognize this member by its key. A member with damaged data must not
@@ -37,22 +37,22 @@ export async function requestMemberSlot(
   try {
     peers.setMembers(known.members);
     const member = { ...cluster.self, id: 0n, publicKey: cluster.publicKey, role };
-    let told = false;
+    let hasWarned = false;
     while (true) {
       for (const { id, connected } of peers.connections()) {
         if (!connected) continue;
         try {
-          const answer = await peers.call(id, { type: "rejoin", member }, callLimitMs);
-          if (answer.type === "place") return answer;
-          if (answer.type === "error") throw answer.error;
+          const response = await peers.call(id, { type: "rejoin", member }, callTimeoutMs);
+          if (response.type === "place") return response;
+          if (response.type === "error") throw response.error;
         } catch (error) {
           if (!(error instanceof StoreError) || error.code !== "Unavailable") throw error;
           log.debug("a member cannot re-add this member yet", { member: id.toString(16), error: describeError(error) });
         }
       }
-      if (!told) log.warn("waiting until the other members can re-add this member");
-      told = true;
-      await sleep(clock, tryAgainMs);
+      if (!hasWarned) log.warn("waiting until the other members can re-add this member");
+      hasWarned = true;
+      await sleep(clock, retryMs);
     }
   } finally {
     await peers.close();

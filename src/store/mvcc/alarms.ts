@@ -59,7 +59,7 @@ export class Alarms {
   /** Throws if an alarm forbids the request. NOSPACE still allows deletions, compactions and lease revocations. */
   check(adds: boolean): void {
     const wrong = this.#raised.find(({ alarm }) => alarm === "CORRUPT");
-    if (wrong !== undefined) throw new StoreError("Corrupt", whatToDo(wrong.member));
+    if (wrong !== undefined) throw new StoreError("Corrupt", corruptionMessage(wrong.member));
     if (adds && this.has("NOSPACE"))
       throw new StoreError(
         "NoSpace",
@@ -68,7 +68,7 @@ export class Alarms {
   }
 }
 
-function whatToDo(member: bigint): string {
+function corruptionMessage(member: bigint): string {
   const id = member.toString(16);
   const again = "then stop that server, empty its data directory, and join it again";
   return member === anyMember
@@ -85,9 +85,9 @@ export function quotaChanges(
   usage: { readonly bytesInUse: number; readonly quotaBytes: number; readonly member: bigint },
 ): AlarmChange[] {
   const { bytesInUse, quotaBytes, member } = usage;
-  const standing = alarms.list().filter(({ alarm }) => alarm === "NOSPACE");
+  const active = alarms.list().filter(({ alarm }) => alarm === "NOSPACE");
   if (bytesInUse > quotaBytes)
-    return standing.length > 0 ? [] : [{ type: "alarm", raised: true, alarm: "NOSPACE", member }];
+    return active.length > 0 ? [] : [{ type: "alarm", raised: true, alarm: "NOSPACE", member }];
   if (bytesInUse > quotaBytes * clearedBelow) return [];
-  return standing.map((alarm) => ({ ...alarm, type: "alarm", raised: false }));
+  return active.map((alarm) => ({ ...alarm, type: "alarm", raised: false }));
 }

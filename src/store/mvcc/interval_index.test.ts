@@ -4,12 +4,12 @@ import { IntervalIndex } from "./interval_index.ts";
 
 test("An interval index finds the intervals that contain a key after any sequence of additions and removals", () => {
   const name = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 4 });
-  const step = fc.record({ low: name, high: name, remove: fc.boolean(), asked: name });
+  const step = fc.record({ low: name, high: name, remove: fc.boolean(), key: name });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: "max" }), (steps) => {
       const index = new IntervalIndex<{ low: string; high: string }>();
       const model = new Map<string, { low: string; high: string }>();
-      for (const { low, high, remove, asked } of steps) {
+      for (const { low, high, remove, key } of steps) {
         const id = `${low} ${high}`;
         const present = model.get(id);
         if (present === undefined) {
@@ -21,9 +21,9 @@ test("An interval index finds the intervals that contain a key after any sequenc
           index.remove(present);
         }
         const found: { low: string; high: string }[] = [];
-        index.holding(asked, found);
+        index.holding(key, found);
         const expected = [...model.values()]
-          .filter((item) => item.low <= asked && asked < item.high)
+          .filter((item) => item.low <= key && key < item.high)
           .sort((a, b) => (a.low < b.low || (a.low === b.low && a.high < b.high) ? -1 : 1));
         expect(found).toEqual(expected);
         expect(index.size).toBe(model.size);
@@ -34,21 +34,21 @@ test("An interval index finds the intervals that contain a key after any sequenc
 });
 
 test("An index of ten thousand intervals visits fewer than a hundred per lookup", () => {
-  let looks = 0;
+  let visits = 0;
   const index = new IntervalIndex();
   for (let at = 0; at < 10_000; at++) {
     const low = `ns${String(at).padStart(5, "0")}/`;
     index.add({
       get low() {
-        looks++;
+        visits++;
         return low;
       },
       high: `${low}0`,
     });
   }
   for (const name of ["ns00000/", "ns04711/", "ns09999/", "x"]) {
-    looks = 0;
+    visits = 0;
     index.holding(name, []);
-    expect(looks).toBeLessThan(100);
+    expect(visits).toBeLessThan(100);
   }
 });

@@ -1,8 +1,8 @@
 /** The maximum number of keys in a tree node. */
 const order = 64;
 /** A node with fewer keys is merged with a sibling if the result has at most `targetFill` keys. */
-const sparse = 16;
-const comfortable = 48;
+const minFill = 16;
+const targetFill = 48;
 
 interface Leaf<V> {
   readonly names: string[];
@@ -75,10 +75,10 @@ export class KeyTree<V> {
   fill(names: readonly string[], values: readonly V[]): void {
     let nodes: Node<V>[] = [];
     let lowest: string[] = [];
-    for (let at = 0; at < names.length; at += comfortable) {
-      const part = values.slice(at, at + comfortable);
+    for (let at = 0; at < names.length; at += targetFill) {
+      const part = values.slice(at, at + targetFill);
       nodes.push({
-        names: names.slice(at, at + comfortable),
+        names: names.slice(at, at + targetFill),
         values: part,
         live: this.#countLive(part),
         children: undefined,
@@ -88,9 +88,9 @@ export class KeyTree<V> {
     while (nodes.length > 1) {
       const above: Node<V>[] = [];
       const aboveLowest: string[] = [];
-      for (let at = 0; at < nodes.length; at += comfortable) {
-        const children = nodes.slice(at, at + comfortable);
-        above.push({ names: lowest.slice(at, at + comfortable), children, live: sumLive(children) });
+      for (let at = 0; at < nodes.length; at += targetFill) {
+        const children = nodes.slice(at, at + targetFill);
+        above.push({ names: lowest.slice(at, at + targetFill), children, live: sumLive(children) });
         aboveLowest.push(lowest[at] ?? "");
       }
       nodes = above;
@@ -209,16 +209,16 @@ export class KeyTree<V> {
   /** Merges sparse nodes with a sibling and removes empty nodes, from the leaf upwards. */
   #shrink(leaf: Leaf<V>): void {
     let node: Node<V> = leaf;
-    for (let depth = this.#depth - 1; depth >= 0 && node.names.length < sparse; depth--) {
+    for (let depth = this.#depth - 1; depth >= 0 && node.names.length < minFill; depth--) {
       const branch = present(this.#path[depth]);
       const slot = this.#slots[depth] ?? 0;
       const left = branch.children[slot - 1];
       const right = branch.children[slot + 1];
       if (node.names.length === 0) this.#dropChild(branch, slot);
-      else if (left !== undefined && left.names.length + node.names.length <= comfortable) {
+      else if (left !== undefined && left.names.length + node.names.length <= targetFill) {
         join(left, node, branch.names[slot] ?? "");
         this.#dropChild(branch, slot);
-      } else if (right !== undefined && right.names.length + node.names.length <= comfortable) {
+      } else if (right !== undefined && right.names.length + node.names.length <= targetFill) {
         join(node, right, branch.names[slot + 1] ?? "");
         this.#dropChild(branch, slot + 1);
       } else return;

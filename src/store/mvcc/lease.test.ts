@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
 import { Leases } from "./lease.ts";
 
-function setting() {
+function setup() {
   const clock = new VirtualClock();
   const revoked: { id: bigint; atMs: number }[] = [];
   const checkpoints: { id: bigint; remainingSeconds: number }[][] = [];
@@ -13,10 +13,10 @@ function setting() {
       revoked.push({ id, atMs: clock.monotonicMs() });
       leases.revoke(id);
     },
-    checkpoint: async (rests) => {
+    checkpoint: async (updates) => {
       if (refuse) throw new Error("no room");
-      checkpoints.push([...rests]);
-      for (const { id, remainingSeconds } of rests) leases.checkpoint(id, remainingSeconds);
+      checkpoints.push([...updates]);
+      for (const { id, remainingSeconds } of updates) leases.checkpoint(id, remainingSeconds);
     },
   });
   return {
@@ -32,9 +32,9 @@ function setting() {
 
 describe("Leases", () => {
   test("that expire together are revoked at a thousand per second, each exactly once", async () => {
-    const { clock, leases, revoked } = setting();
+    const { clock, leases, revoked } = setup();
     for (let id = 1n; id <= 3000n; id++) leases.grant(id, 10);
-    leases.lead();
+    leases.promote();
     await clock.advance(9_999);
     expect(revoked).toEqual([]);
     await clock.advance(1000);
@@ -46,8 +46,8 @@ describe("Leases", () => {
   });
 
   test("expire on time, regardless of grant order and of other leases' keep-alives", async () => {
-    const { clock, leases, revoked } = setting();
-    leases.lead();
+    const { clock, leases, revoked } = setup();
+    leases.promote();
     leases.grant(1n, 60);
     leases.grant(2n, 5);
     leases.grant(3n, 20);
@@ -66,21 +66,21 @@ describe("Leases", () => {
   });
 
   test("are revoked only by the leader, which retries after a failure", async () => {
-    const { clock, leases, revoked, refuse } = setting();
+    const { clock, leases, revoked, refuse } = setup();
     leases.grant(1n, 5);
     await clock.advance(20_000);
     expect(revoked).toEqual([]);
-    leases.lead();
+    leases.promote();
     refuse(true);
     await clock.advance(10_000);
     refuse(false);
     await clock.advance(1100);
     expect(revoked.map(({ id }) => id)).toEqual([1n]);
     leases.grant(2n, 5);
-    leases.rest();
+    leases.demote();
     await clock.advance(20_000);
     expect(revoked.length).toBe(1);
-    leases.lead();
+    leases.promote();
     await clock.advance(4900);
     expect(revoked.length).toBe(1);
     await clock.advance(200);
@@ -88,8 +88,8 @@ describe("Leases", () => {
   });
 
   test("change replicated state only through the log", async () => {
-    const { clock, leases, refuse, checkpoints } = setting();
-    leases.lead();
+    const { clock, leases, refuse, checkpoints } = setup();
+    leases.promote();
     leases.grant(1n, 3600);
     await clock.advance(1_900_000);
     expect(checkpoints).toEqual([[{ id: 1n, remainingSeconds: 1800 }]]);
@@ -109,9 +109,9 @@ describe("Leases", () => {
     const log: { rest: number; commit: () => void }[] = [];
     const leases: Leases = new Leases(clock, {
       revoke: async () => undefined,
-      checkpoint: (rests) =>
+      checkpoint: (updates) =>
         new Promise((resolve) => {
-          for (const { id, remainingSeconds: rest } of rests)
+          for (const { id, remainingSeconds: rest } of updates)
             log.push({
               rest,
               commit: () => {
@@ -121,27 +121,27 @@ describe("Leases", () => {
             });
         }),
     });
-    leases.lead();
+    leases.promote();
     leases.grant(1n, 3600);
     await clock.advance(1_900_000);
-    let answered = false;
+    let acknowledged = false;
     void leases.keepAlive(1n).then(() => {
-      answered = true;
+      acknowledged = true;
     });
     await clock.advance(1);
     // The checkpoint is still in flight, and the entry that clears it must come after it.
-    expect([log.map(({ rest }) => rest), answered]).toEqual([[1800], false]);
+    expect([log.map(({ rest }) => rest), acknowledged]).toEqual([[1800], false]);
     log[0]?.commit();
     await clock.advance(1);
-    expect([log.map(({ rest }) => rest), answered]).toEqual([[1800, 0], false]);
+    expect([log.map(({ rest }) => rest), acknowledged]).toEqual([[1800, 0], false]);
     log[1]?.commit();
     await clock.advance(1);
-    expect([leases.list()[0]?.remainingSeconds, answered]).toEqual([0, true]);
+    expect([leases.list()[0]?.remainingSeconds, acknowledged]).toEqual([0, true]);
   });
 
   test("are replaced entirely by a snapshot's leases", async () => {
-    const { clock, leases, revoked } = setting();
-    leases.lead();
+    const { clock, leases, revoked } = setup();
+    leases.promote();
     leases.grant(1n, 5);
     leases.grant(2n, 5);
     leases.restore([{ id: 2n, ttlSeconds: 30, remainingSeconds: 10 }]);

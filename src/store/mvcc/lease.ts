@@ -14,10 +14,10 @@ interface Lease {
   /** When the next checkpoint of the remaining time is due. */
   checkpointAtMs: number;
   /** When the lease is next checked. Heap entries for other times are stale. */
-  looksAtMs: number;
+  checkAtMs: number;
   revoking: boolean;
   /** Set once a checkpoint has been proposed. Even after it settles, the checkpoint may or may not be in the log. */
-  noting: Promise<void> | undefined;
+  checkpointing: Promise<void> | undefined;
   /** Set while a proposal to clear the checkpoint is in flight after a keep-alive. */
   resetting: Promise<void> | undefined;
 }
@@ -38,7 +38,7 @@ const retryMs = 1000;
  * Together, these limit revocations to about 1,000 per second, as in etcd. Otherwise thousands of leases that expire at
  * once, such as after a partition, would delay all other requests.
  */
-const lookEveryMs = 50;
+const minCheckIntervalMs = 50;
 const revocationsAtOnce = 50;
 const checkpointsAtOnce = 1000;
 
@@ -55,7 +55,7 @@ export class Leases implements LeaseLookup {
   readonly #due = new DeadlineHeap<Lease>();
   #timer: Timer | undefined;
   #wakesAtMs = Number.POSITIVE_INFINITY;
-  #lastLookMs = Number.NEGATIVE_INFINITY;
+  #lastCheckMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock, proposals: LeaseProposals) {
     this.#clock = clock;
@@ -80,9 +80,9 @@ export class Leases implements LeaseLookup {
       remainingSeconds,
       expiresAtMs: Number.POSITIVE_INFINITY,
       checkpointAtMs: Number.POSITIVE_INFINITY,
-      looksAtMs: Number.POSITIVE_INFINITY,
+      checkAtMs: Number.POSITIVE_INFINITY,
       revoking: false,
-      noting: undefined,
+      checkpointing: undefined,
       resetting: undefined,
     };
     this.#leases.set(id, lease);
@@ -119,17 +119,17 @@ export class Leases implements LeaseLookup {
   }
 
   /** Starts timing the leases when this member becomes the leader. */
-  lead(): void {
+  promote(): void {
     this.#leading = true;
     const now = this.#clock.monotonicMs();
     for (const lease of this.#leases.values()) this.#start(lease, now);
   }
 
   /** Stops the timers when this member loses leadership or shuts down. */
-  rest(): void {
+  demote(): void {
     this.#leading = false;
     this.#due.clear();
-    for (const lease of this.#leases.values()) lease.looksAtMs = Number.POSITIVE_INFINITY;
+    for (const lease of this.#leases.values()) lease.checkAtMs = Number.POSITIVE_INFINITY;
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#wakesAtMs = Number.POSITIVE_INFINITY;
@@ -139,66 +139,67 @@ export class Leases implements LeaseLookup {
     const seconds = lease.remainingSeconds > 0 ? lease.remainingSeconds : lease.ttlSeconds;
     lease.expiresAtMs = now + seconds * 1000;
     lease.revoking = false;
-    lease.noting = undefined;
+    lease.checkpointing = undefined;
     lease.resetting = undefined;
-    this.#planCheckpoint(lease, now);
+    this.#scheduleCheckpoint(lease, now);
   }
 
-  #planCheckpoint(lease: Lease, now: number): void {
-    const leftMs = lease.expiresAtMs - now;
-    lease.checkpointAtMs = leftMs >= checkpointFromSeconds * 1000 ? now + leftMs / 2 : Number.POSITIVE_INFINITY;
-    this.#lookAt(lease, Math.min(lease.expiresAtMs, lease.checkpointAtMs));
+  #scheduleCheckpoint(lease: Lease, now: number): void {
+    const remainingMs = lease.expiresAtMs - now;
+    lease.checkpointAtMs =
+      remainingMs >= checkpointFromSeconds * 1000 ? now + remainingMs / 2 : Number.POSITIVE_INFINITY;
+    this.#scheduleCheck(lease, Math.min(lease.expiresAtMs, lease.checkpointAtMs));
   }
 
   /**
    * Schedules a check unless an earlier one is pending. A keep-alive therefore does not touch the heap: the lease is
    * checked at its old deadline and rescheduled then.
    */
-  #lookAt(lease: Lease, atMs: number): void {
-    if (!this.#leading || atMs >= lease.looksAtMs) return;
-    lease.looksAtMs = atMs;
+  #scheduleCheck(lease: Lease, atMs: number): void {
+    if (!this.#leading || atMs >= lease.checkAtMs) return;
+    lease.checkAtMs = atMs;
     this.#due.add(atMs, lease);
     this.#wake();
   }
 
   #wake(): void {
-    const atMs = Math.max(this.#due.nextMs, this.#lastLookMs + lookEveryMs);
+    const atMs = Math.max(this.#due.nextMs, this.#lastCheckMs + minCheckIntervalMs);
     if (!this.#leading || atMs >= this.#wakesAtMs || this.#due.size === 0) return;
     this.#timer?.cancel();
     this.#wakesAtMs = atMs;
     const delayMs = Math.max(0, atMs - this.#clock.monotonicMs());
     // The runtime's timers are limited to 2^31 - 1 ms.
-    this.#timer = this.#clock.schedule(Math.min(delayMs, 0x7fff_ffff), () => this.#look());
+    this.#timer = this.#clock.schedule(Math.min(delayMs, 0x7fff_ffff), () => this.#checkDue());
   }
 
-  #look(): void {
+  #checkDue(): void {
     this.#timer = undefined;
     this.#wakesAtMs = Number.POSITIVE_INFINITY;
     const now = this.#clock.monotonicMs();
-    this.#lastLookMs = now;
-    const noted: Lease[] = [];
-    const rests: { id: bigint; remainingSeconds: number }[] = [];
+    this.#lastCheckMs = now;
+    const checkpointed: Lease[] = [];
+    const checkpoints: { id: bigint; remainingSeconds: number }[] = [];
     let revocations = 0;
-    while (revocations < revocationsAtOnce && rests.length < checkpointsAtOnce) {
+    while (revocations < revocationsAtOnce && checkpoints.length < checkpointsAtOnce) {
       const lease = this.#due.take(now);
       if (lease === undefined) break;
       if (this.#leases.get(lease.id) !== lease) continue;
       // This heap entry is stale, because the lease has been rescheduled.
-      if (lease.looksAtMs > now) continue;
-      lease.looksAtMs = Number.POSITIVE_INFINITY;
+      if (lease.checkAtMs > now) continue;
+      lease.checkAtMs = Number.POSITIVE_INFINITY;
       if (lease.expiresAtMs <= now) {
         if (lease.revoking) continue;
         revocations++;
         this.#expire(lease);
       } else if (lease.checkpointAtMs <= now) {
-        rests.push({ id: lease.id, remainingSeconds: Math.max(1, Math.ceil((lease.expiresAtMs - now) / 1000)) });
-        noted.push(lease);
-        this.#planCheckpoint(lease, now);
-      } else this.#lookAt(lease, Math.min(lease.expiresAtMs, lease.checkpointAtMs));
+        checkpoints.push({ id: lease.id, remainingSeconds: Math.max(1, Math.ceil((lease.expiresAtMs - now) / 1000)) });
+        checkpointed.push(lease);
+        this.#scheduleCheckpoint(lease, now);
+      } else this.#scheduleCheck(lease, Math.min(lease.expiresAtMs, lease.checkpointAtMs));
     }
-    if (rests.length > 0) {
-      const noting = this.#proposals.checkpoint(rests).catch(() => undefined);
-      for (const lease of noted) lease.noting = noting;
+    if (checkpoints.length > 0) {
+      const checkpointing = this.#proposals.checkpoint(checkpoints).catch(() => undefined);
+      for (const lease of checkpointed) lease.checkpointing = checkpointing;
     }
     this.#wake();
   }
@@ -208,7 +209,7 @@ export class Leases implements LeaseLookup {
     this.#proposals.revoke(lease.id).catch(() => {
       // The disk may be full, or leadership may have been lost. Retry while the lease exists.
       lease.revoking = false;
-      if (this.#leases.get(lease.id) === lease) this.#lookAt(lease, this.#clock.monotonicMs() + retryMs);
+      if (this.#leases.get(lease.id) === lease) this.#scheduleCheck(lease, this.#clock.monotonicMs() + retryMs);
     });
   }
 
@@ -221,8 +222,8 @@ export class Leases implements LeaseLookup {
     const now = this.#clock.monotonicMs();
     if (lease.expiresAtMs <= now) throw new StoreError("LeaseNotFound", `Lease ${id} has expired`);
     lease.expiresAtMs = now + lease.ttlSeconds * 1000;
-    this.#planCheckpoint(lease, now);
-    if (lease.remainingSeconds > 0 || lease.noting !== undefined) {
+    this.#scheduleCheckpoint(lease, now);
+    if (lease.remainingSeconds > 0 || lease.checkpointing !== undefined) {
       lease.resetting ??= this.#reset(lease).finally(() => {
         lease.resetting = undefined;
       });
@@ -233,17 +234,17 @@ export class Leases implements LeaseLookup {
 
   /** Clears the checkpoint. Waits for any checkpoint in flight, which must reach the log first. */
   async #reset(lease: Lease): Promise<void> {
-    const { noting } = lease;
-    await noting;
+    const { checkpointing } = lease;
+    await checkpointing;
     await this.#proposals.checkpoint([{ id: lease.id, remainingSeconds: 0 }]);
-    if (lease.noting === noting) lease.noting = undefined;
+    if (lease.checkpointing === checkpointing) lease.checkpointing = undefined;
   }
 
   timeToLive(id: bigint): { grantedSeconds: number; remainingSeconds: number; keys: string[] } {
     const lease = this.#get(id);
-    const leftMs = lease.expiresAtMs - this.#clock.monotonicMs();
-    if (leftMs <= 0) throw new StoreError("LeaseNotFound", `Lease ${id} has expired`);
-    const remaining = Number.isFinite(leftMs) ? Math.floor(leftMs / 1000) : lease.ttlSeconds;
+    const remainingMs = lease.expiresAtMs - this.#clock.monotonicMs();
+    if (remainingMs <= 0) throw new StoreError("LeaseNotFound", `Lease ${id} has expired`);
+    const remaining = Number.isFinite(remainingMs) ? Math.floor(remainingMs / 1000) : lease.ttlSeconds;
     return { grantedSeconds: lease.ttlSeconds, remainingSeconds: remaining, keys: [...lease.keys].sort() };
   }
 

@@ -142,10 +142,10 @@ export class Mvcc {
   }
 
   range(request: RangeRequest): RangeResponse {
-    const asked = request.revision ?? 0;
-    if (asked > 0) this.checkRevision(asked);
+    const requested = request.revision ?? 0;
+    if (requested > 0) this.checkRevision(requested);
     const current = this.pendingRevision;
-    const at = asked > 0 ? asked : current;
+    const at = requested > 0 ? requested : current;
     const limit = request.limit ?? 0;
     const filtered =
       (request.minModRevision ?? 0) > 0 ||
@@ -157,13 +157,13 @@ export class Mvcc {
     const newest = at >= current;
     if (request.countOnly) return { revision: current, kvs: [], count: this.#count(span, at, newest), more: false };
     // The scan can stop at the limit only if the result is unfiltered and in key order.
-    const keep = limit > 0 && byKey && !filtered ? limit : Number.POSITIVE_INFINITY;
+    const maxResults = limit > 0 && byKey && !filtered ? limit : Number.POSITIVE_INFINITY;
     let found: Version[] = [];
     let complete = true;
     this.walk(span, (head) => {
       const version = newest ? (head.deleted ? undefined : head) : versionAt(head, at);
       if (version === undefined) return true;
-      complete = found.length < keep;
+      complete = found.length < maxResults;
       if (complete) found.push(version);
       return complete;
     });
@@ -248,13 +248,13 @@ export class Mvcc {
    */
   changesFrom(revision: number, visit: (version: Version) => boolean): number {
     let at = this.#historyIndex(revision);
-    let goesOn = true;
+    let continues = true;
     for (let last = 0; at < this.#history.length; at++) {
       const version = this.#history[at];
       if (version === undefined) throw new Error(`The history has a gap after revision ${last}`);
-      if (!goesOn && version.modRevision !== last) return version.modRevision;
+      if (!continues && version.modRevision !== last) return version.modRevision;
       last = version.modRevision;
-      if (!visit(version)) goesOn = false;
+      if (!visit(version)) continues = false;
     }
     return this.revision + 1;
   }

@@ -297,17 +297,17 @@ describe("An alarm", () => {
 
   test("for the quota is raised once, and any leader clears it when usage is well below the quota", () => {
     const machine = new Machine();
-    const ask = (bytesInUse: number, member = 1n) => {
+    const check = (bytesInUse: number, member = 1n) => {
       const changes = quotaChanges(machine.state.alarms, { bytesInUse, quotaBytes: 1000, member });
       for (const change of changes) machine.apply(change);
       return changes.map(({ raised, member: by }) => `${raised ? "raise" : "clear"} ${by}`);
     };
-    expect(ask(1000)).toEqual([]);
-    expect(ask(1001)).toEqual(["raise 1"]);
-    expect(ask(1001)).toEqual([]);
-    expect(ask(990, 2n)).toEqual([]);
-    expect(ask(940, 2n)).toEqual(["clear 1"]);
-    expect(ask(940, 2n)).toEqual([]);
+    expect(check(1000)).toEqual([]);
+    expect(check(1001)).toEqual(["raise 1"]);
+    expect(check(1001)).toEqual([]);
+    expect(check(990, 2n)).toEqual([]);
+    expect(check(940, 2n)).toEqual(["clear 1"]);
+    expect(check(940, 2n)).toEqual([]);
   });
 });
 

@@ -204,12 +204,12 @@ function check(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: Path)
   });
 }
 
-function checkChosen(request: TxnRequest, path: Path, look: (operation: Operation) => void): void {
+function checkChosen(request: TxnRequest, path: Path, visit: (operation: Operation) => void): void {
   const operations = path.succeeded ? request.success : request.failure;
   operations.forEach((operation, at) => {
     const nested = path.nested[at];
-    if (operation.type === "txn" && nested !== undefined) checkChosen(operation.request, nested, look);
-    else look(operation);
+    if (operation.type === "txn" && nested !== undefined) checkChosen(operation.request, nested, visit);
+    else visit(operation);
   });
 }
 

@@ -99,8 +99,8 @@ describe("Watchers", () => {
       .map((line) => Number(line.split(" ")[0]));
     expect(revisions).toEqual(Array.from({ length: revision - 1 }, (_, at) => at + 2));
     // Progress is reported only after all earlier events.
-    const answer = late.seen.findIndex((line) => line.startsWith("progress"));
-    expect(late.seen[answer]).toBe(`progress ${late.seen[answer - 1]?.split(" ")[0]}`);
+    const progressAt = late.seen.findIndex((line) => line.startsWith("progress"));
+    expect(late.seen[progressAt]).toBe(`progress ${late.seen[progressAt - 1]?.split(" ")[0]}`);
     const expected: string[] = [];
     hub.mvcc.changesFrom(30_000, ({ name, modRevision }) => {
       if (name >= "k1" && name < "k3") expected.push(`${modRevision} ${name}`);
@@ -118,9 +118,9 @@ describe("Watchers", () => {
     hub.mvcc.compact(59_000);
     await hub.clock.advance(10);
     expect(late.ends.map(({ code, compactRevision }) => [code, compactRevision])).toEqual([["Compacted", 59_000]]);
-    const told = late.seen.length;
+    const delivered = late.seen.length;
     hub.put("k");
-    expect(late.seen.length).toBe(told);
+    expect(late.seen.length).toBe(delivered);
     expect(hub.hub.size).toBe(0);
   });
 

@@ -16,9 +16,9 @@ const workAtOnce = 20_000;
 export class WatchHub {
   readonly #mvcc: () => Mvcc;
   readonly #clock: Clock;
-  readonly #audience = new WatcherIndex();
-  readonly #behind = new Set<Watcher>();
-  #catchUpPlanned = false;
+  readonly #synced = new WatcherIndex();
+  readonly #unsynced = new Set<Watcher>();
+  #catchUpScheduled = false;
   #catchUpTimer: Timer | undefined;
 
   constructor(mvcc: () => Mvcc, clock: Clock) {
@@ -27,7 +27,7 @@ export class WatchHub {
   }
 
   get size(): number {
-    return this.#audience.size + this.#behind.size;
+    return this.#synced.size + this.#unsynced.size;
   }
 
   watch(request: WatchRequest, listener: WatchListener): Watch {
@@ -37,39 +37,39 @@ export class WatchHub {
       listener,
       span: spanOf(request),
       next: start > 0 ? start : this.#mvcc().revision + 1,
-      progressAsked: false,
+      progressRequested: false,
       cancelled: false,
     };
-    this.#behind.add(watcher);
-    this.#planCatchUp();
+    this.#unsynced.add(watcher);
+    this.#scheduleCatchUp();
     return {
       requestProgress: () => {
-        watcher.progressAsked = true;
+        watcher.progressRequested = true;
         queueMicrotask(() => {
-          if (!this.#behind.has(watcher)) this.#progress(watcher);
+          if (!this.#unsynced.has(watcher)) this.#progress(watcher);
         });
       },
-      cancel: () => this.#leave(watcher),
+      cancel: () => this.#cancel(watcher),
     };
   }
 
-  #leave(watcher: Watcher): void {
+  #cancel(watcher: Watcher): void {
     if (watcher.cancelled) return;
     watcher.cancelled = true;
-    if (!this.#behind.delete(watcher)) this.#audience.remove(watcher);
+    if (!this.#unsynced.delete(watcher)) this.#synced.remove(watcher);
   }
 
   #progress(watcher: Watcher): void {
-    if (watcher.cancelled || !watcher.progressAsked) return;
-    watcher.progressAsked = false;
+    if (watcher.cancelled || !watcher.progressRequested) return;
+    watcher.progressRequested = false;
     watcher.listener.progress?.(this.#mvcc().revision);
   }
 
-  #planCatchUp(): void {
-    if (this.#catchUpPlanned || this.#catchUpTimer !== undefined) return;
-    this.#catchUpPlanned = true;
+  #scheduleCatchUp(): void {
+    if (this.#catchUpScheduled || this.#catchUpTimer !== undefined) return;
+    this.#catchUpScheduled = true;
     queueMicrotask(() => {
-      this.#catchUpPlanned = false;
+      this.#catchUpScheduled = false;
       this.#catchUp();
     });
   }
@@ -78,10 +78,10 @@ export class WatchHub {
     const mvcc = this.#mvcc();
     const late = new WatcherIndex();
     let from = Number.POSITIVE_INFINITY;
-    for (const watcher of [...this.#behind]) {
+    for (const watcher of [...this.#unsynced]) {
       if (watcher.next < mvcc.compactRevision) {
         // Cancel first, because the listener may re-enter the hub, such as to start another watch.
-        this.#leave(watcher);
+        this.#cancel(watcher);
         watcher.listener.ended(
           new StoreError(
             "Compacted",
@@ -89,7 +89,7 @@ export class WatchHub {
             { compactRevision: mvcc.compactRevision },
           ),
         );
-      } else if (watcher.next > mvcc.revision) this.#join(watcher);
+      } else if (watcher.next > mvcc.revision) this.#markSynced(watcher);
       else {
         late.add(watcher);
         from = Math.min(from, watcher.next);
@@ -100,9 +100,9 @@ export class WatchHub {
     for (const watcher of late.watchers()) {
       if (watcher.cancelled) continue;
       watcher.next = Math.max(watcher.next, next);
-      if (watcher.next > mvcc.revision) this.#join(watcher);
+      if (watcher.next > mvcc.revision) this.#markSynced(watcher);
     }
-    if (this.#behind.size === 0) return;
+    if (this.#unsynced.size === 0) return;
     this.#catchUpTimer ??= this.#clock.schedule(0, () => {
       this.#catchUpTimer = undefined;
       this.#catchUp();
@@ -110,9 +110,9 @@ export class WatchHub {
   }
 
   /** Marks a watcher that has caught up as synced. */
-  #join(watcher: Watcher): void {
-    this.#behind.delete(watcher);
-    this.#audience.add(watcher);
+  #markSynced(watcher: Watcher): void {
+    this.#unsynced.delete(watcher);
+    this.#synced.add(watcher);
     this.#progress(watcher);
   }
 
@@ -120,41 +120,41 @@ export class WatchHub {
   #sendHistory(mvcc: Mvcc, late: WatcherIndex, from: number): number {
     let work = 0;
     let batch: Version[] = [];
-    const tell = () => {
+    const flush = () => {
       const [first] = batch;
       if (first !== undefined) work += publishTo(late, first.modRevision, batch, mvcc.compactRevision);
       batch = [];
     };
     const next = mvcc.changesFrom(from, (version) => {
-      if (batch[0] !== undefined && batch[0].modRevision !== version.modRevision) tell();
+      if (batch[0] !== undefined && batch[0].modRevision !== version.modRevision) flush();
       batch.push(version);
       return ++work < workAtOnce;
     });
-    tell();
+    flush();
     return next;
   }
 
   /** Delivers the changes of a committed transaction. */
   publish(revision: number, changes: readonly Version[]): void {
-    if (this.#audience.size > 0) publishTo(this.#audience, revision, changes, 0);
+    if (this.#synced.size > 0) publishTo(this.#synced, revision, changes, 0);
   }
 
   /** Called after a snapshot was restored. Each watcher gets the changes that it skipped, or a Compacted error. */
   resume(): void {
-    for (const watcher of this.#audience.watchers()) {
-      this.#audience.remove(watcher);
-      this.#behind.add(watcher);
+    for (const watcher of this.#synced.watchers()) {
+      this.#synced.remove(watcher);
+      this.#unsynced.add(watcher);
     }
-    if (this.#behind.size > 0) this.#planCatchUp();
+    if (this.#unsynced.size > 0) this.#scheduleCatchUp();
   }
 
   /** Ends every watch. */
   endAll(reason: StoreError): void {
     this.#catchUpTimer?.cancel();
     this.#catchUpTimer = undefined;
-    for (const watcher of [...this.#behind, ...this.#audience.watchers()]) {
+    for (const watcher of [...this.#unsynced, ...this.#synced.watchers()]) {
       if (watcher.cancelled) continue;
-      this.#leave(watcher);
+      this.#cancel(watcher);
       watcher.listener.ended(reason);
     }
   }
@@ -162,7 +162,7 @@ export class WatchHub {
 
 /** Returns how many listeners were called. */
 function publishTo(
-  audience: WatcherIndex,
+  index: WatcherIndex,
   revision: number,
   changes: readonly Version[],
   compactRevision: number,
@@ -171,18 +171,18 @@ function publishTo(
   if (first === undefined) return 0;
   let calls = 0;
   if (changes.length === 1) {
-    for (const group of audience.concerned(first.name)) calls += deliver(group, revision, changes, compactRevision);
+    for (const group of index.matching(first.name)) calls += deliver(group, revision, changes, compactRevision);
     return calls;
   }
-  const concerned = new Map<WatcherGroup, Version[]>();
+  const matching = new Map<WatcherGroup, Version[]>();
   for (const version of changes) {
-    for (const group of audience.concerned(version.name)) {
-      const versions = concerned.get(group);
-      if (versions === undefined) concerned.set(group, [version]);
+    for (const group of index.matching(version.name)) {
+      const versions = matching.get(group);
+      if (versions === undefined) matching.set(group, [version]);
       else versions.push(version);
     }
   }
-  for (const [group, versions] of concerned) calls += deliver(group, revision, versions, compactRevision);
+  for (const [group, versions] of matching) calls += deliver(group, revision, versions, compactRevision);
   return calls;
 }
 

@@ -8,7 +8,7 @@ export interface Watcher {
   readonly span: Span;
   /** The first revision that has not been delivered. */
   next: number;
-  progressAsked: boolean;
+  progressRequested: boolean;
   cancelled: boolean;
 }
 
@@ -57,7 +57,7 @@ export class WatcherIndex {
   }
 
   /** The groups whose range contains this key. */
-  concerned(name: string): readonly WatcherGroup[] {
+  matching(name: string): readonly WatcherGroup[] {
     const groups: WatcherGroup[] = [];
     const group = this.#keys.get(name);
     if (group !== undefined) groups.push(group);

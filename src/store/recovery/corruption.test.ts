@@ -27,11 +27,11 @@ const put = (store: Store, key: string, value: Uint8Array) =>
   store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value }], failure: [] });
 
 /** Runs pending microtasks without advancing the clock. */
-async function turns(count: number): Promise<void> {
+async function flushMicrotasks(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn++) await Promise.resolve();
 }
 
-async function refusal(promise: Promise<unknown>): Promise<StoreError> {
+async function rejection(promise: Promise<unknown>): Promise<StoreError> {
   try {
     await promise;
   } catch (error) {
@@ -61,7 +61,7 @@ describe("Bit rot", () => {
     const snapshots = ["/data/snapshot", "/data/snapshot.previous"];
     const paths = [...snapshots, ...(await disk.list("/data/wal")).map((name) => `/data/wal/${name}`)];
     expect(paths.length).toBeGreaterThanOrEqual(5);
-    let refused = 0;
+    let rejected = 0;
     let harmless = 0;
     for (const path of paths) {
       const file = await disk.readFile(path);
@@ -78,11 +78,11 @@ describe("Bit rot", () => {
           expect([path, offset, error.code]).toEqual([path, offset, "Corrupt"]);
           expect(error.message).toContain(path);
           expect(error.message).toMatch(/damaged at byte \d+: .*[Rr]estore/s);
-          refused++;
+          rejected++;
         }
       }
     }
-    expect(refused).toBeGreaterThan(3000);
+    expect(rejected).toBeGreaterThan(3000);
     expect(harmless).toBeGreaterThan(10);
   }, 240_000);
 
@@ -111,7 +111,7 @@ describe("Bit rot", () => {
     const [name] = await disk.list("/data/wal");
     disk.flipBit(`/data/wal/${name}`, firstRecordOffset + 40, 3);
     const before = disk.bytesWritten;
-    expect((await refusal(open(disk))).code).toBe("Corrupt");
+    expect((await rejection(open(disk))).code).toBe("Corrupt");
     expect(disk.bytesWritten).toBe(before);
   });
 
@@ -120,10 +120,10 @@ describe("Bit rot", () => {
     const withoutSnapshot = disk.copy(new SeededRandom(1));
     await withoutSnapshot.remove("/data/snapshot");
     await withoutSnapshot.remove("/data/snapshot.previous");
-    expect((await refusal(open(withoutSnapshot))).message).toContain("a log but no snapshot");
+    expect((await rejection(open(withoutSnapshot))).message).toContain("a log but no snapshot");
     const withoutLog = disk.copy(new SeededRandom(1));
     for (const name of await withoutLog.list("/data/wal")) await withoutLog.remove(`/data/wal/${name}`);
-    expect((await refusal(open(withoutLog))).message).toContain("has no log");
+    expect((await rejection(open(withoutLog))).message).toContain("has no log");
   });
 });
 
@@ -152,8 +152,8 @@ describe("A full disk", () => {
       Array.from({ length: 30 }, (_, at) => put(store, `m${at}`, bytes("w".repeat(400)))),
     );
     const names = [...acknowledged, ...many.flatMap((result, at) => (result.status === "fulfilled" ? [`m${at}`] : []))];
-    const refusedNames = many.flatMap((result, at) => (result.status === "rejected" ? [`m${at}`] : []));
-    expect(refusedNames.length).toBeGreaterThan(0);
+    const rejectedNames = many.flatMap((result, at) => (result.status === "rejected" ? [`m${at}`] : []));
+    expect(rejectedNames.length).toBeGreaterThan(0);
     for (const result of many) if (result.status === "rejected") expect(result.reason.code).toBe("NoSpace");
     const keys = async (from: Store) =>
       (await from.range({ ...everything, keysOnly: true })).kvs.map((kv) => new TextDecoder().decode(kv.key));
@@ -177,13 +177,13 @@ describe("A full disk", () => {
     disk.capacityBytes = disk.usedBytes() + 9000;
     const settled = await Promise.race([
       Promise.allSettled(Array.from({ length: 120 }, (_, at) => put(store, `m${at}`, bytes("w".repeat(400))))),
-      turns(20_000).then(() => undefined),
+      flushMicrotasks(20_000).then(() => undefined),
     ]);
     if (settled === undefined) throw new Error("Some were neither written nor refused");
-    const refused = settled.filter(({ status }) => status === "rejected");
-    expect(refused.length).toBeGreaterThan(0);
-    expect(refused.length).toBeLessThan(120);
-    for (const each of refused) expect(each).toMatchObject({ reason: { code: "NoSpace" } });
+    const rejected = settled.filter(({ status }) => status === "rejected");
+    expect(rejected.length).toBeGreaterThan(0);
+    expect(rejected.length).toBeLessThan(120);
+    for (const each of rejected) expect(each).toMatchObject({ reason: { code: "NoSpace" } });
     await store.close();
   });
 
@@ -201,8 +201,8 @@ describe("A full disk", () => {
   });
 
   test("is treated like an exceeded quota, which rejects puts, allows deletes, and is logged", async () => {
-    const said: string[] = [];
-    const note = (message: string) => said.push(message);
+    const logged: string[] = [];
+    const note = (message: string) => logged.push(message);
     const disk = new SimulatedDisk({ random: new SeededRandom(5) });
     const store = await openEmbeddedStore({
       disk,
@@ -212,19 +212,19 @@ describe("A full disk", () => {
       directory: "/data",
       quotaBytes: 5000,
     });
-    let refused: StoreError | undefined;
-    for (let at = 0; at < 20 && refused === undefined; at++)
+    let rejected: StoreError | undefined;
+    for (let at = 0; at < 20 && rejected === undefined; at++)
       await put(store, "k", bytes("v".repeat(1000))).catch((error: StoreError) => {
-        refused = error;
+        rejected = error;
       });
-    expect(refused?.code).toBe("NoSpace");
+    expect(rejected?.code).toBe("NoSpace");
     expect(store.status().alarm).toBe("NOSPACE");
     await store.txn({ compare: [], success: [{ type: "deleteRange", key: bytes("k") }], failure: [] });
     await store.compact(store.status().revision);
-    await turns(100);
+    await flushMicrotasks(100);
     expect(store.status().alarm).toBeUndefined();
     await put(store, "k", bytes("v"));
-    expect(said.filter((line) => line.includes("quota"))).toEqual([
+    expect(logged.filter((line) => line.includes("quota"))).toEqual([
       expect.stringMatching("is over its quota"),
       expect.stringMatching("is within its quota again"),
     ]);
@@ -244,11 +244,11 @@ describe("A failed sync", () => {
     await put(store, "a", bytes("1"));
     const syncs = disk.syncs;
     disk.failSyncs();
-    expect((await refusal(put(store, "b", bytes("1")))).code).toBe("Unavailable");
+    expect((await rejection(put(store, "b", bytes("1")))).code).toBe("Unavailable");
     expect(disk.syncs).toBe(syncs + 1);
     expect(failure?.message).toContain("Cannot write the log in /data/wal");
     for (const request of [put(store, "c", bytes("1")), store.range(everything), store.compact(2), store.leaseGrant(5)])
-      expect((await refusal(request)).code).toBe("Unavailable");
+      expect((await rejection(request)).code).toBe("Unavailable");
     expect(store.status().isLeader).toBe(false);
     expect(disk.syncs).toBe(syncs + 1);
     await store.close();

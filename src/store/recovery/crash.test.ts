@@ -43,7 +43,7 @@ async function write(store: Store, history: History, count: number): Promise<voi
     const tried = history.tried.get(slot) ?? new Set();
     history.tried.set(slot, tried.add(number));
     const value = bytes(`${number}:${"v".repeat((number * 37) % 700)}`);
-    const answer = await store.txn({
+    const response = await store.txn({
       compare: [],
       success: [
         { type: "put", key: bytes(`a${slot}`), value },
@@ -53,7 +53,7 @@ async function write(store: Store, history: History, count: number): Promise<voi
     });
     // Responses come in log order, which within a slot is the order of the numbers.
     history.acknowledged.set(slot, Math.max(history.acknowledged.get(slot) ?? 0, number));
-    history.revision = Math.max(history.revision, answer.revision);
+    history.revision = Math.max(history.revision, response.revision);
   };
   for (let done = 0; done < count; done += 3) await Promise.all([one(), one(), one()]);
 }
@@ -86,7 +86,7 @@ const untilPowerCut = async (work: () => Promise<void>) => {
  * Runs the store once per cut, cutting the power at that disk operation, and checks the data after each restart.
  * Returns the number of operations in an uninterrupted run.
  */
-async function live(seed: number, cuts: readonly number[], lies = false): Promise<number> {
+async function runWithCuts(seed: number, cuts: readonly number[], lies = false): Promise<number> {
   const random = new SeededRandom(seed);
   const disk = new SimulatedDisk({ random });
   disk.syncsAreLies = lies;
@@ -113,7 +113,12 @@ async function live(seed: number, cuts: readonly number[], lies = false): Promis
 }
 
 /** Restarts the store and checks its data, then checks that new writes survive a power cut. */
-async function liveOn(disk: SimulatedDisk, random: SeededRandom, history: History, seed: number): Promise<void> {
+async function restartAndCheck(
+  disk: SimulatedDisk,
+  random: SeededRandom,
+  history: History,
+  seed: number,
+): Promise<void> {
   const second = await open(disk, random);
   await check(second, history);
   await write(second, history, 3 * (seed % 3));
@@ -131,20 +136,20 @@ async function liveOn(disk: SimulatedDisk, random: SeededRandom, history: Histor
  * Chooses which of `count` unsynced changes survive a power cut. Returns every combination if there are at most
  * `limit`. Otherwise returns a sample: none, all, one, all but one, prefixes, and some random sets.
  */
-function outcomes(count: number, limit: number, random: SeededRandom): ((thing: number) => boolean)[] {
+function outcomes(count: number, limit: number, random: SeededRandom): ((change: number) => boolean)[] {
   if (count < 20 && 2 ** count <= limit)
-    return Array.from({ length: 2 ** count }, (_, mask) => (thing: number) => ((mask >> thing) & 1) === 1);
-  const cases: ((thing: number) => boolean)[] = [() => false, () => true];
+    return Array.from({ length: 2 ** count }, (_, mask) => (change: number) => ((mask >> change) & 1) === 1);
+  const cases: ((change: number) => boolean)[] = [() => false, () => true];
   const step = Math.max(1, Math.ceil((count * 3) / (limit - 6)));
   for (let one = 0; one < count; one += step)
     cases.push(
-      (thing) => thing === one,
-      (thing) => thing !== one,
-      (thing) => thing <= one,
+      (change) => change === one,
+      (change) => change !== one,
+      (change) => change <= one,
     );
   for (let more = 0; more < 4; more++) {
     const kept = Array.from({ length: count }, () => random.fraction() < 0.5);
-    cases.push((thing) => kept[thing] === true);
+    cases.push((change) => kept[change] === true);
   }
   return cases;
 }
@@ -196,9 +201,9 @@ describe("A power cut", () => {
   }, 120_000);
 
   test("at any operation of the first run loses no acknowledged write and leaves no partial transaction", async () => {
-    const operations = await live(1, []);
+    const operations = await runWithCuts(1, []);
     expect(operations).toBeGreaterThan(40);
-    for (let cut = 1; cut <= operations; cut++) for (const seed of [1, 2, 3]) await live(seed, [cut]);
+    for (let cut = 1; cut <= operations; cut++) for (const seed of [1, 2, 3]) await runWithCuts(seed, [cut]);
   }, 120_000);
 
   test("at random operations of several consecutive runs loses nothing", async () => {
@@ -206,7 +211,7 @@ describe("A power cut", () => {
       const random = new SeededRandom(seed * 7919);
       const cuts = Array.from({ length: 4 }, () => 1 + Math.floor(random.fraction() * 90));
       try {
-        await live(seed, cuts);
+        await runWithCuts(seed, cuts);
       } catch (error) {
         throw new Error(`seed ${seed}, cuts at ${cuts.join(", ")}: ${error}`, { cause: error });
       }
@@ -225,7 +230,7 @@ describe("A power cut", () => {
       await first.close().catch(() => undefined);
       disk.failSyncs(0);
       disk.killProcess();
-      await liveOn(disk, random, history, seed);
+      await restartAndCheck(disk, random, history, seed);
     }
   }, 120_000);
 
@@ -279,7 +284,7 @@ describe("A power cut", () => {
       disk.failSyncs(0);
       disk.beforeOperation = undefined;
       disk.killProcess();
-      await liveOn(disk, random, history, seed);
+      await restartAndCheck(disk, random, history, seed);
     }
   }, 120_000);
 
@@ -287,7 +292,7 @@ describe("A power cut", () => {
     let caught = 0;
     for (let seed = 1; seed <= 20; seed++) {
       try {
-        await live(seed, [60, 60], true);
+        await runWithCuts(seed, [60, 60], true);
       } catch {
         caught++;
       }

@@ -42,7 +42,7 @@ test("SIGKILL in the middle of writes loses nothing that was acknowledged", asyn
   const directory = mkdtempSync(join(tmpdir(), "wherry-kill-"));
   try {
     const acknowledged = new Set<number>();
-    for (let life = 1; life <= 3; life++) {
+    for (let run = 1; run <= 3; run++) {
       const process_ = Bun.spawn([process.execPath, "test", import.meta.path], {
         env: { ...process.env, WHERRY_KILL_TEST: join(directory, "data") },
         stdout: "pipe",

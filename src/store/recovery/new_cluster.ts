@@ -20,14 +20,14 @@ export interface FoundingMember extends MemberDetails {
 export async function createClusterFromState(
   options: RecoveryOptions,
   target: string,
-  founder: FoundingMember,
+  self: FoundingMember,
   state: SnapshotState,
   heads: Iterable<Version>,
 ): Promise<{ readonly revision: number }> {
   const [clusterId, id] = [randomId(options.random), randomId(options.random)];
-  const member: Member = { ...founder, id, role: "voter" };
+  const member: Member = { ...self, id, role: "voter" };
   const revision = state.revision + revisionsSkipped;
-  const founded: SnapshotState = {
+  const initial: SnapshotState = {
     ...state,
     clusterId,
     memberId: id,
@@ -37,7 +37,7 @@ export async function createClusterFromState(
     compactRevision: revision,
     alarms: [],
   };
-  await fillStore(options, target, founded, heads, { term: state.term, vote: 0n });
+  await fillStore(options, target, initial, heads, { term: state.term, vote: 0n });
   return { revision };
 }
 
@@ -55,14 +55,14 @@ export interface ForcedClusterResult {
  * Creates a single-member cluster from this member's data after quorum is permanently lost. The old store is kept next
  * to the new one. A power failure at any point leaves one of the two in place.
  */
-export async function forceNewCluster(options: RecoveryOptions, founder: FoundingMember): Promise<ForcedClusterResult> {
+export async function forceNewCluster(options: RecoveryOptions, self: FoundingMember): Promise<ForcedClusterResult> {
   const { state, memberId, clusterId } = await readIntactData(options);
   const left = state.members.list().filter(({ id }) => id !== memberId);
   const frozen = state.freeze({ clusterId, memberId, conf: state.members.conf() });
   let newest: Version | undefined;
   for (const head of frozen.heads()) if (head.modRevision > (newest?.modRevision ?? 0)) newest = head;
   const aside = await replaceStore(options.disk, options.directory, async (target) => {
-    await createClusterFromState(options, target, founder, frozen.state, frozen.heads());
+    await createClusterFromState(options, target, self, frozen.state, frozen.heads());
   });
   frozen.release();
   return {

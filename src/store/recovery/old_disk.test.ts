@@ -20,7 +20,7 @@ describe("rolling back a disk loses no acknowledged write", () => {
   });
 
   /** Stores the last write only on the leader and one follower, then rolls back the leader's disk. */
-  async function lastWordAfter(seed: number, when: "before its election" | "in its term", how: "kill" | "power cut") {
+  async function rollBackLeader(seed: number, when: "before its election" | "in its term", how: "kill" | "power cut") {
     cluster = await membersOf(3, seed);
     const { clock, machines } = cluster;
     const [old, up, lagging] = [...cluster.followers(), cluster.leader()];
@@ -40,12 +40,12 @@ describe("rolling back a disk loses no acknowledged write", () => {
     const start = (machine: StoreMachine) => void cluster?.startAgain(machine).catch(() => undefined);
     const order = new SeededRandom(seed).chance(0.5) ? [old, lagging, up] : [lagging, old, up];
     for (const machine of order) if (!machine.isRunning) start(machine);
-    const isWhole = () => machines.every(({ isUp }) => isUp) && up.store.status().leaderId !== 0n;
+    const isHealthy = () => machines.every(({ isUp }) => isUp) && up.store.status().leaderId !== 0n;
     for (const endMs = clock.monotonicMs() + 60_000; clock.monotonicMs() < endMs; await clock.advance(200)) {
       for (const machine of machines) if (!machine.isRunning) start(machine);
-      if (isWhole() && clock.monotonicMs() > endMs - 50_000) break;
+      if (isHealthy() && clock.monotonicMs() > endMs - 50_000) break;
     }
-    expect(isWhole()).toBe(true);
+    expect(isHealthy()).toBe(true);
     for (const { store } of machines) expect(await cluster.wait(get(store, "last"))).toBe("4");
     expect(up.failure).toBeUndefined();
     await cluster.wait(put(up.store, "after", "1"));
@@ -56,7 +56,7 @@ describe("rolling back a disk loses no acknowledged write", () => {
   for (const how of ["kill", "power cut"] as const)
     for (const when of ["before its election", "in its term"] as const)
       test(`the leader's disk is rolled back to a point ${when} while another member lags (${how})`, async () => {
-        for (let seed = 1; seed <= 8; seed++) await lastWordAfter(seed, when, how);
+        for (let seed = 1; seed <= 8; seed++) await rollBackLeader(seed, when, how);
       });
 
   test("a member whose old disk lists only two of the three members gets a new ID", async () => {

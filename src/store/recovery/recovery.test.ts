@@ -100,10 +100,10 @@ describe("A damaged single-member store", () => {
   });
 
   test("recovers the entries before the damage in its log, and reports the lost ones", async () => {
-    const sound = await written();
-    const { index } = (await readSnapshot(sound, directory))?.state ?? { index: 0 };
+    const intact = await written();
+    const { index } = (await readSnapshot(intact, directory))?.state ?? { index: 0 };
     for (const damagedWrite of [writes, writes - 1, writes - 2]) {
-      const disk = sound.copy(new SeededRandom(1));
+      const disk = intact.copy(new SeededRandom(1));
       await damageWrite(disk, damagedWrite);
       await expect(open(disk)).rejects.toThrow("damaged at byte");
       const { lost, lastIndex, revision, damaged } = await recovered(disk);
@@ -147,7 +147,7 @@ describe("A damaged single-member store", () => {
   test("does not reuse a term", async () => {
     const disk = await written();
     // Each restart begins a new term.
-    for (let life = 0; life < 3; life++) await (await open(disk)).close();
+    for (let run = 0; run < 3; run++) await (await open(disk)).close();
     const store = await open(disk);
     const { term } = store.status();
     await put(store, writes + 1);
@@ -199,8 +199,8 @@ describe("A damaged single-member store", () => {
   });
 
   test("is recovered completely or not at all, whenever the power is cut", async () => {
-    const sound = await written();
-    const disk = sound.copy(new SeededRandom(1));
+    const intact = await written();
+    const disk = intact.copy(new SeededRandom(1));
     await damageWrite(disk, writes - 1);
     const trial = disk.copy(new SeededRandom(2));
     await recoverFromSnapshot(optionsOf(trial));
@@ -219,8 +219,8 @@ describe("A damaged single-member store", () => {
         });
         expect([cut, seed, await contents(store)]).toEqual([cut, seed, after(writes - 2)]);
         await store.close();
-        const folders = await unlucky.list("/data");
-        expect([cut, seed, folders.includes("store.damaged-1")]).toEqual([cut, seed, true]);
+        const directories = await unlucky.list("/data");
+        expect([cut, seed, directories.includes("store.damaged-1")]).toEqual([cut, seed, true]);
         expect(await findDamage(unlucky, directory)).toEqual([]);
       }
     }

@@ -53,7 +53,7 @@ export interface Recovery {
 export const revisionsSkipped = 100_000_000;
 
 /** The highest index of an initial snapshot, which may exist before the log is created. */
-const foundingIndex = 1;
+const bootstrapIndex = 1;
 
 const walDirectory = (directory: string) => `${directory}/wal`;
 export const recovering = (directory: string) => `${directory}.recovering`;
@@ -77,12 +77,12 @@ export async function findDamage(disk: Disk, directory: string): Promise<string[
   const previous = () => readSnapshotFile(disk, previousSnapshotPath(directory), { versions: "check" });
   const snapshot = newest ?? (await checked(previous));
   const path = walDirectory(directory);
-  const isThere = await hasLog(disk, directory);
-  if (isThere && snapshot === undefined && damage.length === 0)
+  const logExists = await hasLog(disk, directory);
+  if (logExists && snapshot === undefined && damage.length === 0)
     damage.push(`${directory} has a log but no snapshot: files are missing`);
-  if (!isThere && snapshot !== undefined && snapshot.state.index > foundingIndex)
+  if (!logExists && snapshot !== undefined && snapshot.state.index > bootstrapIndex)
     damage.push(`${directory} has a snapshot but no log: files are missing`);
-  const log = isThere ? await checked(() => readSegments(disk, path)) : undefined;
+  const log = logExists ? await checked(() => readSegments(disk, path)) : undefined;
   if (log !== undefined && snapshot !== undefined)
     await checked(async () => joinBatches(log.segments, snapshot.state, path));
   return damage;
@@ -145,9 +145,9 @@ export interface IntactData {
 
 /** Reads the newest intact snapshot and the intact log entries after it. Throws Corrupt if no snapshot is intact. */
 export async function readIntactData({ disk, clock, directory }: RecoveryOptions): Promise<IntactData> {
-  const snapshot = await newestWhole(disk, directory);
+  const snapshot = await newestIntactSnapshot(disk, directory);
   const salvage =
-    (await wholeLog(disk, walDirectory(directory), snapshot)) ??
+    (await readIntactLog(disk, walDirectory(directory), snapshot)) ??
     (await salvageLog(disk, walDirectory(directory), snapshot.state));
   const state = new StateMachine(clock, { revoke: async () => undefined, checkpoint: async () => undefined });
   state.restore(snapshot.state, snapshot.versions);
@@ -228,7 +228,7 @@ async function hasLog(disk: Disk, directory: string): Promise<boolean> {
 }
 
 /** Reads the log as a normal start does. Returns undefined if the log is missing or damaged. */
-async function wholeLog(disk: Disk, path: string, snapshot: LoadedSnapshot): Promise<Salvage | undefined> {
+async function readIntactLog(disk: Disk, path: string, snapshot: LoadedSnapshot): Promise<Salvage | undefined> {
   try {
     const { segments } = await readSegments(disk, path);
     const header = segments[0]?.header;
@@ -243,7 +243,7 @@ async function wholeLog(disk: Disk, path: string, snapshot: LoadedSnapshot): Pro
   }
 }
 
-async function newestWhole(disk: Disk, directory: string): Promise<LoadedSnapshot> {
+async function newestIntactSnapshot(disk: Disk, directory: string): Promise<LoadedSnapshot> {
   let damage: unknown;
   for (const read of [
     () => readSnapshotFile(disk, snapshotPath(directory)),
@@ -269,9 +269,9 @@ function lossOf(salvage: Salvage, lastIndex: number): Loss | undefined {
 }
 
 async function removeFiles(disk: Disk, directory: string): Promise<void> {
-  for (const folder of [walDirectory(directory), directory]) {
-    if (!(await disk.exists(folder))) continue;
-    for (const name of await disk.list(folder)) if (name !== "wal") await disk.remove(`${folder}/${name}`);
-    await disk.syncDirectory(folder);
+  for (const path of [walDirectory(directory), directory]) {
+    if (!(await disk.exists(path))) continue;
+    for (const name of await disk.list(path)) if (name !== "wal") await disk.remove(`${path}/${name}`);
+    await disk.syncDirectory(path);
   }
 }

@@ -35,7 +35,7 @@ test("a member with 100,000 entries to apply yields after every 1,000 entries or
   await store.close();
 
   const { apply } = StateMachine.prototype;
-  let [entries, size, mostEntries, mostBytes] = [0, 0, 0, 0];
+  let [entries, size, peakEntries, peakBytes] = [0, 0, 0, 0];
   StateMachine.prototype.apply = function (this: StateMachine, entry) {
     entries++;
     size += entry.data.length;
@@ -49,7 +49,7 @@ test("a member with 100,000 entries to apply yields after every 1,000 entries or
     });
     // Called after each event-loop tick, so it measures the work done without yielding.
     const turn = () => {
-      [mostEntries, mostBytes] = [Math.max(mostEntries, entries), Math.max(mostBytes, size)];
+      [peakEntries, peakBytes] = [Math.max(peakEntries, entries), Math.max(peakBytes, size)];
       [entries, size] = [0, 0];
       return isOver;
     };
@@ -60,6 +60,6 @@ test("a member with 100,000 entries to apply yields after every 1,000 entries or
   } finally {
     StateMachine.prototype.apply = apply;
   }
-  expect([mostEntries <= 1000, mostBytes <= 1_100_000]).toEqual([true, true]);
-  expect([mostEntries, mostBytes > 900_000]).toEqual([1000, true]);
+  expect([peakEntries <= 1000, peakBytes <= 1_100_000]).toEqual([true, true]);
+  expect([peakEntries, peakBytes > 900_000]).toEqual([1000, true]);
 });

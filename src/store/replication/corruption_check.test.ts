@@ -26,20 +26,20 @@ describe("Comparing hashes", () => {
   });
 
   test("raises an alarm once, names the member as soon as possible, and clears the alarm when it matches again", () => {
-    const words = (standing: readonly bigint[], hashes: ReadonlyMap<bigint, number>, members: number) =>
+    const changes = (active: readonly bigint[], hashes: ReadonlyMap<bigint, number>, members: number) =>
       corruptAlarmChanges(
-        standing.map((member) => ({ alarm: "CORRUPT", member })),
+        active.map((member) => ({ alarm: "CORRUPT", member })),
         hashes,
         members,
       ).map(({ raised, member }) => `${raised ? "raise" : "clear"} ${member}`);
-    expect(words([], of(7, 8, 7), 3)).toEqual(["raise 2"]);
-    expect(words([2n], of(7, 8, 7), 3)).toEqual([]);
-    expect(words([2n], of(7, 7, 7), 3)).toEqual(["clear 2"]);
-    expect(words([3n], of(7, 7), 3)).toEqual([]);
-    expect(words([0n], of(7, 7), 3)).toEqual([]);
-    expect(words([0n], of(7, 7, 7), 3)).toEqual(["clear 0"]);
-    expect(words([0n], of(7, 8, 7), 3)).toEqual(["raise 2", "clear 0"]);
-    expect(words([2n], of(7, 8), 3)).toEqual(["raise 0"]);
+    expect(changes([], of(7, 8, 7), 3)).toEqual(["raise 2"]);
+    expect(changes([2n], of(7, 8, 7), 3)).toEqual([]);
+    expect(changes([2n], of(7, 7, 7), 3)).toEqual(["clear 2"]);
+    expect(changes([3n], of(7, 7), 3)).toEqual([]);
+    expect(changes([0n], of(7, 7), 3)).toEqual([]);
+    expect(changes([0n], of(7, 7, 7), 3)).toEqual(["clear 0"]);
+    expect(changes([0n], of(7, 8, 7), 3)).toEqual(["raise 2", "clear 0"]);
+    expect(changes([2n], of(7, 8), 3)).toEqual(["raise 0"]);
   });
 });
 
@@ -66,7 +66,7 @@ describe("the corruption check", () => {
   }
   const everywhere = (alarm: string) => () => alarms()?.every((text) => text === alarm) ?? false;
 
-  async function refusal(store: Store): Promise<string> {
+  async function writeError(store: Store): Promise<string> {
     const error: unknown = await cluster?.wait(put(store, "a", "9").catch((thrown: unknown) => thrown));
     return error instanceof StoreError ? `${error.code}: ${error.message}` : "none";
   }
@@ -98,17 +98,17 @@ describe("the corruption check", () => {
       await flipBit(victim, "k7");
       const { memberId } = victim.store.status();
       await all.until(everywhere(`CORRUPT ${memberId}`), 30_000);
-      const text = await refusal(leader.store);
+      const text = await writeError(leader.store);
       expect(text).toStartWith("Corrupt: ");
       expect(text).toContain(`wherry member remove ${memberId.toString(16)}`);
-      expect(await refusal(victim.store)).toBe(text);
+      expect(await writeError(victim.store)).toBe(text);
 
       await all.wait(followers[1]?.store.memberRemove(memberId) ?? Promise.reject(new Error("there are followers")));
       victim.kill();
       const fresh = await all.machine();
       all.machines.splice(all.machines.indexOf(victim), 1);
       await all.join(fresh);
-      expect(await refusal(all.leader().store)).toBe("none");
+      expect(await writeError(all.leader().store)).toBe("none");
       const { revision } = all.leader().store.status();
       await all.clock.advance(30_000);
       expect(alarms()).toEqual(["", "", ""]);
@@ -126,19 +126,19 @@ describe("the corruption check", () => {
     await all.wait(victim.start());
     await all.wait(victim.store.ready);
     await all.until(everywhere(""), 30_000);
-    expect(await refusal(victim.store)).toBe("none");
+    expect(await writeError(victim.store)).toBe("none");
   });
 
   test("cannot name the faulty one of two members until the third returns", async () => {
-    const [all, , victim, away] = await three();
+    const [all, , victim, offline] = await three();
     const { memberId } = victim.store.status();
-    away.kill();
-    all.machines.splice(all.machines.indexOf(away), 1);
+    offline.kill();
+    all.machines.splice(all.machines.indexOf(offline), 1);
     await flipBit(victim, "k7");
     await all.until(everywhere("CORRUPT 0"), 30_000);
-    expect(await refusal(victim.store)).toContain("not known which member is wrong");
-    all.machines.push(away);
-    await all.wait(away.start());
+    expect(await writeError(victim.store)).toContain("not known which member is wrong");
+    all.machines.push(offline);
+    await all.wait(offline.start());
     await all.until(everywhere(`CORRUPT ${memberId}`), 60_000);
   });
 

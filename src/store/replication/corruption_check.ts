@@ -24,13 +24,13 @@ export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, members
 
 /** The alarm changes to propose after a check. An alarm is cleared once its member reports a matching hash. */
 export function corruptAlarmChanges(
-  standing: readonly Alarm[],
+  active: readonly Alarm[],
   hashes: ReadonlyMap<bigint, number>,
   members: number,
 ): AlarmChange[] {
   const wrong = inconsistentMembers(hashes, members);
-  const raised = standing.filter(({ alarm }) => alarm === "CORRUPT").map(({ member }) => member);
-  const isWell = (member: bigint) =>
+  const raised = active.filter(({ alarm }) => alarm === "CORRUPT").map(({ member }) => member);
+  const isConsistent = (member: bigint) =>
     !wrong.includes(anyMember) && (member === anyMember ? hashes.size === members : hashes.has(member));
   const change = (member: bigint, isRaised: boolean): AlarmChange => ({
     type: "alarm",
@@ -40,7 +40,9 @@ export function corruptAlarmChanges(
   });
   return [
     ...wrong.filter((member) => !raised.includes(member)).map((member) => change(member, true)),
-    ...raised.filter((member) => !wrong.includes(member) && isWell(member)).map((member) => change(member, false)),
+    ...raised
+      .filter((member) => !wrong.includes(member) && isConsistent(member))
+      .map((member) => change(member, false)),
   ];
 }
 
@@ -52,7 +54,7 @@ export interface CorruptionCheckOptions {
   /** Hashes this member's state. */
   hash(point: StatePoint): Promise<StateHash>;
   /** Requests another member's hash. */
-  ask(member: bigint, point: StatePoint): Promise<StateHash>;
+  requestHash(member: bigint, point: StatePoint): Promise<StateHash>;
   propose(change: AlarmChange): Promise<void>;
 }
 
@@ -65,7 +67,7 @@ export interface CorruptionCheckView {
 }
 
 /** Checks take at most this fraction of the elapsed time. */
-const mostOfTheTime = 1 / 100;
+const maxTimeFraction = 1 / 100;
 
 /**
  * Periodically compares the members' state hashes on the leader, to detect memory or software faults. It runs only
@@ -82,7 +84,7 @@ export class CorruptionCheck {
   }
 
   /** Resets the schedule while this member is not the leader. */
-  rest(): void {
+  reset(): void {
     this.#nextMs = undefined;
   }
 
@@ -101,12 +103,12 @@ export class CorruptionCheck {
       .finally(() => {
         this.#inProgress = false;
         const after = clock.monotonicMs();
-        if (this.#nextMs !== undefined) this.#nextMs = after + Math.max(everyMs, (after - now) / mostOfTheTime);
+        if (this.#nextMs !== undefined) this.#nextMs = after + Math.max(everyMs, (after - now) / maxTimeFraction);
       });
   }
 
   async #compare(view: () => CorruptionCheckView): Promise<void> {
-    const { hash, ask, propose, log } = this.#options;
+    const { hash, requestHash, propose, log } = this.#options;
     const { memberId, point } = view();
     const holders = () => view().members.flatMap(({ id, role }) => (role === "witness" ? [] : [id]));
     const hashes = new Map<bigint, number>();
@@ -114,7 +116,7 @@ export class CorruptionCheck {
     await Promise.all(
       holders().map(async (id) => {
         try {
-          const { hash: found } = await (id === memberId ? hash(point) : ask(id, point));
+          const { hash: found } = await (id === memberId ? hash(point) : requestHash(id, point));
           hashes.set(id, found);
         } catch (error) {
           log.debug("cannot compare a member's data", { member: idText(id), error: describeError(error) });

@@ -2,7 +2,7 @@ import type { ConfState, MemberId } from "../../raft/types.ts";
 import type { PeerFrame } from "./peer_message.ts";
 
 /** A member's disk status. "behind" means that it cannot store replicated entries either. */
-type DiskWord = Extract<PeerFrame, { readonly kind: "disk" }>;
+type DiskStatus = Extract<PeerFrame, { readonly kind: "disk" }>;
 
 /**
  * Tracks the full disks that members report to each other. Each member can then name them in errors, and reject writes
@@ -11,7 +11,7 @@ type DiskWord = Extract<PeerFrame, { readonly kind: "disk" }>;
 export class FullDisks {
   readonly #self: MemberId;
   readonly #send: (to: MemberId, frame: PeerFrame) => boolean;
-  readonly #words = new Map<MemberId, DiskWord>();
+  readonly #statuses = new Map<MemberId, DiskStatus>();
 
   constructor(self: MemberId, send: (to: MemberId, frame: PeerFrame) => boolean) {
     this.#self = self;
@@ -19,38 +19,38 @@ export class FullDisks {
   }
 
   /** Records this member's status, and sends it to the others if it changed. Returns whether it changed. */
-  tell(state: DiskWord["state"], directory: string, others: Iterable<MemberId>): boolean {
-    if ((this.#words.get(this.#self)?.state ?? "room") === state) return false;
-    const word: DiskWord = { kind: "disk", state, directory };
-    this.heard(this.#self, word);
-    for (const id of others) this.#send(id, word);
+  announce(state: DiskStatus["state"], directory: string, others: Iterable<MemberId>): boolean {
+    if ((this.#statuses.get(this.#self)?.state ?? "room") === state) return false;
+    const status: DiskStatus = { kind: "disk", state, directory };
+    this.receive(this.#self, status);
+    for (const id of others) this.#send(id, status);
     return true;
   }
 
   /** Resends this member's status to a peer that has connected and may have missed it. */
   found(id: MemberId): void {
-    const own = this.#words.get(this.#self);
+    const own = this.#statuses.get(this.#self);
     if (own !== undefined) this.#send(id, own);
   }
 
-  heard(from: MemberId, word: DiskWord): void {
-    if (word.state === "room") this.#words.delete(from);
-    else this.#words.set(from, word);
+  receive(from: MemberId, status: DiskStatus): void {
+    if (status.state === "room") this.#statuses.delete(from);
+    else this.#statuses.set(from, status);
   }
 
   /** Forgets a disconnected member's status, because it may have space when it returns. */
   lost(id: MemberId): void {
-    this.#words.delete(id);
+    this.#statuses.delete(id);
   }
 
   /** The members with a full disk, each with the directory that needs space. */
   list(): ReadonlyMap<MemberId, string> {
-    return new Map([...this.#words].map(([id, { directory }]) => [id, directory]));
+    return new Map([...this.#statuses].map(([id, { directory }]) => [id, directory]));
   }
 
   /** The voters with full disks if the rest are not a majority. Empty if writes can still commit. */
   stopping({ voters }: ConfState): readonly MemberId[] {
-    const behind = voters.filter((id) => this.#words.get(id)?.state === "behind");
+    const behind = voters.filter((id) => this.#statuses.get(id)?.state === "behind");
     return voters.length - behind.length > voters.length / 2 ? [] : behind;
   }
 }

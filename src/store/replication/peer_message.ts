@@ -153,7 +153,7 @@ const callTypes = [
   "leave",
   "opaque",
 ] as const;
-const answerTypes = ["done", "notLeader", "error", "lease", "place", "stateHash", "opaque"] as const;
+const responseTypes = ["done", "notLeader", "error", "lease", "place", "stateHash", "opaque"] as const;
 const diskStates = ["room", "full", "behind"] as const;
 const progressStates = ["more", "done", "refused"] as const;
 
@@ -203,7 +203,7 @@ export function encodeFrame(frame: PeerFrame): Uint8Array {
       break;
     case "answer":
       writer.varint(frame.number);
-      writeAnswer(writer, frame.answer);
+      writeResponse(writer, frame.answer);
       break;
     case "snapshotOffer":
       writeSnapshotMeta(writer, frame.snapshot);
@@ -260,7 +260,7 @@ export function decodeFrame(bytes: Uint8Array): PeerFrame {
     case "call":
       return { kind, number: reader.varint(), call: readCall(reader) };
     case "answer":
-      return { kind, number: reader.varint(), answer: readAnswer(reader) };
+      return { kind, number: reader.varint(), answer: readResponse(reader) };
     case "snapshotOffer":
       return { kind, snapshot: readSnapshotMeta(reader), term: reader.varint(), length: reader.varint() };
     case "snapshotChunk":
@@ -553,39 +553,39 @@ function readError(reader: ByteReader): StoreError {
   return new StoreError(code, message, compactRevision > 0 ? { compactRevision } : {});
 }
 
-function writeAnswer(writer: ByteWriter, answer: PeerResponse): void {
-  writer.u8(answerTypes.indexOf(answer.type));
-  switch (answer.type) {
+function writeResponse(writer: ByteWriter, response: PeerResponse): void {
+  writer.u8(responseTypes.indexOf(response.type));
+  switch (response.type) {
     case "opaque":
-      writer.bytes(answer.bytes);
+      writer.bytes(response.bytes);
       break;
     case "done":
     case "notLeader":
       break;
     case "error":
-      writeError(writer, answer.error);
+      writeError(writer, response.error);
       break;
     case "lease":
-      writer.varint(answer.grantedSeconds);
-      writer.varint(answer.remainingSeconds);
-      writer.varint(answer.keys.length);
-      for (const key of answer.keys) writer.bytes(key);
+      writer.varint(response.grantedSeconds);
+      writer.varint(response.remainingSeconds);
+      writer.varint(response.keys.length);
+      for (const key of response.keys) writer.bytes(key);
       break;
     case "place":
-      writer.u64(answer.clusterId);
-      writer.u64(answer.memberId);
-      writeMembers(writer, answer.members);
+      writer.u64(response.clusterId);
+      writer.u64(response.memberId);
+      writeMembers(writer, response.members);
       break;
     case "stateHash":
-      writer.u32(answer.hash);
-      writer.varint(answer.revision);
-      writer.varint(answer.compactRevision);
+      writer.u32(response.hash);
+      writer.varint(response.revision);
+      writer.varint(response.compactRevision);
       break;
   }
 }
 
-function readAnswer(reader: ByteReader): PeerResponse {
-  const type = pick(answerTypes, reader.u8());
+function readResponse(reader: ByteReader): PeerResponse {
+  const type = pick(responseTypes, reader.u8());
   switch (type) {
     case "opaque":
       return { type, bytes: Uint8Array.from(reader.bytes()) };

@@ -16,21 +16,21 @@ const member = (id: bigint, role: Member["role"]): Member => ({
   role,
 });
 const from = { from: 3n, to: 1n, term: 9 };
-const place = { reject: false, index: 5, hintIndex: 0, hintTerm: 0 };
+const accepted = { reject: false, index: 5, hintIndex: 0, hintTerm: 0 };
 const entries = [{ type: "normal" as const, term: 9, index: 6, data: new Uint8Array([1]) }];
 const raft = (message: Message): PeerFrame => ({ kind: "raft", message });
 
 /** The frames that a witness may send (raft/witness.ts, witness/witness.ts). */
-const words: readonly PeerFrame[] = [
+const witnessFrames: readonly PeerFrame[] = [
   raft({ ...from, type: "requestVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
   raft({ ...from, type: "requestPreVoteResponse", reject: false, commit: 0, commitTerm: 0 }),
-  raft({ ...from, type: "appendEntriesResponse", ...place }),
+  raft({ ...from, type: "appendEntriesResponse", ...accepted }),
   raft({ ...from, type: "heartbeatResponse", context: 4 }),
   { kind: "call", number: 1, call: { type: "update", member: member(3n, "witness") } },
   { kind: "call", number: 2, call: { type: "rejoin", member: member(3n, "witness") } },
 ];
 /** Frames that would let it write, lead or read. */
-const powers: readonly PeerFrame[] = [
+const privilegedFrames: readonly PeerFrame[] = [
   raft({ ...from, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
   // From a different ID, as if it had rejoined.
   raft({ ...from, from: 77n, type: "appendEntries", prevIndex: 5, prevTerm: 8, entries, commit: 6 }),
@@ -43,7 +43,7 @@ const powers: readonly PeerFrame[] = [
   { kind: "snapshotProgress", index: 5, offset: 0, state: "more" },
 ];
 
-async function peersOf(members: readonly Member[], carriedOut?: Promise<void>) {
+async function peersOf(members: readonly Member[], handled?: Promise<void>) {
   let handler: PeerHandler | undefined;
   const sent: PeerFrame[] = [];
   const network: PeerNetwork = {
@@ -74,7 +74,7 @@ async function peersOf(members: readonly Member[], carriedOut?: Promise<void>) {
       frame: (_id, { kind }) => taken.push(kind),
       call: async (_key, { type }) => {
         taken.push(type);
-        await carriedOut;
+        await handled;
         return { type: "done" };
       },
       lost: () => undefined,
@@ -82,35 +82,35 @@ async function peersOf(members: readonly Member[], carriedOut?: Promise<void>) {
     },
   });
   peers.setMembers(members);
-  const say = (frame: PeerFrame) => handler?.received("key 3", encodeFrame(frame));
-  return { say, taken, sent, connect: () => handler?.connected?.("key 3") };
+  const receive = (frame: PeerFrame) => handler?.received("key 3", encodeFrame(frame));
+  return { receive, taken, sent, connect: () => handler?.connected?.("key 3") };
 }
 
 const nameOf = (frame: PeerFrame) =>
   frame.kind === "raft" ? frame.message.type : frame.kind === "call" ? frame.call.type : frame.kind;
 
 test("a witness's own frames are accepted, but it cannot write, lead or read", async () => {
-  const { say, taken, sent } = await peersOf([member(1n, "voter"), member(2n, "voter"), member(3n, "witness")]);
-  for (const frame of [...words, ...powers]) say(frame);
+  const { receive, taken, sent } = await peersOf([member(1n, "voter"), member(2n, "voter"), member(3n, "witness")]);
+  for (const frame of [...witnessFrames, ...privilegedFrames]) receive(frame);
   await Promise.resolve();
-  expect(taken).toEqual(words.map(nameOf));
+  expect(taken).toEqual(witnessFrames.map(nameOf));
   expect(sent.filter((frame) => frame.kind === "answer" && frame.number > 2)).toEqual([]);
 });
 
 test("all of those frames are accepted from a data member", async () => {
-  const { say, taken } = await peersOf([member(1n, "voter"), member(2n, "voter"), member(3n, "voter")]);
-  for (const frame of [...words, ...powers]) say(frame);
-  expect(taken).toEqual([...words, ...powers].map(nameOf));
+  const { receive, taken } = await peersOf([member(1n, "voter"), member(2n, "voter"), member(3n, "voter")]);
+  for (const frame of [...witnessFrames, ...privilegedFrames]) receive(frame);
+  expect(taken).toEqual([...witnessFrames, ...privilegedFrames].map(nameOf));
 });
 
 test("a response is dropped if the peer has reconnected since its call, because it may have restarted", async () => {
   const { promise, resolve } = Promise.withResolvers<void>();
-  const { say, sent, connect } = await peersOf([member(1n, "voter"), member(3n, "voter")], promise);
+  const { receive, sent, connect } = await peersOf([member(1n, "voter"), member(3n, "voter")], promise);
   const call = { type: "hashState", revision: 1, compactRevision: 0 } as const;
   connect();
-  say({ kind: "call", number: 1, call });
+  receive({ kind: "call", number: 1, call });
   connect();
-  say({ kind: "call", number: 2, call });
+  receive({ kind: "call", number: 2, call });
   resolve();
   while (sent.length === 0) await Promise.resolve();
   expect(sent.map((frame) => frame.kind === "answer" && frame.number)).toEqual([2]);

@@ -19,9 +19,9 @@ export interface PeerInbox {
   found(id: bigint): void;
 }
 
-interface Waiting {
+interface PendingCall {
   readonly to: bigint;
-  readonly resolve: (answer: PeerResponse) => void;
+  readonly resolve: (response: PeerResponse) => void;
   readonly reject: (error: StoreError) => void;
   readonly timer: Timer;
 }
@@ -36,7 +36,7 @@ const witnessReplies: readonly Message["type"][] = [
 ];
 const witnessCalls: readonly PeerRequest["type"][] = ["update", "rejoin"];
 
-function isWitnessWord(frame: PeerFrame): boolean {
+function isAllowedFromWitness(frame: PeerFrame): boolean {
   if (frame.kind === "raft") return witnessReplies.includes(frame.message.type);
   if (frame.kind === "answer") return frame.answer.type === "opaque";
   return frame.kind === "call" && witnessCalls.includes(frame.call.type);
@@ -64,7 +64,7 @@ export class Peers {
   #voters: ReadonlySet<string> = new Set();
   /** The keys of witnesses. Their hosts hold no cluster secret, so they may not write, lead or read. */
   #witnesses: ReadonlySet<string> = new Set();
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new Map<number, PendingCall>();
   #nextCall = 1;
   /** The disconnected peers by key: since when (monotonic clock), and whether they were connected before. */
   readonly #missing = new Map<string, { readonly sinceMs: number; readonly wasThere: boolean }>();
@@ -107,10 +107,10 @@ export class Peers {
     this.#selfKey = options.publicKey;
     this.#network = network;
     if (options.witness === undefined) return;
-    const answered = (reply: Message) => {
+    const onReply = (reply: Message) => {
       if (!this.#isClosed) this.#inbox.raft(reply);
     };
-    this.#register = new RegisterWitness({ registers: options.witness, log: options.log, answered });
+    this.#register = new RegisterWitness({ registers: options.witness, log: options.log, onReply });
   }
 
   get port(): number {
@@ -120,8 +120,8 @@ export class Peers {
   /** Replaces the set of peers. */
   setMembers(members: readonly Member[]): void {
     this.#registerId = members.find(({ publicKey }) => publicKey === registerKey)?.id;
-    const nobodys = ["", registerKey, this.#selfKey];
-    const others = members.filter(({ publicKey }) => !nobodys.includes(publicKey));
+    const nonPeerKeys = ["", registerKey, this.#selfKey];
+    const others = members.filter(({ publicKey }) => !nonPeerKeys.includes(publicKey));
     this.#voters = new Set(others.filter(({ role }) => role !== "learner").map(({ publicKey }) => publicKey));
     this.#witnesses = new Set(others.filter(({ role }) => role === "witness").map(({ publicKey }) => publicKey));
     this.#keys.clear();
@@ -172,11 +172,11 @@ export class Peers {
    */
   get isShutOut(): boolean {
     const members = this.#network.status().filter(({ publicKey }) => this.#ids.has(publicKey));
-    const refusing = members.filter(
+    const rejecting = members.filter(
       ({ publicKey, refuses, hasOurKey }) => (refuses || hasOurKey) && this.#voters.has(publicKey),
     );
     return (
-      refusing.length > this.#voters.size / 2 && !members.some(({ connected, hasOurKey }) => connected && !hasOurKey)
+      rejecting.length > this.#voters.size / 2 && !members.some(({ connected, hasOurKey }) => connected && !hasOurKey)
     );
   }
 
@@ -193,7 +193,7 @@ export class Peers {
     return promise;
   }
 
-  #end(number: number): Waiting | undefined {
+  #end(number: number): PendingCall | undefined {
     const waiting = this.#waiting.get(number);
     this.#waiting.delete(number);
     waiting?.timer.cancel();
@@ -208,7 +208,7 @@ export class Peers {
       this.#log.warn("ignoring an unreadable message from a peer", { peer: from, error: describeError(error) });
       return;
     }
-    if (this.#witnesses.has(from) && !isWitnessWord(frame)) {
+    if (this.#witnesses.has(from) && !isAllowedFromWitness(frame)) {
       this.#log.warn("ignoring a message that a witness is not allowed to send", {
         peer: from,
         kind: frame.kind === "raft" ? frame.message.type : frame.kind,
@@ -219,7 +219,7 @@ export class Peers {
       void this.#dispatch(from, frame.number, frame.call);
       return;
     }
-    if (frame.kind === "raft" && !this.#isItself(from, frame.message.from)) return;
+    if (frame.kind === "raft" && !this.#acceptSenderId(from, frame.message.from)) return;
     const id = this.#ids.get(from);
     if (id === undefined) return;
     // A witness must not be able to complete a call to another member.
@@ -233,7 +233,7 @@ export class Peers {
    * Checks that the sender may use this member ID. A known key may use an unknown ID, because the peer may have
    * rejoined in an entry that is not applied here yet. It may not use another member's ID.
    */
-  #isItself(key: string, id: bigint): boolean {
+  #acceptSenderId(key: string, id: bigint): boolean {
     const known = this.#keys.get(id);
     if (known !== undefined && known !== key) return false;
     if (known === undefined) {
@@ -250,15 +250,15 @@ export class Peers {
    */
   async #dispatch(from: string, number: number, call: PeerRequest): Promise<void> {
     const connection = this.#connected.get(from);
-    let answer: PeerResponse;
+    let response: PeerResponse;
     try {
-      answer = await this.#inbox.call(from, call);
+      response = await this.#inbox.call(from, call);
     } catch (error) {
       const cause = error instanceof StoreError ? error : new StoreError("Unavailable", describeError(error));
-      answer = { type: "error", error: cause };
+      response = { type: "error", error: cause };
     }
     if (this.#connected.get(from) === connection)
-      this.#network.send(from, encodeFrame({ kind: "answer", number, answer }));
+      this.#network.send(from, encodeFrame({ kind: "answer", number, answer: response }));
   }
 
   connected(publicKey: string): void {

@@ -27,7 +27,7 @@ export interface Proposal {
  */
 export class Proposals {
   readonly #all = new InFlightMap<Proposal>();
-  readonly #unplaced = new Set<Proposal>();
+  readonly #unsubmitted = new Set<Proposal>();
   #lowestTerm = Number.POSITIVE_INFINITY;
   #nextOffer = 1;
 
@@ -35,26 +35,26 @@ export class Proposals {
     return this.#all.size;
   }
 
-  get hasUnplaced(): boolean {
-    return this.#unplaced.size > 0;
+  get hasUnsubmitted(): boolean {
+    return this.#unsubmitted.size > 0;
   }
 
   add(proposal: Proposal): void {
     this.#all.add(proposal.number, proposal);
-    if (proposal.term === 0) this.#unplaced.add(proposal);
+    if (proposal.term === 0) this.#unsubmitted.add(proposal);
     else this.#lowestTerm = Math.min(this.#lowestTerm, proposal.term);
   }
 
   /**
    * Takes the unsubmitted proposals, oldest first. The caller must report each one as submitted, returned or rejected.
    */
-  takeUnplaced(): Proposal[] {
-    const taken = [...this.#unplaced].sort((a, b) => a.number - b.number);
-    this.#unplaced.clear();
+  takeUnsubmitted(): Proposal[] {
+    const taken = [...this.#unsubmitted].sort((a, b) => a.number - b.number);
+    this.#unsubmitted.clear();
     return taken;
   }
 
-  placed(proposal: Proposal, term: number): void {
+  submitted(proposal: Proposal, term: number): void {
     proposal.term = term;
     this.#lowestTerm = Math.min(this.#lowestTerm, term);
   }
@@ -72,11 +72,11 @@ export class Proposals {
     const proposal = this.#all.get(number);
     if (proposal === undefined || proposal.term !== term) return;
     proposal.term = 0;
-    this.#unplaced.add(proposal);
+    this.#unsubmitted.add(proposal);
   }
 
   /** Like `returned`, but fails the proposal instead of requeuing it. */
-  refused(number: number, error: StoreError, term = 0): void {
+  rejected(number: number, error: StoreError, term = 0): void {
     if (this.#all.get(number)?.term === term) this.#take(number)?.reject(error);
   }
 
@@ -87,7 +87,7 @@ export class Proposals {
     const proposal = this.#all.list().find((one) => one.offer === offer);
     if (proposal === undefined) return;
     if (error === undefined) this.returned(proposal.number, term);
-    else this.refused(proposal.number, error, term);
+    else this.rejected(proposal.number, error, term);
   }
 
   /** The pending offers to the leader of `term`, for resending under the same numbers. */
@@ -118,8 +118,8 @@ export class Proposals {
    * unknown.
    */
   skipped(term: number): void {
-    for (const { number, term: placed } of this.#all.list())
-      if (placed > 0 && placed <= term)
+    for (const { number, term: submitted } of this.#all.list())
+      if (submitted > 0 && submitted <= term)
         this.#take(number)?.reject(
           new StoreError("Unavailable", "This member fell behind: it is unknown whether the request was applied"),
         );
@@ -151,7 +151,7 @@ export class Proposals {
     const proposal = this.#all.get(number);
     if (proposal === undefined) return undefined;
     this.#all.delete(number);
-    this.#unplaced.delete(proposal);
+    this.#unsubmitted.delete(proposal);
     return proposal;
   }
 }
@@ -199,7 +199,7 @@ export class ProposalDeduplicator {
   }
 
   /** Changes the decision on an offer to a rejection, which is final for this term. */
-  refused(session: bigint, offer: number, refusal: Rejection): void {
-    this.#offers.get(session)?.set(offer, refusal);
+  rejected(session: bigint, offer: number, rejection: Rejection): void {
+    this.#offers.get(session)?.set(offer, rejection);
   }
 }

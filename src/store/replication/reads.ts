@@ -9,29 +9,29 @@ interface Read {
   readonly resolve: () => void;
   readonly reject: (error: StoreError) => void;
   /** The tick at which the request was sent to Raft, or undefined if it has not been sent. */
-  askedAt: number | undefined;
+  sentAtTick: number | undefined;
 }
 
 /** Batches the reads of one event-loop tick into a ReadIndex request (Raft thesis §6.4), and retries lost requests. */
 export class Reads {
-  readonly #ask: (context: number) => boolean;
+  readonly #requestIndex: (context: number) => boolean;
   /** The batch that new reads join. */
   #collecting: Read | undefined;
-  readonly #asked = new InFlightMap<Read>();
+  readonly #pending = new InFlightMap<Read>();
   /** Reads whose index is known but not applied yet. */
   #confirmed: { readonly index: number; readonly read: Read }[] = [];
   #nextContext = 1;
 
   /** `requestIndex` sends a ReadIndex request to Raft. It returns false if there is no leader. */
-  constructor(ask: (context: number) => boolean) {
-    this.#ask = ask;
+  constructor(requestIndex: (context: number) => boolean) {
+    this.#requestIndex = requestIndex;
   }
 
   /** Resolves when the state is at least as new as everything acknowledged before the call. */
   barrier(deadlineMs: number): Promise<void> {
     if (this.#collecting === undefined) {
       const { promise, resolve, reject } = Promise.withResolvers<void>();
-      this.#collecting = { context: this.#nextContext++, deadlineMs, promise, resolve, reject, askedAt: undefined };
+      this.#collecting = { context: this.#nextContext++, deadlineMs, promise, resolve, reject, sentAtTick: undefined };
     }
     return this.#collecting.promise;
   }
@@ -41,24 +41,24 @@ export class Reads {
     const read = this.#collecting;
     if (read === undefined) return;
     this.#collecting = undefined;
-    this.#asked.add(read.context, read);
-    if (this.#ask(read.context)) read.askedAt = tick;
+    this.#pending.add(read.context, read);
+    if (this.#requestIndex(read.context)) read.sentAtTick = tick;
   }
 
   /** Sends the requests that were waiting for a leader. */
   leaderFound(tick: number): void {
-    for (const read of this.#asked.list())
-      if (read.askedAt === undefined && this.#ask(read.context)) read.askedAt = tick;
+    for (const read of this.#pending.list())
+      if (read.sentAtTick === undefined && this.#requestIndex(read.context)) read.sentAtTick = tick;
   }
 
   /** Retries requests that have had no response for `retryTicks` ticks, and fails those past their deadline. */
   tick(tick: number, retryTicks: number, nowMs: number): void {
-    for (const read of this.#asked.list()) {
+    for (const read of this.#pending.list()) {
       if (read.deadlineMs <= nowMs) {
-        this.#asked.delete(read.context);
+        this.#pending.delete(read.context);
         read.reject(new StoreError("Unavailable", "There is no leader, or the leader is unreachable: try again"));
-      } else if (read.askedAt === undefined || tick - read.askedAt >= retryTicks) {
-        if (this.#ask(read.context)) read.askedAt = tick;
+      } else if (read.sentAtTick === undefined || tick - read.sentAtTick >= retryTicks) {
+        if (this.#requestIndex(read.context)) read.sentAtTick = tick;
       }
     }
     const isLate = ({ read }: { readonly read: Read }) => read.deadlineMs <= nowMs;
@@ -70,14 +70,14 @@ export class Reads {
   }
 
   get waiting(): boolean {
-    return this.#asked.size + this.#confirmed.length > 0;
+    return this.#pending.size + this.#confirmed.length > 0;
   }
 
-  answered(states: readonly ReadState[], appliedIndex: number): void {
+  onReadStates(states: readonly ReadState[], appliedIndex: number): void {
     for (const { context, index } of states) {
-      const read = this.#asked.get(context);
+      const read = this.#pending.get(context);
       if (read === undefined) continue;
-      this.#asked.delete(context);
+      this.#pending.delete(context);
       this.#confirmed.push({ index, read });
     }
     if (this.#confirmed.length === 0) return;
@@ -86,8 +86,8 @@ export class Reads {
   }
 
   rejectAll(reason: StoreError): void {
-    for (const read of this.#asked.list()) read.reject(reason);
-    this.#asked.clear();
+    for (const read of this.#pending.list()) read.reject(reason);
+    this.#pending.clear();
     for (const { read } of this.#confirmed) read.reject(reason);
     this.#confirmed = [];
     this.#collecting?.reject(reason);

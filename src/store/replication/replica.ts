@@ -73,19 +73,19 @@ const raftLimits = {
   maxAppliedBytes: 1024 * 1024,
 };
 /** The limits on applied entries retained in memory for lagging members. A member that lags further gets a snapshot. */
-const entriesForLaggards = 10_000;
-const bytesForLaggards = 64 * 1024 * 1024;
+const maxRetainedEntries = 10_000;
+const maxRetainedBytes = 64 * 1024 * 1024;
 /** The maximum size of an entry in the WAL, excluding its data. */
 export const entryOverhead = 32;
 /** How long a new leader may need to hear from every live member. */
-const heardOfAllMs = 500;
+const firstContactMs = 500;
 /**
  * The timeout for a leadership transfer. It normally takes milliseconds, but a lost message is resent only after an
  * election timeout.
  */
-const handOverMs = 5000;
+const transferTimeoutMs = 5000;
 /** The retry interval for reads that have had no response. */
-const askAgainTicks = 3;
+const readRetryTicks = 3;
 /** The pause between slices when hashing the state for a corruption check. */
 const hashPauseMs = 5;
 /** Far longer than hashing the largest state takes. */
@@ -99,12 +99,12 @@ const fullForMs = 1000;
  */
 const transferRetryMs = 30_000;
 /** How long peers must address a different ID before this member rejoins. Longer than any message can be in flight. */
-const otherNumberTicks = 80;
+const foreignIdTicks = 80;
 /**
  * Requests wait during an election. After this long without a leader, quorum is assumed to be lost and they fail at
  * once.
  */
-const electionsEndMs = 5000;
+const quorumLostAfterMs = 5000;
 
 /**
  * One member of the store: drives Raft, the WAL and the state machine. A proposal passes through space admission, Raft,
@@ -131,9 +131,9 @@ export class Replica {
   #nextNumber = 1;
   /** Whether a peer has reconnected since pending offers were last resent. */
   #hasReconnected = false;
-  readonly #neighbours: PeerDiscovery;
+  readonly #discovery: PeerDiscovery;
   /** The tick since which peers have addressed this member only by a different ID. */
-  #otherNumber: number | undefined;
+  #foreignIdSince: number | undefined;
   #isMarkingRejoin = false;
   /** Whether the last replicated entries were dropped for lack of space, so that this member is falling behind. */
   #isDiskFull = false;
@@ -144,7 +144,7 @@ export class Replica {
   #ticks = 0;
   #tickedMs = 0;
   #tickedWallMs = 0;
-  #pumpPlanned = false;
+  #pumpScheduled = false;
   #applyLater: Timer | undefined;
   #appendInFlight: Promise<void> | undefined;
   readonly #admission: Admission;
@@ -168,8 +168,8 @@ export class Replica {
     this.#admission = new Admission({
       wal: this.wal,
       checkAlive: () => this.checkAlive(),
-      write: () => this.planPump(),
-      underWay: () => this.#appendInFlight,
+      write: () => this.schedulePump(),
+      appendInFlight: () => this.#appendInFlight,
       fullDisk: () => this.#fullDisk(),
     });
     this.#session = randomId(options.random);
@@ -183,7 +183,7 @@ export class Replica {
           await this.propose({ type: "leaseCheckpoint", term: this.raft.term, leases });
         },
       },
-      () => this.planPump(),
+      () => this.schedulePump(),
     );
     this.state.restore(snapshot.state, snapshot.versions);
     if (options.reads === "lease") this.#time = new TickMonitor(options.clock, tickMs);
@@ -211,13 +211,13 @@ export class Replica {
     let logBytes = 0;
     for (const entry of contents.entries) logBytes += entry.data.length + entryOverhead;
     const { clusterId, memberId, state, wal, raft } = this;
-    const made = () => this.planPump();
+    const onWritten = () => this.schedulePump();
     this.#ownSnapshots = new Snapshotter(
-      { ...options, clusterId, memberId, state, wal, raft, made },
+      { ...options, clusterId, memberId, state, wal, raft, onWritten },
       snapshot,
       logBytes,
     );
-    this.#neighbours = new PeerDiscovery({
+    this.#discovery = new PeerDiscovery({
       disk: options.disk,
       clock: options.clock,
       log: options.log,
@@ -227,13 +227,13 @@ export class Replica {
       inbox: {
         raft: (message) => this.#receive(message),
         frame: (from, frame) => this.#receiveFrame(from, frame),
-        call: (publicKey, call) => this.#answer(publicKey, call),
+        call: (publicKey, call) => this.#handleCall(publicKey, call),
         lost: (id) => this.#lost(id),
         found: (id) => this.#found(id),
       },
       state: () => ({ members: this.state.members.list(), index: this.state.appliedIndex }),
       isStopped: () => this.stopped !== undefined,
-      opened: () => this.#keepTime(),
+      opened: () => this.#runTicker(),
     });
     this.#versions = new PeerVersions(
       options.versions ?? ownVersions,
@@ -247,19 +247,19 @@ export class Replica {
       send: (to, frame) => this.peers?.sendFrame(to, frame) ?? false,
       sent: (to, delivered) => {
         this.raft.reportSnapshot(to, delivered);
-        this.planPump();
+        this.schedulePump();
       },
-      rotten: () => this.#ownSnapshots.begin(),
+      onCorrupt: () => this.#ownSnapshots.begin(),
       received: (message) => {
         this.raft.step(message);
-        this.planPump();
+        this.schedulePump();
       },
     });
   }
 
   /** Connects to the peers, if there are any. `members` is the member list to use until the state has caught up. */
   async start(members: readonly Member[]): Promise<void> {
-    this.#neighbours.wereSaid(members);
+    this.#discovery.setHints(members);
     await this.#ownSnapshots.measurePrevious();
     if (!this.#isAlone) await this.openPeers();
     this.#pump();
@@ -267,16 +267,16 @@ export class Replica {
 
   /** Opens the peer network, which a single-member store does not need. Rejects if the port is in use. */
   openPeers(): Promise<void> {
-    return this.#neighbours.open();
+    return this.#discovery.open();
   }
 
   /** Called once the state includes everything acknowledged before startup. */
   caughtUp(): void {
-    this.#neighbours.caughtUp();
+    this.#discovery.caughtUp();
   }
 
   get peers(): Peers | undefined {
-    return this.#neighbours.peers;
+    return this.#discovery.peers;
   }
 
   get leaderId(): MemberId {
@@ -306,7 +306,7 @@ export class Replica {
     this.checkAlive();
     // `#leaderlessSinceMs` is stale until `#noteLeader` has seen the loss and cleared `#knownLeader`.
     if (this.raft.leader !== noMember || this.#knownLeader !== noMember || this.#isAlone) return;
-    if (this.#options.clock.monotonicMs() - this.#leaderlessSinceMs >= electionsEndMs)
+    if (this.#options.clock.monotonicMs() - this.#leaderlessSinceMs >= quorumLostAfterMs)
       throw new StoreError("Unavailable", this.noLeaderReason());
   }
 
@@ -348,7 +348,7 @@ export class Replica {
   #reportDiskState(): void {
     const state = !this.wal.isFull ? "room" : this.#isDiskFull ? "behind" : "full";
     const others = this.state.members.list().filter(({ id, role }) => id !== this.memberId && role !== "witness");
-    const isNew = this.#fullDisks.tell(
+    const isNew = this.#fullDisks.announce(
       state,
       this.#options.directory,
       others.map(({ id }) => id),
@@ -424,7 +424,7 @@ export class Replica {
     const proposal: Proposal = { number, data, change, deadlineMs, term: 0, resolve, reject };
     if (this.#offerToRaft(proposal.data, change)) proposal.term = this.raft.term;
     this.#proposals.add(proposal);
-    this.planPump();
+    this.schedulePump();
     const outcome = await promise;
     if (outcome.type === "refused") throw outcome.error;
     return outcome;
@@ -448,7 +448,7 @@ export class Replica {
    * Resends pending offers after a reconnect, because they may have been lost. The leader ignores duplicates. A broken
    * connection usually clears the known leader, so this waits until one is known again.
    */
-  #offerAgain(): void {
+  #resendOffers(): void {
     const { term, leader } = this.raft;
     if (!this.#hasReconnected || leader === noMember) return;
     this.#hasReconnected = false;
@@ -461,18 +461,18 @@ export class Replica {
 
   /** Submits the queued proposals to Raft, or forwards them to the leader. */
   #submitProposals(): void {
-    if (!this.#proposals.hasUnplaced) return;
-    const waiting = this.#proposals.takeUnplaced();
+    if (!this.#proposals.hasUnsubmitted) return;
+    const waiting = this.#proposals.takeUnsubmitted();
     const { term, leader } = this.raft;
     if (this.raft.role === "leader") {
       for (const proposal of waiting) {
-        const room = this.#admission.hasSpace(proposal.data.length + entryOverhead);
+        const hasSpace = this.#admission.hasSpace(proposal.data.length + entryOverhead);
         try {
-          if (room && this.#offerToRaft(proposal.data, proposal.change)) this.#proposals.placed(proposal, term);
+          if (hasSpace && this.#offerToRaft(proposal.data, proposal.change)) this.#proposals.submitted(proposal, term);
           else this.#proposals.returned(proposal.number);
         } catch (error) {
           if (!(error instanceof StoreError)) throw error;
-          this.#proposals.refused(proposal.number, error);
+          this.#proposals.rejected(proposal.number, error);
         }
       }
       return;
@@ -490,7 +490,7 @@ export class Replica {
       const frame = { kind: "proposals", term, session: this.#session, proposals } as const;
       const sent = known && this.peers?.sendFrame(leader, frame) === true;
       for (const proposal of batch)
-        if (sent) this.#proposals.placed(proposal, term);
+        if (sent) this.#proposals.submitted(proposal, term);
         else this.#proposals.returned(proposal.number);
     }
   }
@@ -504,12 +504,12 @@ export class Replica {
       if (!this.#leads(term)) break;
       const known = this.#forwarded.take(session, term, number);
       if (known === "taken") continue;
-      const refusal = known === "new" ? await this.#tryForwarded(term, change, data) : known;
-      if (refusal === undefined) continue;
-      this.#forwarded.refused(session, number, refusal);
-      this.peers?.sendFrame(from, { kind: "proposalRefused", number, term, error: refusal.error, session });
+      const rejection = known === "new" ? await this.#tryForwarded(term, change, data) : known;
+      if (rejection === undefined) continue;
+      this.#forwarded.rejected(session, number, rejection);
+      this.peers?.sendFrame(from, { kind: "proposalRefused", number, term, error: rejection.error, session });
     }
-    this.planPump();
+    this.schedulePump();
   }
 
   /** Returns undefined if the proposal was appended. */
@@ -544,17 +544,17 @@ export class Replica {
     const { stopped } = this;
     if (stopped !== undefined) return Promise.reject(stopped);
     const barrier = this.#reads.barrier(this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs);
-    this.planPump();
+    this.schedulePump();
     return barrier;
   }
 
   // The Ready loop
 
-  planPump(): void {
-    if (this.#pumpPlanned) return;
-    this.#pumpPlanned = true;
+  schedulePump(): void {
+    if (this.#pumpScheduled) return;
+    this.#pumpScheduled = true;
     queueMicrotask(() => {
-      this.#pumpPlanned = false;
+      this.#pumpScheduled = false;
       this.#pump();
     });
   }
@@ -570,10 +570,10 @@ export class Replica {
     }
     try {
       this.#checkTime();
-      this.#offerAgain();
+      this.#resendOffers();
       this.#submitProposals();
       this.#reads.flush(this.#ticks);
-      while (this.#standAlone() || this.raft.hasReady(this.#applyLater === undefined)) {
+      while (this.#campaignIfAlone() || this.raft.hasReady(this.#applyLater === undefined)) {
         this.#handle(this.raft.ready(this.#applyLater === undefined));
         // Yield to the event loop between batches when there is a large backlog to apply.
         if (this.raft.canApply)
@@ -594,7 +594,7 @@ export class Replica {
    * Makes a sole voter campaign as soon as it has applied its membership changes, because it has no ticker to trigger
    * an election. Returns whether a campaign started.
    */
-  #standAlone(): boolean {
+  #campaignIfAlone(): boolean {
     return this.#isAlone && this.raft.role === "follower" && this.raft.campaign();
   }
 
@@ -604,12 +604,12 @@ export class Replica {
     const last = ready.committedEntries[ready.committedEntries.length - 1];
     if (last !== undefined) {
       // Beyond about the size of the state, a snapshot is cheaper to send than the entries.
-      const bytes = Math.min(bytesForLaggards, 2 * Math.max(this.#options.snapshotBytes, this.#ownSnapshots.lastBytes));
+      const bytes = Math.min(maxRetainedBytes, 2 * Math.max(this.#options.snapshotBytes, this.#ownSnapshots.lastBytes));
       if (this.#isAlone) this.raft.log.keepAtMost(0, 0);
-      else this.raft.log.keepAtMost(entriesForLaggards, bytes);
+      else this.raft.log.keepAtMost(maxRetainedEntries, bytes);
       this.#proposals.termApplied(last.term);
     }
-    this.#reads.answered(ready.readStates, this.state.appliedIndex);
+    this.#reads.onReadStates(ready.readStates, this.state.appliedIndex);
     if (ready.snapshot !== undefined) this.#appendInFlight = this.#install(ready);
     else if (ready.hardState !== undefined) this.#appendInFlight = this.#append(ready, ready.hardState);
   }
@@ -623,9 +623,9 @@ export class Replica {
 
   #membersChanged(): void {
     this.raft.applyConf(this.state.members.conf());
-    this.#neighbours.changed();
-    if (!this.#neighbours.isOpening && !this.#isAlone) void this.#neighbours.openLater();
-    this.#keepTime();
+    this.#discovery.changed();
+    if (!this.#discovery.isOpening && !this.#isAlone) void this.#discovery.openLater();
+    this.#runTicker();
   }
 
   async #append(ready: Ready, hardState: HardState): Promise<void> {
@@ -695,11 +695,11 @@ export class Replica {
   #receive(message: Message): void {
     if (this.stopped !== undefined) return;
     if (message.to !== this.memberId) {
-      this.#otherNumber ??= this.#ticks;
+      this.#foreignIdSince ??= this.#ticks;
       return;
     }
     // A response does not show that this ID is current, because peers also respond to former members.
-    if (!message.type.endsWith("Response")) this.#otherNumber = undefined;
+    if (!message.type.endsWith("Response")) this.#foreignIdSince = undefined;
     if (message.type === "appendEntries") {
       let cost = 0;
       for (const { data } of message.entries) cost += data.length + entryOverhead;
@@ -722,7 +722,7 @@ export class Replica {
     if (isVote && this.raft.conf.voters.length === 0) return;
     this.#checkTime();
     this.raft.step(message);
-    this.planPump();
+    this.schedulePump();
   }
 
   #receiveFrame(from: MemberId, frame: Exclude<PeerFrame, { readonly kind: "raft" | "call" | "answer" }>): void {
@@ -735,7 +735,7 @@ export class Replica {
         this.#versions.received(from, frame);
         return;
       case "disk":
-        this.#fullDisks.heard(from, frame);
+        this.#fullDisks.receive(from, frame);
         this.#rejectIfDiskFull();
         return;
       case "proposalRefused":
@@ -748,12 +748,12 @@ export class Replica {
         this.#snapshots.receive(from, this.memberId, frame);
         return;
       case "members":
-        this.#neighbours.heard(frame.members, frame.index);
+        this.#discovery.receive(frame.members, frame.index);
         return;
     }
   }
 
-  async #answer(publicKey: string, call: PeerRequest): Promise<PeerResponse> {
+  async #handleCall(publicKey: string, call: PeerRequest): Promise<PeerResponse> {
     this.checkAlive();
     if (call.type === "hashState") return { type: "stateHash", ...(await this.hashState(call)) };
     if (call.type === "opaque") throw new StoreError("InvalidArgument", "This member is not a witness");
@@ -774,13 +774,13 @@ export class Replica {
   }
 
   /** Requests another member's state hash. */
-  async askForHash(member: MemberId, { revision, compactRevision }: StatePoint): Promise<StateHash> {
+  async requestHash(member: MemberId, { revision, compactRevision }: StatePoint): Promise<StateHash> {
     const call = { type: "hashState", revision, compactRevision } as const;
-    const answer = await this.peers?.call(member, call, hashTimeoutMs);
-    if (answer?.type === "error") throw answer.error;
-    if (answer?.type !== "stateHash")
+    const response = await this.peers?.call(member, call, hashTimeoutMs);
+    if (response?.type === "error") throw response.error;
+    if (response?.type !== "stateHash")
       throw new StoreError("Unavailable", `Member ${member} did not return a hash of its state`);
-    return answer;
+    return response;
   }
 
   /**
@@ -795,9 +795,9 @@ export class Replica {
       this.checkAlive();
       let failure: StoreError | undefined;
       try {
-        const answer = await this.#askLeader(call, Math.max(1, deadlineMs - clock.monotonicMs()));
-        if (answer.type === "error") throw answer.error;
-        if (answer.type !== "notLeader") return answer;
+        const response = await this.#callLeaderOnce(call, Math.max(1, deadlineMs - clock.monotonicMs()));
+        if (response.type === "error") throw response.error;
+        if (response.type !== "notLeader") return response;
       } catch (error) {
         if (!(error instanceof StoreError) || error.code !== "Unavailable") throw error;
         failure = error;
@@ -808,7 +808,7 @@ export class Replica {
     }
   }
 
-  async #askLeader(call: LeaderRequest, timeoutMs: number): Promise<PeerResponse> {
+  async #callLeaderOnce(call: LeaderRequest, timeoutMs: number): Promise<PeerResponse> {
     if (this.raft.role === "leader") return this.#options.onCall(this.#options.cluster?.publicKey ?? "", call);
     const { leader } = this.raft;
     if (leader === noMember || this.peers === undefined) return { type: "notLeader" };
@@ -827,16 +827,16 @@ export class Replica {
       const tookMs = clock.monotonicMs() - beganMs;
       if (this.raft.role === "leader") {
         // Writes pause during a transfer, so start one only if the target is ready.
-        if (this.raft.answers(to) && this.raft.progressOf(to)?.inSync) this.raft.transferLeadership(to);
-        else if (tookMs >= heardOfAllMs)
+        if (this.raft.isResponsive(to) && this.raft.progressOf(to)?.inSync) this.raft.transferLeadership(to);
+        else if (tookMs >= firstContactMs)
           throw new StoreError(
             "InvalidArgument",
             `Cannot transfer leadership to member ${this.state.members.nameOf(to)}: it is not responding, or lags behind`,
           );
-        this.planPump();
+        this.schedulePump();
       }
-      if (tookMs >= handOverMs)
-        throw new StoreError("Unavailable", `Member ${to} did not become the leader within ${handOverMs} ms`);
+      if (tookMs >= transferTimeoutMs)
+        throw new StoreError("Unavailable", `Member ${to} did not become the leader within ${transferTimeoutMs} ms`);
       await sleep(clock, tickMs);
     }
   }
@@ -846,16 +846,16 @@ export class Replica {
    * acknowledged data. The next start requests a new ID. The member list is saved first, because the one on disk may be
    * outdated.
    */
-  #stopAndRejoin(why: string): void {
-    this.#otherNumber = undefined;
+  #stopAndRejoin(reason: string): void {
+    this.#foreignIdSince = undefined;
     if (this.#isMarkingRejoin) return;
     this.#isMarkingRejoin = true;
     const { disk, directory } = this.#options;
-    void this.#neighbours
-      .noteKnown()
+    void this.#discovery
+      .saveKnown()
       .then(() => markRejoinRequired(disk, directory))
       .then(
-        () => this.#fail(new RejoinRequiredError(why)),
+        () => this.#fail(new RejoinRequiredError(reason)),
         (error: unknown) => {
           this.#isMarkingRejoin = false;
           this.#log.warn("cannot record that this member must rejoin the cluster", { error: describeError(error) });
@@ -866,15 +866,15 @@ export class Replica {
   #found(id: MemberId): void {
     const { conf } = this.raft;
     if (this.stopped !== undefined) return;
-    if (conf.witnesses.includes(id)) this.#neighbours.notifyWitness();
+    if (conf.witnesses.includes(id)) this.#discovery.notifyWitness();
     else {
       this.#versions.found(id);
       this.#fullDisks.found(id);
-      this.#neighbours.tell(id);
+      this.#discovery.announce(id);
     }
     this.raft.reportReachable(id);
     this.#hasReconnected = true;
-    this.planPump();
+    this.schedulePump();
   }
 
   #lost(id: MemberId): void {
@@ -883,19 +883,19 @@ export class Replica {
     this.#fullDisks.lost(id);
     this.raft.leaderGone(id);
     this.raft.reportUnreachable(id);
-    this.planPump();
+    this.schedulePump();
   }
 
   // Time
 
   /** Runs the ticker. A single-member store needs none, because it has no heartbeats or election timeouts. */
-  #keepTime(): void {
+  #runTicker(): void {
     if (this.#ticker !== undefined || this.peers === undefined || this.#isAlone || this.stopped !== undefined) return;
     this.#ticker = this.#options.clock.schedule(tickMs, () => {
       this.#ticker = undefined;
       if (this.stopped !== undefined) return;
       this.#tick();
-      this.#keepTime();
+      this.#runTicker();
     });
   }
 
@@ -918,14 +918,14 @@ export class Replica {
       this.#checkStall();
       this.#tickedMs = nowMs;
       this.#tickedWallMs = this.#options.clock.now();
-      if (this.#otherNumber !== undefined && this.#ticks - this.#otherNumber > otherNumberTicks)
+      if (this.#foreignIdSince !== undefined && this.#ticks - this.#foreignIdSince > foreignIdTicks)
         this.#stopAndRejoin("The other members know this member by a different ID, so it is rejoining the cluster");
       this.#stepDownIfDiskFull(nowMs);
       this.#reportDiskState();
       this.raft.tick();
       this.#time?.ticked();
       this.#snapshots.tick();
-      if (this.#reads.waiting) this.#reads.tick(this.#ticks, askAgainTicks, nowMs);
+      if (this.#reads.waiting) this.#reads.tick(this.#ticks, readRetryTicks, nowMs);
       if (this.#proposals.size > 0) this.#proposals.expire(nowMs);
     } catch (error) {
       this.#fail(error);
@@ -944,15 +944,15 @@ export class Replica {
     }
     this.#reads.leaderFound(this.#ticks);
     // Queued requests can now be submitted.
-    if (this.#proposals.hasUnplaced || this.#reads.waiting) this.planPump();
+    if (this.#proposals.hasUnsubmitted || this.#reads.waiting) this.schedulePump();
   }
 
   #noteLeadership(): void {
     const leads = this.raft.role === "leader" && this.state.appliedTerm === this.raft.term;
     if (leads === this.#wasLeader) return;
     this.#wasLeader = leads;
-    if (leads) this.state.leases.lead();
-    else this.state.leases.rest();
+    if (leads) this.state.leases.promote();
+    else this.state.leases.demote();
     for (const listener of this.#leadershipListeners) listener(leads ? this.raft.term : undefined);
   }
 
@@ -975,7 +975,7 @@ export class Replica {
     await this.peers?.close();
     await this.#appendInFlight;
     await this.#ownSnapshots.settled();
-    await this.#neighbours.noted();
+    await this.#discovery.saved();
     await this.#snapshots.close();
     await this.wal.close();
   }
@@ -995,7 +995,7 @@ export class Replica {
   }
 
   #endAll(reason: StoreError): void {
-    this.state.leases.rest();
+    this.state.leases.demote();
     this.#proposals.rejectAll(reason);
     this.#reads.rejectAll(reason);
     this.#admission.wake();

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { TickMonitor } from "./tick_monitor.ts";
 
-class HandClock {
+class ManualClock {
   monotonic = 5000;
   wall = 1_000_000;
   now = () => this.wall;
@@ -14,58 +14,58 @@ class HandClock {
 }
 
 function begin() {
-  const clock = new HandClock();
-  const watch = new TickMonitor(clock, 100);
+  const clock = new ManualClock();
+  const monitor = new TickMonitor(clock, 100);
   const tick = (afterMs: number) => {
     clock.pass(afterMs);
-    watch.ticked();
+    monitor.ticked();
   };
-  return { clock, watch, tick };
+  return { clock, monitor, tick };
 }
 
 describe("The tick monitor", () => {
   test("accepts ticks that are on time or slightly late", () => {
-    const { clock, watch, tick } = begin();
+    const { clock, monitor, tick } = begin();
     for (let count = 0; count < 1000; count++) {
       tick(100);
-      expect(watch.slipped()).toBe(false);
+      expect(monitor.slipped()).toBe(false);
     }
     tick(150);
     clock.pass(99);
-    expect(watch.slipped()).toBe(false);
+    expect(monitor.slipped()).toBe(false);
   });
 
   test("reports a stall once, without waiting for the next tick", () => {
-    const { clock, watch, tick } = begin();
+    const { clock, monitor, tick } = begin();
     tick(100);
     clock.pass(250);
-    expect(watch.slipped()).toBe(true);
-    expect(watch.slipped()).toBe(false);
+    expect(monitor.slipped()).toBe(true);
+    expect(monitor.slipped()).toBe(false);
     tick(0);
-    expect(watch.slipped()).toBe(false);
+    expect(monitor.slipped()).toBe(false);
   });
 
   test("accumulates the delays of late ticks", () => {
-    const { watch, tick } = begin();
+    const { monitor, tick } = begin();
     let slips = 0;
     for (let count = 0; count < 100; count++) {
       tick(110);
-      if (watch.slipped()) slips++;
+      if (monitor.slipped()) slips++;
     }
     expect(slips).toBeGreaterThanOrEqual(4);
     expect(slips).toBeLessThan(15);
   });
 
   test("detects a suspended host and clock changes", () => {
-    const { clock, watch, tick } = begin();
+    const { clock, monitor, tick } = begin();
     tick(100);
     clock.wall += 5000;
-    expect(watch.slipped()).toBe(true);
+    expect(monitor.slipped()).toBe(true);
     clock.wall -= 5000;
-    expect(watch.slipped()).toBe(true);
+    expect(monitor.slipped()).toBe(true);
     clock.monotonic -= 300;
-    expect(watch.slipped()).toBe(true);
-    expect(watch.slipped()).toBe(false);
+    expect(monitor.slipped()).toBe(true);
+    expect(monitor.slipped()).toBe(false);
   });
 
   test("never lets n ticks last longer than n + 2 tick periods unnoticed", () => {
@@ -75,7 +75,7 @@ describe("The tick monitor", () => {
       return state / 2 ** 31;
     };
     for (let run = 0; run < 300; run++) {
-      const { clock, watch, tick } = begin();
+      const { clock, monitor, tick } = begin();
       let ticks = 0;
       let sinceTick = 0;
       const late = dice() * 120;
@@ -92,7 +92,7 @@ describe("The tick monitor", () => {
         }
         if (dice() < 0.4) continue;
         // Heartbeats sent before a slip no longer grant a lease.
-        if (watch.slipped()) marks = [];
+        if (monitor.slipped()) marks = [];
         for (const mark of marks)
           expect(clock.monotonic - mark.atMs).toBeLessThanOrEqual((ticks - mark.ticks + 2) * 100 + 10.001);
         marks.push({ ticks, atMs: clock.monotonic });

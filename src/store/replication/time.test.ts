@@ -11,7 +11,7 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const put = (store: Store, key: string, lease = 0n) =>
   store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes("v"), lease }], failure: [] });
 
-function setting(compaction: CompactionPolicy | "off" = "off", snapshotBytes = 1_000_000) {
+function setup(compaction: CompactionPolicy | "off" = "off", snapshotBytes = 1_000_000) {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   const clock = new VirtualClock();
   const random = new SeededRandom(2);
@@ -22,7 +22,7 @@ function setting(compaction: CompactionPolicy | "off" = "off", snapshotBytes = 1
 
 describe("Disk usage", () => {
   test("counts all of the store's files, including the previous snapshot, before and after a restart", async () => {
-    const { disk, clock, open } = setting("off", 1000);
+    const { disk, clock, open } = setup("off", 1000);
     let store = await open();
     const snapshots = async () => (await disk.list("/data")).filter((name) => name.startsWith("snapshot"));
     for (let at = 0; (await snapshots()).length < 2 || at % 50 !== 0; at++) await put(store, `k${at}`);
@@ -37,7 +37,7 @@ describe("Disk usage", () => {
   });
 
   test("shrinks with the next writes after most keys were deleted and compacted", async () => {
-    const { disk, clock, open } = setting("off", 1000);
+    const { disk, clock, open } = setup("off", 1000);
     const store = await open();
     const snapshotBytes = async () => {
       const names = (await disk.list("/data")).filter((name) => name.startsWith("snapshot"));
@@ -66,7 +66,7 @@ describe("Disk usage", () => {
 describe("A lease", () => {
   test("does not get its full TTL back after a restart, because its remaining time is checkpointed", async () => {
     for (const snapshotBytes of [1_000_000, 500]) {
-      const { clock, open } = setting("off", snapshotBytes);
+      const { clock, open } = setup("off", snapshotBytes);
       let store = await open();
       const { id } = await store.leaseGrant(3600);
       await put(store, "a", id);
@@ -84,7 +84,7 @@ describe("A lease", () => {
   });
 
   test("that is renewed after a checkpoint has its full TTL, even after a restart", async () => {
-    const { clock, open } = setting();
+    const { clock, open } = setup();
     let store = await open();
     const { id } = await store.leaseGrant(3600);
     await clock.advance(2_000_000);
@@ -97,7 +97,7 @@ describe("A lease", () => {
   });
 
   test("of a few seconds that is kept alive for an hour writes nothing", async () => {
-    const { clock, disk, open } = setting();
+    const { clock, disk, open } = setup();
     const store = await open();
     const { id } = await store.leaseGrant(15);
     await clock.advance(1);
@@ -111,7 +111,7 @@ describe("A lease", () => {
   });
 
   test("that expires while the disk is full is revoked once there is space", async () => {
-    const { clock, disk, open } = setting();
+    const { clock, disk, open } = setup();
     const store = await open();
     const { id } = await store.leaseGrant(5);
     await put(store, "a", id);
@@ -133,7 +133,7 @@ describe("A lease", () => {
 
 describe("History", () => {
   test("older than the maximum age is compacted at the next write, and not before", async () => {
-    const { clock, open } = setting({ maxAgeMs: 300_000, maxRevisions: 0 });
+    const { clock, open } = setup({ maxAgeMs: 300_000, maxRevisions: 0 });
     const store = await open();
     for (let at = 0; at < 10; at++) await put(store, "a");
     await clock.advance(3_600_000);
@@ -147,7 +147,7 @@ describe("History", () => {
   });
 
   test("of only a few revisions is compacted once an hour, to limit idle writes", async () => {
-    const { clock, open } = setting({ maxAgeMs: 300_000, maxRevisions: 10_000 });
+    const { clock, open } = setup({ maxAgeMs: 300_000, maxRevisions: 10_000 });
     const store = await open();
     const compactions = new Set<number>();
     for (let minute = 0; minute < 180; minute++) {
@@ -167,7 +167,7 @@ describe("History", () => {
   });
 
   test("is bounded by the policy's number of revisions", async () => {
-    const { open } = setting({ maxAgeMs: 0, maxRevisions: 100 });
+    const { open } = setup({ maxAgeMs: 0, maxRevisions: 100 });
     const store = await open();
     for (let at = 0; at < 1000; at++) await put(store, "a");
     const { revision, compactRevision } = store.status();
@@ -179,7 +179,7 @@ describe("History", () => {
   test("is the same after a restart, with or without an intermediate snapshot", async () => {
     const contents: unknown[] = [];
     for (const snapshotBytes of [300, 1_000_000]) {
-      const { open } = setting({ maxAgeMs: 0, maxRevisions: 20 }, snapshotBytes);
+      const { open } = setup({ maxAgeMs: 0, maxRevisions: 20 }, snapshotBytes);
       let store = await open();
       for (let at = 0; at < 200; at++) await put(store, `k${(at * 7) % 13}`);
       await store.close();

@@ -111,12 +111,12 @@ test("a starting member participates even if the others' release ignores its rec
     machine.wrapLink = (link) => link;
     await cluster.wait(machine.start());
     // Stop another member, so that the quorum depends on the restarted one.
-    const [away, last] = cluster.machines.filter((other) => other !== machine);
-    if (away === undefined || last === undefined) throw new Error("there are three");
-    away.kill();
+    const [offline, last] = cluster.machines.filter((other) => other !== machine);
+    if (offline === undefined || last === undefined) throw new Error("there are three");
+    offline.kill();
     await cluster.wait(put(last.store, "a"), 10_000);
-    await cluster.wait(away.start());
-    await cluster.wait(away.store.ready);
+    await cluster.wait(offline.start());
+    await cluster.wait(offline.store.ready);
   }
   await cluster.close();
 });

@@ -32,15 +32,15 @@ export class PeerVersions {
   /** Requests the version of a peer that has connected, because it may have been upgraded. */
   found(id: MemberId): void {
     this.#known.delete(id);
-    this.#say(id, true);
+    this.#sendVersion(id, true);
   }
 
   received(from: MemberId, { version, asks }: Extract<PeerFrame, { readonly kind: "version" }>): void {
     this.#known.set(from, version);
-    if (asks) this.#say(from, false);
+    if (asks) this.#sendVersion(from, false);
   }
 
-  #say(to: MemberId, asks: boolean): void {
+  #sendVersion(to: MemberId, asks: boolean): void {
     this.#send(to, { kind: "version", version: this.#own.version, asks });
   }
 
@@ -57,7 +57,7 @@ export class PeerVersions {
     for (const { id, name, role } of members) {
       if (id === self || role === "witness" || (this.#known.get(id) ?? 0) >= since) continue;
       // Ask again, in case the member's report was lost.
-      this.#say(id, true);
+      this.#sendVersion(id, true);
       throw new StoreError(
         "Unavailable",
         `Member ${name === "" ? id : name} does not support "${kind}" yet, or has not reported its version: nothing was changed. Upgrade Wherry on all servers, then try again`,

@@ -143,7 +143,7 @@ export class SnapshotDecoder {
   }
 
   /** The offset up to which all frames are intact. */
-  get wholeBytes(): number {
+  get intactBytes(): number {
     return this.#offset;
   }
 

@@ -9,11 +9,11 @@ import { type LoadedSnapshot, previousSnapshotBytes, writeSnapshot } from "./sna
 /**
  * A snapshot is due when the log has grown by the last snapshot's size plus twice that size. This caps the second term.
  */
-const mayGrowBeyondSnapshot = 64 * 1024 * 1024;
+const maxExtraLogBytes = 64 * 1024 * 1024;
 /** A new snapshot is worth writing once the state has shrunk by this factor. */
-const muchSmaller = 4;
+const shrinkFactor = 4;
 /** After a failed snapshot, one that would only free disk space is not attempted for this long. */
-const shrinkAgainMs = 60_000;
+const shrinkRetryMs = 60_000;
 
 export interface SnapshotterOptions {
   readonly disk: Disk;
@@ -28,7 +28,7 @@ export interface SnapshotterOptions {
   readonly wal: Wal;
   readonly raft: Raft;
   /** Called after a snapshot has been written. */
-  readonly made: () => void;
+  readonly onWritten: () => void;
 }
 
 /**
@@ -85,7 +85,7 @@ export class Snapshotter {
    * the log.
    */
   begin(): void {
-    if (!this.#isInstalling) this.#inProgress ??= this.#make();
+    if (!this.#isInstalling) this.#inProgress ??= this.#write();
   }
 
   /**
@@ -116,7 +116,7 @@ export class Snapshotter {
   /** The log growth that triggers a snapshot: three times the last snapshot's size, or less for large snapshots. */
   get #threshold(): number {
     const last = this.#lastBytes;
-    return Math.max(this.#options.snapshotBytes, last + Math.min(2 * last, mayGrowBeyondSnapshot));
+    return Math.max(this.#options.snapshotBytes, last + Math.min(2 * last, maxExtraLogBytes));
   }
 
   /**
@@ -126,12 +126,12 @@ export class Snapshotter {
   get #hasShrunk(): boolean {
     const { clock, snapshotBytes, state } = this.#options;
     if (clock.monotonicMs() < this.#mayShrinkFromMs) return false;
-    const isMuchLess = (now: number, before: number) => before > muchSmaller * Math.max(now, snapshotBytes);
+    const isMuchLess = (now: number, before: number) => before > shrinkFactor * Math.max(now, snapshotBytes);
     return isMuchLess(state.mvcc.bytesInUse, this.#stateBytes) || isMuchLess(this.#lastBytes, this.#previousBytes);
   }
 
-  async #make(): Promise<void> {
-    const { disk, clock, log, directory, clusterId, memberId, raft, wal, made } = this.#options;
+  async #write(): Promise<void> {
+    const { disk, clock, log, directory, clusterId, memberId, raft, wal, onWritten } = this.#options;
     const logBytes = this.#logBytes;
     const bytesBefore = this.#stateBytes;
     const { conf } = raft;
@@ -142,7 +142,7 @@ export class Snapshotter {
     try {
       const bytes = await writeSnapshot(disk, directory, state, frozen.heads());
       raft.snapshotMade({ index: state.index, term: state.term, conf });
-      made();
+      onWritten();
       const before = this.#lastIndex;
       this.#previousBytes = this.#lastBytes;
       this.#lastBytes = bytes;
@@ -153,7 +153,7 @@ export class Snapshotter {
       // The old snapshot and the log are intact. Retry when the log has grown further.
       this.#logBytes += Math.floor(logBytes / 2);
       this.#stateBytes = bytesBefore;
-      this.#mayShrinkFromMs = clock.monotonicMs() + shrinkAgainMs;
+      this.#mayShrinkFromMs = clock.monotonicMs() + shrinkRetryMs;
       log.error("cannot write a snapshot", { error: describeError(error) });
     } finally {
       frozen.release();

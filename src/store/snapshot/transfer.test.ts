@@ -47,12 +47,12 @@ class Exchange {
   receiving: SnapshotTransfer;
   readonly target: SimulatedDisk;
   readonly sent: boolean[] = [];
-  rotten = 0;
+  corruptReports = 0;
   received = 0;
   readonly warnings: string[] = [];
   chunkBytes = 0;
   /** Lets a test modify or drop a frame in transit. */
-  onWay: (frame: Frame) => Frame | undefined = (frame) => frame;
+  intercept: (frame: Frame) => Frame | undefined = (frame) => frame;
 
   constructor(source: SimulatedDisk, target: SimulatedDisk) {
     this.target = target;
@@ -60,9 +60,9 @@ class Exchange {
       disk: source,
       log: silentLog,
       directory,
-      send: (_, frame) => this.#carry(frame, (arrived) => this.receiving.receive(sender, receiver, arrived)),
+      send: (_, frame) => this.#forward(frame, (arrived) => this.receiving.receive(sender, receiver, arrived)),
       sent: (_, delivered) => this.sent.push(delivered),
-      rotten: () => this.rotten++,
+      onCorrupt: () => this.corruptReports++,
       received: () => undefined,
     });
     this.receiving = this.begin();
@@ -74,19 +74,19 @@ class Exchange {
       disk: this.target,
       log: { ...silentLog, warn: (text) => this.warnings.push(text) },
       directory,
-      send: (_, frame) => this.#carry(frame, (arrived) => this.sending.receive(receiver, sender, arrived)),
+      send: (_, frame) => this.#forward(frame, (arrived) => this.sending.receive(receiver, sender, arrived)),
       sent: () => undefined,
-      rotten: () => undefined,
+      onCorrupt: () => undefined,
       received: () => {
         this.received++;
       },
     });
   }
 
-  #carry(frame: PeerFrame, deliver: (frame: Frame) => void): boolean {
+  #forward(frame: PeerFrame, deliver: (frame: Frame) => void): boolean {
     if (frame.kind !== "snapshotOffer" && frame.kind !== "snapshotChunk" && frame.kind !== "snapshotProgress")
       throw new Error(`${frame.kind} is not about a snapshot`);
-    const arrived = this.onWay(frame);
+    const arrived = this.intercept(frame);
     if (arrived?.kind === "snapshotChunk") this.chunkBytes += arrived.bytes.length;
     if (arrived !== undefined) deliver(arrived);
     return true;
@@ -95,9 +95,9 @@ class Exchange {
   /** Offers the snapshot, and retries after a rejection, until it arrives or the attempts run out. */
   async run(): Promise<void> {
     for (let attempt = 0; attempt < 5 && this.received === 0; attempt++) {
-      const answers = this.sent.length;
+      const reported = this.sent.length;
       this.sending.offer(message);
-      await settle(() => this.received > 0 || this.sent.length > answers || this.target.isDown);
+      await settle(() => this.received > 0 || this.sent.length > reported || this.target.isDown);
       if (this.target.isDown) return;
     }
   }
@@ -120,9 +120,9 @@ describe("A snapshot from a peer", () => {
     const source = await senderDisk();
     const expected = await readSnapshot(source, directory);
     const trial = await receiverDisk(1);
-    const whole = new Exchange(source, trial);
-    await whole.run();
-    await whole.receiving.install(index);
+    const uninterrupted = new Exchange(source, trial);
+    await uninterrupted.run();
+    await uninterrupted.receiving.install(index);
     const { operations } = trial;
     expect(operations).toBeGreaterThan(8);
     for (let cut = 1; cut <= operations; cut++) {
@@ -175,7 +175,7 @@ describe("A snapshot from a peer", () => {
     for (const refuses of [false, true]) {
       const exchange = new Exchange(await senderDisk(), await receiverDisk(1));
       let lost = 0;
-      exchange.onWay = (frame) => {
+      exchange.intercept = (frame) => {
         const isLast = frame.kind === "snapshotProgress" && frame.state !== "more";
         return isLast && lost++ === 0 ? undefined : frame;
       };
@@ -193,13 +193,13 @@ describe("A snapshot from a peer", () => {
     const source = await senderDisk();
     const { length } = await source.readFile(`${directory}/snapshot`);
     const exchange = new Exchange(source, await receiverDisk(1));
-    exchange.onWay = (frame) => (frame.kind === "snapshotChunk" && frame.offset > length / 2 ? undefined : frame);
+    exchange.intercept = (frame) => (frame.kind === "snapshotChunk" && frame.offset > length / 2 ? undefined : frame);
     exchange.sending.offer(message);
     await settle(() => exchange.chunkBytes > length / 2);
     await settle(() => false);
     exchange.target.killProcess();
     exchange.receiving = exchange.begin();
-    exchange.onWay = (frame) => frame;
+    exchange.intercept = (frame) => frame;
     await exchange.run();
     expect(exchange.received).toBe(1);
     expect(exchange.chunkBytes).toBe(length);
@@ -210,7 +210,7 @@ describe("A snapshot from a peer", () => {
     const source = await senderDisk();
     let flipped = false;
     const exchange = new Exchange(source, await receiverDisk(1));
-    exchange.onWay = (frame) => {
+    exchange.intercept = (frame) => {
       if (frame.kind !== "snapshotChunk" || flipped || frame.offset === 0) return frame;
       flipped = true;
       const bytes = frame.bytes.slice();
@@ -219,17 +219,17 @@ describe("A snapshot from a peer", () => {
     };
     await exchange.run();
     expect([flipped, exchange.received, exchange.sent.includes(false)]).toEqual([true, 1, true]);
-    expect(exchange.rotten).toBe(0);
+    expect(exchange.corruptReports).toBe(0);
     expect((await exchange.receiving.install(index)).versions.length).toBe(60);
 
-    const rotten = source.copy(new SeededRandom(1));
-    rotten.flipBit(`${directory}/snapshot`, 300_000, 1);
-    const other = new Exchange(rotten, await receiverDisk(1));
+    const corrupt = source.copy(new SeededRandom(1));
+    corrupt.flipBit(`${directory}/snapshot`, 300_000, 1);
+    const other = new Exchange(corrupt, await receiverDisk(1));
     await other.run();
     expect(other.received).toBe(0);
     expect(other.sent).toEqual([false, false, false, false, false]);
     // The sender has detected that its own snapshot is corrupt.
-    expect(other.rotten).toBe(5);
+    expect(other.corruptReports).toBe(5);
     await expect(other.receiving.install(index)).rejects.toThrow("no snapshot");
   });
 });

@@ -19,7 +19,7 @@ export interface SnapshotTransferOptions {
   /** Called when an outgoing transfer has completed or failed. */
   readonly sent: (to: MemberId, delivered: boolean) => void;
   /** Called when this member's own snapshot turns out to be corrupt, so that a new one is written. */
-  readonly rotten: () => void;
+  readonly onCorrupt: () => void;
   /** Called with the Raft message for a peer's snapshot once that snapshot is durable and verified. */
   readonly received: (message: Install) => void;
 }
@@ -77,9 +77,9 @@ export class SnapshotTransfer {
 
   /** Starts sending this member's snapshot for an `installSnapshot` message. */
   offer(message: Install): void {
-    void this.#inTurn(async () => {
+    void this.#enqueue(async () => {
       const { to } = message;
-      await this.#giveUp(to);
+      await this.#closeOutgoing(to);
       const file = await this.#options.disk.open(snapshotPath(this.#options.directory));
       const length = await file.size();
       this.#outgoing.set(to, { message, file, length, next: 0, silentTicks: 0, offeredAgain: false });
@@ -92,7 +92,7 @@ export class SnapshotTransfer {
   }
 
   receive(from: MemberId, self: MemberId, frame: Offer | Chunk | Progress): void {
-    void this.#inTurn(async () => {
+    void this.#enqueue(async () => {
       if (frame.kind === "snapshotProgress") await this.#progress(from, frame);
       else await this.#take(from, self, frame);
     });
@@ -117,11 +117,11 @@ export class SnapshotTransfer {
       // The receiver needs time to verify a complete file. Repeat the offer meanwhile, in case its reply was lost.
       const mayWait = outgoing.next === outgoing.length && outgoing.silentTicks < 10 * resendTicks;
       if (mayWait && this.#sendOffer(outgoing.message, outgoing.length)) outgoing.offeredAgain = true;
-      else void this.#inTurn(() => this.#failed(to));
+      else void this.#enqueue(() => this.#failed(to));
     }
   }
 
-  #inTurn(step: () => Promise<void>): Promise<void> {
+  #enqueue(step: () => Promise<void>): Promise<void> {
     this.#work = this.#work.then(async () => {
       if (this.#closed) return;
       try {
@@ -138,7 +138,7 @@ export class SnapshotTransfer {
 
   /** Fails the transfer to a disconnected member. Raft offers the snapshot again later. */
   lost(id: MemberId): void {
-    if (this.#outgoing.has(id)) void this.#inTurn(() => this.#failed(id));
+    if (this.#outgoing.has(id)) void this.#enqueue(() => this.#failed(id));
   }
 
   // Sending
@@ -148,7 +148,7 @@ export class SnapshotTransfer {
     if (outgoing === undefined || outgoing.message.snapshot.index !== index) return;
     outgoing.silentTicks = 0;
     if (state !== "more") {
-      await this.#giveUp(from);
+      await this.#closeOutgoing(from);
       if (state === "refused") await this.#checkOwn();
       this.#options.sent(from, state === "done");
       return;
@@ -168,21 +168,21 @@ export class SnapshotTransfer {
 
   /** Verifies the local snapshot after a rejection, because a corrupt file would be resent and rejected forever. */
   async #checkOwn(): Promise<void> {
-    const { disk, directory, log, rotten } = this.#options;
+    const { disk, directory, log, onCorrupt } = this.#options;
     try {
       await readSnapshotFile(disk, snapshotPath(directory), { versions: "check" });
     } catch (error) {
       log.error("this member's snapshot is damaged; writing a new one", { error: describeError(error) });
-      rotten();
+      onCorrupt();
     }
   }
 
   async #failed(to: MemberId): Promise<void> {
-    await this.#giveUp(to);
+    await this.#closeOutgoing(to);
     this.#options.sent(to, false);
   }
 
-  async #giveUp(to: MemberId): Promise<void> {
+  async #closeOutgoing(to: MemberId): Promise<void> {
     const outgoing = this.#outgoing.get(to);
     this.#outgoing.delete(to);
     await outgoing?.file.close();

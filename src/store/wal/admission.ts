@@ -8,7 +8,7 @@ export interface AdmissionOptions {
   /** Triggers a write of the admitted entries. */
   readonly write: () => void;
   /** The WAL append in flight, if any. */
-  readonly underWay: () => Promise<void> | undefined;
+  readonly appendInFlight: () => Promise<void> | undefined;
   /** Describes the full disk, for error messages. */
   readonly fullDisk: () => string;
 }
@@ -62,7 +62,7 @@ export class Admission {
 
   /** Waits for space and reserves it. */
   async #admit(cost: number): Promise<void> {
-    const { wal, checkAlive, write, underWay, fullDisk } = this.#options;
+    const { wal, checkAlive, write, appendInFlight, fullDisk } = this.#options;
     while (true) {
       checkAlive();
       const admission = wal.admits(this.#outstandingBytes + cost);
@@ -83,7 +83,7 @@ export class Admission {
         void wal.prepared().then(() => this.wake());
       });
       // `prepared` may resolve while an append is still in flight, so wait for that append too.
-      const writing = underWay();
+      const writing = appendInFlight();
       if (writing !== undefined) await writing;
     }
   }

@@ -10,7 +10,7 @@ import {
   recordHeaderBytes,
 } from "./format.ts";
 
-function seal(batch: Batch, offset: number): Uint8Array {
+function encodeRecord(batch: Batch, offset: number): Uint8Array {
   const writer = new ByteWriter();
   writer.fill(0, recordHeaderBytes);
   encodeBatch(writer, batch);
@@ -27,7 +27,7 @@ describe("A record of the log", () => {
     const data = new Uint8Array(2000);
     data[1003] = 0x40;
     for (const offset of [512, 512 + 32 * 7]) {
-      const record = seal(batchOf(data), offset);
+      const record = encodeRecord(batchOf(data), offset);
       const segment = new Uint8Array(8192);
       segment.set(record, offset);
       for (let bit = 0; bit < record.length * 8; bit++) {
@@ -40,7 +40,7 @@ describe("A record of the log", () => {
   });
 
   test("looks torn when any of its sectors but the first was not written", () => {
-    const record = seal(batchOf(new Uint8Array(2000)), 544);
+    const record = encodeRecord(batchOf(new Uint8Array(2000)), 544);
     for (let sector = 1024; sector < 544 + record.length; sector += 512) {
       const segment = new Uint8Array(8192);
       segment.set(record, 544);
@@ -50,7 +50,7 @@ describe("A record of the log", () => {
   });
 
   test("is not valid at another offset or with another salt", () => {
-    const record = seal(batchOf(new Uint8Array(10)), 512);
+    const record = encodeRecord(batchOf(new Uint8Array(10)), 512);
     const segment = new Uint8Array(4096);
     segment.set(record, 512);
     segment.set(record, 1024);

@@ -63,8 +63,8 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
 export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   if (bytes.length < segmentHeaderBytes) return `it has ${bytes.length} bytes, too few for a header`;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const whole = view.getUint32(60, true) === crc32(bytes.subarray(0, 60));
-  if (view.getBigUint64(0, true) !== magic || !whole) return "its header has a wrong magic or checksum";
+  const isIntact = view.getUint32(60, true) === crc32(bytes.subarray(0, 60));
+  if (view.getBigUint64(0, true) !== magic || !isIntact) return "its header has a wrong magic or checksum";
   const version = view.getUint32(8, true);
   if (version < oldestFormatVersion || version > formatVersion)
     return `its format is version ${version}, but this release reads only up to version ${formatVersion}: use the release that wrote it`;

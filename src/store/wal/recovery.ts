@@ -128,11 +128,11 @@ export async function cutTail(
   { segments, torn }: { readonly segments: readonly RecoveredSegment[]; readonly torn: TornTail | undefined },
   log: Log,
 ): Promise<void> {
-  const underWay = `${directory}/cutting`;
-  if (torn === undefined && !(await disk.exists(underWay))) return;
+  const marker = `${directory}/cutting`;
+  if (torn === undefined && !(await disk.exists(marker))) return;
   if (torn !== undefined)
     log.warn("discarded an incomplete write at the end of the log, left by a crash or power failure", { ...torn });
-  await (await disk.open(underWay, { create: true })).close();
+  await (await disk.open(marker, { create: true })).close();
   await disk.syncDirectory(directory);
   const last = segments.findLastIndex(({ batches }) => batches.length > 0);
   for (const { header, size, end } of segments.slice(Math.max(0, last))) {
@@ -144,7 +144,7 @@ export async function cutTail(
       await file.close();
     }
   }
-  await disk.remove(underWay);
+  await disk.remove(marker);
   await disk.syncDirectory(directory);
 }
 

@@ -51,10 +51,10 @@ export async function salvageLog(
       clusterId ??= header.clusterId;
       memberId ??= header.memberId;
     }
-    const found = wholeRecords(bytes, segmentSalt(bytes));
+    const found = intactRecords(bytes, segmentSalt(bytes));
     records.push(...found.records);
     // Ignore the preallocated empty segment, which cannot have lost anything.
-    if (found.records.length > 0 || found.somethingElse) endIsBroken = found.somethingElse;
+    if (found.records.length > 0 || found.hasTrailingData) endIsBroken = found.hasTrailingData;
   }
   // A member that has run always has at least one record, so all of them were lost.
   if (records.length === 0) endIsBroken = true;
@@ -75,7 +75,7 @@ async function segmentNumbers(disk: Disk, directory: string): Promise<number[]> 
 }
 
 /** `hasTrailingData` is true if there are non-zero bytes after the last intact record. */
-function wholeRecords(bytes: Uint8Array, salt: number): { records: Found[]; somethingElse: boolean } {
+function intactRecords(bytes: Uint8Array, salt: number): { records: Found[]; hasTrailingData: boolean } {
   const records: Found[] = [];
   let end = firstRecordOffset;
   for (let at = firstRecordOffset; at < bytes.length; ) {
@@ -94,7 +94,7 @@ function wholeRecords(bytes: Uint8Array, salt: number): { records: Found[]; some
     at += recordBytes(record.payload.length);
     end = at;
   }
-  return { records, somethingElse: bytes.subarray(end).some((byte) => byte !== 0) };
+  return { records, hasTrailingData: bytes.subarray(end).some((byte) => byte !== 0) };
 }
 
 function join(records: readonly Found[], snapshotIndex: number): Pick<Salvage, "entries" | "hardState" | "lastSeen"> {

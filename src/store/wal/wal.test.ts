@@ -9,7 +9,7 @@ import { Wal } from "./wal.ts";
 
 const directory = "/data/wal";
 
-function setting(seed: number, segmentBytes = 4096) {
+function setup(seed: number, segmentBytes = 4096) {
   const clock = new VirtualClock();
   const random = new SeededRandom(seed);
   const disk = new SimulatedDisk({ random, clock });
@@ -38,7 +38,7 @@ const hardState = (commit: number) => ({ term: 3, vote: 9n, commit });
 describe("The log", () => {
   test("keeps the term and vote after a power cut between a release and a new segment's first record", async () => {
     for (let seed = 1; seed <= 30; seed++) {
-      const { clock, disk, open } = setting(seed);
+      const { clock, disk, open } = setup(seed);
       const { wal } = await open();
       let index = 0;
       // Fill the segment, so that the next record starts a new one.
@@ -59,7 +59,7 @@ describe("The log", () => {
   });
 
   test("deletes the segments that the snapshot covers, except the one with the last record", async () => {
-    const { disk, open } = setting(1);
+    const { disk, open } = setup(1);
     const { wal } = await open();
     let index = 0;
     for (; index < 40; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
@@ -75,7 +75,7 @@ describe("The log", () => {
   });
 
   test("fails to open if its newest records' segment is missing, and deletes nothing", async () => {
-    const { disk, open } = setting(1);
+    const { disk, open } = setup(1);
     const { wal } = await open();
     for (let index = 0; index < 40; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
     await wal.prepared();
@@ -93,7 +93,7 @@ describe("The log", () => {
   });
 
   test("reports the count, size and duration of its syncs, including one in progress", async () => {
-    const { clock, disk, open } = setting(1, 64 * 1024);
+    const { clock, disk, open } = setup(1, 64 * 1024);
     const { wal } = await open();
     const { syncs } = wal;
     const before = syncs.count;

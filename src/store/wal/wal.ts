@@ -182,11 +182,11 @@ export class Wal {
    * call again after `prepared()`.
    */
   admits(bytes: number): "yes" | "wait" | "full" {
-    const room =
+    const available =
       this.#spare === undefined
         ? this.#current.size - this.#offset - reservedBytes
         : this.#spare.size - firstRecordOffset - reservedBytes;
-    if (bytes <= room) return "yes";
+    if (bytes <= available) return "yes";
     if (this.#preparing !== undefined) return "wait";
     if (this.#spare !== undefined) return "wait";
     return "full";

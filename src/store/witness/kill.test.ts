@@ -21,28 +21,28 @@ import type { ClusterOptions } from "../membership/peer_discovery.ts";
 import { witnessFilePath } from "./record_file.ts";
 import { containsWitness, startWitness } from "./witness.ts";
 
-const PlaceText = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
-const Orders = z.object({
+const SlotText = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
+const ChildOptions = z.object({
   name: z.string(),
   role: z.enum(["store", "witness"]),
   directory: z.string(),
   port: z.number(),
   identity: z.object({ certificatePem: z.string(), privateKeyPem: z.string(), publicKeySha256: z.string() }),
   /** The number of this run, which is part of every key that it writes. */
-  life: z.number(),
-  place: PlaceText.optional(),
+  run: z.number(),
+  slot: SlotText.optional(),
 });
-type Orders = z.infer<typeof Orders>;
+type ChildOptions = z.infer<typeof ChildOptions>;
 
 const addressOf = (port: number) => `127.0.0.1:${port}`;
-const tell = (word: string, value: unknown = "") => process.stdout.write(`@${word} ${JSON.stringify(value)}\n`);
+const report = (event: string, value: unknown = "") => process.stdout.write(`@${event} ${JSON.stringify(value)}\n`);
 
 /** The child process: either a witness, or a member that writes continuously and reports each acknowledged write. */
-async function runMember({ name, role, directory, port, identity, life, place: text }: Orders): Promise<void> {
+async function runMember({ name, role, directory, port, identity, run, slot: text }: ChildOptions): Promise<void> {
   // Exit when the test process does.
-  const words = createInterface({ input: process.stdin });
-  words.on("close", () => process.exit(0));
-  const place: MemberSlot | undefined =
+  const commands = createInterface({ input: process.stdin });
+  commands.on("close", () => process.exit(0));
+  const slot: MemberSlot | undefined =
     text === undefined
       ? undefined
       : {
@@ -60,27 +60,27 @@ async function runMember({ name, role, directory, port, identity, life, place: t
   };
   if (role === "witness") {
     const isBack = await containsWitness(realDisk, directory);
-    await startWitness({ ...effects, cluster, ...(place === undefined || isBack ? {} : { slot: place }) });
-    tell("ready");
+    await startWitness({ ...effects, cluster, ...(slot === undefined || isBack ? {} : { slot: slot }) });
+    report("ready");
     return new Promise(() => undefined);
   }
-  const store = await startEmbeddedStore({ ...effects, cluster, ...(place === undefined ? {} : { slot: place }) });
+  const store = await startEmbeddedStore({ ...effects, cluster, ...(slot === undefined ? {} : { slot: slot }) });
   await store.ready;
   const { memberId, clusterId } = store.status();
   while (store.members().some(({ id, role }) => id === memberId && role === "learner"))
     await store.memberPromote(memberId).catch(() => sleep(realClock, 50));
-  tell("ready");
-  words.on("line", (line) => {
-    const order = z.object({ add: MemberText.optional(), keys: z.boolean().optional() }).parse(JSON.parse(line));
+  report("ready");
+  commands.on("line", (line) => {
+    const command = z.object({ add: MemberText.optional(), keys: z.boolean().optional() }).parse(JSON.parse(line));
     void (async () => {
-      if (order.add !== undefined) {
-        const { role, ...member } = readMemberText(order.add);
+      if (command.add !== undefined) {
+        const { role, ...member } = readMemberText(command.add);
         const { id } = await store.memberAdd({ ...member, role: role === "witness" ? "witness" : "learner" });
         const members = store.members().map(memberText);
-        tell("place", { clusterId: clusterId.toString(16), memberId: id.toString(16), members });
+        report("place", { clusterId: clusterId.toString(16), memberId: id.toString(16), members });
       } else {
         const { kvs } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0), keysOnly: true });
-        tell(
+        report(
           "keys",
           kvs.map((kv) => new TextDecoder().decode(kv.key)),
         );
@@ -90,10 +90,10 @@ async function runMember({ name, role, directory, port, identity, life, place: t
   let next = 0;
   const client = async (): Promise<never> => {
     while (true) {
-      const key = `${name}.${life}.${next++}`;
+      const key = `${name}.${run}.${next++}`;
       const success = [{ type: "put" as const, key: new TextEncoder().encode(key), value: new Uint8Array(100) }];
       await store.txn({ compare: [], success, failure: [] }).then(
-        () => tell("done", key),
+        () => report("done", key),
         () => sleep(realClock, 20),
       );
     }
@@ -102,34 +102,34 @@ async function runMember({ name, role, directory, port, identity, life, place: t
 }
 
 const given = process.env.WHERRY_WITNESS_TEST;
-if (given !== undefined) await runMember(Orders.parse(JSON.parse(given)));
+if (given !== undefined) await runMember(ChildOptions.parse(JSON.parse(given)));
 
 class MemberProcess {
-  readonly orders: Orders;
+  readonly options: ChildOptions;
   readonly acknowledged: Set<string>;
   /** The writes acknowledged since the last start. */
   count = 0;
   #child: ReturnType<typeof MemberProcess.spawn> | undefined;
-  #heard: { readonly word: string; readonly resolve: (value: string) => void }[] = [];
+  #waiters: { readonly event: string; readonly resolve: (value: string) => void }[] = [];
 
-  constructor(orders: Omit<Orders, "life">, acknowledged: Set<string>) {
-    this.orders = { ...orders, life: 0 };
+  constructor(options: Omit<ChildOptions, "run">, acknowledged: Set<string>) {
+    this.options = { ...options, run: 0 };
     this.acknowledged = acknowledged;
   }
 
-  static spawn(orders: Orders) {
+  static spawn(options: ChildOptions) {
     return Bun.spawn([process.execPath, "test", import.meta.path], {
-      env: { ...process.env, WHERRY_WITNESS_TEST: JSON.stringify(orders) },
+      env: { ...process.env, WHERRY_WITNESS_TEST: JSON.stringify(options) },
       stdin: "pipe",
       stdout: "pipe",
       stderr: "ignore",
     });
   }
 
-  async start(life: number, place?: z.infer<typeof PlaceText>): Promise<void> {
+  async start(run: number, slot?: z.infer<typeof SlotText>): Promise<void> {
     this.count = 0;
-    this.#child = MemberProcess.spawn({ ...this.orders, life, ...(place === undefined ? {} : { place }) });
-    const ready = this.#hear("ready");
+    this.#child = MemberProcess.spawn({ ...this.options, run, ...(slot === undefined ? {} : { slot }) });
+    const ready = this.#waitFor("ready");
     void this.#listen(this.#child.stdout);
     await ready;
   }
@@ -141,28 +141,28 @@ class MemberProcess {
       const lines = (tail + decoder.decode(chunk, { stream: true })).split("\n");
       tail = lines.pop() ?? "";
       for (const line of lines) {
-        const [, word, value = ""] = /^@(\w+) (.*)$/.exec(line) ?? [];
-        if (word === "done") {
+        const [, event, value = ""] = /^@(\w+) (.*)$/.exec(line) ?? [];
+        if (event === "done") {
           this.acknowledged.add(z.string().parse(JSON.parse(value)));
           this.count++;
         }
-        const heard = this.#heard.find((each) => each.word === word);
-        if (heard === undefined) continue;
-        this.#heard = this.#heard.filter((each) => each !== heard);
-        heard.resolve(value);
+        const waiter = this.#waiters.find((each) => each.event === event);
+        if (waiter === undefined) continue;
+        this.#waiters = this.#waiters.filter((each) => each !== waiter);
+        waiter.resolve(value);
       }
     }
   }
 
-  #hear(word: string): Promise<string> {
-    return new Promise((resolve) => this.#heard.push({ word, resolve }));
+  #waitFor(event: string): Promise<string> {
+    return new Promise((resolve) => this.#waiters.push({ event, resolve }));
   }
 
-  async ask(word: string, order: unknown): Promise<unknown> {
-    const answer = this.#hear(word);
-    this.#child?.stdin.write(`${JSON.stringify(order)}\n`);
+  async request(event: string, command: unknown): Promise<unknown> {
+    const response = this.#waitFor(event);
+    this.#child?.stdin.write(`${JSON.stringify(command)}\n`);
     this.#child?.stdin.flush();
-    return JSON.parse(await answer);
+    return JSON.parse(await response);
   }
 
   async kill(): Promise<void> {
@@ -182,17 +182,17 @@ test("after SIGKILL of each data member in turn, the other continues with the wi
   cleanup.push(() => rmSync(directory, { recursive: true }));
   const pki = realPki(realClock, realRandom);
   const acknowledged = new Set<string>();
-  const member = async (name: string, role: Orders["role"]) => {
+  const member = async (name: string, role: ChildOptions["role"]) => {
     const identity = await pki.createPeerIdentity(name);
     const at = { name, role, directory: join(directory, name), port: await freePort(), identity };
-    const made = new MemberProcess(at, acknowledged);
-    cleanup.push(() => made.kill());
-    return made;
+    const started = new MemberProcess(at, acknowledged);
+    cleanup.push(() => started.kill());
+    return started;
   };
   const [a, b, w] = [await member("a", "store"), await member("b", "store"), await member("w", "witness")];
-  const placeOf = async ({ orders: { name, port, identity, role } }: MemberProcess) =>
-    PlaceText.parse(
-      await a.ask("place", {
+  const slotFor = async ({ options: { name, port, identity, role } }: MemberProcess) =>
+    SlotText.parse(
+      await a.request("place", {
         add: {
           id: "0",
           name,
@@ -203,7 +203,7 @@ test("after SIGKILL of each data member in turn, the other continues with the wi
         },
       }),
     );
-  const record = () => statSync(witnessFilePath(w.orders.directory)).mtimeMs;
+  const record = () => statSync(witnessFilePath(w.options.directory)).mtimeMs;
   /** Waits until the leader stops writing to the witness, which shows that the follower is in sync. */
   const settled = async () => {
     const [written, counted] = [record(), acknowledged.size];
@@ -212,8 +212,8 @@ test("after SIGKILL of each data member in turn, the other continues with the wi
   };
 
   await a.start(1);
-  await b.start(1, await placeOf(b));
-  await w.start(1, await placeOf(w));
+  await b.start(1, await slotFor(b));
+  await w.start(1, await slotFor(w));
   await until(() => a.count > 200 && b.count > 200, "writes through both");
   await settled();
 
@@ -241,7 +241,7 @@ test("after SIGKILL of each data member in turn, the other continues with the wi
   await until(() => b.count > last + 200, "writes without the witness");
 
   const everything = [...acknowledged];
-  const keys = new Set(z.array(z.string()).parse(await a.ask("keys", { keys: true })));
+  const keys = new Set(z.array(z.string()).parse(await a.request("keys", { keys: true })));
   expect(everything.filter((key) => !keys.has(key))).toEqual([]);
   expect(everything.length).toBeGreaterThan(1000);
 }, 120_000);

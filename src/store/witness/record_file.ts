@@ -114,8 +114,8 @@ export class WitnessFile implements WitnessRegister<number> {
   /** Rejects with Corrupt if there is no intact record. The witness must then rejoin with a new ID. */
   static async open(disk: Disk, directory: string): Promise<WitnessFile> {
     const path = witnessFilePath(directory);
-    const lost = (why: string, cause?: unknown) =>
-      new StoreError("Corrupt", `The witness's record ${path} is lost: ${why}`, { cause });
+    const lost = (reason: string, cause?: unknown) =>
+      new StoreError("Corrupt", `The witness's record ${path} is lost: ${reason}`, { cause });
     let file: DiskFile;
     try {
       file = await disk.open(path);
@@ -144,24 +144,24 @@ export class WitnessFile implements WitnessRegister<number> {
   }
 
   read(): Promise<{ readonly record: WitnessRecord; readonly version: number }> {
-    return this.#inTurn(async () => ({ record: this.#copy.record, version: this.#copy.sequence }));
+    return this.#enqueue(async () => ({ record: this.#copy.record, version: this.#copy.sequence }));
   }
 
   swap(expected: number, record: WitnessRecord): Promise<boolean> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       if (this.#copy.sequence !== expected) return false;
       await this.#write({ ...this.identity, sequence: expected + 1, record });
       return true;
     });
   }
 
-  #inTurn<T>(step: () => Promise<T>): Promise<T> {
-    const turn = this.#work.then(() => {
+  #enqueue<T>(step: () => Promise<T>): Promise<T> {
+    const result = this.#work.then(() => {
       if (this.#failure !== undefined) throw this.#failure;
       return step();
     });
-    this.#work = turn.catch(() => undefined);
-    return turn;
+    this.#work = result.catch(() => undefined);
+    return result;
   }
 
   async #write(copy: Copy): Promise<void> {

@@ -34,7 +34,7 @@ const maxInFlight = 16;
 export class RegisterWitness {
   readonly #registers: WitnessRegisters;
   readonly #log: Log;
-  readonly #answered: (reply: Message) => void;
+  readonly #onReply: (reply: Message) => void;
   #inFlight = 0;
   /** True unless the last access failed. */
   isReached = true;
@@ -42,11 +42,11 @@ export class RegisterWitness {
   constructor(options: {
     readonly registers: WitnessRegisters;
     readonly log: Log;
-    readonly answered: (reply: Message) => void;
+    readonly onReply: (reply: Message) => void;
   }) {
     this.#registers = options.registers;
     this.#log = options.log;
-    this.#answered = options.answered;
+    this.#onReply = options.onReply;
   }
 
   /** Returns false if the message was dropped. */
@@ -58,7 +58,7 @@ export class RegisterWitness {
         (reply) => {
           if (!this.isReached) this.#log.info("the witness's register is responding again");
           this.isReached = true;
-          if (reply !== undefined) this.#answered(reply);
+          if (reply !== undefined) this.#onReply(reply);
         },
         (error: unknown) => {
           if (this.isReached)

@@ -71,11 +71,11 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
         commit: 0,
         commitTerm: 0,
       });
-      const answers = await Promise.all([
+      const replies = await Promise.all([
         stepWitnessOn(register, 9n, vote(1n, 8)),
         stepWitnessOn(register, 9n, vote(2n, 8)),
       ]);
-      expect(answers.filter((answer) => answer?.type === "requestVoteResponse" && !answer.reject).length).toBe(1);
+      expect(replies.filter((reply) => reply?.type === "requestVoteResponse" && !reply.reject).length).toBe(1);
     });
   });
 }

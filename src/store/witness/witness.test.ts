@@ -39,7 +39,7 @@ describe("two data members and a witness", () => {
     return { cluster, leader, follower, witness };
   }
 
-  const refused = (cluster: StoreCluster, promise: Promise<unknown>) =>
+  const errorCode = (cluster: StoreCluster, promise: Promise<unknown>) =>
     cluster.wait(
       promise.then(
         () => "it went well",
@@ -73,14 +73,14 @@ describe("two data members and a witness", () => {
         await cluster.wait(put(leader.store, "a", "1"));
         const from = cluster.clock.monotonicMs();
         leader[how]();
-        const answer = async (): Promise<void> => {
+        const writeUntilDone = async (): Promise<void> => {
           try {
             await cluster.wait(put(follower.store, "a", "2"));
           } catch {
-            await answer();
+            await writeUntilDone();
           }
         };
-        await answer();
+        await writeUntilDone();
         expect(cluster.clock.monotonicMs() - from).toBeLessThan(limitMs);
         expect(await cluster.wait(get(follower.store, "a"))).toBe("2");
         await cluster.close();
@@ -116,7 +116,7 @@ describe("two data members and a witness", () => {
       // It would form a quorum with the witness if it had the data.
       await cluster.clock.advance(30_000);
       expect(first.store.status().isLeader).toBe(false);
-      expect(await refused(cluster, put(first.store, "a", "lost"))).toBe("Unavailable");
+      expect(await errorCode(cluster, put(first.store, "a", "lost"))).toBe("Unavailable");
       await cluster.wait(second.start());
       await cluster.wait(second.store.ready);
       expect(await cluster.wait(get(first.store, "a"))).toBe("20");
@@ -202,7 +202,7 @@ describe("two data members and a witness", () => {
     expect(witness.failure?.message).toContain("was removed from the cluster");
     await cluster.wait(put(leader.store, "a", "1"));
     follower.kill();
-    expect(await refused(cluster, put(leader.store, "a", "2"))).toBe("Unavailable");
+    expect(await errorCode(cluster, put(leader.store, "a", "2"))).toBe("Unavailable");
   });
 
   test("the removal of a leader with the only copy of the newest data waits until the follower has it", async () => {
@@ -227,7 +227,7 @@ describe("two data members and a witness", () => {
       const [machine] = cluster?.machines ?? [];
       if (machine === undefined || cluster === undefined) throw new Error("there is one");
       const member = { name: publicKey, publicKey, peerAddresses: ["192.0.2.66:2380"], clientUrls: [], role };
-      return refused(cluster, machine.store.memberAdd(member));
+      return errorCode(cluster, machine.store.memberAdd(member));
     };
     expect(await add("k1", "witness")).toBe("InvalidArgument");
     await cluster.close();
@@ -241,7 +241,7 @@ describe("two data members and a witness", () => {
     const { cluster, leader, follower, witness } = await trio();
     const before = witness.witness.memberId;
     const { publicKeySha256: publicKey } = witness.identity;
-    const asked = {
+    const request = {
       name: "w",
       publicKey,
       peerAddresses: [witness.peerAddress],
@@ -249,11 +249,11 @@ describe("two data members and a witness", () => {
       role: "witness" as const,
     };
     follower.kill();
-    expect(await refused(cluster, leader.store.memberAdd(asked))).toBe("Unavailable");
+    expect(await errorCode(cluster, leader.store.memberAdd(request))).toBe("Unavailable");
     await cluster.wait(follower.start());
     await cluster.wait(follower.store.ready);
     await cluster.clock.advance(3000);
-    const { id } = await cluster.wait(cluster.leader().store.memberAdd(asked));
+    const { id } = await cluster.wait(cluster.leader().store.memberAdd(request));
     expect(id).not.toBe(before);
     const witnesses = leader.store.members().filter(({ role }) => role === "witness");
     expect(witnesses.map((member) => member.id)).toEqual([id]);

@@ -50,7 +50,7 @@ export interface Witness {
    */
   wasRemoved(): boolean;
   /** Always false, because a witness has no log, and the member list that it received may be outdated. */
-  hasReadOfRemoval(): boolean;
+  hasAppliedRemoval(): boolean;
   close(): Promise<void>;
 }
 
@@ -59,11 +59,11 @@ export class WitnessRemoved extends Error {
 }
 
 /** The maximum number of messages queued during a write. Raft resends dropped messages. */
-const mostWaiting = 256;
-const callLimitMs = 2000;
-const tryAgainMs = 1000;
+const maxQueuedMessages = 256;
+const callTimeoutMs = 2000;
+const retryMs = 1000;
 /** How long peers must address a different ID before the witness rejoins. Longer than any message can be in flight. */
-const otherNumberMs = 8000;
+const foreignIdMs = 8000;
 
 /** Whether the directory belongs to a witness that has already joined a cluster. */
 export async function containsWitness(disk: Disk, directory: string): Promise<boolean> {
@@ -116,21 +116,21 @@ class WitnessProcess implements Witness {
   readonly clusterId: bigint;
   readonly #options: WitnessOptions;
   readonly #file: WitnessFile;
-  readonly #ending = new AbortController();
+  readonly #shutdown = new AbortController();
   #peers: Peers | undefined;
   #members: readonly Member[];
   /** The log index of `#members`. */
   #index = 0;
   #waiting: Message[] = [];
   #work: Promise<void> | undefined;
-  #noting: Promise<void> = Promise.resolve();
+  #saving: Promise<void> = Promise.resolve();
   /** Set while the witness is reporting a changed address or name. */
-  #introducing: Promise<void> | undefined;
+  #reporting: Promise<void> | undefined;
   /** The time since which peers have addressed this witness only by a different ID. */
-  #otherNumberMs: number | undefined;
+  #foreignIdSinceMs: number | undefined;
   /** Whether the leader has rejected the name that this process was started with. */
   #isNameRejected = false;
-  #isOver = false;
+  #isStopped = false;
 
   static async start(options: WitnessOptions, file: WitnessFile, known: KnownMembers): Promise<WitnessProcess> {
     const witness = new WitnessProcess(options, file, known.members);
@@ -197,27 +197,27 @@ class WitnessProcess implements Witness {
     return this.#peers?.isShutOut === true;
   }
 
-  hasReadOfRemoval(): boolean {
+  hasAppliedRemoval(): boolean {
     return false;
   }
 
   // Consensus
 
   #receive(message: Message): void {
-    if (this.#isOver) return;
+    if (this.#isStopped) return;
     if (message.to !== this.memberId) {
-      this.#toOtherNumber();
+      this.#onForeignId();
       return;
     }
-    this.#otherNumberMs = undefined;
-    if (this.#waiting.length < mostWaiting) this.#waiting.push(message);
-    this.#work ??= this.#answerAll();
+    this.#foreignIdSinceMs = undefined;
+    if (this.#waiting.length < maxQueuedMessages) this.#waiting.push(message);
+    this.#work ??= this.#processQueue();
   }
 
   /** Processes queued messages in batches with one write each. Replies are sent only after the record is durable. */
-  async #answerAll(): Promise<void> {
+  async #processQueue(): Promise<void> {
     try {
-      while (this.#waiting.length > 0 && !this.#isOver) {
+      while (this.#waiting.length > 0 && !this.#isStopped) {
         const { record: before, version } = await this.#file.read();
         let record = before;
         const replies: Message[] = [];
@@ -228,7 +228,7 @@ class WitnessProcess implements Witness {
         }
         if (record !== before && !(await this.#file.swap(version, record)))
           throw new StoreError("Unavailable", "Another writer has modified the witness's record");
-        if (this.#isOver) return;
+        if (this.#isStopped) return;
         for (const reply of replies) this.#peers?.send(reply);
       }
     } catch (error) {
@@ -242,12 +242,12 @@ class WitnessProcess implements Witness {
    * Handles a message for a different ID. If those persist, the witness has been replaced, such as by a rejoin request
    * whose response came too late.
    */
-  #toOtherNumber(): void {
+  #onForeignId(): void {
     const { clock, disk, directory, log } = this.#options;
     const nowMs = clock.monotonicMs();
-    this.#otherNumberMs ??= nowMs;
-    if (nowMs - this.#otherNumberMs < otherNumberMs) return;
-    this.#otherNumberMs = undefined;
+    this.#foreignIdSinceMs ??= nowMs;
+    if (nowMs - this.#foreignIdSinceMs < foreignIdMs) return;
+    this.#foreignIdSinceMs = undefined;
     const error = new StoreError(
       "Unavailable",
       "The other members know this witness by a different ID, so it is rejoining the cluster",
@@ -262,7 +262,7 @@ class WitnessProcess implements Witness {
   // Members
 
   #receiveFrame(frame: Exclude<PeerFrame, { readonly kind: "raft" | "call" | "answer" }>): void {
-    if (frame.kind !== "members" || this.#isOver || frame.index < this.#index) return;
+    if (frame.kind !== "members" || this.#isStopped || frame.index < this.#index) return;
     const { members, index } = frame;
     const own = members.find(({ id }) => id === this.memberId);
     const { publicKey } = this.#options.cluster;
@@ -272,23 +272,23 @@ class WitnessProcess implements Witness {
       return;
     }
     this.#index = index;
-    const isNews = !sameMembers(members, this.#members);
+    const hasChanged = !sameMembers(members, this.#members);
     this.#members = members;
     this.#peers?.setMembers(members);
-    if (isNews) this.#note();
-    if (!this.#isKnownAsItIs()) this.#introducing ??= this.#introduce();
+    if (hasChanged) this.#saveMembers();
+    if (!this.#hasCurrentDetails()) this.#reporting ??= this.#reportDetails();
   }
 
   /** Saves the member list as a hint for the next start. */
-  #note(): void {
+  #saveMembers(): void {
     const { disk, directory, log } = this.#options;
     const known = { clusterId: this.clusterId, members: this.#members };
-    this.#noting = this.#noting
+    this.#saving = this.#saving
       .then(() => writeMembersFile(disk, directory, known))
       .catch((error: unknown) => log.debug("cannot save the member list", { error: describeError(error) }));
   }
 
-  #isKnownAsItIs(): boolean {
+  #hasCurrentDetails(): boolean {
     const own = this.#members.find(({ id }) => id === this.memberId);
     const { name, peerAddresses } = this.#options.cluster.self;
     if (own === undefined) return true;
@@ -296,26 +296,26 @@ class WitnessProcess implements Witness {
   }
 
   /** Reports a changed address or name. Tries each connected member, because the witness does not know the leader. */
-  async #introduce(): Promise<void> {
+  async #reportDetails(): Promise<void> {
     const { clock, log, cluster } = this.#options;
     const member: Member = { ...cluster.self, id: this.memberId, publicKey: cluster.publicKey, role: "witness" };
-    while (!this.#isOver && !this.#isKnownAsItIs()) {
+    while (!this.#isStopped && !this.#hasCurrentDetails()) {
       for (const { id, connected } of this.connections()) {
         if (!connected || this.#peers === undefined) continue;
         try {
-          const answer = await this.#peers.call(id, { type: "update", member }, callLimitMs);
-          if (answer.type === "done") break;
-          if (answer.type === "error" && answer.error.code === "InvalidArgument") {
-            this.#keepName(answer.error);
+          const response = await this.#peers.call(id, { type: "update", member }, callTimeoutMs);
+          if (response.type === "done") break;
+          if (response.type === "error" && response.error.code === "InvalidArgument") {
+            this.#keepName(response.error);
             break;
           }
         } catch (error) {
           log.debug("cannot update this witness's address through a member", { error: describeError(error) });
         }
       }
-      await sleep(clock, tryAgainMs, this.#ending.signal);
+      await sleep(clock, retryMs, this.#shutdown.signal);
     }
-    this.#introducing = undefined;
+    this.#reporting = undefined;
   }
 
   /** Handles a rejected rename. The witness continues to vote, because the cluster may depend on it. */
@@ -333,7 +333,7 @@ class WitnessProcess implements Witness {
   // Shutdown
 
   #fail(error: unknown): void {
-    if (this.#isOver) return;
+    if (this.#isStopped) return;
     const { log, onFailure } = this.#options;
     const failure = error instanceof Error ? error : new Error(describeError(error));
     log.error("the witness has stopped", { error: describeError(error) });
@@ -342,12 +342,12 @@ class WitnessProcess implements Witness {
   }
 
   async close(): Promise<void> {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#ending.abort();
+    if (this.#isStopped) return;
+    this.#isStopped = true;
+    this.#shutdown.abort();
     await this.#peers?.close();
     await this.#work;
-    await this.#noting;
+    await this.#saving;
     await this.#file.close().catch((error: unknown) => {
       if (!(error instanceof DiskError)) throw error;
     });

@@ -75,7 +75,7 @@ export class Http2Session implements Http2ConnectionOwner {
 
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
     if (headers === oversizedHeaders) {
-      this.http2.answerWhole(stream, encodeHeaders([[":status", "431"]]), noBytes);
+      this.http2.respond(stream, encodeHeaders([[":status", "431"]]), noBytes);
       return discardingOwner;
     }
     const head = readRequestHead(headers);
@@ -160,9 +160,8 @@ class Exchange implements StreamOwner {
     const headers = encodeHeaderList(headersOf(response));
     if (this.#head.method === "HEAD" || stream.isOver) {
       await response.body?.cancel();
-      http2.answerWhole(stream, headers, noBytes);
-    } else if (fitsInOneWrite(response))
-      http2.answerWhole(stream, headers, new Uint8Array(await response.arrayBuffer()));
+      http2.respond(stream, headers, noBytes);
+    } else if (fitsInOneWrite(response)) http2.respond(stream, headers, new Uint8Array(await response.arrayBuffer()));
     else if (response.body) {
       http2.sendHeaders(stream, headers);
       setResponseAborter(response, () => {
@@ -170,7 +169,7 @@ class Exchange implements StreamOwner {
         this.closed();
       });
       await this.#streamBody(response.body);
-    } else http2.answerWhole(stream, headers, noBytes);
+    } else http2.respond(stream, headers, noBytes);
     if (!stream.isOver)
       await new Promise<void>((resolve) => {
         stream.whenSent = resolve;

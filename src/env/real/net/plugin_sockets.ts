@@ -10,7 +10,7 @@ import type { Log } from "../../log.ts";
 import { listenLazily } from "./lazy_grpc_socket.ts";
 
 /** A driver's responses are small. */
-const maxAnswerBytes = 16 << 20;
+const maxResponseBytes = 16 << 20;
 /** Go's gRPC servers close a connection that pings more often than every five minutes. */
 const keepAliveMs = 600_000;
 
@@ -45,7 +45,7 @@ export function createPluginSockets({ clock, log }: { readonly clock: Clock; rea
     connect: (path: string): GrpcChannel =>
       openChannel({
         endpoints: [`unix://${path}`],
-        maxAnswerBytes,
+        maxResponseBytes,
         keepAliveMs,
         keepAliveTimeoutMs: keepAliveMs,
         clock,

@@ -79,7 +79,7 @@ export class DockerStorage {
   /** Docker does not report containerd's root, which is outside Docker's own with the usual packages. */
   async #snapshotterRoot(socket: string, snapshotter: string): Promise<string | undefined> {
     const { clock, log } = this.#options;
-    const limits = { maxAnswerBytes: 4 << 20, keepAliveMs: 600_000, keepAliveTimeoutMs: 600_000 };
+    const limits = { maxResponseBytes: 4 << 20, keepAliveMs: 600_000, keepAliveTimeoutMs: 600_000 };
     const channel = openChannel({ endpoints: [`unix://${socket}`], ...limits, clock, log });
     try {
       const { plugins } = await callPlugin(channel, listPlugins, {}, containerdTimeoutMs);

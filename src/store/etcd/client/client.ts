@@ -9,7 +9,7 @@ import type { responseHeader } from "../protocol/kv_messages.ts";
 import { failureOf, isTooLarge } from "./errors.ts";
 
 /** Keys that Wherry uses internally. The API server does not see them, because it lists only /registry/. */
-export const ownKeys = {
+export const internalKeys = {
   election: "/wherry/leader",
   fence: "/wherry/fence",
 } as const;
@@ -31,7 +31,7 @@ export interface CallOptions {
   readonly repeatable: boolean;
   readonly timeoutMs?: number;
   /** Identifies errors that a retry cannot fix. */
-  readonly isHopeless?: (error: StoreError) => boolean;
+  readonly isPermanent?: (error: StoreError) => boolean;
 }
 
 export interface EtcdClientOptions {
@@ -45,8 +45,8 @@ export interface EtcdClientOptions {
   readonly hasSeveralEndpoints: boolean;
 }
 
-const firstWaitMs = 20;
-const longestWaitMs = 500;
+const initialBackoffMs = 20;
+const maxBackoffMs = 500;
 /** A repeatable request moves to another member after this time. */
 const attemptMs = 3000;
 /** The minimum interval between switches to another member. */
@@ -61,11 +61,11 @@ export class EtcdClient {
   clusterId = 0n;
   memberId = 0n;
   readonly #options: EtcdClientOptions;
-  readonly #ending = new AbortController();
+  readonly #shutdown = new AbortController();
   #leftAtMs = Number.NEGATIVE_INFINITY;
   /** When the current outage began. Undefined if there is no outage. */
-  #missedSinceMs: number | undefined;
-  #isMissed = false;
+  #outageSinceMs: number | undefined;
+  #isOutageLogged = false;
 
   constructor(options: EtcdClientOptions) {
     this.#options = options;
@@ -83,63 +83,63 @@ export class EtcdClient {
     const { channel } = this.#options;
     this.checkOpen();
     const bytes = method.request.encode(request);
-    const answer = await this.again(options, async (timeoutMs) => {
+    const result = await this.again(options, async (timeoutMs) => {
       try {
         return await channel.unary(method.path, bytes, { timeoutMs });
       } catch (error) {
         throw options.repeatable ? error : inDoubt(error, bytes.length);
       }
     });
-    const response = method.response.decode(answer);
+    const response = method.response.decode(result);
     if (response.header !== undefined) this.seen(response.header);
     return response;
   }
 
   /** Retries `work` until it succeeds, fails permanently or times out. */
-  async again<T>(options: CallOptions, work: (leftMs: number) => Promise<T>): Promise<T> {
+  async again<T>(options: CallOptions, work: (remainingMs: number) => Promise<T>): Promise<T> {
     const { clock, random, requestTimeoutMs, hasSeveralEndpoints } = this.#options;
     const attemptTimeoutMs = hasSeveralEndpoints && options.repeatable ? attemptMs : Number.POSITIVE_INFINITY;
-    const { what, repeatable, timeoutMs = requestTimeoutMs, isHopeless = () => false } = options;
+    const { what, repeatable, timeoutMs = requestTimeoutMs, isPermanent = () => false } = options;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
-    let leftMs = timeoutMs;
+    let remainingMs = timeoutMs;
     let failure: StoreError | undefined;
-    for (let waitMs = firstWaitMs; ; waitMs = nextBackoffMs(waitMs, longestWaitMs)) {
+    for (let waitMs = initialBackoffMs; ; waitMs = nextBackoffMs(waitMs, maxBackoffMs)) {
       this.checkOpen();
       try {
-        const answer = await work(Math.min(leftMs, attemptTimeoutMs));
-        this.#noteAnswer();
-        return answer;
+        const result = await work(Math.min(remainingMs, attemptTimeoutMs));
+        this.#recordResponse();
+        return result;
       } catch (cause) {
         this.checkOpen();
-        const { error, again, isLate, isUnreachable } = failureOf(cause, what);
-        if (isLate || isUnreachable) this.leave();
+        const { error, again, isTimeout, isUnreachable } = failureOf(cause, what);
+        if (isTimeout || isUnreachable) this.leave();
         // Keep an earlier error, because it is more informative than a timeout.
-        if (failure === undefined || !isLate) failure = error;
-        if (error.code === "Unavailable") this.#noteSilence(failure);
-        else this.#noteAnswer();
+        if (failure === undefined || !isTimeout) failure = error;
+        if (error.code === "Unavailable") this.#recordOutage(failure);
+        else this.#recordResponse();
         const jitteredMs = waitMs * (0.5 + random.fraction());
-        leftMs = Math.floor(deadlineMs - clock.monotonicMs() - jitteredMs);
-        const isOver = leftMs <= 0 || isHopeless(error);
-        if (again === "never" || (again === "reads" && !repeatable) || isOver) throw failure;
-        await sleep(clock, jitteredMs, this.#ending.signal);
+        remainingMs = Math.floor(deadlineMs - clock.monotonicMs() - jitteredMs);
+        const givesUp = remainingMs <= 0 || isPermanent(error);
+        if (again === "never" || (again === "reads" && !repeatable) || givesUp) throw failure;
+        await sleep(clock, jitteredMs, this.#shutdown.signal);
       }
     }
   }
 
-  #noteAnswer(): void {
-    if (this.#isMissed) this.#options.log.info("etcd is responding again");
-    this.#isMissed = false;
-    this.#missedSinceMs = undefined;
+  #recordResponse(): void {
+    if (this.#isOutageLogged) this.#options.log.info("etcd is responding again");
+    this.#isOutageLogged = false;
+    this.#outageSinceMs = undefined;
   }
 
   /** Logs one warning per outage, to explain why most API requests are failing. */
-  #noteSilence(error: StoreError): void {
+  #recordOutage(error: StoreError): void {
     const { clock, log } = this.#options;
     const now = clock.monotonicMs();
-    this.#missedSinceMs ??= now;
+    this.#outageSinceMs ??= now;
     // Until etcd's first response (cluster ID 0), the code that opens the store reports the wait.
-    if (this.#isMissed || this.clusterId === 0n || now - this.#missedSinceMs < outageWarningMs) return;
-    this.#isMissed = true;
+    if (this.#isOutageLogged || this.clusterId === 0n || now - this.#outageSinceMs < outageWarningMs) return;
+    this.#isOutageLogged = true;
     log.warn("etcd is not responding; requests wait for it and fail if they time out", { reason: error.message });
   }
 
@@ -160,7 +160,7 @@ export class EtcdClient {
   }
 
   get isClosed(): boolean {
-    return this.#ending.signal.aborted;
+    return this.#shutdown.signal.aborted;
   }
 
   checkOpen(): void {
@@ -169,13 +169,13 @@ export class EtcdClient {
 
   /** Closes the channel, which fails the calls in flight. */
   close(): void {
-    this.#ending.abort();
+    this.#shutdown.abort();
     this.#options.channel.close();
   }
 }
 
 /** No server rejects a request of this size as too large. */
-const surelySmallBytes = 256 * 1024;
+const safeRequestBytes = 256 * 1024;
 
 /**
  * Turns a size error on a small request into an unknown outcome. It was the response that was too large, so etcd may
@@ -183,7 +183,7 @@ const surelySmallBytes = 256 * 1024;
  */
 function inDoubt(error: unknown, requestBytes: number): unknown {
   if (!(error instanceof GrpcError) || error.code !== grpcCodes.resourceExhausted) return error;
-  if (requestBytes > surelySmallBytes || !isTooLarge(error)) return error;
+  if (requestBytes > safeRequestBytes || !isTooLarge(error)) return error;
   return new GrpcCallError(grpcCodes.unknown, error.message, { sent: true, cause: error });
 }
 

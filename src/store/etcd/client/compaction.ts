@@ -30,7 +30,7 @@ export class EtcdCompaction {
 
   constructor(options: EtcdCompactionOptions) {
     this.#options = options;
-    this.#plan();
+    this.#schedule();
   }
 
   close(): void {
@@ -38,15 +38,15 @@ export class EtcdCompaction {
     this.#timer = undefined;
   }
 
-  #plan(): void {
+  #schedule(): void {
     this.#timer = this.#options.clock.schedule(this.#options.everyMs, () => {
       this.round().then(
         () => {
-          if (this.#timer !== undefined) this.#plan();
+          if (this.#timer !== undefined) this.#schedule();
         },
         (error: unknown) => {
           this.#options.log.debug("compaction was postponed", { error: describeError(error) });
-          if (this.#timer !== undefined) this.#plan();
+          if (this.#timer !== undefined) this.#schedule();
         },
       );
     });
@@ -60,13 +60,13 @@ export class EtcdCompaction {
       return;
     }
     const last = this.#last;
-    const present = await this.#look();
+    const current = await this.#readState();
     // Only record the revision if this is the leader's first round, or if another server has compacted meanwhile.
-    if (last === undefined || present.rounds !== last.rounds) {
-      this.#last = present;
+    if (last === undefined || current.rounds !== last.rounds) {
+      this.#last = current;
       return;
     }
-    if (present.revision === last.revision) return;
+    if (current.revision === last.revision) return;
     const counted = await store.txn({
       compare: [{ key, target: "version", result: "=", operand: last.rounds }],
       success: [{ type: "put", key, value: keyOf(String(last.revision)) }],
@@ -83,13 +83,13 @@ export class EtcdCompaction {
     }
   }
 
-  async #look(): Promise<{ readonly rounds: number; readonly revision: number }> {
-    const answer = await this.#options.store.txn({
+  async #readState(): Promise<{ readonly rounds: number; readonly revision: number }> {
+    const response = await this.#options.store.txn({
       compare: [],
       success: [{ type: "range", request: { key } }],
       failure: [],
     });
-    const [result] = answer.results;
-    return { rounds: (result?.type === "range" && result.kvs[0]?.version) || 0, revision: answer.revision };
+    const [result] = response.results;
+    return { rounds: (result?.type === "range" && result.kvs[0]?.version) || 0, revision: response.revision };
   }
 }

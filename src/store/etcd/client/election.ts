@@ -1,7 +1,7 @@
 import { type Clock, sleep, type Timer } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { type KeyValue, type Store, StoreError, type TxnRequest } from "../../store.ts";
-import { keyOf, ownKeys } from "./client.ts";
+import { internalKeys, keyOf } from "./client.ts";
 
 export interface ElectionOptions {
   readonly store: Pick<Store, "txn" | "watch" | "leaseGrant" | "leaseKeepAlive" | "leaseRevoke">;
@@ -13,7 +13,7 @@ export interface ElectionOptions {
   readonly ttlSeconds: number;
 }
 
-const key = keyOf(ownKeys.election);
+const key = keyOf(internalKeys.election);
 const retryMs = 1000;
 /** A leader that cannot renew its lease steps down this long before the lease can expire. */
 const marginMs = 1000;
@@ -30,7 +30,7 @@ export class Election {
   lastTerm = 0;
   readonly #options: ElectionOptions;
   readonly #listeners = new Set<(term: number | undefined) => void>();
-  readonly #ending = new AbortController();
+  readonly #shutdown = new AbortController();
   #running: Promise<void> | undefined;
 
   constructor(options: ElectionOptions) {
@@ -41,17 +41,17 @@ export class Election {
     const own = (term: number | undefined) => listener(term);
     this.#listeners.add(own);
     own(this.term);
-    if (!this.#ending.signal.aborted) this.#running ??= this.#run(this.#ending.signal);
+    if (!this.#shutdown.signal.aborted) this.#running ??= this.#run(this.#shutdown.signal);
     return () => this.#listeners.delete(own);
   }
 
   /** Resigns, so that the next leader does not have to wait for the lease to expire. */
   async close(): Promise<void> {
-    this.#ending.abort();
+    this.#shutdown.abort();
     await this.#running;
   }
 
-  #lead(term: number | undefined): void {
+  #setTerm(term: number | undefined): void {
     if (term === this.term) return;
     this.term = term;
     if (term !== undefined) this.lastTerm = Math.max(term, this.lastTerm);
@@ -66,13 +66,13 @@ export class Election {
     const { store, clock, log, ttlSeconds } = this.#options;
     while (!signal.aborted) {
       try {
-        const askedMs = clock.monotonicMs();
+        const requestedAtMs = clock.monotonicMs();
         const { id } = await store.leaseGrant(ttlSeconds);
-        const lease = new HeldLease(this.#options, id, askedMs, signal);
+        const lease = new HeldLease(this.#options, id, requestedAtMs, signal);
         try {
           while (!lease.lost.aborted) await this.#campaign(id, lease.lost);
         } finally {
-          this.#lead(undefined);
+          this.#setTerm(undefined);
           lease.drop();
           await store.leaseRevoke(id).catch(() => undefined);
         }
@@ -87,27 +87,27 @@ export class Election {
   /** Resolves when leadership changes or `lost` is aborted. */
   async #campaign(lease: bigint, lost: AbortSignal): Promise<void> {
     const { store, name } = this.#options;
-    const answer = await store.txn({
+    const response = await store.txn({
       compare: [{ key, target: "create", result: "=", operand: 0 }],
       success: [{ type: "put", key, value: keyOf(name), lease }],
       failure: [{ type: "range", request: { key } }],
     });
-    const [result] = answer.results;
-    const holder: Pick<KeyValue, "createRevision" | "lease"> | undefined = answer.succeeded
-      ? { createRevision: answer.revision, lease }
+    const [result] = response.results;
+    const holder: Pick<KeyValue, "createRevision" | "lease"> | undefined = response.succeeded
+      ? { createRevision: response.revision, lease }
       : result?.type === "range"
         ? result.kvs[0]
         : undefined;
     if (holder === undefined || lost.aborted) return;
     this.lastTerm = Math.max(holder.createRevision, this.lastTerm);
     // Compare leases, because an earlier attempt whose response was lost may have created the key.
-    if (holder.lease === lease) this.#lead(holder.createRevision);
-    await this.#vacancy(answer.revision + 1, lost);
-    this.#lead(undefined);
+    if (holder.lease === lease) this.#setTerm(holder.createRevision);
+    await this.#waitForChange(response.revision + 1, lost);
+    this.#setTerm(undefined);
   }
 
   /** Resolves when the key changes at or after `startRevision`, or `lost` is aborted. */
-  #vacancy(startRevision: number, lost: AbortSignal): Promise<void> {
+  #waitForChange(startRevision: number, lost: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const done = () => {
         watch.cancel();
@@ -143,39 +143,39 @@ class HeldLease {
   readonly lost: AbortSignal;
   readonly #options: ElectionOptions;
   readonly #id: bigint;
-  readonly #ending = new AbortController();
+  readonly #shutdown = new AbortController();
   #deadline: Timer | undefined;
 
-  constructor(options: ElectionOptions, id: bigint, askedMs: number, signal: AbortSignal) {
+  constructor(options: ElectionOptions, id: bigint, requestedAtMs: number, signal: AbortSignal) {
     this.#options = options;
     this.#id = id;
-    this.lost = AbortSignal.any([this.#ending.signal, signal]);
-    this.#renewed(askedMs);
-    void this.#keep();
+    this.lost = AbortSignal.any([this.#shutdown.signal, signal]);
+    this.#renewed(requestedAtMs);
+    void this.#renewLoop();
   }
 
   drop(): void {
     this.#deadline?.cancel();
-    this.#ending.abort();
+    this.#shutdown.abort();
   }
 
   /** Moves the deadline. etcd restarted the TTL no earlier than `requestedAtMs`, when the request was sent. */
-  #renewed(askedMs: number): void {
+  #renewed(requestedAtMs: number): void {
     const { clock, ttlSeconds } = this.#options;
     this.#deadline?.cancel();
-    const endsMs = askedMs + ttlSeconds * 1000 - marginMs;
-    this.#deadline = clock.schedule(Math.max(0, endsMs - clock.monotonicMs()), () => this.drop());
+    const expiresAtMs = requestedAtMs + ttlSeconds * 1000 - marginMs;
+    this.#deadline = clock.schedule(Math.max(0, expiresAtMs - clock.monotonicMs()), () => this.drop());
   }
 
-  async #keep(): Promise<void> {
+  async #renewLoop(): Promise<void> {
     const { store, clock, ttlSeconds, log } = this.#options;
     while (!this.lost.aborted) {
       await sleep(clock, (ttlSeconds * 1000) / 3, this.lost);
       if (this.lost.aborted) return;
-      const askedMs = clock.monotonicMs();
+      const requestedAtMs = clock.monotonicMs();
       try {
         await store.leaseKeepAlive(this.#id);
-        if (!this.lost.aborted) this.#renewed(askedMs);
+        if (!this.lost.aborted) this.#renewed(requestedAtMs);
       } catch (error) {
         if (error instanceof StoreError && error.code === "LeaseNotFound") {
           this.drop();

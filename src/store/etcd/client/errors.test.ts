@@ -4,21 +4,21 @@ import { StoreError } from "../../store.ts";
 import { toEtcdError } from "../protocol/errors.ts";
 import { failureOf } from "./errors.ts";
 
-const answered = (code: GrpcCode, message: string) => new GrpcCallError(code, message, { sent: true });
+const serverError = (code: GrpcCode, message: string) => new GrpcCallError(code, message, { sent: true });
 
 test("a write with an unknown outcome on Wherry's etcd port is not retried, with or without a leader", () => {
   for (const hasLeader of [true, false]) {
     // The store's error for a proposal that was in flight when the leader was lost.
     const { code, message } = toEtcdError(new StoreError("Unavailable", "the leader was lost"), () => hasLeader);
-    const { error, again } = failureOf(answered(code, message), "execute a transaction");
+    const { error, again } = failureOf(serverError(code, message), "execute a transaction");
     expect([error.code, again]).toEqual(["Unavailable", "reads"]);
   }
 });
 
 test("a request is retried if etcd rejected it before proposing it, or if it was never sent", () => {
   for (const error of [
-    answered(grpcCodes.unavailable, "etcdserver: not leader"),
-    answered(grpcCodes.resourceExhausted, "etcdserver: too many requests"),
+    serverError(grpcCodes.unavailable, "etcdserver: not leader"),
+    serverError(grpcCodes.resourceExhausted, "etcdserver: too many requests"),
     new GrpcCallError(grpcCodes.unavailable, "Cannot connect", { sent: false }),
   ])
     expect(failureOf(error, "put a key").again).toBe("always");

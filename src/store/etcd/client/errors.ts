@@ -12,7 +12,7 @@ export interface CallFailure {
    */
   readonly again: "always" | "reads" | "never";
   /** The call timed out. */
-  readonly isLate: boolean;
+  readonly isTimeout: boolean;
   /** The member has lost quorum or is shutting down. */
   readonly isUnreachable: boolean;
 }
@@ -38,10 +38,10 @@ const byText: readonly (readonly [GrpcCode, string, StoreErrorCode])[] = [
  */
 const notProposed = ["too many requests", "not leader", "not capable"];
 
-const away = /no leader|request timed out|server stopped|leader changed/;
+const unavailableText = /no leader|request timed out|server stopped|leader changed/;
 
 export function isUnavailable(error: unknown): boolean {
-  return error instanceof GrpcError && error.code === grpcCodes.unavailable && away.test(error.message);
+  return error instanceof GrpcError && error.code === grpcCodes.unavailable && unavailableText.test(error.message);
 }
 
 export function isTooLarge(error: GrpcError): boolean {
@@ -53,7 +53,7 @@ export function failureOf(error: unknown, what: string): CallFailure {
     return {
       error: new StoreError("Unavailable", `Cannot ${what}`, { cause: error }),
       again: "never",
-      isLate: false,
+      isTimeout: false,
       isUnreachable: false,
     };
   const { code, message } = error;
@@ -61,7 +61,7 @@ export function failureOf(error: unknown, what: string): CallFailure {
     // Skip one level of the cause chain, because the message already includes that error's text.
     error: new StoreError(storeCode, `Cannot ${what}: ${message}`, { cause: error.cause }),
     again,
-    isLate: code === grpcCodes.deadlineExceeded,
+    isTimeout: code === grpcCodes.deadlineExceeded,
     isUnreachable: isUnavailable(error),
   });
   const known = byText.find(([wanted, text]) => wanted === code && message.includes(text));
@@ -75,7 +75,7 @@ export function failureOf(error: unknown, what: string): CallFailure {
     case grpcCodes.dataLoss:
       return fail("Corrupt", "never");
   }
-  const unseen = error instanceof GrpcCallError && !error.sent;
-  if (unseen || notProposed.some((text) => message.includes(text))) return fail("Unavailable", "always");
+  const wasNotSent = error instanceof GrpcCallError && !error.sent;
+  if (wasNotSent || notProposed.some((text) => message.includes(text))) return fail("Unavailable", "always");
   return fail("Unavailable", "reads");
 }

@@ -37,9 +37,9 @@ const put = (key: string, value: string | Uint8Array): Operation => ({
 });
 const of = (...success: Operation[]): TxnRequest => ({ compare: [], success, failure: [] });
 
-const ends: (() => Promise<void>)[] = [];
+const cleanups: (() => Promise<void>)[] = [];
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end();
+  for (const end of cleanups.splice(0).reverse()) await end();
 });
 
 async function open(endpoint: string, more: Partial<EtcdStoreOptions> = {}): Promise<Store> {
@@ -50,7 +50,7 @@ async function open(endpoint: string, more: Partial<EtcdStoreOptions> = {}): Pro
     compaction: "off",
     ...more,
   });
-  ends.push(() => store.close());
+  cleanups.push(() => store.close());
   return store;
 }
 
@@ -70,7 +70,7 @@ async function until(condition: () => boolean): Promise<void> {
 }
 
 /** Wraps a channel so that `ended` is called whenever one of its streams ends. */
-function heard(channel: GrpcChannel, ended: (error: GrpcError | undefined) => void): GrpcChannel {
+function onStreamEnd(channel: GrpcChannel, ended: (error: GrpcError | undefined) => void): GrpcChannel {
   return {
     unary: (path, request, options) => channel.unary(path, request, options),
     stream: (path, receiver) =>
@@ -105,12 +105,12 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   let etcd: RealEtcd;
   beforeEach(async () => {
     etcd = await supply.take();
-    ends.push(() => etcd.dispose());
+    cleanups.push(() => etcd.dispose());
   });
 
   test("a watch has no gaps or duplicates when its connection is cut repeatedly", async () => {
     const proxy = await TcpProxy.to(etcd.port);
-    ends.push(() => proxy.close());
+    cleanups.push(() => proxy.close());
     const writer = await open(etcd.url);
     const store = await open(proxy.url);
     const watched = follow(store, 2);
@@ -138,7 +138,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   test("reads wait for etcd to restart, and acknowledged writes survive", async () => {
     let losses = 0;
     const store = await open(etcd.url, {
-      openChannel: (options) => heard(openChannel(options), () => losses++),
+      openChannel: (options) => onStreamEnd(openChannel(options), () => losses++),
     });
     const watched = follow(store, 2);
     await store.txn(of(put("k1", "1")));
@@ -155,42 +155,42 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   });
 
   test("an outage is logged once with its reason, and so is the recovery", async () => {
-    const said: string[] = [];
+    const logged: string[] = [];
     const note = (message: string, fields?: Readonly<Record<string, unknown>>) =>
-      said.push(`${message} ${fields?.reason ?? ""}`);
+      logged.push(`${message} ${fields?.reason ?? ""}`);
     const log = { ...silentLog, warn: note, info: note };
     const store = await open(etcd.url, { log: { ...log, with: () => log }, requestTimeoutMs: 3500 });
-    said.length = 0;
+    logged.length = 0;
     await etcd.kill();
     expect(await codeOf(store.range(all))).toBe("Unavailable");
     expect(await codeOf(store.range(all))).toBe("Unavailable");
-    expect(said).toEqual([expect.stringMatching(/^etcd is not responding; .* ECONNREFUSED/)]);
+    expect(logged).toEqual([expect.stringMatching(/^etcd is not responding; .* ECONNREFUSED/)]);
     await etcd.launch();
     await store.range(all);
-    expect(said.slice(1)).toEqual([expect.stringMatching(/^etcd is responding again/)]);
+    expect(logged.slice(1)).toEqual([expect.stringMatching(/^etcd is responding again/)]);
   });
 
   test("a write whose response is lost has an unknown outcome and is not repeated; a read is retried", async () => {
     const proxy = await TcpProxy.to(etcd.port);
-    ends.push(() => proxy.close());
+    cleanups.push(() => proxy.close());
     const direct = await open(etcd.url);
     const store = await open(proxy.url);
-    proxy.losesAnswers = true;
+    proxy.dropsResponses = true;
     const written = codeOf(store.txn(of(put("k1", "1"))));
     const read = store.range(all);
     const watched = follow(direct, 2);
     await until(() => watched.batches.length >= 1);
     proxy.cut();
     expect(await written).toBe("Unavailable");
-    proxy.losesAnswers = false;
+    proxy.dropsResponses = false;
     expect((await read).kvs).toHaveLength(1);
     const [kv] = (await direct.range({ key: bytes("k1") })).kvs;
     expect(kv?.version).toBe(1);
   });
 
   test("a write with an oversized response has an unknown outcome; an oversized read or request fails with TooLarge", async () => {
-    const maxAnswerBytes = 100_000;
-    const store = await open(etcd.url, { openChannel: (options) => openChannel({ ...options, maxAnswerBytes }) });
+    const maxResponseBytes = 100_000;
+    const store = await open(etcd.url, { openChannel: (options) => openChannel({ ...options, maxResponseBytes }) });
     await store.txn(of(put("k1", new Uint8Array(200_000))));
     const reads: Operation = { type: "range", request: all };
     expect(await codeOf(store.txn(of(put("k2", "2"), reads)))).toBe("Unavailable");
@@ -234,7 +234,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
 
   test("a partitioned leader steps down before another is elected, and its term's writes are rejected", async () => {
     const proxy = await TcpProxy.to(etcd.port);
-    ends.push(() => proxy.close());
+    cleanups.push(() => proxy.close());
     const leaderTtlSeconds = 2;
     const first = await open(proxy.url, { leaderTtlSeconds, requestTimeoutMs: 3000 });
     const second = await open(etcd.url, { leaderTtlSeconds });
@@ -271,7 +271,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const make = (of: Store) =>
       new EtcdCompaction({ store: of, clock: realClock, log: silentLog, everyMs: 3_600_000, leads: () => leads });
     const [mine, theirs] = [make(store), make(other)];
-    ends.push(async () => {
+    cleanups.push(async () => {
       mine.close();
       theirs.close();
     });
@@ -299,7 +299,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
 
   test("a watch that is compacted while disconnected ends with Compacted", async () => {
     const proxy = await TcpProxy.to(etcd.port);
-    ends.push(() => proxy.close());
+    cleanups.push(() => proxy.close());
     const direct = await open(etcd.url);
     const store = await open(proxy.url);
     const watched = follow(store, 2);
@@ -329,7 +329,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd of three members (needs etc
   let members: RealEtcd[];
   beforeEach(async () => {
     members = await RealEtcd.startCluster(3);
-    ends.push(async () => {
+    cleanups.push(async () => {
       for (const member of members) await member.dispose();
     });
   });
@@ -350,18 +350,18 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd of three members (needs etc
         }
     };
     const go = async (value: string) => {
-      let answer: number | undefined;
+      let written: number | undefined;
       // After an unknown outcome, read the key to see whether the write was applied.
-      while (answer === undefined)
+      while (written === undefined)
         try {
-          answer = (await store.txn(of(put("k1", value)))).revision;
+          written = (await store.txn(of(put("k1", value)))).revision;
         } catch (error) {
           if (!(error instanceof StoreError && error.code === "Unavailable")) throw error;
           const [kv] = (await read()).kvs;
-          if (kv !== undefined && text(kv.value) === value) answer = kv.modRevision;
+          if (kv !== undefined && text(kv.value) === value) written = kv.modRevision;
         }
-      if (!revisions.includes(answer)) revisions.push(answer);
-      await until(() => watched.batches.at(-1)?.revision === answer);
+      if (!revisions.includes(written)) revisions.push(written);
+      await until(() => watched.batches.at(-1)?.revision === written);
     };
     await first?.kill();
     await go("the first was killed");
@@ -383,7 +383,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd of three members (needs etc
     const [first, ...others] = members;
     const reasons: string[] = [];
     const store = await open(first?.url ?? "", {
-      openChannel: (options) => heard(openChannel(options), (error) => reasons.push(error?.message ?? "")),
+      openChannel: (options) => onStreamEnd(openChannel(options), (error) => reasons.push(error?.message ?? "")),
     });
     const watched = follow(store, 2);
     await store.txn(of(put("k1", "1")));
@@ -403,7 +403,7 @@ test.skipIf(Bun.which("etcd") === null)(
   "a full etcd rejects writes with NoSpace and reports the alarm in its status (needs etcd)",
   async () => {
     const etcd = await RealEtcd.start({ flags: ["--quota-backend-bytes", "1000000"] });
-    ends.push(() => etcd.dispose());
+    cleanups.push(() => etcd.dispose());
     const store = await open(etcd.url, { statusEveryMs: 50 });
     let code = "done";
     // etcd checks its size only periodically.
@@ -437,7 +437,7 @@ test("an etcd that is too old is rejected", async () => {
     log: silentLog,
     clock: realClock,
   });
-  ends.push(() => server.close(0));
+  cleanups.push(() => server.close(0));
   await expect(open(`http://127.0.0.1:${server.port}`)).rejects.toThrow(
     "is version 3.3.25, but 3.4 or later is required",
   );

@@ -84,8 +84,8 @@ export function rangeResult(response: Decoded<typeof kv.rangeResponse>): RangeRe
 
 /** `revision` is that of the outermost transaction, because etcd reports none for nested transactions. */
 export function txnResult(response: kv.TxnResponse, revision: number): TxnResponse {
-  const results = response.responses.map((answer): OperationResult => {
-    const { responseRange, responsePut, responseDeleteRange, responseTxn } = answer;
+  const results = response.responses.map((result): OperationResult => {
+    const { responseRange, responsePut, responseDeleteRange, responseTxn } = result;
     if (responseRange !== undefined) return { type: "range", ...rangeResult(responseRange) };
     if (responsePut !== undefined)
       return responsePut.prevKv === undefined ? { type: "put" } : { type: "put", previous: responsePut.prevKv };

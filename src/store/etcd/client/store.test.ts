@@ -39,10 +39,10 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
 
 /** Runs Wherry's etcd client against Wherry's etcd server, so that each tests the other. */
 storeContract("The store on a Wherry's etcd port", async () => {
-  const face = await serverUnderTest();
+  const etcdServer = await serverUnderTest();
   const store = await openEtcdStore({
     ...realEffects,
-    endpoints: [`http://127.0.0.1:${face.server.port}`],
+    endpoints: [`http://127.0.0.1:${etcdServer.server.port}`],
     name: "test",
     compaction: "off",
   });
@@ -51,7 +51,7 @@ storeContract("The store on a Wherry's etcd port", async () => {
     elapse: (ms) => sleep(realClock, ms),
     dispose: async () => {
       await store.close();
-      await face.close();
+      await etcdServer.close();
     },
   };
 });

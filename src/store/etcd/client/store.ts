@@ -17,7 +17,7 @@ import {
   type WatchRequest,
 } from "../../store.ts";
 import { methods } from "../protocol/services.ts";
-import { EtcdClient, keyOf, ownKeys } from "./client.ts";
+import { EtcdClient, internalKeys, keyOf } from "./client.ts";
 import { EtcdCompaction } from "./compaction.ts";
 import { Election, staleTermError, whileTerm } from "./election.ts";
 import { rangeMessage, rangeResult, txnMessage, txnResult } from "./messages.ts";
@@ -73,7 +73,7 @@ class EtcdStore implements Store {
   readonly #election: Election;
   #compaction: EtcdCompaction | undefined;
   #statusTimer: Timer | undefined;
-  #measured = {
+  #lastStatus = {
     leaderId: 0n,
     appliedIndex: 0,
     commitIndex: 0,
@@ -115,7 +115,7 @@ class EtcdStore implements Store {
       seen: (header) => client.seen(header),
       leave: () => client.leave(),
       fence: async () => {
-        const put = { key: keyOf(ownKeys.fence) };
+        const put = { key: keyOf(internalKeys.fence) };
         const { header } = await client.call(methods.put, put, { what: "write the fence key", repeatable: true });
         return header?.revision ?? 0;
       },
@@ -128,24 +128,24 @@ class EtcdStore implements Store {
     const { clock, log, endpoints, startTimeoutMs = 30_000, compaction } = this.#options;
     const where = endpoints.join(", ");
     // Retrying does not fix an untrusted certificate.
-    const isHopeless = ({ message }: StoreError) => /certificate|unknown ca/i.test(message);
-    const call = { what: `use the etcd at ${where}`, repeatable: true, timeoutMs: startTimeoutMs, isHopeless };
+    const isPermanent = ({ message }: StoreError) => /certificate|unknown ca/i.test(message);
+    const call = { what: `use the etcd at ${where}`, repeatable: true, timeoutMs: startTimeoutMs, isPermanent };
     const waiting = clock.schedule(slowStartWarningMs, () =>
       log.warn("the store is waiting for etcd", { etcd: where }),
     );
     const { version } = await this.#client.call(methods.status, {}, call).finally(() => waiting.cancel());
-    if (!isKnownVersion(version))
+    if (!isSupportedVersion(version))
       throw new StoreError(
         "InvalidArgument",
         `The etcd at ${where} is version ${version}, but 3.4 or later is required`,
       );
     // A linearizable read proves that there is a quorum, and returns the current revision.
-    await this.#client.call(methods.range, { key: keyOf(ownKeys.election), countOnly: true }, call);
-    await this.#measure();
-    const { alarm } = this.#measured;
+    await this.#client.call(methods.range, { key: keyOf(internalKeys.election), countOnly: true }, call);
+    await this.#pollStatus();
+    const { alarm } = this.#lastStatus;
     const { revision } = this.#client;
     log.info("store is open", { etcd: where, version, revision, ...(alarm === undefined ? {} : { alarm }) });
-    this.#planMeasure();
+    this.#scheduleStatusPoll();
     if (compaction === "off") return;
     this.#compaction = new EtcdCompaction({
       store: this,
@@ -171,8 +171,8 @@ class EtcdStore implements Store {
     const options = { what: "execute a transaction", repeatable: isReadOnly(request) };
     let response: TxnResponse;
     try {
-      const answer = await this.#client.call(methods.txn, sent, options);
-      response = txnResult(answer, answer.header?.revision ?? 0);
+      const reply = await this.#client.call(methods.txn, sent, options);
+      response = txnResult(reply, reply.header?.revision ?? 0);
     } catch (error) {
       if (error instanceof StoreError && error.code === "NoSpace") this.#noteNoSpace();
       throw error;
@@ -206,8 +206,8 @@ class EtcdStore implements Store {
     if (id < 0n || id > 0x7fff_ffff_ffff_ffffn)
       throw new StoreError("InvalidArgument", `Invalid lease ID ${id}: must be a positive 63-bit integer`);
     const options = { what: "grant a lease", repeatable: false };
-    const answer = await this.#client.call(methods.leaseGrant, { ttl: ttlSeconds, id }, options);
-    return { id: answer.id, ttlSeconds: answer.ttl };
+    const reply = await this.#client.call(methods.leaseGrant, { ttl: ttlSeconds, id }, options);
+    return { id: reply.id, ttlSeconds: reply.ttl };
   }
 
   async leaseRevoke(id: bigint): Promise<void> {
@@ -217,10 +217,10 @@ class EtcdStore implements Store {
   async leaseKeepAlive(id: bigint): Promise<{ readonly ttlSeconds: number }> {
     const what = `keep lease ${id} alive`;
     const request = methods.leaseKeepAlive.request.encode({ id });
-    const answer = await this.#client.again({ what, repeatable: true }, (leftMs) =>
-      oneAnswer(this.#channel, this.#options.clock, methods.leaseKeepAlive.path, request, leftMs),
+    const reply = await this.#client.again({ what, repeatable: true }, (remainingMs) =>
+      firstResponse(this.#channel, this.#options.clock, methods.leaseKeepAlive.path, request, remainingMs),
     );
-    const { header, ttl } = methods.leaseKeepAlive.response.decode(answer);
+    const { header, ttl } = methods.leaseKeepAlive.response.decode(reply);
     if (header !== undefined) this.#client.seen(header);
     if (ttl <= 0) throw noLease(what);
     return { ttlSeconds: ttl };
@@ -230,16 +230,16 @@ class EtcdStore implements Store {
     id: bigint,
   ): Promise<{ readonly grantedSeconds: number; readonly remainingSeconds: number; readonly keys: Uint8Array[] }> {
     const what = `look up lease ${id}`;
-    const answer = await this.#client.call(methods.leaseTimeToLive, { id, keys: true }, { what, repeatable: true });
-    if (answer.ttl < 0) throw noLease(what);
-    return { grantedSeconds: answer.grantedTtl, remainingSeconds: answer.ttl, keys: [...answer.keys] };
+    const reply = await this.#client.call(methods.leaseTimeToLive, { id, keys: true }, { what, repeatable: true });
+    if (reply.ttl < 0) throw noLease(what);
+    return { grantedSeconds: reply.grantedTtl, remainingSeconds: reply.ttl, keys: [...reply.keys] };
   }
 
   async leaseList(): Promise<bigint[]> {
     // etcd lists leases from the member's local state, so do a linearizable read first to make the member catch up.
-    await this.range({ key: keyOf(ownKeys.election), countOnly: true });
-    const answer = await this.#client.call(methods.leaseLeases, {}, { what: "list the leases", repeatable: true });
-    return answer.leases.map(({ id }) => id).sort((a, b) => (a < b ? -1 : 1));
+    await this.range({ key: keyOf(internalKeys.election), countOnly: true });
+    const reply = await this.#client.call(methods.leaseLeases, {}, { what: "list the leases", repeatable: true });
+    return reply.leases.map(({ id }) => id).sort((a, b) => (a < b ? -1 : 1));
   }
 
   onLeadership(listener: (term: number | undefined) => void): () => void {
@@ -254,7 +254,7 @@ class EtcdStore implements Store {
    */
   status(): StoreStatus {
     const { revision, clusterId, memberId } = this.#client;
-    const { alarm, ...measured } = this.#measured;
+    const { alarm, ...measured } = this.#lastStatus;
     const { term, lastTerm } = this.#election;
     return {
       revision,
@@ -268,14 +268,14 @@ class EtcdStore implements Store {
     };
   }
 
-  async #measure(): Promise<void> {
+  async #pollStatus(): Promise<void> {
     const options = { what: "get etcd's status", repeatable: true };
     const status = await this.#client.call(methods.status, {}, options);
     const { alarms } = await this.#client.call(methods.alarm, { action: "GET" }, options);
-    const before = this.#measured.alarm;
+    const before = this.#lastStatus.alarm;
     const has = (wanted: string) => alarms.some(({ alarm }) => alarm === wanted);
     const alarm = has("CORRUPT") ? "CORRUPT" : has("NOSPACE") ? "NOSPACE" : undefined;
-    this.#measured = {
+    this.#lastStatus = {
       leaderId: status.leader,
       appliedIndex: status.raftAppliedIndex,
       commitIndex: status.raftIndex,
@@ -293,19 +293,19 @@ class EtcdStore implements Store {
     else log.info("etcd's alarm was cleared", { alarm: before });
   }
 
-  #planMeasure(delayMs = this.#options.statusEveryMs ?? 15_000): void {
+  #scheduleStatusPoll(delayMs = this.#options.statusEveryMs ?? 15_000): void {
     this.#statusTimer?.cancel();
     this.#statusTimer = this.#options.clock.schedule(delayMs, () => {
-      this.#measure()
+      this.#pollStatus()
         .catch((error: unknown) => this.#options.log.debug("cannot get etcd's status", { error: describeError(error) }))
         .finally(() => {
-          if (this.#closing === undefined) this.#planMeasure();
+          if (this.#closing === undefined) this.#scheduleStatusPoll();
         });
     });
   }
 
   #noteNoSpace(): void {
-    if (this.#measured.alarm === undefined && this.#closing === undefined) this.#planMeasure(0);
+    if (this.#lastStatus.alarm === undefined && this.#closing === undefined) this.#scheduleStatusPoll(0);
   }
 
   close(): Promise<void> {
@@ -334,13 +334,13 @@ function noLease(what: string): StoreError {
 }
 
 /** Accepts etcd 3.4 and later. Versions look like "3.4.23" or "3.5.0-rc.1". */
-function isKnownVersion(version: string): boolean {
+function isSupportedVersion(version: string): boolean {
   const [major = 0, minor = 0] = version.split(".").map(Number);
   return major > 3 || (major === 3 && minor >= 4);
 }
 
 /** Sends one request on a streaming method and returns the first response. */
-function oneAnswer(
+function firstResponse(
   channel: GrpcChannel,
   clock: Clock,
   path: string,

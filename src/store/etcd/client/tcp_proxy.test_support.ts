@@ -6,7 +6,7 @@ export class TcpProxy {
   /** Drops data in both directions, but keeps the connections open. */
   isHeld = false;
   /** Forwards requests but drops responses. */
-  losesAnswers = false;
+  dropsResponses = false;
   /** The number of connections accepted so far. */
   count = 0;
   readonly #server: Server;
@@ -46,7 +46,7 @@ export class TcpProxy {
       if (!this.isHeld) far.write(chunk);
     });
     far.on("data", (chunk) => {
-      if (!this.isHeld && !this.losesAnswers) near.write(chunk);
+      if (!this.isHeld && !this.dropsResponses) near.write(chunk);
     });
   }
 

@@ -8,7 +8,7 @@ import { compareBytes } from "../../bytes.ts";
 import { StoreError, type Watch, type WatchEvent, type WatchListener, type WatchRequest } from "../../store.ts";
 import type { responseHeader, watchCreateRequest, watchResponse } from "../protocol/kv_messages.ts";
 import { methods } from "../protocol/services.ts";
-import { closedError, keyOf, ownKeys } from "./client.ts";
+import { closedError, internalKeys, keyOf } from "./client.ts";
 import { isUnavailable } from "./errors.ts";
 import { watchEvent } from "./messages.ts";
 
@@ -34,7 +34,7 @@ interface Watcher {
   /** Whether the range on the server is widened to include the fence key. */
   isWide: boolean;
   /** Whether a create request has been sent for this watch before. */
-  wasBegun: boolean;
+  wasRequested: boolean;
   /** Whether the server has confirmed the current ID. */
   isCreated: boolean;
   /** The events of a revision that continues in the next fragment. */
@@ -43,15 +43,15 @@ interface Watcher {
   wantsProgress: boolean;
   /** Progress is reported once `next` exceeds this revision. */
   progressAt: number;
-  isOver: boolean;
+  isEnded: boolean;
 }
 
 type Response = Decoded<typeof watchResponse>;
 
-const fenceKey = keyOf(ownKeys.fence);
-const afterFence = keyOf(`${ownKeys.fence}\0`);
-const firstWaitMs = 20;
-const longestWaitMs = 1000;
+const fenceKey = keyOf(internalKeys.fence);
+const afterFence = keyOf(`${internalKeys.fence}\0`);
+const initialBackoffMs = 20;
+const maxBackoffMs = 1000;
 
 /**
  * Multiplexes all watches over one stream. If the stream breaks, each watch resumes after its last delivered revision.
@@ -85,12 +85,12 @@ export class EtcdWatches {
       next: request.startRevision,
       id: 0,
       isWide: false,
-      wasBegun: false,
+      wasRequested: false,
       isCreated: false,
       held: [],
       wantsProgress: false,
       progressAt: Number.POSITIVE_INFINITY,
-      isOver: this.#isClosed,
+      isEnded: this.#isClosed,
     };
     if (this.#isClosed) {
       let isCancelled = false;
@@ -132,17 +132,17 @@ export class EtcdWatches {
 
   #open(): void {
     if (this.#isClosed || this.#stream !== undefined || this.#retry !== undefined || this.#watchers.size === 0) return;
-    let isOver = false;
+    let isEnded = false;
     const stream = this.#options.channel.stream(methods.watch.path, {
       message: (message) => {
-        if (!isOver) this.#receive(methods.watch.response.decode(message));
+        if (!isEnded) this.#receive(methods.watch.response.decode(message));
       },
       ended: (error) => {
-        isOver = true;
+        isEnded = true;
         this.#lost(error);
       },
     });
-    if (isOver) return;
+    if (isEnded) return;
     this.#stream = stream;
     for (const watcher of this.#watchers) this.#create(watcher);
   }
@@ -154,7 +154,7 @@ export class EtcdWatches {
     if (isUnavailable(error)) this.#options.leave();
     for (const watcher of this.#watchers) watcher.held = [];
     const { clock, random, log } = this.#options;
-    this.#waitMs = nextBackoffMs(this.#waitMs, longestWaitMs, firstWaitMs);
+    this.#waitMs = nextBackoffMs(this.#waitMs, maxBackoffMs, initialBackoffMs);
     log.debug("lost the watch stream; reconnecting", {
       error: error === undefined ? "closed by etcd" : describeError(error),
     });
@@ -166,7 +166,7 @@ export class EtcdWatches {
 
   #create(watcher: Watcher): void {
     const stream = this.#stream;
-    if (stream === undefined || watcher.isOver) return;
+    if (stream === undefined || watcher.isEnded) return;
     const { key, end, filter, previous } = watcher.request;
     // etcd rejects a watch on an empty range.
     if (isEmptyRange(watcher.request)) return;
@@ -176,15 +176,15 @@ export class EtcdWatches {
       : [...(filter?.noPut ? (["NOPUT"] as const) : []), ...(filter?.noDelete ? (["NODELETE"] as const) : [])];
     // If etcd was compacted to exactly the start revision, it may silently drop that revision's deletions (#18089).
     // Starting one revision earlier makes it report the compaction instead.
-    const careful = watcher.wasBegun || previous === true;
-    watcher.wasBegun = true;
+    const startsEarly = watcher.wasRequested || previous === true;
+    watcher.wasRequested = true;
     watcher.id = ++this.#lastId;
     watcher.isCreated = false;
     watcher.held = [];
     this.#byId.set(watcher.id, watcher);
     const createRequest: Encodable<typeof watchCreateRequest> = {
       ...range,
-      startRevision: careful ? Math.max(1, watcher.next - 1) : watcher.next,
+      startRevision: startsEarly ? Math.max(1, watcher.next - 1) : watcher.next,
       filters,
       prevKv: previous,
       watchId: watcher.id,
@@ -203,14 +203,14 @@ export class EtcdWatches {
   }
 
   #cancel(watcher: Watcher): void {
-    if (watcher.isOver) return;
-    watcher.isOver = true;
+    if (watcher.isEnded) return;
+    watcher.isEnded = true;
     this.#watchers.delete(watcher);
     this.#forget(watcher);
   }
 
   #end(watcher: Watcher, reason: StoreError): void {
-    if (watcher.isOver) return;
+    if (watcher.isEnded) return;
     this.#cancel(watcher);
     watcher.listener.ended(reason);
   }
@@ -221,11 +221,11 @@ export class EtcdWatches {
     if (response.header !== undefined) this.#options.seen(response.header);
     // Some etcd versions omit the ID when they reject a create request. Responses come in request order, so the
     // rejection belongs to the oldest unconfirmed watch.
-    const isRefused = response.created && response.canceled && !this.#byId.has(response.watchId);
-    const watcher = isRefused
+    const isRejected = response.created && response.canceled && !this.#byId.has(response.watchId);
+    const watcher = isRejected
       ? [...this.#byId.values()].find(({ isCreated }) => !isCreated)
       : this.#byId.get(response.watchId);
-    if (watcher === undefined || watcher.isOver) return;
+    if (watcher === undefined || watcher.isEnded) return;
     if (response.canceled) {
       this.#canceled(watcher, response);
       return;
@@ -255,8 +255,8 @@ export class EtcdWatches {
   #events(watcher: Watcher, response: Response): void {
     const held = watcher.held;
     watcher.held = [];
-    for (const told of response.events) {
-      const event = watchEvent(told);
+    for (const received of response.events) {
+      const event = watchEvent(received);
       if (event !== undefined && event.kv.modRevision >= watcher.next) held.push(event);
     }
     let at = 0;
@@ -291,15 +291,15 @@ export class EtcdWatches {
     watcher.next = revision + 1;
     if (events.length > 0) listener.events(revision, events);
     this.#advance(watcher, revision + 1);
-    return !watcher.isOver;
+    return !watcher.isEnded;
   }
 
   #advance(watcher: Watcher, next: number): void {
     if (next > watcher.next) watcher.next = next;
-    if (watcher.isOver || watcher.next <= watcher.progressAt) return;
+    if (watcher.isEnded || watcher.next <= watcher.progressAt) return;
     watcher.progressAt = Number.POSITIVE_INFINITY;
     watcher.listener.progress?.(watcher.next - 1);
-    if (watcher.isOver || !watcher.isWide || watcher.wantsProgress) return;
+    if (watcher.isEnded || !watcher.isWide || watcher.wantsProgress) return;
     this.#forget(watcher);
     watcher.isWide = false;
     this.#create(watcher);
@@ -308,26 +308,26 @@ export class EtcdWatches {
   // Progress
 
   #requestProgress(watcher: Watcher): void {
-    if (watcher.isOver || watcher.wantsProgress) return;
+    if (watcher.isEnded || watcher.wantsProgress) return;
     watcher.wantsProgress = true;
     this.#fence();
   }
 
   #fence(): void {
     if (this.#isFencing || this.#isClosed) return;
-    const asking = [...this.#watchers].filter(({ wantsProgress }) => wantsProgress);
-    if (asking.length === 0) return;
+    const requesting = [...this.#watchers].filter(({ wantsProgress }) => wantsProgress);
+    if (requesting.length === 0) return;
     this.#isFencing = true;
     const { fence, clock, log } = this.#options;
     fence().then(
       (revision) => {
         this.#isFencing = false;
-        for (const watcher of asking) this.#fenced(watcher, revision);
+        for (const watcher of requesting) this.#fenced(watcher, revision);
         this.#fence();
       },
       (error: unknown) => {
         log.debug("watch progress request failed; retrying", { error: describeError(error) });
-        clock.schedule(longestWaitMs, () => {
+        clock.schedule(maxBackoffMs, () => {
           this.#isFencing = false;
           this.#fence();
         });
@@ -336,10 +336,10 @@ export class EtcdWatches {
   }
 
   #fenced(watcher: Watcher, revision: number): void {
-    if (watcher.isOver) return;
+    if (watcher.isEnded) return;
     watcher.wantsProgress = false;
     watcher.progressAt = Math.min(watcher.progressAt, revision);
-    if (watcher.next <= watcher.progressAt && !watcher.isWide && !holds(watcher.request, fenceKey)) {
+    if (watcher.next <= watcher.progressAt && !watcher.isWide && !contains(watcher.request, fenceKey)) {
       this.#forget(watcher);
       watcher.isWide = true;
       if (isEmptyRange(watcher.request)) this.#advance(watcher, revision + 1);
@@ -354,7 +354,7 @@ function isEmptyRange({ key, end }: WatchRequest): boolean {
   return end !== undefined && end.length > 0 && !isOpenEnd(end) && compareBytes(key, end) >= 0;
 }
 
-function holds({ key, end }: WatchRequest, wanted: Uint8Array): boolean {
+function contains({ key, end }: WatchRequest, wanted: Uint8Array): boolean {
   if (end === undefined || end.length === 0) return compareBytes(key, wanted) === 0;
   return compareBytes(key, wanted) <= 0 && (isOpenEnd(end) || compareBytes(wanted, end) < 0);
 }
@@ -369,7 +369,7 @@ function widened({ key, end }: WatchRequest): { readonly key: Uint8Array; readon
 
 function isWanted(request: WatchRequest, event: WatchEvent): boolean {
   if (event.type === "put" ? request.filter?.noPut : request.filter?.noDelete) return false;
-  return holds(request, event.kv.key);
+  return contains(request, event.kv.key);
 }
 
 /** Whether an event should have a previous value but has none. A key created in the same revision needs none. */

@@ -63,16 +63,16 @@ export function fromJson(message: Message, json: unknown, path = ""): Members {
 const known = new WeakMap<Message, ReadonlyMap<string, { readonly member: string; readonly field: Field }>>();
 
 function fieldsByName(message: Message) {
-  const present = known.get(message);
-  if (present !== undefined) return present;
-  const made = new Map<string, { readonly member: string; readonly field: Field }>();
+  const cached = known.get(message);
+  if (cached !== undefined) return cached;
+  const byName = new Map<string, { readonly member: string; readonly field: Field }>();
   for (const [member, field] of Object.entries(message.fields)) {
     const name = protoNameOf(member, field);
     for (const spelling of [name, name.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase())])
-      made.set(spelling, { member, field });
+      byName.set(spelling, { member, field });
   }
-  known.set(message, made);
-  return made;
+  known.set(message, byName);
+  return byName;
 }
 
 function fieldFromJson({ of, repeated }: Field, json: unknown, path: string): unknown {
@@ -119,12 +119,12 @@ function bytesFromJson(json: unknown, path: string): Uint8Array {
   return Buffer.from(json, "base64");
 }
 
-function integerFromJson(json: unknown, path: string, least: bigint, most: bigint): bigint {
+function integerFromJson(json: unknown, path: string, min: bigint, max: bigint): bigint {
   if (typeof json === "number" && !Number.isSafeInteger(json))
     throw new MalformedJson(`${path} must be an integer, quoted if it is larger than 2^53`);
   if (typeof json !== "number" && !(typeof json === "string" && /^-?\d{1,20}$/.test(json)))
     throw new MalformedJson(`${path} must be an integer`);
   const value = BigInt(json);
-  if (value < least || value > most) throw new MalformedJson(`${path} must be from ${least} to ${most}`);
+  if (value < min || value > max) throw new MalformedJson(`${path} must be from ${min} to ${max}`);
   return value;
 }

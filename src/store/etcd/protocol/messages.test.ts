@@ -31,8 +31,8 @@ const reference = new protobuf.Root();
         reference.add(new protobuf.Enum(field.of.name, Object.fromEntries(field.of.names.map((n, at) => [n, at]))));
       }
       const rule = field.repeated ? "repeated" : undefined;
-      const made = new protobuf.Field(member, field.number, scalarName(field.of), rule);
-      type.add(made);
+      const referenceField = new protobuf.Field(member, field.number, scalarName(field.of), rule);
+      type.add(referenceField);
       if (field.inOneof) type.add(new protobuf.OneOf(`_${member}`, [member]));
     }
     reference.add(type);

@@ -6,19 +6,26 @@ import type { ClusterStore, Member } from "../../cluster.ts";
 import { StoreError } from "../../store.ts";
 import { type Method, methods } from "../protocol/services.ts";
 import { clusterService } from "./cluster_service.ts";
-import { ask, bytes, errorFrom, type ServerUnderTest, serverUnderTest, TestStream } from "./server.test_support.ts";
+import {
+  bytes,
+  callUnary,
+  errorFrom,
+  type ServerUnderTest,
+  serverUnderTest,
+  TestStream,
+} from "./server.test_support.ts";
 
-let face: ServerUnderTest;
+let etcdServer: ServerUnderTest;
 beforeAll(async () => {
-  face = await serverUnderTest();
-  await ask(face, methods.put, { key: bytes("a"), value: bytes("1") });
+  etcdServer = await serverUnderTest();
+  await callUnary(etcdServer, methods.put, { key: bytes("a"), value: bytes("1") });
 });
-afterAll(() => face.close());
+afterAll(() => etcdServer.close());
 
 /** The test store with the given member list and overridden methods. */
 function storeOf(members: readonly Member[], change: Partial<ClusterStore> = {}): ClusterStore {
   const own = new Map(Object.entries({ members: () => members, ...change }));
-  return new Proxy(face.store, {
+  return new Proxy(etcdServer.store, {
     get(store, key) {
       if (own.has(String(key))) return own.get(String(key));
       const member: unknown = Reflect.get(store, key, store);
@@ -27,7 +34,7 @@ function storeOf(members: readonly Member[], change: Partial<ClusterStore> = {})
   });
 }
 
-async function askOf<Request, Response>(
+async function callOn<Request, Response>(
   store: ClusterStore,
   method: Method<Message<unknown, Request>, Message<Response, never>>,
   request: Request,
@@ -51,7 +58,7 @@ const member = (id: bigint, role: Member["role"], clientUrls: string[] = []): Me
 describe("Cluster", () => {
   test("members are listed with the URLs of their etcd ports", async () => {
     const store = storeOf([member(1n, "voter", ["etcd://192.0.2.1:2379"]), member(2n, "learner")]);
-    expect((await askOf(store, methods.memberList, { linearizable: true })).members).toEqual([
+    expect((await callOn(store, methods.memberList, { linearizable: true })).members).toEqual([
       {
         id: 1n,
         name: "n1",
@@ -64,9 +71,9 @@ describe("Cluster", () => {
   });
 
   test("MemberAdd is rejected with instructions for joining", async () => {
-    const refused = await errorFrom(ask(face, methods.memberAdd, { peerUrls: ["https://192.0.2.9:2380"] }));
-    expect(refused?.code).toBe(grpcCodes.failedPrecondition);
-    expect(refused?.text).toContain("wherry token create");
+    const failure = await errorFrom(callUnary(etcdServer, methods.memberAdd, { peerUrls: ["https://192.0.2.9:2380"] }));
+    expect(failure?.code).toBe(grpcCodes.failedPrecondition);
+    expect(failure?.text).toContain("wherry token create");
   });
 
   test("members can be removed, updated and promoted, and invalid changes fail with etcd's errors", async () => {
@@ -78,44 +85,44 @@ describe("Cluster", () => {
       memberPromote: async (id) => void done.push(`promote ${id}`),
       memberUpdate: async (id, { peerAddresses }) => void done.push(`update ${id} ${peerAddresses}`),
     });
-    await askOf(store, methods.memberRemove, { id: 1n });
-    await askOf(store, methods.memberPromote, { id: 2n });
-    await askOf(store, methods.memberUpdate, { id: 1n, peerUrls: ["https://192.0.2.7:2380"] });
+    await callOn(store, methods.memberRemove, { id: 1n });
+    await callOn(store, methods.memberPromote, { id: 2n });
+    await callOn(store, methods.memberUpdate, { id: 1n, peerUrls: ["https://192.0.2.7:2380"] });
     expect(done).toEqual(["remove 1", "promote 2", "update 1 192.0.2.7:2380"]);
 
     const strict = storeOf(members, { memberRemove: cannot, memberPromote: cannot });
-    const refusals = [
-      [askOf(store, methods.memberRemove, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
-      [askOf(store, methods.memberPromote, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
+    const failures = [
+      [callOn(store, methods.memberRemove, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
+      [callOn(store, methods.memberPromote, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
       [
-        askOf(store, methods.memberPromote, { id: 1n }),
+        callOn(store, methods.memberPromote, { id: 1n }),
         grpcCodes.failedPrecondition,
         "etcdserver: can only promote a learner member",
       ],
       [
-        askOf(strict, methods.memberPromote, { id: 2n }),
+        callOn(strict, methods.memberPromote, { id: 2n }),
         grpcCodes.failedPrecondition,
         "etcdserver: can only promote a learner member which is in sync with leader",
       ],
       [
-        askOf(strict, methods.memberRemove, { id: 1n }),
+        callOn(strict, methods.memberRemove, { id: 1n }),
         grpcCodes.failedPrecondition,
         "etcdserver: re-configuration failed due to not enough started members",
       ],
       [
-        askOf(store, methods.memberUpdate, { id: 1n, peerUrls: ["192.0.2.7"] }),
+        callOn(store, methods.memberUpdate, { id: 1n, peerUrls: ["192.0.2.7"] }),
         grpcCodes.invalidArgument,
         "etcdserver: given member URLs are invalid",
       ],
     ] as const;
-    for (const [work, code, text] of refusals) expect(await errorFrom(work)).toEqual({ code, text });
+    for (const [work, code, text] of failures) expect(await errorFrom(work)).toEqual({ code, text });
   });
 });
 
 describe("Maintenance", () => {
   test("the status reports the store's statistics and errors", async () => {
-    const status = await ask(face, methods.status, {});
-    const own = face.store.status();
+    const status = await callUnary(etcdServer, methods.status, {});
+    const own = etcdServer.store.status();
     expect(status).toMatchObject({
       leader: own.memberId,
       raftTerm: own.term,
@@ -124,55 +131,57 @@ describe("Maintenance", () => {
       errors: [],
     });
     expect(status.dbSizeInUse).toBe(own.bytesInUse);
-    const ill = storeOf([member(1n, "learner")], {
+    const unhealthy = storeOf([member(1n, "learner")], {
       status: () => ({ ...own, memberId: 1n, leaderId: 0n }),
       alarms: () => [{ alarm: "NOSPACE", member: 1n }],
     });
-    expect(await askOf(ill, methods.status, {})).toMatchObject({
+    expect(await callOn(unhealthy, methods.status, {})).toMatchObject({
       errors: ["memberID:1 alarm:NOSPACE ", "etcdserver: no leader"],
       isLearner: true,
     });
   });
 
   test("alarms are listed and cleared, by kind and member", async () => {
-    let standing: { alarm: "NOSPACE" | "CORRUPT"; member: bigint }[] = [
+    let active: { alarm: "NOSPACE" | "CORRUPT"; member: bigint }[] = [
       { alarm: "NOSPACE", member: 1n },
       { alarm: "CORRUPT", member: 0n },
     ];
     const store = storeOf([], {
-      alarms: () => standing,
+      alarms: () => active,
       clearAlarm: async ({ alarm, member }) => {
-        standing = standing.filter((other) => other.alarm !== alarm || other.member !== member);
+        active = active.filter((other) => other.alarm !== alarm || other.member !== member);
       },
     });
     const all = [
       { memberId: 1n, alarm: "NOSPACE" as const },
       { memberId: 0n, alarm: "CORRUPT" as const },
     ];
-    expect((await askOf(store, methods.alarm, {})).alarms).toEqual(all);
-    expect((await askOf(store, methods.alarm, { alarm: "CORRUPT" })).alarms).toEqual(all.slice(1));
+    expect((await callOn(store, methods.alarm, {})).alarms).toEqual(all);
+    expect((await callOn(store, methods.alarm, { alarm: "CORRUPT" })).alarms).toEqual(all.slice(1));
     const clear = { action: "DEACTIVATE", memberId: 1n, alarm: "NOSPACE" } as const;
-    expect((await askOf(store, methods.alarm, clear)).alarms).toEqual(all.slice(0, 1));
-    expect((await askOf(store, methods.alarm, { ...clear, memberId: 7n })).alarms).toEqual([]);
-    expect(standing).toEqual([{ alarm: "CORRUPT", member: 0n }]);
-    expect(await errorFrom(askOf(store, methods.alarm, { ...clear, action: "ACTIVATE" }))).toMatchObject({
+    expect((await callOn(store, methods.alarm, clear)).alarms).toEqual(all.slice(0, 1));
+    expect((await callOn(store, methods.alarm, { ...clear, memberId: 7n })).alarms).toEqual([]);
+    expect(active).toEqual([{ alarm: "CORRUPT", member: 0n }]);
+    expect(await errorFrom(callOn(store, methods.alarm, { ...clear, action: "ACTIVATE" }))).toMatchObject({
       code: grpcCodes.unimplemented,
     });
   });
 
   test("hashes are those of the store", async () => {
-    const own = await face.store.hashKv(0);
-    expect(await ask(face, methods.hashKv, {})).toMatchObject({ hash: own.hash, compactRevision: 0 });
-    expect((await ask(face, methods.hash, {})).hash).toBe(own.hash);
-    expect(await errorFrom(ask(face, methods.hashKv, { revision: 10_000 }))).toEqual({
+    const own = await etcdServer.store.hashKv(0);
+    expect(await callUnary(etcdServer, methods.hashKv, {})).toMatchObject({ hash: own.hash, compactRevision: 0 });
+    expect((await callUnary(etcdServer, methods.hash, {})).hash).toBe(own.hash);
+    expect(await errorFrom(callUnary(etcdServer, methods.hashKv, { revision: 10_000 }))).toEqual({
       code: grpcCodes.outOfRange,
       text: "etcdserver: mvcc: required revision is a future revision",
     });
-    expect((await ask(face, methods.defragment, {})).header?.memberId).toBe(face.store.status().memberId);
+    expect((await callUnary(etcdServer, methods.defragment, {})).header?.memberId).toBe(
+      etcdServer.store.status().memberId,
+    );
   });
 
   test("a snapshot is the store's backup, padded to a sector and followed by its SHA-256", async () => {
-    const stream = new TestStream(face, methods.snapshot);
+    const stream = new TestStream(etcdServer, methods.snapshot);
     stream.send({});
     stream.halfClose();
     const all = Buffer.concat((await stream.rest()).map(({ blob }) => blob));
@@ -180,7 +189,7 @@ describe("Maintenance", () => {
     const [backup, hash] = [all.subarray(0, -32), all.subarray(-32)];
     expect(createHash("sha256").update(backup).digest().equals(hash)).toBe(true);
     const pieces: Uint8Array[] = [];
-    for await (const piece of face.store.backup()) pieces.push(piece);
+    for await (const piece of etcdServer.store.backup()) pieces.push(piece);
     const expected = Buffer.concat(pieces);
     expect(backup.subarray(0, expected.length).equals(expected)).toBe(true);
     expect(backup.subarray(expected.length).every((byte) => byte === 0)).toBe(true);
@@ -194,17 +203,17 @@ describe("Maintenance", () => {
         to = id;
       },
     });
-    await askOf(store, methods.moveLeader, { targetId: 1n });
+    await callOn(store, methods.moveLeader, { targetId: 1n });
     expect(to).toBe(1n);
     for (const targetId of [2n, 3n, 9n]) {
-      const refused = await askOf(store, methods.moveLeader, { targetId }).catch((error: unknown) => error);
-      expect(refused).toEqual(new GrpcError(grpcCodes.failedPrecondition, "etcdserver: bad leader transferee"));
+      const failure = await callOn(store, methods.moveLeader, { targetId }).catch((error: unknown) => error);
+      expect(failure).toEqual(new GrpcError(grpcCodes.failedPrecondition, "etcdserver: bad leader transferee"));
     }
     const silent = storeOf([member(1n, "voter")], {
       moveLeader: () => Promise.reject(new StoreError("InvalidArgument", "it does not answer")),
     });
     const late = "etcdserver: request timed out, leader transfer took too long";
-    expect(await errorFrom(askOf(silent, methods.moveLeader, { targetId: 1n }))).toEqual({
+    expect(await errorFrom(callOn(silent, methods.moveLeader, { targetId: 1n }))).toEqual({
       code: grpcCodes.unknown,
       text: late,
     });

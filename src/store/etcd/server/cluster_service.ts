@@ -28,7 +28,7 @@ export function clusterService(store: ClusterStore): Handler[] {
     }),
     unaryHandler(store, methods.memberRemove, async ({ id }) => {
       knownMember(store, id);
-      await refusedAs(store.memberRemove(id), "memberNotEnoughStarted");
+      await mapRejection(store.memberRemove(id), "memberNotEnoughStarted");
       return headerAndMembers();
     }),
     unaryHandler(store, methods.memberUpdate, async ({ id, peerUrls }) => {
@@ -38,7 +38,7 @@ export function clusterService(store: ClusterStore): Handler[] {
     }),
     unaryHandler(store, methods.memberPromote, async ({ id }) => {
       if (knownMember(store, id).role !== "learner") throw etcdError("memberNotLearner");
-      await refusedAs(store.memberPromote(id), "learnerNotReady");
+      await mapRejection(store.memberPromote(id), "learnerNotReady");
       return headerAndMembers();
     }),
     ...maintenanceCalls(store),
@@ -48,22 +48,22 @@ export function clusterService(store: ClusterStore): Handler[] {
 function maintenanceCalls(store: ClusterStore): Handler[] {
   return [
     unaryHandler(store, methods.status, () => statusOf(store)),
-    unaryHandler(store, methods.alarm, ({ action, memberId, alarm }) => answerAlarm(store, action, memberId, alarm)),
+    unaryHandler(store, methods.alarm, ({ action, memberId, alarm }) => handleAlarm(store, action, memberId, alarm)),
     // A no-op, because compaction already frees the space.
     unaryHandler(store, methods.defragment, () => ({ header: headerOf(store) })),
     unaryHandler(store, methods.hash, async () => {
       const { hash, revision } = await store.hashKv(0);
       return { header: headerOf(store, revision), hash };
     }),
-    unaryHandler(store, methods.hashKv, async ({ revision: asked }) => {
-      const { hash, revision, compactRevision } = await store.hashKv(asked);
+    unaryHandler(store, methods.hashKv, async ({ revision: requested }) => {
+      const { hash, revision, compactRevision } = await store.hashKv(requested);
       return { header: headerOf(store, revision), hash, compactRevision };
     }),
-    serverStreamHandler(store, methods.snapshot, (_request, answers) => sendBackup(store, answers)),
+    serverStreamHandler(store, methods.snapshot, (_request, responses) => sendBackup(store, responses)),
     unaryHandler(store, methods.moveLeader, async ({ targetId }) => {
       if (!store.members().some(({ id, role }) => id === targetId && role === "voter"))
         throw etcdError("badLeaderTransferee");
-      await refusedAs(store.moveLeader(targetId), "leaderTransferTimeout");
+      await mapRejection(store.moveLeader(targetId), "leaderTransferTimeout");
       return { header: headerOf(store) };
     }),
   ];
@@ -94,7 +94,7 @@ function knownMember(store: ClusterStore, id: bigint): Member {
   return member;
 }
 
-async function refusedAs(work: Promise<void>, name: EtcdErrorName): Promise<void> {
+async function mapRejection(work: Promise<void>, name: EtcdErrorName): Promise<void> {
   try {
     await work;
   } catch (error) {
@@ -121,7 +121,7 @@ function statusOf(store: ClusterStore): Encodable<typeof messages.statusResponse
   };
 }
 
-async function answerAlarm(
+async function handleAlarm(
   store: ClusterStore,
   action: "GET" | "ACTIVATE" | "DEACTIVATE",
   memberId: bigint,
@@ -138,14 +138,14 @@ async function answerAlarm(
       grpcCodes.unimplemented,
       "wherry: alarms cannot be raised manually. The store raises them when its quota is exceeded or its members' data is inconsistent",
     );
-  const standing = shown().filter((alarm) => alarm.memberId === memberId);
-  for (const { alarm } of standing) await store.clearAlarm({ alarm, member: memberId });
-  return { header: headerOf(store), alarms: standing };
+  const active = shown().filter((alarm) => alarm.memberId === memberId);
+  for (const { alarm } of active) await store.clearAlarm({ alarm, member: memberId });
+  return { header: headerOf(store), alarms: active };
 }
 
 /** etcdctl expects a snapshot's size to be a multiple of 512 bytes, plus a 32-byte hash. */
 const sectorBytes = 512;
-const pieceBytes = 64 * 1024;
+const chunkBytes = 64 * 1024;
 
 /**
  * Streams a Wherry backup, zero-padded to a full sector, then the SHA-256 of both. The total size is unknown, so
@@ -153,20 +153,20 @@ const pieceBytes = 64 * 1024;
  */
 async function sendBackup(
   store: ClusterStore,
-  answers: ResponseStream<Encodable<typeof messages.snapshotResponse>>,
+  responses: ResponseStream<Encodable<typeof messages.snapshotResponse>>,
 ): Promise<void> {
   const hash = createHash("sha256");
   let size = 0;
   const send = async (bytes: Uint8Array) => {
     size += bytes.length;
     hash.update(bytes);
-    for (let at = 0; at < bytes.length && !answers.signal.aborted; at += pieceBytes)
-      await answers.send({ header: headerOf(store), blob: bytes.subarray(at, at + pieceBytes) });
+    for (let at = 0; at < bytes.length && !responses.signal.aborted; at += chunkBytes)
+      await responses.send({ header: headerOf(store), blob: bytes.subarray(at, at + chunkBytes) });
   };
   for await (const bytes of store.backup()) {
     await send(bytes);
-    if (answers.signal.aborted) return;
+    if (responses.signal.aborted) return;
   }
   await send(new Uint8Array((sectorBytes - (size % sectorBytes)) % sectorBytes));
-  await answers.send({ header: headerOf(store), blob: hash.digest() });
+  await responses.send({ header: headerOf(store), blob: hash.digest() });
 }

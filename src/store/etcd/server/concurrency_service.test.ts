@@ -4,8 +4,8 @@ import { grpcCodes } from "../../../protocols/grpc/grpc.ts";
 import { methods } from "../protocol/services.ts";
 import { etcdServices } from "./all_services.ts";
 import {
-  ask,
   bytes,
+  callUnary,
   errorFrom,
   type ServerUnderTest,
   serverUnderTest,
@@ -13,18 +13,18 @@ import {
   text,
 } from "./server.test_support.ts";
 
-let face: ServerUnderTest;
+let etcdServer: ServerUnderTest;
 beforeAll(async () => {
-  face = await serverUnderTest();
+  etcdServer = await serverUnderTest();
 });
-afterAll(() => face.close());
+afterAll(() => etcdServer.close());
 
 let names = 0;
 const fresh = () => bytes(`r${++names}`);
-const grant = async () => (await ask(face, methods.leaseGrant, { ttl: 60 })).id;
+const grant = async () => (await callUnary(etcdServer, methods.leaseGrant, { ttl: 60 })).id;
 const keysUnder = async (name: Uint8Array) => {
   const [key, rangeEnd] = [`${text(name)}/`, `${text(name)}0`].map(bytes);
-  return (await ask(face, methods.range, { key, rangeEnd })).kvs.map(({ key }) => text(key));
+  return (await callUnary(etcdServer, methods.range, { key, rangeEnd })).kvs.map(({ key }) => text(key));
 };
 /** Waits until the lock's queue has this length. */
 async function queue(name: Uint8Array, length: number): Promise<void> {
@@ -35,8 +35,8 @@ describe("Lock", () => {
   test("the holder keeps the lock if it requests it again and cancels that request", async () => {
     const name = fresh();
     const lease = await grant();
-    const { key } = await ask(face, methods.lock, { name, lease });
-    const lock = etcdServices(face.store, realClock).get(methods.lock.path);
+    const { key } = await callUnary(etcdServer, methods.lock, { name, lease });
+    const lock = etcdServices(etcdServer.store, realClock).get(methods.lock.path);
     if (lock?.kind !== "unary") throw new Error("a lock is asked for once");
     const again = lock.handle(methods.lock.request.encode({ name, lease }), {
       onCancel: (gone) => gone(),
@@ -49,32 +49,32 @@ describe("Lock", () => {
   test("a second client waits until the holder unlocks", async () => {
     const name = fresh();
     const [first, second] = [await grant(), await grant()];
-    const { key } = await ask(face, methods.lock, { name, lease: first });
+    const { key } = await callUnary(etcdServer, methods.lock, { name, lease: first });
     expect(text(key)).toBe(`${text(name)}/${first.toString(16)}`);
     // Locking again with the same lease returns the same key.
-    expect((await ask(face, methods.lock, { name, lease: first })).key).toEqual(key);
+    expect((await callUnary(etcdServer, methods.lock, { name, lease: first })).key).toEqual(key);
     let got = false;
-    const waiting = ask(face, methods.lock, { name, lease: second }).then((answer) => {
+    const waiting = callUnary(etcdServer, methods.lock, { name, lease: second }).then((response) => {
       got = true;
-      return answer;
+      return response;
     });
     await queue(name, 2);
     expect(got).toBe(false);
-    await ask(face, methods.unlock, { key });
+    await callUnary(etcdServer, methods.unlock, { key });
     expect(text((await waiting).key)).toBe(`${text(name)}/${second.toString(16)}`);
   });
 
   test("a waiter that times out leaves the queue, and revoking a lease releases its lock", async () => {
     const name = fresh();
     const [first, second] = [await grant(), await grant()];
-    await ask(face, methods.lock, { name, lease: first });
+    await callUnary(etcdServer, methods.lock, { name, lease: first });
     const request = methods.lock.request.encode({ name, lease: second });
-    const impatient = face.channel.unary(methods.lock.path, request, { timeoutMs: 50 });
+    const impatient = etcdServer.channel.unary(methods.lock.path, request, { timeoutMs: 50 });
     expect(await errorFrom(impatient)).toMatchObject({ code: grpcCodes.deadlineExceeded });
     await queue(name, 1);
-    const third = ask(face, methods.lock, { name });
+    const third = callUnary(etcdServer, methods.lock, { name });
     await queue(name, 2);
-    await ask(face, methods.leaseRevoke, { id: first });
+    await callUnary(etcdServer, methods.leaseRevoke, { id: first });
     expect(await keysUnder(name)).toEqual([text((await third).key)]);
   });
 });
@@ -82,25 +82,26 @@ describe("Lock", () => {
 describe("Election", () => {
   test("a leader is elected, proclaims, is observed and resigns, and the next candidate takes over", async () => {
     const name = fresh();
-    expect(await errorFrom(ask(face, methods.leader, { name }))).toEqual({
+    expect(await errorFrom(callUnary(etcdServer, methods.leader, { name }))).toEqual({
       code: grpcCodes.unknown,
       text: "election: no leader",
     });
-    const observer = new TestStream(face, methods.observe);
+    const observer = new TestStream(etcdServer, methods.observe);
     observer.send({ name });
     const [first, second] = [await grant(), await grant()];
-    const { leader } = await ask(face, methods.campaign, { name, lease: first, value: bytes("one") });
+    const { leader } = await callUnary(etcdServer, methods.campaign, { name, lease: first, value: bytes("one") });
     expect(text((await observer.next()).kv?.value)).toBe("one");
-    const waiting = ask(face, methods.campaign, { name, lease: second, value: bytes("two") });
+    const waiting = callUnary(etcdServer, methods.campaign, { name, lease: second, value: bytes("two") });
     await queue(name, 2);
     const values = Array.from({ length: 20 }, (_, at) => `uno ${at}`);
-    for (const value of [...values, "uno"]) await ask(face, methods.proclaim, { leader, value: bytes(value) });
+    for (const value of [...values, "uno"])
+      await callUnary(etcdServer, methods.proclaim, { leader, value: bytes(value) });
     for (const value of [...values, "uno"]) expect(text((await observer.next()).kv?.value)).toBe(value);
-    expect(text((await ask(face, methods.leader, { name })).kv?.value)).toBe("uno");
-    await ask(face, methods.resign, { leader });
+    expect(text((await callUnary(etcdServer, methods.leader, { name })).kv?.value)).toBe("uno");
+    await callUnary(etcdServer, methods.resign, { leader });
     expect((await waiting).leader?.lease).toBe(second);
     expect(text((await observer.next()).kv?.value)).toBe("two");
-    expect(await errorFrom(ask(face, methods.proclaim, { leader, value: bytes("x") }))).toEqual({
+    expect(await errorFrom(callUnary(etcdServer, methods.proclaim, { leader, value: bytes("x") }))).toEqual({
       code: grpcCodes.unknown,
       text: "election: not leader",
     });
@@ -109,9 +110,11 @@ describe("Election", () => {
 });
 
 test("health is SERVING while there is a leader, and other service names are unknown", async () => {
-  expect((await ask(face, methods.healthCheck, {})).status).toBe("SERVING");
-  expect(await errorFrom(ask(face, methods.healthCheck, { service: "x" }))).toMatchObject({ code: grpcCodes.notFound });
-  const stream = new TestStream(face, methods.healthWatch);
+  expect((await callUnary(etcdServer, methods.healthCheck, {})).status).toBe("SERVING");
+  expect(await errorFrom(callUnary(etcdServer, methods.healthCheck, { service: "x" }))).toMatchObject({
+    code: grpcCodes.notFound,
+  });
+  const stream = new TestStream(etcdServer, methods.healthWatch);
   stream.send({});
   expect((await stream.next()).status).toBe("SERVING");
   stream.cancel();

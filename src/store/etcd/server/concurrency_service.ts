@@ -14,7 +14,7 @@ import { headerOf } from "./header.ts";
 
 const noBytes = new Uint8Array(0);
 /** The TTL of the lease that is granted if the client supplies none, as in etcd. */
-const ownLeaseSeconds = 60;
+const defaultLeaseSeconds = 60;
 
 /**
  * Each waiter creates a leased key under the lock's name, and the oldest key holds the lock. etcd's client-side recipes
@@ -49,7 +49,7 @@ export function concurrencyService(store: ClusterStore): Handler[] {
       if (kv === undefined) throw new GrpcError(grpcCodes.unknown, "election: no leader");
       return { header: headerOf(store, revision), kv };
     }),
-    serverStreamHandler(store, methods.observe, ({ name }, answers) => observe(store, name, answers)),
+    serverStreamHandler(store, methods.observe, ({ name }, responses) => observe(store, name, responses)),
     unaryHandler(store, methods.resign, async ({ leader }) => {
       if (leader === undefined) throw noLeaderGiven();
       const { key, rev } = leader;
@@ -83,16 +83,16 @@ async function acquire(
   value: Uint8Array,
   call: UnaryCall,
 ): Promise<KeyValue> {
-  const ending = new AbortController();
-  call.onCancel(() => ending.abort());
-  const lease = givenLease === 0n ? (await store.leaseGrant(ownLeaseSeconds)).id : givenLease;
+  const cancellation = new AbortController();
+  call.onCancel(() => cancellation.abort());
+  const lease = givenLease === 0n ? (await store.leaseGrant(defaultLeaseSeconds)).id : givenLease;
   const prefix = prefixOf(name);
   const key = Buffer.concat([prefix.key, Buffer.from(lease.toString(16))]);
   const { own, isHeld } = await enqueue(store, prefix, key, lease, value);
   // An earlier call acquired the lock, so a failure of this call must not release it.
   if (isHeld) return own;
   try {
-    await untilOldest(store, prefix, own, ending.signal);
+    await untilOldest(store, prefix, own, cancellation.signal);
     const held = (await store.range({ key })).kvs[0];
     if (held?.createRevision !== own.createRevision)
       throw new GrpcError(grpcCodes.unknown, "mutex: session is expired");
@@ -160,7 +160,7 @@ function nextChange(
   startRevision: number,
   signal: AbortSignal,
   filter: { readonly noPut?: boolean; readonly noDelete?: boolean } = {},
-  isIt: (revision: number, event: WatchEvent) => boolean = () => true,
+  matches: (revision: number, event: WatchEvent) => boolean = () => true,
 ): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   let found = false;
@@ -168,7 +168,7 @@ function nextChange(
     { ...range, startRevision, filter },
     {
       events(revision, events) {
-        for (const event of events) if (!found && isIt(revision, event)) found = true;
+        for (const event of events) if (!found && matches(revision, event)) found = true;
         if (found) resolve();
       },
       ended: (reason: StoreError) => (reason.code === "Compacted" ? resolve() : reject(reason)),
@@ -198,34 +198,34 @@ async function oldest(store: ClusterStore, prefix: KeyRange) {
 async function observe(
   store: ClusterStore,
   name: Uint8Array,
-  answers: ResponseStream<Encodable<typeof messages.leaderResponse>>,
+  responses: ResponseStream<Encodable<typeof messages.leaderResponse>>,
 ): Promise<void> {
   const prefix = prefixOf(name);
-  while (!answers.signal.aborted) {
+  while (!responses.signal.aborted) {
     const { kv, revision } = await oldest(store, prefix);
     if (kv === undefined) {
-      await nextChange(store, prefix, revision + 1, answers.signal, { noDelete: true });
+      await nextChange(store, prefix, revision + 1, responses.signal, { noDelete: true });
       continue;
     }
-    await answers.send({ header: headerOf(store, revision), kv });
-    await tellWhileItStays(store, kv.key, revision + 1, answers);
+    await responses.send({ header: headerOf(store, revision), kv });
+    await streamUntilDeleted(store, kv.key, revision + 1, responses);
   }
 }
 
 /** Streams the key's values until the key is deleted, the history is compacted or the client falls too far behind. */
-async function tellWhileItStays(
+async function streamUntilDeleted(
   store: ClusterStore,
   key: Uint8Array,
   startRevision: number,
-  answers: ResponseStream<Encodable<typeof messages.leaderResponse>>,
+  responses: ResponseStream<Encodable<typeof messages.leaderResponse>>,
 ): Promise<void> {
   let sent = Promise.resolve();
   let unsent = 0;
-  await nextChange(store, { key }, startRevision, answers.signal, {}, (revision, { type, kv }) => {
-    if (type === "delete" || unsent >= mayBeUnsent) return true;
+  await nextChange(store, { key }, startRevision, responses.signal, {}, (revision, { type, kv }) => {
+    if (type === "delete" || unsent >= maxUnsent) return true;
     unsent++;
     sent = sent.then(async () => {
-      await answers.send({ header: headerOf(store, revision), kv });
+      await responses.send({ header: headerOf(store, revision), kv });
       unsent--;
     });
     return false;
@@ -234,10 +234,10 @@ async function tellWhileItStays(
 }
 
 /** The maximum number of values queued for a slow observer. Beyond that, it skips to the newest value. */
-const mayBeUnsent = 1000;
+const maxUnsent = 1000;
 
 /** How often a health watch polls for changes. */
-const lookAtHealthMs = 1000;
+const healthPollMs = 1000;
 
 /** A member is healthy if it knows a leader and there is no CORRUPT alarm. */
 export function healthService(store: ClusterStore, clock: Clock): Handler[] {
@@ -250,13 +250,13 @@ export function healthService(store: ClusterStore, clock: Clock): Handler[] {
       if (service !== "") throw new GrpcError(grpcCodes.notFound, "unknown service");
       return { status: health() };
     }),
-    serverStreamHandler(store, methods.healthWatch, async ({ service }, answers) => {
-      let told: string | undefined;
-      while (!answers.signal.aborted) {
+    serverStreamHandler(store, methods.healthWatch, async ({ service }, responses) => {
+      let lastSent: string | undefined;
+      while (!responses.signal.aborted) {
         const status = service === "" ? health() : ("SERVICE_UNKNOWN" as const);
-        if (status !== told) await answers.send({ status });
-        told = status;
-        await sleep(clock, lookAtHealthMs, answers.signal);
+        if (status !== lastSent) await responses.send({ status });
+        lastSent = status;
+        await sleep(clock, healthPollMs, responses.signal);
       }
     }),
   ];

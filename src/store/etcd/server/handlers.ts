@@ -43,31 +43,31 @@ export interface ResponseStream<Response> {
 export function serverStreamHandler<Request, Response>(
   store: ClusterStore,
   { path, request, response }: CallOf<Request, Response>,
-  handle: (request: Request, answers: ResponseStream<Response>) => Promise<void>,
+  handle: (request: Request, responses: ResponseStream<Response>) => Promise<void>,
 ): Handler {
   const open = (call: ServerStream) => {
-    const ending = new AbortController();
-    let asked = false;
-    const answers: ResponseStream<Response> = {
-      signal: ending.signal,
+    const cancellation = new AbortController();
+    let hasRequest = false;
+    const responses: ResponseStream<Response> = {
+      signal: cancellation.signal,
       async send(message) {
-        if (!ending.signal.aborted && !call.send(response.encode(message))) await call.drained();
+        if (!cancellation.signal.aborted && !call.send(response.encode(message))) await call.drained();
       },
     };
     return {
       message(bytes: Uint8Array) {
-        if (asked) return;
-        asked = true;
-        const started = Promise.resolve(bytes).then((bytes) => handle(request.decode(bytes), answers));
+        if (hasRequest) return;
+        hasRequest = true;
+        const started = Promise.resolve(bytes).then((bytes) => handle(request.decode(bytes), responses));
         started.then(
           () => call.end(),
           (error: unknown) => call.end(asEtcdError(store, error)),
         );
       },
       halfClosed() {
-        if (!asked) call.end();
+        if (!hasRequest) call.end();
       },
-      cancelled: () => ending.abort(),
+      cancelled: () => cancellation.abort(),
     };
   };
   return [path, { kind: "stream", open }];

@@ -7,15 +7,15 @@ import type { ServerStream } from "../../../protocols/grpc/grpc.ts";
 import { silentLog } from "../../log.test_support.ts";
 import { methods } from "../protocol/services.ts";
 import { jsonGateway } from "./json_gateway.ts";
-import { ask, bytes, type ServerUnderTest, serverUnderTest } from "./server.test_support.ts";
+import { bytes, callUnary, type ServerUnderTest, serverUnderTest } from "./server.test_support.ts";
 
-let face: ServerUnderTest;
+let etcdServer: ServerUnderTest;
 beforeAll(async () => {
-  face = await serverUnderTest();
+  etcdServer = await serverUnderTest();
 });
-afterAll(() => face.close());
+afterAll(() => etcdServer.close());
 
-const url = (path: string) => `http://127.0.0.1:${face.server.port}${path}`;
+const url = (path: string) => `http://127.0.0.1:${etcdServer.server.port}${path}`;
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 const post = (path: string, body: unknown) =>
   fetch(url(path), { method: "POST", body: typeof body === "string" ? body : JSON.stringify(body) });
@@ -50,7 +50,7 @@ test("put and range work under both /v3 and /v3beta", async () => {
   const put = await post("/v3/kv/put", { key, value });
   expect([put.status, put.headers.get("content-type")]).toEqual([200, "application/json"]);
   const { header } = await put.json();
-  expect(header.member_id).toBe(String(face.store.status().memberId));
+  expect(header.member_id).toBe(String(etcdServer.store.status().memberId));
   const { kvs, count } = await (await post("/v3beta/kv/range", { key })).json();
   expect([kvs, count]).toEqual([
     [{ key, create_revision: header.revision, mod_revision: header.revision, version: "1", value }],
@@ -80,11 +80,11 @@ test("errors have etcd's code and text, and the matching HTTP status", async () 
 });
 
 test("an oversized body is rejected before it is fully read", async () => {
-  const socket = connect(face.server.port, "127.0.0.1");
-  let heard = "";
-  const answered = new Promise<void>((resolve) => {
+  const socket = connect(etcdServer.server.port, "127.0.0.1");
+  let received = "";
+  const responded = new Promise<void>((resolve) => {
     socket.on("data", (chunk) => {
-      heard += chunk.toString();
+      received += chunk.toString();
       resolve();
     });
   });
@@ -92,17 +92,17 @@ test("an oversized body is rejected before it is fully read", async () => {
   socket.write("POST /v3/kv/put HTTP/1.1\r\nhost: x\r\ncontent-length: 1000000000\r\n\r\n");
   const piece = Buffer.alloc(1024 * 1024, "x");
   for (let pieces = 0; pieces < 4; pieces++) socket.write(piece);
-  await answered;
-  expect(heard).toStartWith("HTTP/1.1 429 ");
+  await responded;
+  expect(received).toStartWith("HTTP/1.1 429 ");
   socket.destroy();
 });
 
 test("a watch streams JSON lines until the client disconnects", async () => {
   const lines = new Lines(await post("/v3/watch", { create_request: { key: base64("w") } }));
   expect(await lines.next()).toMatchObject({ result: { created: true } });
-  await ask(face, methods.put, { key: bytes("w"), value: bytes("1") });
+  await callUnary(etcdServer, methods.put, { key: bytes("w"), value: bytes("1") });
   expect(await lines.next()).toMatchObject({ result: { events: [{ kv: { value: base64("1") } }] } });
-  await ask(face, methods.deleteRange, { key: bytes("w") });
+  await callUnary(etcdServer, methods.deleteRange, { key: bytes("w") });
   expect(await lines.next()).toMatchObject({ result: { events: [{ type: "DELETE" }] } });
   await lines.cancel();
 });
@@ -121,7 +121,7 @@ test("several requests on one stream are handled as they arrive", async () => {
 });
 
 test("finite streams end, and a malformed stream request gets an error", async () => {
-  const { id } = await ask(face, methods.leaseGrant, { ttl: 60 });
+  const { id } = await callUnary(etcdServer, methods.leaseGrant, { ttl: 60 });
   const kept = await post("/v3/lease/keepalive", { ID: String(id) });
   expect(JSON.parse(await kept.text()).result).toMatchObject({ ID: String(id), TTL: "60" });
   const bad = await post("/v3/watch", '{"create_request":{"key":5}}');
@@ -160,14 +160,15 @@ test("a closed store is not healthy", async () => {
 });
 
 test("a client that disconnects while waiting for a lock leaves the queue", async () => {
-  const { key: held } = await ask(face, methods.lock, { name: bytes("l") });
+  const { key: held } = await callUnary(etcdServer, methods.lock, { name: bytes("l") });
   const leaving = new AbortController();
   const waiting = fetch(url("/v3/lock/lock"), {
     method: "POST",
     body: JSON.stringify({ name: base64("l") }),
     signal: leaving.signal,
   });
-  const queue = async () => (await ask(face, methods.range, { key: bytes("l/"), rangeEnd: bytes("l0") })).count;
+  const queue = async () =>
+    (await callUnary(etcdServer, methods.range, { key: bytes("l/"), rangeEnd: bytes("l0") })).count;
   const until = async (length: number) => {
     while ((await queue()) !== length) await new Promise<void>((resolve) => realClock.schedule(1, resolve));
   };
@@ -175,7 +176,7 @@ test("a client that disconnects while waiting for a lock leaves the queue", asyn
   leaving.abort();
   await expect(waiting).rejects.toThrow();
   await until(1);
-  await ask(face, methods.unlock, { key: held });
+  await callUnary(etcdServer, methods.unlock, { key: held });
 });
 
 test("waiting for a slow client does not accumulate listeners, and ends when it reads or disconnects", async () => {
@@ -185,11 +186,11 @@ test("waiting for a slow client does not accumulate listeners, and ends when it 
     return { message: () => undefined, halfClosed: () => undefined, cancelled: () => undefined };
   };
   const calls = new Map([[methods.snapshot.path, { kind: "stream" as const, open }]]);
-  const gateway = jsonGateway({ store: face.store, calls, log: silentLog });
+  const gateway = jsonGateway({ store: etcdServer.store, calls, log: silentLog });
   let response: ServerResponse | undefined;
-  const server = createServer((request, answer) => {
-    response = answer;
-    gateway(request, answer);
+  const server = createServer((request, outgoing) => {
+    response = outgoing;
+    gateway(request, outgoing);
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const address = server.address();
@@ -206,8 +207,8 @@ test("waiting for a slow client does not accumulate listeners, and ends when it 
   fill(stream);
   const listeners = () => ["close", "drain"].map((event) => response?.listenerCount(event) ?? 0);
   const [before, waits] = [listeners(), Array.from({ length: 30 }, () => stream?.drained())];
-  const most = Math.max(...listeners().map((count, at) => count - (before[at] ?? 0)));
-  expect(most).toBeLessThanOrEqual(1);
+  const added = Math.max(...listeners().map((count, at) => count - (before[at] ?? 0)));
+  expect(added).toBeLessThanOrEqual(1);
   client.resume();
   await Promise.all(waits);
   expect(listeners()).toEqual(before);

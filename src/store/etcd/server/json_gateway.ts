@@ -30,7 +30,7 @@ const maxRequestBytes = 3 * 1024 * 1024;
 /**
  * How much of a rejected request is read and discarded. Closing the connection at once could lose the error response.
  */
-const mayBeUnreadBytes = 32 * 1024 * 1024;
+const maxDiscardedBytes = 32 * 1024 * 1024;
 /** A stream applies backpressure when this many bytes are buffered. */
 const highWaterBytes = 64 * 1024;
 
@@ -82,12 +82,12 @@ export function jsonGateway({
     request.on("error", () => response.destroy());
     response.on("error", () => request.destroy());
     const route = routes.get(path);
-    if (path === "/health") void answerHealth(store, response);
+    if (path === "/health") void serveHealth(store, response);
     else if (path === "/version") sendJson(response, 200, { etcdserver: etcdVersion, etcdcluster: clusterVersion });
     else if (route === undefined) sendJson(response, 404, { error: "Not Found", message: "Not Found", code: 5 });
     else if (request.method !== "POST")
       sendJson(response, 405, { error: "Method Not Allowed", message: "Method Not Allowed", code: 12 });
-    else if (route.call.kind === "unary") void answerOnce(route.method, route.call, request, response, log);
+    else if (route.call.kind === "unary") void serveUnary(route.method, route.call, request, response, log);
     else new StreamOverHttp(route.method, route.call, request, response);
   };
 }
@@ -107,7 +107,7 @@ function sendError(response: ServerResponse, { code, message }: GrpcError): void
 }
 
 /** Reports healthy if there is no alarm and a linearizable read succeeds. */
-async function answerHealth(store: ClusterStore, response: ServerResponse): Promise<void> {
+async function serveHealth(store: ClusterStore, response: ServerResponse): Promise<void> {
   let healthy = store.alarms().length === 0;
   try {
     if (healthy) await store.range({ key: new Uint8Array([0]), countOnly: true });
@@ -118,7 +118,7 @@ async function answerHealth(store: ClusterStore, response: ServerResponse): Prom
 }
 
 /** Converts an error to a GrpcError. Malformed JSON becomes InvalidArgument. */
-function unreadable(error: unknown): GrpcError {
+function toGrpcError(error: unknown): GrpcError {
   if (error instanceof GrpcError) return error;
   if (error instanceof MalformedJson || error instanceof SyntaxError)
     return new GrpcError(grpcCodes.invalidArgument, error.message, { cause: error });
@@ -138,7 +138,7 @@ function bodyOf(request: IncomingMessage): Promise<string> {
       size += chunk.length;
       if (size <= maxRequestBytes) chunks.push(chunk);
       else reject(tooLarge());
-      if (size > maxRequestBytes + mayBeUnreadBytes) request.destroy();
+      if (size > maxRequestBytes + maxDiscardedBytes) request.destroy();
     });
     request.on("end", () => resolve(Buffer.concat(chunks).toString()));
     request.on("error", reject);
@@ -149,7 +149,7 @@ function tooLarge(): GrpcError {
   return new GrpcError(grpcCodes.resourceExhausted, `the JSON request is larger than ${maxRequestBytes} bytes`);
 }
 
-async function answerOnce(
+async function serveUnary(
   method: Method,
   call: UnaryMethod,
   request: IncomingMessage,
@@ -157,18 +157,18 @@ async function answerOnce(
   log: Log,
 ): Promise<void> {
   try {
-    const asked = encodeRequest(method, await bodyOf(request));
+    const received = encodeRequest(method, await bodyOf(request));
     const onCancel = (listener: () => void) => {
       response.on("close", () => {
         if (!response.writableFinished) listener();
       });
     };
-    const answer = await call.handle(asked, { onCancel, header: (name) => metadataOf(request, name) });
-    sendJson(response, 200, toJson(method.response, method.response.decode(answer)));
+    const result = await call.handle(received, { onCancel, header: (name) => metadataOf(request, name) });
+    sendJson(response, 200, toJson(method.response, method.response.decode(result)));
   } catch (error) {
-    const refused = unreadable(error);
-    if (refused.code === grpcCodes.internal) log.warn("a JSON request failed", { error: describeError(error) });
-    sendError(response, refused);
+    const failure = toGrpcError(error);
+    if (failure.code === grpcCodes.internal) log.warn("a JSON request failed", { error: describeError(error) });
+    sendError(response, failure);
   }
 }
 
@@ -183,7 +183,7 @@ class StreamOverHttp implements ServerStream {
   readonly #method: Method;
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
-  #over = false;
+  #isEnded = false;
   #draining: Promise<void> | undefined;
 
   constructor(method: Method, call: StreamMethod, request: IncomingMessage, response: ServerResponse) {
@@ -192,23 +192,23 @@ class StreamOverHttp implements ServerStream {
     this.#response = response;
     const receiver = call.open(this);
     const messages = new JsonSplitter(maxRequestBytes);
-    let asked = false;
+    let received = false;
     const take = (text: string) => {
-      asked = true;
+      received = true;
       receiver.message(encodeRequest(method, text));
     };
     const attempt = (work: () => void) => {
       try {
-        if (!this.#over) work();
+        if (!this.#isEnded) work();
       } catch (error) {
         receiver.cancelled();
-        this.end(unreadable(error));
+        this.end(toGrpcError(error));
       }
     };
     let unread = 0;
     request.on("data", (chunk: Buffer) => {
-      if (this.#over) unread += chunk.length;
-      if (unread > mayBeUnreadBytes) request.destroy();
+      if (this.#isEnded) unread += chunk.length;
+      if (unread > maxDiscardedBytes) request.destroy();
       attempt(() => {
         for (const text of messages.push(chunk)) take(text);
       });
@@ -217,13 +217,13 @@ class StreamOverHttp implements ServerStream {
       attempt(() => {
         messages.end();
         // If the method takes a single request, an empty body means an empty request.
-        if (!asked && !method.requestStream) take("");
+        if (!received && !method.requestStream) take("");
         receiver.halfClosed();
       }),
     );
     response.on("close", () => {
-      if (!this.#over) receiver.cancelled();
-      this.#over = true;
+      if (!this.#isEnded) receiver.cancelled();
+      this.#isEnded = true;
     });
   }
 
@@ -236,7 +236,7 @@ class StreamOverHttp implements ServerStream {
   }
 
   send(message: Uint8Array): boolean {
-    if (this.#over) return true;
+    if (this.#isEnded) return true;
     this.#begin();
     const { response } = this.#method;
     this.#response.write(`${JSON.stringify({ result: toJson(response, response.decode(message)) })}\n`);
@@ -244,7 +244,7 @@ class StreamOverHttp implements ServerStream {
   }
 
   drained(): Promise<void> {
-    if (this.#over || this.#response.writableLength < highWaterBytes) return Promise.resolve();
+    if (this.#isEnded || this.#response.writableLength < highWaterBytes) return Promise.resolve();
     // All waiters share one promise, so that listeners do not accumulate on a long stream.
     this.#draining ??= new Promise((resolve) => {
       const done = () => {
@@ -258,8 +258,8 @@ class StreamOverHttp implements ServerStream {
   }
 
   end(error?: GrpcError): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isEnded) return;
+    this.#isEnded = true;
     if (error !== undefined && !this.#response.headersSent) {
       sendError(this.#response, error);
       return;

@@ -18,7 +18,7 @@ export class JsonSplitter {
 
   /** Returns the objects that this chunk completes. Throws MalformedJson for an oversized object or a non-object. */
   push(chunk: Buffer): string[] {
-    const whole: string[] = [];
+    const complete: string[] = [];
     let from = 0;
     for (let at = 0; at < chunk.length; at++) {
       const byte = chunk[at] ?? 0;
@@ -33,15 +33,15 @@ export class JsonSplitter {
       } else if (byte === close && this.#depth > 0) {
         this.#depth--;
         if (this.#depth > 0) continue;
-        this.#keep(chunk.subarray(from, at + 1));
-        whole.push(Buffer.concat(this.#chunks).toString());
+        this.#append(chunk.subarray(from, at + 1));
+        complete.push(Buffer.concat(this.#chunks).toString());
         this.#chunks = [];
         this.#size = 0;
         from = at + 1;
       } else if (this.#depth === 0 && byte > 0x20) throw new MalformedJson("the body must consist of JSON objects");
     }
-    if (this.#depth > 0) this.#keep(chunk.subarray(from));
-    return whole;
+    if (this.#depth > 0) this.#append(chunk.subarray(from));
+    return complete;
   }
 
   /** Throws MalformedJson if the last object is incomplete. */
@@ -49,7 +49,7 @@ export class JsonSplitter {
     if (this.#depth > 0) throw new MalformedJson("the body ends in the middle of an object");
   }
 
-  #keep(part: Buffer): void {
+  #append(part: Buffer): void {
     this.#size += part.length;
     if (this.#size > this.#maxBytes) throw new MalformedJson(`an object is larger than ${this.#maxBytes} bytes`);
     this.#chunks.push(part);

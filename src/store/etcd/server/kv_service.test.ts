@@ -3,22 +3,22 @@ import { grpcCodes } from "../../../protocols/grpc/grpc.ts";
 import type { Encodable } from "../../../protocols/protobuf/schema.ts";
 import type * as messages from "../protocol/kv_messages.ts";
 import { methods } from "../protocol/services.ts";
-import { ask, bytes, errorFrom, type ServerUnderTest, serverUnderTest, text } from "./server.test_support.ts";
+import { bytes, callUnary, errorFrom, type ServerUnderTest, serverUnderTest, text } from "./server.test_support.ts";
 
-let face: ServerUnderTest;
+let etcdServer: ServerUnderTest;
 beforeAll(async () => {
-  face = await serverUnderTest({ maxRequestBytes: 4096 });
+  etcdServer = await serverUnderTest({ maxRequestBytes: 4096 });
 });
-afterAll(() => face.close());
+afterAll(() => etcdServer.close());
 
 let names = 0;
 /** A unique prefix, so that tests can run in any order. */
 const fresh = () => `t${++names}/`;
 const toTheEnd = new Uint8Array([0]);
 const put = (key: string, value: string, more: Partial<Encodable<typeof messages.putRequest>> = {}) =>
-  ask(face, methods.put, { key: bytes(key), value: bytes(value), ...more });
+  callUnary(etcdServer, methods.put, { key: bytes(key), value: bytes(value), ...more });
 const get = (key: string, more: Partial<Encodable<typeof messages.rangeRequest>> = {}) =>
-  ask(face, methods.range, { key: bytes(key), ...more });
+  callUnary(etcdServer, methods.range, { key: bytes(key), ...more });
 const under = (prefix: string) => ({ rangeEnd: bytes(`${prefix.slice(0, -1)}0`) });
 const keys = (kvs: readonly { readonly key: Uint8Array }[]) => kvs.map(({ key }) => text(key));
 
@@ -29,7 +29,7 @@ describe("KV", () => {
     const second = await put(name, "2", { prevKv: true });
     expect(second.header?.revision).toBe((first.header?.revision ?? 0) + 1);
     expect(text(second.prevKv?.value)).toBe("1");
-    const { clusterId, memberId, term } = face.store.status();
+    const { clusterId, memberId, term } = etcdServer.store.status();
     const { header, kvs, count, more } = await get(name);
     expect(header).toEqual({ clusterId, memberId, revision: second.header?.revision ?? 0, raftTerm: term });
     expect({ count, more }).toEqual({ count: 1, more: false });
@@ -69,16 +69,16 @@ describe("KV", () => {
     const name = fresh();
     await put(`${name}a`, "1");
     await put(`${name}b`, "2");
-    const gone = await ask(face, methods.deleteRange, { key: bytes(name), ...under(name), prevKv: true });
+    const gone = await callUnary(etcdServer, methods.deleteRange, { key: bytes(name), ...under(name), prevKv: true });
     expect(gone.deleted).toBe(2);
     expect(gone.prevKvs.map(({ value }) => text(value))).toEqual(["1", "2"]);
-    expect((await ask(face, methods.deleteRange, { key: bytes(name) })).deleted).toBe(0);
+    expect((await callUnary(etcdServer, methods.deleteRange, { key: bytes(name) })).deleted).toBe(0);
   });
 
   test("a transaction runs one branch, including nested transactions, and returns each operation's result", async () => {
     const name = fresh();
     await put(name, "1");
-    const answer = await ask(face, methods.txn, {
+    const response = await callUnary(etcdServer, methods.txn, {
       compare: [
         { key: bytes(name), target: "VALUE", result: "EQUAL", value: bytes("1") },
         { key: bytes(name), target: "VERSION", result: "GREATER", version: 0 },
@@ -93,16 +93,16 @@ describe("KV", () => {
       ],
       failure: [{ requestRange: { key: bytes(name) } }],
     });
-    expect(answer.succeeded).toBe(true);
-    const revision = answer.header?.revision ?? 0;
+    expect(response.succeeded).toBe(true);
+    const revision = response.header?.revision ?? 0;
     const inner = { clusterId: 0n, memberId: 0n, revision, raftTerm: 0 };
-    const [first, second, third] = answer.responses;
+    const [first, second, third] = response.responses;
     expect(first?.responsePut).toEqual({ header: inner, prevKv: undefined });
     expect(second?.responseRange?.kvs.map(({ value }) => text(value))).toEqual(["2"]);
     expect(third?.responseTxn?.responses[0]?.responseDeleteRange?.prevKvs.map(({ value }) => text(value))).toEqual([
       "1",
     ]);
-    const other = await ask(face, methods.txn, {
+    const other = await callUnary(etcdServer, methods.txn, {
       compare: [{ key: bytes(name), target: "VALUE", result: "EQUAL" }],
       failure: [{ requestRange: { key: bytes(`${name}x`), countOnly: true } }],
     });
@@ -121,19 +121,22 @@ describe("KV", () => {
     });
     const invalid = (text: string) => ({ code: grpcCodes.invalidArgument, text });
     const cases = [
-      [ask(face, methods.put, { value: key }), invalid("etcdserver: key is not provided")],
-      [ask(face, methods.range, {}), invalid("etcdserver: key is not provided")],
-      [ask(face, methods.deleteRange, {}), invalid("etcdserver: key is not provided")],
-      [ask(face, methods.txn, { compare: [{}] }), invalid("etcdserver: key is not provided")],
-      [ask(face, methods.txn, { success: [{}] }), invalid("etcdserver: key not found")],
+      [callUnary(etcdServer, methods.put, { value: key }), invalid("etcdserver: key is not provided")],
+      [callUnary(etcdServer, methods.range, {}), invalid("etcdserver: key is not provided")],
+      [callUnary(etcdServer, methods.deleteRange, {}), invalid("etcdserver: key is not provided")],
+      [callUnary(etcdServer, methods.txn, { compare: [{}] }), invalid("etcdserver: key is not provided")],
+      [callUnary(etcdServer, methods.txn, { success: [{}] }), invalid("etcdserver: key not found")],
       [put(`${name}none`, "", { ignoreValue: true }), invalid("etcdserver: key not found")],
       [put(name, "x", { ignoreValue: true }), invalid("etcdserver: value is provided")],
       [put(name, "x", { ignoreLease: true, lease: 5n }), invalid("etcdserver: lease is provided")],
       [put(name, "x".repeat(5000)), invalid("etcdserver: request is too large")],
-      [ask(face, methods.txn, { success: ops(129) }), invalid("etcdserver: too many operations in txn request")],
-      [ask(face, methods.txn, nested(100, 29)), invalid("etcdserver: too many operations in txn request")],
       [
-        ask(face, methods.txn, { success: [{ requestPut: { key } }, { requestPut: { key } }] }),
+        callUnary(etcdServer, methods.txn, { success: ops(129) }),
+        invalid("etcdserver: too many operations in txn request"),
+      ],
+      [callUnary(etcdServer, methods.txn, nested(100, 29)), invalid("etcdserver: too many operations in txn request")],
+      [
+        callUnary(etcdServer, methods.txn, { success: [{ requestPut: { key } }, { requestPut: { key } }] }),
         invalid("etcdserver: duplicate key given in txn request"),
       ],
       [put(name, "x", { lease: 5n }), { code: grpcCodes.notFound, text: "etcdserver: requested lease not found" }],
@@ -142,13 +145,13 @@ describe("KV", () => {
         { code: grpcCodes.outOfRange, text: "etcdserver: mvcc: required revision is a future revision" },
       ],
       [
-        ask(face, methods.compact, { revision: 0 }),
+        callUnary(etcdServer, methods.compact, { revision: 0 }),
         { code: grpcCodes.outOfRange, text: "etcdserver: mvcc: required revision has been compacted" },
       ],
     ] as const;
     for (const [work, expected] of cases) expect(await errorFrom(work)).toEqual(expected);
-    expect((await ask(face, methods.txn, nested(100, 28))).responses).toHaveLength(100);
-    expect(await errorFrom(face.channel.unary(methods.put.path, new Uint8Array([0x0a, 9])))).toMatchObject({
+    expect((await callUnary(etcdServer, methods.txn, nested(100, 28))).responses).toHaveLength(100);
+    expect(await errorFrom(etcdServer.channel.unary(methods.put.path, new Uint8Array([0x0a, 9])))).toMatchObject({
       code: grpcCodes.internal,
     });
   });
@@ -159,10 +162,10 @@ describe("KV", () => {
     const old = header?.revision ?? 0;
     const { header: later } = await put(name, "2");
     const revision = later?.revision ?? 0;
-    await ask(face, methods.compact, { revision });
+    await callUnary(etcdServer, methods.compact, { revision });
     const compacted = { code: grpcCodes.outOfRange, text: "etcdserver: mvcc: required revision has been compacted" };
     expect(await errorFrom(get(name, { revision: old }))).toEqual(compacted);
-    expect(await errorFrom(ask(face, methods.compact, { revision }))).toEqual(compacted);
+    expect(await errorFrom(callUnary(etcdServer, methods.compact, { revision }))).toEqual(compacted);
     expect(text((await get(name, { revision })).kvs[0]?.value)).toBe("2");
   });
 });
@@ -170,7 +173,7 @@ describe("KV", () => {
 test("writes fail with etcd's errors if the store is over its quota or closed", async () => {
   const small = await serverUnderTest({ quotaBytes: 20_000 });
   const value = new Uint8Array(10_000);
-  const write = (key: string) => ask(small, methods.put, { key: bytes(key), value });
+  const write = (key: string) => callUnary(small, methods.put, { key: bytes(key), value });
   await write("a");
   await write("b");
   while (small.store.alarms().length === 0) await Promise.resolve(small.store.range({ key: bytes("a") }));

@@ -59,7 +59,7 @@ function rangeOf(request: RangeInput): RangeRequest {
   const range = keyRangeOf(request.key, request.rangeEnd);
   const { limit, revision, serializable, keysOnly, countOnly, sortOrder, sortTarget } = request;
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
-  const asked = {
+  const query = {
     ...range,
     revision,
     limit,
@@ -71,10 +71,10 @@ function rangeOf(request: RangeInput): RangeRequest {
     minCreateRevision,
     maxCreateRevision,
   };
-  if (sortOrder === "NONE" && sortTarget === "KEY") return asked;
+  if (sortOrder === "NONE" && sortTarget === "KEY") return query;
   // A sort target without an order sorts ascending.
   return {
-    ...asked,
+    ...query,
     sort: { by: sortTargets[sortTarget], order: sortOrder === "DESCEND" ? "descend" : "ascend" },
   };
 }
@@ -109,10 +109,10 @@ function compareOf(compare: Decoded<typeof messages.compare>): Compare {
   }
 }
 
-function txnOf(request: messages.TxnRequest, mayHave: number): TxnRequest {
-  const most = Math.max(request.compare.length, request.success.length, request.failure.length);
-  if (most > mayHave) throw etcdError("tooManyOperations");
-  const operation = (operation: messages.RequestOp) => operationOf(operation, mayHave - most);
+function txnOf(request: messages.TxnRequest, limit: number): TxnRequest {
+  const count = Math.max(request.compare.length, request.success.length, request.failure.length);
+  if (count > limit) throw etcdError("tooManyOperations");
+  const operation = (operation: messages.RequestOp) => operationOf(operation, limit - count);
   return {
     compare: request.compare.map(compareOf),
     success: request.success.map(operation),
@@ -120,12 +120,12 @@ function txnOf(request: messages.TxnRequest, mayHave: number): TxnRequest {
   };
 }
 
-function operationOf(operation: messages.RequestOp, mayHave: number): Operation {
+function operationOf(operation: messages.RequestOp, limit: number): Operation {
   const { requestRange, requestPut, requestDeleteRange, requestTxn } = operation;
   if (requestRange !== undefined) return { type: "range", request: rangeOf(requestRange) };
   if (requestPut !== undefined) return putOf(requestPut);
   if (requestDeleteRange !== undefined) return deleteOf(requestDeleteRange);
-  if (requestTxn !== undefined) return { type: "txn", request: txnOf(requestTxn, mayHave) };
+  if (requestTxn !== undefined) return { type: "txn", request: txnOf(requestTxn, limit) };
   // etcd returns this error for an empty operation.
   throw etcdError("keyNotFound");
 }

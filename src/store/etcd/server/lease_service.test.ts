@@ -4,8 +4,8 @@ import { grpcCodes, type ServerStream } from "../../../protocols/grpc/grpc.ts";
 import { methods } from "../protocol/services.ts";
 import { etcdServices } from "./all_services.ts";
 import {
-  ask,
   bytes,
+  callUnary,
   errorFrom,
   type ServerUnderTest,
   serverUnderTest,
@@ -13,13 +13,13 @@ import {
   text,
 } from "./server.test_support.ts";
 
-let face: ServerUnderTest;
+let etcdServer: ServerUnderTest;
 beforeAll(async () => {
-  face = await serverUnderTest();
+  etcdServer = await serverUnderTest();
 });
-afterAll(() => face.close());
+afterAll(() => etcdServer.close());
 
-const grant = async (ttl: number, id = 0n) => ask(face, methods.leaseGrant, { ttl, id });
+const grant = async (ttl: number, id = 0n) => callUnary(etcdServer, methods.leaseGrant, { ttl, id });
 const notFound = { code: grpcCodes.notFound, text: "etcdserver: requested lease not found" };
 
 describe("Lease", () => {
@@ -27,22 +27,26 @@ describe("Lease", () => {
     const { id, ttl, error } = await grant(60);
     expect([ttl, error]).toEqual([60, ""]);
     expect(id).toBeGreaterThan(0n);
-    await ask(face, methods.put, { key: bytes("a"), lease: id });
-    await ask(face, methods.put, { key: bytes("b"), lease: id });
-    const lease = await ask(face, methods.leaseTimeToLive, { id, keys: true });
+    await callUnary(etcdServer, methods.put, { key: bytes("a"), lease: id });
+    await callUnary(etcdServer, methods.put, { key: bytes("b"), lease: id });
+    const lease = await callUnary(etcdServer, methods.leaseTimeToLive, { id, keys: true });
     expect(lease.grantedTtl).toBe(60);
     expect(lease.ttl).toBeGreaterThan(57);
     expect(lease.keys.map(text)).toEqual(["a", "b"]);
-    expect((await ask(face, methods.leaseTimeToLive, { id })).keys).toEqual([]);
-    expect((await ask(face, methods.leaseLeases, {})).leases).toContainEqual({ id });
-    await ask(face, methods.leaseRevoke, { id });
-    expect((await ask(face, methods.range, { key: bytes("a") })).count).toBe(0);
-    expect((await ask(face, methods.leaseLeases, {})).leases).not.toContainEqual({ id });
+    expect((await callUnary(etcdServer, methods.leaseTimeToLive, { id })).keys).toEqual([]);
+    expect((await callUnary(etcdServer, methods.leaseLeases, {})).leases).toContainEqual({ id });
+    await callUnary(etcdServer, methods.leaseRevoke, { id });
+    expect((await callUnary(etcdServer, methods.range, { key: bytes("a") })).count).toBe(0);
+    expect((await callUnary(etcdServer, methods.leaseLeases, {})).leases).not.toContainEqual({ id });
   });
 
   test("a missing lease has TTL -1, and invalid revocations and grants are rejected", async () => {
-    expect(await ask(face, methods.leaseTimeToLive, { id: 999n })).toMatchObject({ id: 999n, ttl: -1, grantedTtl: 0 });
-    expect(await errorFrom(ask(face, methods.leaseRevoke, { id: 999n }))).toEqual(notFound);
+    expect(await callUnary(etcdServer, methods.leaseTimeToLive, { id: 999n })).toMatchObject({
+      id: 999n,
+      ttl: -1,
+      grantedTtl: 0,
+    });
+    expect(await errorFrom(callUnary(etcdServer, methods.leaseRevoke, { id: 999n }))).toEqual(notFound);
     await grant(60, 77n);
     expect(await errorFrom(grant(60, 77n))).toEqual({
       code: grpcCodes.failedPrecondition,
@@ -57,24 +61,24 @@ describe("Lease", () => {
 
   test("keep-alive responses come in request order, with TTL 0 for a missing lease", async () => {
     const { id } = await grant(60);
-    const stream = new TestStream(face, methods.leaseKeepAlive);
-    for (const asked of [id, 999n, id]) stream.send({ id: asked });
+    const stream = new TestStream(etcdServer, methods.leaseKeepAlive);
+    for (const sent of [id, 999n, id]) stream.send({ id: sent });
     stream.halfClose();
-    const answers = await stream.rest();
-    expect(answers.map(({ id, ttl }) => [id, ttl])).toEqual([
+    const responses = await stream.rest();
+    expect(responses.map(({ id, ttl }) => [id, ttl])).toEqual([
       [id, 60],
       [999n, 0],
       [id, 60],
     ]);
-    expect(answers[0]?.header?.revision).toBe(face.store.status().revision);
+    expect(responses[0]?.header?.revision).toBe(etcdServer.store.status().revision);
   });
 
   test("a client that keeps sending and never reads is disconnected", async () => {
     const { id } = await grant(60);
-    const call = etcdServices(face.store, realClock).get(methods.leaseKeepAlive.path);
+    const call = etcdServices(etcdServer.store, realClock).get(methods.leaseKeepAlive.path);
     if (call?.kind !== "stream") throw new Error("keep-alives are a stream");
     let queuedBytes = 0;
-    let answers = 0;
+    let responses = 0;
     const ends: unknown[] = [];
     const unread: ServerStream = {
       header: () => undefined,
@@ -83,7 +87,7 @@ describe("Lease", () => {
       },
       send(message) {
         queuedBytes += message.length;
-        answers++;
+        responses++;
         return false;
       },
       drained: () => new Promise(() => undefined),
@@ -91,13 +95,13 @@ describe("Lease", () => {
     };
     const stream = call.open(unread);
     const request = methods.leaseKeepAlive.request.encode({ id });
-    const askForEver = async () => {
-      for (let asked = 1; queuedBytes < 4 * 1024 * 1024; asked++) {
+    const sendForever = async () => {
+      for (let sent = 1; queuedBytes < 4 * 1024 * 1024; sent++) {
         stream.message(request);
-        if (asked % 5000 === 0) while (answers < asked) await face.store.leaseKeepAlive(id);
+        if (sent % 5000 === 0) while (responses < sent) await etcdServer.store.leaseKeepAlive(id);
       }
     };
-    expect(await errorFrom(askForEver())).toEqual({
+    expect(await errorFrom(sendForever())).toEqual({
       code: grpcCodes.resourceExhausted,
       text: "etcdserver: too many requests",
     });

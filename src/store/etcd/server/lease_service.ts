@@ -9,18 +9,18 @@ import { asEtcdError, type Handler, unaryHandler } from "./handlers.ts";
 import { headerOf } from "./header.ts";
 
 /** etcd's minimum with its default election timeout. A shorter lease would not survive an election. */
-const leastTtlSeconds = 2;
-const mostTtlSeconds = 9_000_000_000;
+const minTtlSeconds = 2;
+const maxTtlSeconds = 9_000_000_000;
 /** The maximum number of pending keep-alives on one stream. */
-const mostKeepAlives = 10_000;
+const maxPendingKeepAlives = 10_000;
 /** A client that lets this many bytes of responses queue up is disconnected. */
-const mustNotWaitBytes = 1024 * 1024;
+const maxQueuedBytes = 1024 * 1024;
 
 export function leaseService(store: ClusterStore): Handler[] {
   return [
     unaryHandler(store, methods.leaseGrant, async ({ ttl, id }) => {
-      if (ttl > mostTtlSeconds) throw etcdError("leaseTtlTooLarge");
-      const granted = await store.leaseGrant(Math.max(ttl, leastTtlSeconds), id);
+      if (ttl > maxTtlSeconds) throw etcdError("leaseTtlTooLarge");
+      const granted = await store.leaseGrant(Math.max(ttl, minTtlSeconds), id);
       return { header: headerOf(store), id: granted.id, ttl: granted.ttlSeconds };
     }),
     unaryHandler(store, methods.leaseRevoke, async ({ id }) => {
@@ -31,8 +31,8 @@ export function leaseService(store: ClusterStore): Handler[] {
       const lease = await unlessGone(store.leaseTimeToLive(id));
       if (lease === undefined) return { header: headerOf(store), id, ttl: -1 };
       const { grantedSeconds, remainingSeconds, keys } = lease;
-      const told = { header: headerOf(store), id, ttl: remainingSeconds, grantedTtl: grantedSeconds };
-      return wantsKeys ? { ...told, keys } : told;
+      const result = { header: headerOf(store), id, ttl: remainingSeconds, grantedTtl: grantedSeconds };
+      return wantsKeys ? { ...result, keys } : result;
     }),
     unaryHandler(store, methods.leaseLeases, async () => {
       const ids = await store.leaseList();
@@ -45,10 +45,10 @@ export function leaseService(store: ClusterStore): Handler[] {
 /** Responds in request order. The response for a missing lease has TTL 0. */
 function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
   const { request, response } = methods.leaseKeepAlive;
-  let answered = Promise.resolve();
+  let responded = Promise.resolve();
   let waiting = 0;
-  const answer = async (id: bigint, kept: Promise<{ readonly ttlSeconds: number } | undefined>) => {
-    const lease = await kept;
+  const respond = async (id: bigint, renewal: Promise<{ readonly ttlSeconds: number } | undefined>) => {
+    const lease = await renewal;
     waiting--;
     call.send(response.encode({ header: headerOf(store), id, ttl: lease?.ttlSeconds ?? 0 }));
   };
@@ -56,21 +56,21 @@ function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
   return {
     message(bytes) {
       const { id } = request.decode(bytes);
-      if (++waiting > mostKeepAlives || call.queuedBytes > mustNotWaitBytes) throw etcdError("tooManyRequests");
-      const kept = unlessGone(store.leaseKeepAlive(id));
+      if (++waiting > maxPendingKeepAlives || call.queuedBytes > maxQueuedBytes) throw etcdError("tooManyRequests");
+      const renewal = unlessGone(store.leaseKeepAlive(id));
       // Avoid an unhandled rejection while earlier responses are still pending.
-      kept.catch(() => undefined);
-      answered = answered.then(() => answer(id, kept));
-      answered.catch(end);
+      renewal.catch(() => undefined);
+      responded = responded.then(() => respond(id, renewal));
+      responded.catch(end);
     },
-    halfClosed: () => void answered.then(() => call.end(), end),
+    halfClosed: () => void responded.then(() => call.end(), end),
     cancelled: () => undefined,
   };
 }
 
-async function unlessGone<T>(asked: Promise<T>): Promise<T | undefined> {
+async function unlessGone<T>(pending: Promise<T>): Promise<T | undefined> {
   try {
-    return await asked;
+    return await pending;
   } catch (error) {
     if (error instanceof StoreError && error.code === "LeaseNotFound") return undefined;
     throw error;

@@ -11,9 +11,9 @@ import { withRequireLeader } from "./require_leader.ts";
 
 const noLeader = { code: grpcCodes.unavailable, message: "etcdserver: no leader" };
 
-function setting() {
+function setup() {
   const clock = new VirtualClock();
-  const state = { hasLeader: true, cancelled: 0, looks: 0 };
+  const state = { hasLeader: true, cancelled: 0, checks: 0 };
   const method: StreamMethod = {
     kind: "stream",
     open: (call) => ({
@@ -24,7 +24,7 @@ function setting() {
   };
   const get: UnaryMethod = { kind: "unary", handle: (request) => request };
   const hasLeader = () => {
-    state.looks++;
+    state.checks++;
     return state.hasLeader;
   };
   const methods = withRequireLeader(
@@ -52,7 +52,7 @@ function setting() {
 }
 
 test("a stream that requires a leader ends after three seconds without one, and other streams continue", async () => {
-  const { clock, state, open } = setting();
+  const { clock, state, open } = setup();
   const wanting = open("true");
   const other = open();
   state.hasLeader = false;
@@ -69,7 +69,7 @@ test("a stream that requires a leader ends after three seconds without one, and 
 });
 
 test("a stream opened during an election survives it, but ends if there is no leader after three seconds", async () => {
-  const { clock, state, open } = setting();
+  const { clock, state, open } = setup();
   state.hasLeader = false;
   const duringElection = open("true");
   await clock.advance(2500);
@@ -84,28 +84,28 @@ test("a stream opened during an election survives it, but ends if there is no le
 });
 
 test("the leader checks stop when all streams have ended", async () => {
-  const { clock, state, open } = setting();
-  const answered = open("true");
+  const { clock, state, open } = setup();
+  const completed = open("true");
   const cancelled = open("true");
-  answered.receiver.message(new Uint8Array());
+  completed.receiver.message(new Uint8Array());
   cancelled.receiver.cancelled();
-  state.looks = 0;
+  state.checks = 0;
   await clock.advance(10_000);
-  expect(state.looks).toBe(0);
-  expect(answered.ends).toEqual([undefined]);
+  expect(state.checks).toBe(0);
+  expect(completed.ends).toEqual([undefined]);
   expect(cancelled.ends).toEqual([]);
   expect(state.cancelled).toBe(1);
 });
 
 test("a unary call that requires a leader is rejected without one", () => {
-  const { state, methods } = setting();
+  const { state, methods } = setup();
   const get = methods.get("/get");
   if (get?.kind !== "unary") throw new Error("one answer");
-  const ask = (hasLeader: string | undefined) =>
+  const callUnary = (hasLeader: string | undefined) =>
     get.handle(new Uint8Array(1), { onCancel: () => undefined, header: () => hasLeader });
   state.hasLeader = false;
-  expect(ask(undefined)).toEqual(new Uint8Array(1));
-  expect(() => ask("true")).toThrow(noLeader.message);
+  expect(callUnary(undefined)).toEqual(new Uint8Array(1));
+  expect(() => callUnary("true")).toThrow(noLeader.message);
   state.hasLeader = true;
-  expect(ask("true")).toEqual(new Uint8Array(1));
+  expect(callUnary("true")).toEqual(new Uint8Array(1));
 });

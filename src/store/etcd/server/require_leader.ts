@@ -16,8 +16,8 @@ const leaderHeader = "hasleader";
  * period, although etcd rejects them at once. If a member is killed, its watches reconnect during the resulting
  * election, and etcd's client would treat a rejection as the end of the watch.
  */
-const looks = 3;
-const lookEveryMs = 1000;
+const maxLeaderlessChecks = 3;
+const checkIntervalMs = 1000;
 
 /**
  * Wraps `methods` so that calls that require a leader fail with "etcdserver: no leader" while there is none. Unary
@@ -26,13 +26,13 @@ const lookEveryMs = 1000;
  */
 export function withRequireLeader(methods: GrpcMethods, hasLeader: () => boolean, clock: Clock): GrpcMethods {
   const streams = new LeaderStreams(hasLeader, clock);
-  const heeding = new Map<string, UnaryMethod | StreamMethod>();
+  const guarded = new Map<string, UnaryMethod | StreamMethod>();
   for (const [path, method] of methods)
-    heeding.set(path, method.kind === "unary" ? heedingUnary(method, hasLeader) : streams.heeding(method));
-  return heeding;
+    guarded.set(path, method.kind === "unary" ? guardedUnary(method, hasLeader) : streams.guarded(method));
+  return guarded;
 }
 
-function heedingUnary(method: UnaryMethod, hasLeader: () => boolean): UnaryMethod {
+function guardedUnary(method: UnaryMethod, hasLeader: () => boolean): UnaryMethod {
   return {
     kind: "unary",
     handle(request, call) {
@@ -48,22 +48,22 @@ class LeaderStreams {
   readonly #clock: Clock;
   readonly #open = new Set<LeaderStream>();
   #timer: Timer | undefined;
-  #without = 0;
+  #leaderlessChecks = 0;
 
   constructor(hasLeader: () => boolean, clock: Clock) {
     this.#hasLeader = hasLeader;
     this.#clock = clock;
   }
 
-  heeding(method: StreamMethod): StreamMethod {
+  guarded(method: StreamMethod): StreamMethod {
     return {
       kind: "stream",
       open: (call) => {
         if (call.header(leaderHeader) !== "true") return method.open(call);
-        const stream = new LeaderStream(call, method, (over) => this.#forget(over));
+        const stream = new LeaderStream(call, method, (onEnd) => this.#forget(onEnd));
         if (stream.isOver) return stream;
         this.#open.add(stream);
-        this.#timer ??= this.#clock.schedule(lookEveryMs, () => this.#look());
+        this.#timer ??= this.#clock.schedule(checkIntervalMs, () => this.#check());
         return stream;
       },
     };
@@ -74,13 +74,13 @@ class LeaderStreams {
     if (this.#open.size > 0) return;
     this.#timer?.cancel();
     this.#timer = undefined;
-    this.#without = 0;
+    this.#leaderlessChecks = 0;
   }
 
-  #look(): void {
-    this.#timer = this.#clock.schedule(lookEveryMs, () => this.#look());
-    this.#without = this.#hasLeader() ? 0 : this.#without + 1;
-    if (this.#without >= looks) for (const stream of [...this.#open]) stream.leaderless();
+  #check(): void {
+    this.#timer = this.#clock.schedule(checkIntervalMs, () => this.#check());
+    this.#leaderlessChecks = this.#hasLeader() ? 0 : this.#leaderlessChecks + 1;
+    if (this.#leaderlessChecks >= maxLeaderlessChecks) for (const stream of [...this.#open]) stream.leaderless();
   }
 }
 
@@ -89,11 +89,11 @@ class LeaderStream implements ServerStream, StreamReceiver {
   isOver = false;
   readonly #call: ServerStream;
   readonly #receiver: StreamReceiver;
-  readonly #over: (stream: LeaderStream) => void;
+  readonly #onEnd: (stream: LeaderStream) => void;
 
-  constructor(call: ServerStream, method: StreamMethod, over: (stream: LeaderStream) => void) {
+  constructor(call: ServerStream, method: StreamMethod, onEnd: (stream: LeaderStream) => void) {
     this.#call = call;
-    this.#over = over;
+    this.#onEnd = onEnd;
     this.#receiver = method.open(this);
   }
 
@@ -139,6 +139,6 @@ class LeaderStream implements ServerStream, StreamReceiver {
   #settle(): void {
     if (this.isOver) return;
     this.isOver = true;
-    this.#over(this);
+    this.#onEnd(this);
   }
 }

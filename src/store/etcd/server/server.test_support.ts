@@ -51,7 +51,7 @@ export async function serverOf(store: ClusterStore): Promise<ServerUnderTest> {
 }
 
 /** Calls a unary method. */
-export async function ask<Request, Response>(
+export async function callUnary<Request, Response>(
   { channel }: Pick<ServerUnderTest, "channel">,
   method: Method<Message<unknown, Request>, Message<Response, never>>,
   request: Request,
@@ -63,7 +63,7 @@ export async function ask<Request, Response>(
 export class TestStream<Request, Response> {
   readonly #method: Method<Message<unknown, Request>, Message<Response, never>>;
   readonly #stream: ClientStream;
-  readonly #answers: Response[] = [];
+  readonly #responses: Response[] = [];
   #wake: () => void = () => undefined;
   /** How the stream ended, or undefined while it is open. */
   end: { readonly error: GrpcError | undefined } | undefined;
@@ -75,7 +75,7 @@ export class TestStream<Request, Response> {
     this.#method = method;
     this.#stream = channel.stream(method.path, {
       message: (message) => {
-        this.#answers.push(method.response.decode(message.slice()));
+        this.#responses.push(method.response.decode(message.slice()));
         this.#wake();
       },
       ended: (error) => {
@@ -100,8 +100,8 @@ export class TestStream<Request, Response> {
   /** Returns the next response. Rejects if the stream ends first. */
   async next(): Promise<Response> {
     while (true) {
-      const answer = this.#answers.shift();
-      if (answer !== undefined) return answer;
+      const response = this.#responses.shift();
+      if (response !== undefined) return response;
       if (this.end !== undefined) throw this.end.error ?? new Error("The stream has ended");
       await this.#change();
     }
@@ -111,7 +111,7 @@ export class TestStream<Request, Response> {
   async rest(): Promise<Response[]> {
     while (this.end === undefined) await this.#change();
     if (this.end.error !== undefined) throw this.end.error;
-    return this.#answers.splice(0);
+    return this.#responses.splice(0);
   }
 
   #change(): Promise<void> {

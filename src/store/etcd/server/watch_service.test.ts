@@ -8,35 +8,35 @@ import { VirtualClock } from "../../../sim/clock.ts";
 import { silentLog } from "../../log.test_support.ts";
 import type * as messages from "../protocol/kv_messages.ts";
 import { methods } from "../protocol/services.ts";
-import { ask, bytes, type ServerUnderTest, serverUnderTest, TestStream, text } from "./server.test_support.ts";
+import { bytes, callUnary, type ServerUnderTest, serverUnderTest, TestStream, text } from "./server.test_support.ts";
 import { watchService } from "./watch_service.ts";
 
-let face: ServerUnderTest;
+let etcdServer: ServerUnderTest;
 beforeAll(async () => {
-  face = await serverUnderTest();
+  etcdServer = await serverUnderTest();
 });
-afterAll(() => face.close());
+afterAll(() => etcdServer.close());
 
-type Answer = Decoded<typeof messages.watchResponse>;
+type WatchResponse = Decoded<typeof messages.watchResponse>;
 type Create = Encodable<typeof messages.watchCreateRequest>;
 
 let names = 0;
 const fresh = () => `w${++names}/`;
 const put = async (key: string, value: string) => {
-  const { header } = await ask(face, methods.put, { key: bytes(key), value: bytes(value) });
+  const { header } = await callUnary(etcdServer, methods.put, { key: bytes(key), value: bytes(value) });
   return header?.revision ?? 0;
 };
-const remove = (key: string) => ask(face, methods.deleteRange, { key: bytes(key) });
+const remove = (key: string) => callUnary(etcdServer, methods.deleteRange, { key: bytes(key) });
 const under = (prefix: string) => ({ key: bytes(prefix), rangeEnd: bytes(`${prefix.slice(0, -1)}0`) });
-const told = (answer: Answer) =>
-  answer.events.map(({ type, kv, prevKv }) =>
+const eventsOf = (response: WatchResponse) =>
+  response.events.map(({ type, kv, prevKv }) =>
     [type, text(kv?.key), text(kv?.value), ...(prevKv === undefined ? [] : [text(prevKv.value)])].join(" "),
   );
-const open = () => new TestStream(face, methods.watch);
+const open = () => new TestStream(etcdServer, methods.watch);
 
-async function events(stream: { next(): Promise<Answer> }, count: number): Promise<string[]> {
+async function events(stream: { next(): Promise<WatchResponse> }, count: number): Promise<string[]> {
   const all: string[] = [];
-  while (all.length < count) all.push(...told(await stream.next()));
+  while (all.length < count) all.push(...eventsOf(await stream.next()));
   return all;
 }
 
@@ -47,11 +47,11 @@ describe("Watch", () => {
     stream.send({ createRequest: { ...under(name) } });
     const created = await stream.next();
     expect(created).toMatchObject({ watchId: 0, created: true, canceled: false, events: [] });
-    expect(created.header?.revision).toBe(face.store.status().revision);
+    expect(created.header?.revision).toBe(etcdServer.store.status().revision);
     const revision = await put(`${name}a`, "1");
-    const answer = await stream.next();
-    expect(answer.header?.revision).toBe(revision);
-    expect(told(answer)).toEqual([`PUT ${name}a 1`]);
+    const response = await stream.next();
+    expect(response.header?.revision).toBe(revision);
+    expect(eventsOf(response)).toEqual([`PUT ${name}a 1`]);
     await remove(`${name}a`);
     const gone = (await stream.next()).events[0];
     expect(gone?.type).toBe("DELETE");
@@ -82,8 +82,8 @@ describe("Watch", () => {
     stream.send({ createRequest: { key: bytes(name), startRevision: start, filters: ["NODELETE"] } });
     const byWatch = new Map<number, string[]>();
     while ([...byWatch.values()].flat().length < 5) {
-      const answer = await stream.next();
-      byWatch.set(answer.watchId, [...(byWatch.get(answer.watchId) ?? []), ...told(answer)]);
+      const response = await stream.next();
+      byWatch.set(response.watchId, [...(byWatch.get(response.watchId) ?? []), ...eventsOf(response)]);
     }
     expect(byWatch.get(0)).toEqual([`PUT ${name} 2 1`, `DELETE ${name}  2`]);
     expect(byWatch.get(1)).toEqual([`DELETE ${name} `]);
@@ -95,13 +95,13 @@ describe("Watch", () => {
     const name = fresh();
     const puts = (from: number) =>
       Array.from({ length: 50 }, (_, at) => ({ requestPut: { key: bytes(`${name}${from + at}`) } }));
-    const { header } = await ask(face, methods.txn, { success: puts(100) });
+    const { header } = await callUnary(etcdServer, methods.txn, { success: puts(100) });
     for (let at = 0; at < 100; at++) await put(`${name}z`, String(at));
     const stream = open();
     stream.send({ createRequest: { ...under(name), startRevision: header?.revision } });
     await stream.next();
-    const answer = await stream.next();
-    expect(answer.events.length).toBe(150);
+    const response = await stream.next();
+    expect(response.events.length).toBe(150);
     stream.cancel();
   });
 
@@ -134,7 +134,10 @@ describe("Watch", () => {
     await stream.next();
     const revision = await put(name, "1");
     stream.send({ progressRequest: {} });
-    expect([...told(await stream.next()), ...told(await stream.next())]).toEqual([`PUT ${name} 1`, `PUT ${name} 1`]);
+    expect([...eventsOf(await stream.next()), ...eventsOf(await stream.next())]).toEqual([
+      `PUT ${name} 1`,
+      `PUT ${name} 1`,
+    ]);
     const progress = await stream.next();
     expect([progress.watchId, progress.header?.revision]).toEqual([-1, revision]);
     stream.cancel();
@@ -144,14 +147,14 @@ describe("Watch", () => {
     const name = fresh();
     const old = await put(name, "1");
     const revision = await put(name, "2");
-    await ask(face, methods.compact, { revision });
+    await callUnary(etcdServer, methods.compact, { revision });
     const stream = open();
     stream.send({ createRequest: { key: bytes(name), startRevision: old } });
     expect(await stream.next()).toMatchObject({ created: true, canceled: false });
     expect(await stream.next()).toMatchObject({ watchId: 0, canceled: true, compactRevision: revision, events: [] });
     stream.send({ createRequest: { key: bytes(name), startRevision: revision } });
     expect(await stream.next()).toMatchObject({ created: true });
-    expect(told(await stream.next())).toEqual([`PUT ${name} 2`]);
+    expect(eventsOf(await stream.next())).toEqual([`PUT ${name} 2`]);
     stream.cancel();
   });
 });
@@ -159,13 +162,13 @@ describe("Watch", () => {
 /** A fake server stream whose client reads only when the test calls `read`. */
 class SlowClient implements ServerStream {
   queuedBytes = 0;
-  readonly answers: Answer[] = [];
+  readonly responses: WatchResponse[] = [];
   ended: { readonly error: GrpcError | undefined } | undefined;
   #drained: (() => void)[] = [];
 
   header(): undefined {}
   send(message: Uint8Array): boolean {
-    this.answers.push(methods.watch.response.decode(message));
+    this.responses.push(methods.watch.response.decode(message));
     this.queuedBytes += message.length;
     return this.queuedBytes < 100_000;
   }
@@ -185,7 +188,7 @@ function openTo(
   client: ServerStream,
   options: { fragmentBytes?: number; progressEveryMs?: number; clock?: VirtualClock } = {},
 ) {
-  const [call] = watchService({ store: face.store, clock: realClock, ...options });
+  const [call] = watchService({ store: etcdServer.store, clock: realClock, ...options });
   if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
   const receiver = call[1].open(client);
   return {
@@ -197,7 +200,7 @@ function openTo(
 
 /** Waits until the store and the stream have delivered all pending events. */
 async function settled(): Promise<void> {
-  await face.store.range({ key: bytes("x") });
+  await etcdServer.store.range({ key: bytes("x") });
   await new Promise<void>((resolve) => realClock.schedule(1, resolve));
 }
 
@@ -208,29 +211,29 @@ describe("a watch's stream", () => {
     const stream = openTo(client);
     stream.create({ ...under(name) });
     const value = "x".repeat(50_000);
-    let most = 0;
+    let peak = 0;
     for (let at = 0; at < 100; at++) {
       await put(`${name}${at}`, value);
-      most = Math.max(most, client.queuedBytes);
+      peak = Math.max(peak, client.queuedBytes);
     }
     await settled();
-    expect(most).toBeLessThan(1_700_000);
-    expect(client.answers.flatMap((answer) => answer.events).length).toBeLessThan(40);
+    expect(peak).toBeLessThan(1_700_000);
+    expect(client.responses.flatMap((response) => response.events).length).toBeLessThan(40);
     stream.progress();
     for (let round = 0; round < 10; round++) {
       client.read();
       await settled();
     }
-    const seen = client.answers.flatMap((answer) => answer.events).map(({ kv }) => text(kv?.key));
+    const seen = client.responses.flatMap((response) => response.events).map(({ kv }) => text(kv?.key));
     expect(seen).toEqual(Array.from({ length: 100 }, (_, at) => `${name}${at}`));
-    expect(client.answers.at(-1)).toMatchObject({ watchId: -1 });
+    expect(client.responses.at(-1)).toMatchObject({ watchId: -1 });
     expect(client.ended).toBeUndefined();
     stream.end();
   });
 
   test("the same holds over a real connection whose client has stopped reading", async () => {
     const name = fresh();
-    const [call] = watchService({ store: face.store, clock: realClock });
+    const [call] = watchService({ store: etcdServer.store, clock: realClock });
     if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
     const { open: openCall } = call[1];
     let served: ServerStream | undefined;
@@ -250,27 +253,27 @@ describe("a watch's stream", () => {
     };
     const stream = session.request(headers);
     stream.write(methods.watch.request.encodeFrame({ createRequest: { ...under(name) } }));
-    let heard = Buffer.alloc(0);
+    let received = Buffer.alloc(0);
     const seen: string[] = [];
     stream.on("data", (chunk: Buffer) => {
-      heard = Buffer.concat([heard, chunk]);
-      while (heard.length >= 5 && heard.length >= 5 + heard.readUInt32BE(1)) {
-        const end = 5 + heard.readUInt32BE(1);
-        for (const { kv } of methods.watch.response.decode(heard.subarray(5, end)).events)
+      received = Buffer.concat([received, chunk]);
+      while (received.length >= 5 && received.length >= 5 + received.readUInt32BE(1)) {
+        const end = 5 + received.readUInt32BE(1);
+        for (const { kv } of methods.watch.response.decode(received.subarray(5, end)).events)
           seen.push(text(kv?.key) ?? "");
-        heard = heard.subarray(end);
+        received = received.subarray(end);
       }
     });
     while (served === undefined) await settled();
     stream.pause();
     const value = "x".repeat(100_000);
-    let most = 0;
+    let peak = 0;
     for (let at = 0; at < 150; at++) {
       await put(`${name}${at}`, value);
-      most = Math.max(most, served.queuedBytes);
+      peak = Math.max(peak, served.queuedBytes);
     }
-    expect(most).toBeGreaterThan(500_000);
-    expect(most).toBeLessThan(2_000_000);
+    expect(peak).toBeGreaterThan(500_000);
+    expect(peak).toBeLessThan(2_000_000);
     stream.resume();
     while (seen.length < 150) await settled();
     expect(seen).toEqual(Array.from({ length: 150 }, (_, at) => `${name}${at}`));
@@ -285,7 +288,7 @@ describe("a watch's stream", () => {
     stream.create({ key: bytes("a") });
     expect(client.ended?.error?.code).toBe(grpcCodes.resourceExhausted);
     stream.create({ key: bytes("a") });
-    expect(client.answers).toEqual([]);
+    expect(client.responses).toEqual([]);
   });
 
   test("responses are fragmented on request, and all but the last have the fragment flag", async () => {
@@ -296,11 +299,11 @@ describe("a watch's stream", () => {
     const puts = Array.from({ length: 10 }, (_, at) => ({
       requestPut: { key: bytes(`${name}${at}`), value: new Uint8Array(300) },
     }));
-    await ask(face, methods.txn, { success: puts });
+    await callUnary(etcdServer, methods.txn, { success: puts });
     await settled();
-    const answers = client.answers.slice(1);
-    expect(answers.map(({ events }) => events.length)).toEqual([3, 3, 3, 1]);
-    expect(answers.map(({ fragment }) => fragment)).toEqual([true, true, true, false]);
+    const responses = client.responses.slice(1);
+    expect(responses.map(({ events }) => events.length)).toEqual([3, 3, 3, 1]);
+    expect(responses.map(({ fragment }) => fragment)).toEqual([true, true, true, false]);
     stream.end();
   });
 
@@ -312,20 +315,20 @@ describe("a watch's stream", () => {
     stream.create({ key: bytes(name), progressNotify: true });
     stream.create({ key: bytes(name) });
     await settled();
-    client.answers.length = 0;
+    client.responses.length = 0;
     await clock.advance(60_000);
     await settled();
-    expect(client.answers).toMatchObject([{ watchId: 0, events: [], created: false }]);
+    expect(client.responses).toMatchObject([{ watchId: 0, events: [], created: false }]);
     await put(name, "1");
     await settled();
-    client.answers.length = 0;
+    client.responses.length = 0;
     await clock.advance(60_000);
     await settled();
-    expect(client.answers).toEqual([]);
+    expect(client.responses).toEqual([]);
     await clock.advance(60_000);
     await settled();
-    expect(client.answers.map(({ watchId, header }) => [watchId, header?.revision])).toEqual([
-      [0, face.store.status().revision],
+    expect(client.responses.map(({ watchId, header }) => [watchId, header?.revision])).toEqual([
+      [0, etcdServer.store.status().revision],
     ]);
     stream.end();
   });

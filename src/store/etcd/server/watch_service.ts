@@ -31,18 +31,18 @@ export interface WatchServiceOptions {
 }
 
 /** Consecutive revisions are batched into one response up to this size. */
-const answerBytes = 512 * 1024;
+const batchBytes = 512 * 1024;
 /** A watch with new events is paused while more than this is queued for the client. */
-const mayWaitBytes = 1024 * 1024;
+const pauseAtBytes = 1024 * 1024;
 /** A client that keeps sending requests while this much is queued for it is disconnected. */
-const mustNotWaitBytes = 16 * 1024 * 1024;
+const maxQueuedBytes = 16 * 1024 * 1024;
 
 export function watchService(options: WatchServiceOptions): Handler[] {
   return [[methods.watch.path, { kind: "stream", open: (call) => new WatchStream(options, call) }]];
 }
 
 /** The events of one revision, and their encoding. */
-interface News {
+interface EncodedRevision {
   readonly revision: number;
   readonly events: readonly WatchEvent[];
   readonly bytes: Uint8Array;
@@ -57,8 +57,8 @@ interface ClientWatch {
   next: number;
   /** Undefined while the watch is paused for a slow client. */
   watch: Watch | undefined;
-  news: News[];
-  newsBytes: number;
+  pending: EncodedRevision[];
+  pendingBytes: number;
   /** Whether the watch has had events since the last progress check. */
   busy: boolean;
   notify: boolean;
@@ -71,12 +71,12 @@ class WatchStream implements StreamReceiver {
   readonly #watches = new Map<number, ClientWatch>();
   #nextId = 0;
   /** Watches with unsent events. */
-  readonly #told = new Set<ClientWatch>();
-  #flushPlanned = false;
-  readonly #waiting = new Set<ClientWatch>();
+  readonly #unsent = new Set<ClientWatch>();
+  #flushScheduled = false;
+  readonly #paused = new Set<ClientWatch>();
   #progress: { readonly missing: Set<ClientWatch>; revision: number } | undefined;
   #timer: Timer | undefined;
-  #over = false;
+  #isEnded = false;
 
   constructor(options: WatchServiceOptions, call: ServerStream) {
     this.#options = options;
@@ -85,12 +85,12 @@ class WatchStream implements StreamReceiver {
   }
 
   message(bytes: Uint8Array): void {
-    if (this.#over) return;
+    if (this.#isEnded) return;
     try {
       const { createRequest, cancelRequest, progressRequest } = methods.watch.request.decode(bytes);
       if (createRequest !== undefined) this.#create(createRequest);
       else if (cancelRequest !== undefined) this.#cancel(cancelRequest.watchId);
-      else if (progressRequest !== undefined) this.#askForProgress();
+      else if (progressRequest !== undefined) this.#requestProgress();
     } catch (error) {
       this.#end(error);
     }
@@ -100,7 +100,7 @@ class WatchStream implements StreamReceiver {
   halfClosed(): void {}
 
   cancelled(): void {
-    this.#leave();
+    this.#release();
   }
 
   // Requests
@@ -109,7 +109,7 @@ class WatchStream implements StreamReceiver {
     const range = watchedRange(request);
     const id = range === undefined ? "mvcc: watcher range is empty" : this.#newId(request.watchId);
     if (range === undefined || typeof id === "string") {
-      this.#answer({ watchId: -1, created: true, canceled: true, cancelReason: String(id) });
+      this.#respond({ watchId: -1, created: true, canceled: true, cancelReason: String(id) });
       return;
     }
     const filter = { noPut: request.filters.includes("NOPUT"), noDelete: request.filters.includes("NODELETE") };
@@ -120,15 +120,15 @@ class WatchStream implements StreamReceiver {
       progressNotify: request.progressNotify,
       next: request.startRevision > 0 ? request.startRevision : this.#store.status().revision + 1,
       watch: undefined,
-      news: [],
-      newsBytes: 0,
+      pending: [],
+      pendingBytes: 0,
       busy: false,
       notify: false,
     };
     this.#watches.set(id, watch);
-    this.#answer({ watchId: id, created: true });
+    this.#respond({ watchId: id, created: true });
     this.#begin(watch);
-    if (watch.progressNotify) this.#planLook();
+    if (watch.progressNotify) this.#scheduleProgressCheck();
   }
 
   /** Returns the new watch's ID, or etcd's reason for rejecting the requested ID. */
@@ -143,13 +143,13 @@ class WatchStream implements StreamReceiver {
     const watch = this.#watches.get(id);
     if (watch === undefined) return;
     this.#drop(watch);
-    this.#answer({ watchId: id, canceled: true });
+    this.#respond({ watchId: id, canceled: true });
   }
 
   /** Responds once, when every watch on the stream has caught up with the current revision. */
-  #askForProgress(): void {
+  #requestProgress(): void {
     if (this.#watches.size === 0) {
-      this.#answer({ watchId: -1 });
+      this.#respond({ watchId: -1 });
       return;
     }
     this.#progress = { missing: new Set(this.#watches.values()), revision: Number.POSITIVE_INFINITY };
@@ -162,7 +162,7 @@ class WatchStream implements StreamReceiver {
     watch.watch = this.#store.watch(
       { ...watch.request, startRevision: watch.next },
       {
-        events: (revision, events) => this.#hear(watch, revision, events),
+        events: (revision, events) => this.#onEvents(watch, revision, events),
         progress: (revision) => this.#atRevision(watch, revision),
         ended: (reason) => this.#ended(watch, reason),
       },
@@ -170,23 +170,23 @@ class WatchStream implements StreamReceiver {
     if (watch.notify || this.#progress?.missing.has(watch)) watch.watch.requestProgress();
   }
 
-  #hear(watch: ClientWatch, revision: number, events: readonly WatchEvent[]): void {
-    if (this.#call.queuedBytes > mayWaitBytes) {
+  #onEvents(watch: ClientWatch, revision: number, events: readonly WatchEvent[]): void {
+    if (this.#call.queuedBytes > pauseAtBytes) {
       this.#pause(watch, revision);
       return;
     }
     const bytes = encodedEvents(events);
-    if (watch.newsBytes + bytes.length > answerBytes) this.#send(watch);
+    if (watch.pendingBytes + bytes.length > batchBytes) this.#send(watch);
     watch.next = revision + 1;
-    watch.news.push({ revision, events, bytes });
-    watch.newsBytes += bytes.length;
+    watch.pending.push({ revision, events, bytes });
+    watch.pendingBytes += bytes.length;
     watch.busy = true;
-    this.#told.add(watch);
-    if (this.#flushPlanned) return;
-    this.#flushPlanned = true;
+    this.#unsent.add(watch);
+    if (this.#flushScheduled) return;
+    this.#flushScheduled = true;
     queueMicrotask(() => {
-      this.#flushPlanned = false;
-      for (const told of this.#told) this.#send(told);
+      this.#flushScheduled = false;
+      for (const unsent of this.#unsent) this.#send(unsent);
     });
   }
 
@@ -195,7 +195,7 @@ class WatchStream implements StreamReceiver {
     watch.next = Math.max(watch.next, revision + 1);
     if (watch.notify) {
       watch.notify = false;
-      if (!watch.busy) this.#answer({ watchId: watch.id }, revision);
+      if (!watch.busy) this.#respond({ watchId: watch.id }, revision);
     }
     this.#hasProgress(watch, revision);
   }
@@ -206,7 +206,7 @@ class WatchStream implements StreamReceiver {
     progress.revision = Math.min(progress.revision, revision);
     if (progress.missing.size > 0) return;
     this.#progress = undefined;
-    this.#answer({ watchId: -1 }, Number.isFinite(progress.revision) ? progress.revision : undefined);
+    this.#respond({ watchId: -1 }, Number.isFinite(progress.revision) ? progress.revision : undefined);
   }
 
   #ended(watch: ClientWatch, reason: StoreError): void {
@@ -216,7 +216,7 @@ class WatchStream implements StreamReceiver {
     }
     this.#send(watch);
     this.#drop(watch);
-    this.#answer({ watchId: watch.id, canceled: true, compactRevision: reason.compactRevision ?? 0 });
+    this.#respond({ watchId: watch.id, canceled: true, compactRevision: reason.compactRevision ?? 0 });
   }
 
   // Slow clients
@@ -225,36 +225,36 @@ class WatchStream implements StreamReceiver {
     watch.next = revision;
     watch.watch?.cancel();
     watch.watch = undefined;
-    this.#waiting.add(watch);
-    if (this.#waiting.size > 1) return;
+    this.#paused.add(watch);
+    if (this.#paused.size > 1) return;
     void this.#call.drained().then(() => {
-      const waiting = [...this.#waiting];
-      this.#waiting.clear();
-      if (!this.#over) for (const one of waiting) this.#begin(one);
+      const waiting = [...this.#paused];
+      this.#paused.clear();
+      if (!this.#isEnded) for (const one of waiting) this.#begin(one);
     });
   }
 
   // Responses
 
   #send(watch: ClientWatch): void {
-    this.#told.delete(watch);
-    const { news } = watch;
-    const last = news[news.length - 1];
+    this.#unsent.delete(watch);
+    const { pending } = watch;
+    const last = pending[pending.length - 1];
     if (last === undefined) return;
-    watch.news = [];
-    const { newsBytes } = watch;
-    watch.newsBytes = 0;
-    const mayHave = this.#options.fragmentBytes ?? 2 * 1024 * 1024;
-    if (watch.fragment && newsBytes > mayHave) {
-      this.#sendFragments(watch, news, mayHave);
+    watch.pending = [];
+    const { pendingBytes } = watch;
+    watch.pendingBytes = 0;
+    const maxBytes = this.#options.fragmentBytes ?? 2 * 1024 * 1024;
+    if (watch.fragment && pendingBytes > maxBytes) {
+      this.#sendFragments(watch, pending, maxBytes);
       return;
     }
     const head = this.#head({ watchId: watch.id }, last.revision);
-    this.#call.send(Buffer.concat([head, ...news.map(({ bytes }) => bytes)]));
+    this.#call.send(Buffer.concat([head, ...pending.map(({ bytes }) => bytes)]));
   }
 
-  #sendFragments(watch: ClientWatch, news: readonly News[], mayHave: number): void {
-    const revision = news[news.length - 1]?.revision;
+  #sendFragments(watch: ClientWatch, pending: readonly EncodedRevision[], maxBytes: number): void {
+    const revision = pending[pending.length - 1]?.revision;
     let parts: Uint8Array[] = [];
     let size = 0;
     const send = (fragment: boolean) => {
@@ -262,56 +262,56 @@ class WatchStream implements StreamReceiver {
       parts = [];
       size = 0;
     };
-    for (const event of news.flatMap(({ events }) => events)) {
+    for (const event of pending.flatMap(({ events }) => events)) {
       const bytes = encodeEvents([event]);
-      if (parts.length > 0 && size + bytes.length > mayHave) send(true);
+      if (parts.length > 0 && size + bytes.length > maxBytes) send(true);
       parts.push(bytes);
       size += bytes.length;
     }
     send(false);
   }
 
-  #head(answer: Parameters<typeof methods.watch.response.encode>[0], revision?: number): Uint8Array {
-    return methods.watch.response.encode({ ...answer, header: headerOf(this.#store, revision) });
+  #head(response: Parameters<typeof methods.watch.response.encode>[0], revision?: number): Uint8Array {
+    return methods.watch.response.encode({ ...response, header: headerOf(this.#store, revision) });
   }
 
-  #answer(answer: Parameters<typeof methods.watch.response.encode>[0], revision?: number): void {
-    if (this.#over) return;
-    if (this.#call.queuedBytes > mustNotWaitBytes) this.#end(etcdError("tooManyRequests"));
-    else this.#call.send(this.#head(answer, revision));
+  #respond(response: Parameters<typeof methods.watch.response.encode>[0], revision?: number): void {
+    if (this.#isEnded) return;
+    if (this.#call.queuedBytes > maxQueuedBytes) this.#end(etcdError("tooManyRequests"));
+    else this.#call.send(this.#head(response, revision));
   }
 
   // Cleanup
 
   #drop(watch: ClientWatch): void {
     this.#watches.delete(watch.id);
-    this.#told.delete(watch);
-    this.#waiting.delete(watch);
+    this.#unsent.delete(watch);
+    this.#paused.delete(watch);
     watch.watch?.cancel();
     // A pending progress request no longer waits for this watch.
     this.#hasProgress(watch, Number.POSITIVE_INFINITY);
   }
 
   #end(error: unknown): void {
-    if (this.#over) return;
-    this.#leave();
+    if (this.#isEnded) return;
+    this.#release();
     this.#call.end(asEtcdError(this.#store, error));
   }
 
-  #leave(): void {
-    this.#over = true;
+  #release(): void {
+    this.#isEnded = true;
     this.#timer?.cancel();
     for (const { watch } of this.#watches.values()) watch?.cancel();
     this.#watches.clear();
-    this.#told.clear();
-    this.#waiting.clear();
+    this.#unsent.clear();
+    this.#paused.clear();
   }
 
   /** Schedules the periodic progress notifications for idle watches. */
-  #planLook(): void {
+  #scheduleProgressCheck(): void {
     this.#timer ??= this.#options.clock.schedule(this.#options.progressEveryMs ?? 600_000, () => {
       this.#timer = undefined;
-      if (this.#over) return;
+      if (this.#isEnded) return;
       let any = false;
       for (const watch of this.#watches.values()) {
         if (!watch.progressNotify) continue;
@@ -322,7 +322,7 @@ class WatchStream implements StreamReceiver {
         }
         watch.busy = false;
       }
-      if (any) this.#planLook();
+      if (any) this.#scheduleProgressCheck();
     });
   }
 }

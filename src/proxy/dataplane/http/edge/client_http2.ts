@@ -96,7 +96,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
 
   /** Without a body, so that nothing waits for the client's window. */
   #reject(stream: Http2Stream, status: number): void {
-    this.http2.answerWhole(stream, encodeHeaderList([":status", String(status), "content-length", "0"]), nothing);
+    this.http2.respond(stream, encodeHeaderList([":status", String(status), "content-length", "0"]), nothing);
   }
 
   forget(stream: Http2Stream): void {
@@ -286,7 +286,7 @@ class Http2Request implements StreamOwner, Client {
     if (head !== undefined) {
       this.#head = undefined;
       if (view.length === this.#length) {
-        http2.answerWhole(this.#stream, head, view);
+        http2.respond(this.#stream, head, view);
         if (this.#stream.waitingBytes > 0) this.buffered();
         return true;
       }
@@ -300,7 +300,7 @@ class Http2Request implements StreamOwner, Client {
     const { http2 } = this.#connection;
     const head = this.#head;
     this.#head = undefined;
-    if (head !== undefined && trailers === undefined) http2.answerWhole(this.#stream, head, nothing);
+    if (head !== undefined && trailers === undefined) http2.respond(this.#stream, head, nothing);
     else {
       if (head !== undefined) http2.sendHeaders(this.#stream, head);
       http2.finish(this.#stream, trailers === undefined ? "end" : encodeHeaderList(trailers));
