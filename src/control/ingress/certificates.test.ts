@@ -96,7 +96,7 @@ test.concurrent("a back-off follows the host, survives a change of leader, and e
   expect((await cluster.issued("renamed")).names).toEqual([host]);
 });
 
-test.concurrent("a rate limit is waited out for as long as the CA requests, and a fault of the CA only briefly", async () => {
+test.concurrent("a rate limit backs off for as long as the CA requests, and a CA fault only briefly", async () => {
   await using world = await setUp();
   const { cluster, ca } = world;
   const minutesUntilRetry = (event: string) =>
@@ -111,7 +111,7 @@ test.concurrent("a rate limit is waited out for as long as the CA requests, and 
   expect(minutesUntilRetry(event)).toBeWithin(119, 121);
 });
 
-test.concurrent("an unanswered order delays no other certificate", async () => {
+test.concurrent("a stalled order delays no other certificate", async () => {
   await using world = await setUp();
   world.ca.stalledHosts.add(host);
   await world.cluster.addIngress("lost", [host]);

@@ -11,7 +11,7 @@ import { runIngressController } from "./ingress_controller.ts";
 
 const merge = "application/merge-patch+json";
 
-test("with a pool each Gateway has an address of its own, which leads to a port of the nodes that is its alone", () =>
+test("with a pool, each Gateway gets a dedicated address that is forwarded to a dedicated node port", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;

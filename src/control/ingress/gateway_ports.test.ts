@@ -15,7 +15,7 @@ const merge = "application/merge-patch+json";
 const listenersOf = (ports: readonly string[]) =>
   ports.map((name) => ({ name, protocol: name.split("-")[0] ?? "", port: Number(name.split("-")[1]) }));
 
-test("a listener is Programmed only if it got its port, which no other namespace, host process or server loses", () =>
+test("a listener is Programmed only if it got its port, and never takes one from another namespace, host process or server", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;

@@ -25,7 +25,7 @@ function nodeOf(name: string, address: string, isReady: boolean) {
   };
 }
 
-test("an Ingress says where it is served, until another controller has its class; what it asks in vain is told once", () =>
+test("an Ingress lists its addresses until its class changes, and each of its problems is reported once", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;
@@ -85,7 +85,7 @@ test("an Ingress says where it is served, until another controller has its class
     await clock.runUntil(() => addresses() === "", 1000, "no address of ours");
   }));
 
-test("the class is the default one unless there is one already, and stays away once it was deleted", () =>
+test("the built-in class is the default unless a default exists, and is not re-created after deletion", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;
