@@ -8,10 +8,10 @@ import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingr
 import type { ControlContext } from "../context.ts";
 
 /** Markers on the kube-system namespace that each class was created once. A class that you delete is not re-created. */
-const made = { ingress: "wherry.io/ingress-class", gateway: "wherry.io/gateway-class" };
+const markers = { ingress: "wherry.io/ingress-class", gateway: "wherry.io/gateway-class" };
 const system = { name: "kube-system" };
 
-const unlessThere = (error: unknown) => {
+const ignoreAlreadyExists = (error: unknown) => {
   if (!isAlreadyExists(error)) throw error;
 };
 
@@ -21,10 +21,12 @@ export async function ensureClasses(
   others: readonly Observed<IngressClass>[],
 ): Promise<void> {
   const { metadata } = await client.get(namespaceKind, system);
-  const isMade = (annotation: string) => metadata.annotations?.[annotation] !== undefined;
-  if (isMade(made.ingress) && isMade(made.gateway)) return;
-  if (!isMade(made.ingress)) await client.create(ingressClassKind, ownIngressClass(others)).catch(unlessThere);
-  if (!isMade(made.gateway)) await client.create(gatewayClassKind, structuredClone(ownGatewayClass)).catch(unlessThere);
-  const annotations = { [made.ingress]: "made", [made.gateway]: "made" };
+  const wasCreated = (annotation: string) => metadata.annotations?.[annotation] !== undefined;
+  if (wasCreated(markers.ingress) && wasCreated(markers.gateway)) return;
+  if (!wasCreated(markers.ingress))
+    await client.create(ingressClassKind, ownIngressClass(others)).catch(ignoreAlreadyExists);
+  if (!wasCreated(markers.gateway))
+    await client.create(gatewayClassKind, structuredClone(ownGatewayClass)).catch(ignoreAlreadyExists);
+  const annotations = { [markers.ingress]: "made", [markers.gateway]: "made" };
   await client.patch(namespaceKind, system, "application/merge-patch+json", { metadata: { annotations } });
 }

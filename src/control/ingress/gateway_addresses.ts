@@ -50,14 +50,16 @@ function servicePort({ port, transport }: Pick<GatewayPort, "port" | "transport"
  * them to a route's backends.
  */
 function gatewayService({ gateway, ports }: GatewayReport): Service {
-  const asked = gateway.spec.addresses?.find(({ type = "IPAddress", value }) => type === "IPAddress" && value)?.value;
+  const requested = gateway.spec.addresses?.find(
+    ({ type = "IPAddress", value }) => type === "IPAddress" && value,
+  )?.value;
   // A Service needs a port, even if no listener is accepted.
   const declared = gateway.spec.listeners.map(
     ({ port, protocol }) => ({ port, transport: protocol === "UDP" ? protocol : "TCP" }) as const,
   );
   const unique = new Map([...declared, ...ports].map(servicePort).map((port) => [port.name, port]));
   return {
-    metadata: serviceMetadata(gateway, gatewayServiceName(gateway), asked ? { [wantedAddress]: asked } : {}),
+    metadata: serviceMetadata(gateway, gatewayServiceName(gateway), requested ? { [wantedAddress]: requested } : {}),
     spec: {
       type: "LoadBalancer",
       // The node that announces the address serves the clients itself, which preserves their source IPs.
@@ -125,9 +127,9 @@ export async function reconcileGatewayService(
   report: GatewayReport,
   nodes: readonly Observed<Node>[],
 ): Promise<void> {
-  const service = await keepService(client, gatewayService(report));
+  const service = await ensureService(client, gatewayService(report));
   const slice = gatewaySlice(service, report.ports, nodes);
-  await keep(client, endpointSliceKind, slice, (present) =>
+  await ensureObject(client, endpointSliceKind, slice, (present) =>
     same([present.endpoints, present.ports ?? []], [slice.endpoints, slice.ports])
       ? undefined
       : { ...present, endpoints: slice.endpoints, ports: slice.ports },
@@ -135,7 +137,7 @@ export async function reconcileGatewayService(
 }
 
 export async function reconcilePortService(client: Client, port: GatewayPort): Promise<void> {
-  await keepService(client, portService(port));
+  await ensureService(client, portService(port));
 }
 
 /** The Services that were created for TCP and UDP listeners other than `ports`. */
@@ -157,8 +159,8 @@ export function unusedPortServices(
 }
 
 /** Labels and annotations that others have added are kept. */
-function keepService(client: Client, wanted: Service): Promise<Observed<Service>> {
-  return keep(client, serviceKind, wanted, (present) => {
+function ensureService(client: Client, wanted: Service): Promise<Observed<Service>> {
+  return ensureObject(client, serviceKind, wanted, (present) => {
     const { labels = {}, annotations = {} } = present.metadata;
     const copied = new Set([copiedKeys, ...(annotations[copiedKeys]?.split(",") ?? [])]);
     const foreign = (map: Readonly<Record<string, string>>) =>
@@ -177,7 +179,7 @@ function keepService(client: Client, wanted: Service): Promise<Observed<Service>
 }
 
 /** Creates or updates an object. `changed` returns the updated object, or undefined if no update is needed. */
-async function keep<T extends KubeObject>(
+async function ensureObject<T extends KubeObject>(
   client: Client,
   kind: Kind<T>,
   wanted: T,

@@ -107,11 +107,11 @@ export class GatewayPorts {
     if (service !== undefined && publishedPortsOf(service).some((one) => portName(one) === name)) return undefined;
     const error = this.#view.serviceErrors.get(key);
     if (error !== undefined) return pending(`cannot write the Service ${key}: ${error}`);
-    const refusal = service?.status.conditions?.find(
+    const condition = service?.status.conditions?.find(
       ({ type, status }) => type === "AddressAssigned" && status === "False",
     );
-    if (refusal?.reason === "PortTaken") return unavailable(`${refusal.message}: choose another port`);
-    return pending(refusal?.message ?? `waiting for the LoadBalancer Service ${key} to get an address`);
+    if (condition?.reason === "PortTaken") return unavailable(`${condition.message}: choose another port`);
+    return pending(condition?.message ?? `waiting for the LoadBalancer Service ${key} to get an address`);
   }
 
   /** The Service's addresses, except those of nodes that do not serve Gateways. */

@@ -30,7 +30,7 @@ const everything = "all";
 /** Related objects are usually written together, so changes are batched. */
 const coalesceMs = 100;
 /** A periodic resync is needed because certificates expire without a watch event. */
-const lookAgainMs = 3_600_000;
+const resyncMs = 3_600_000;
 
 interface IngressContext extends ControlContext {
   readonly httpPorts?: HttpPorts | undefined;
@@ -47,12 +47,12 @@ export async function runIngressController(context: IngressContext, signal: Abor
   const nodes = informers.of(nodeKind);
   const pods = informers.of(podKind);
   const queue = new WorkQueue(clock);
-  const look = () => queue.addAfter(everything, coalesceMs);
+  const enqueue = () => queue.addAfter(everything, coalesceMs);
   // A separate queue, so that a status that cannot be written does not delay the records.
   const recordQueue = new WorkQueue(clock);
   const changed = () => {
     recordQueue.addAfter(everything, coalesceMs);
-    look();
+    enqueue();
   };
   let ports: GatewayPorts | undefined;
   const routes = new ObservedRoutes(
@@ -67,24 +67,24 @@ export async function runIngressController(context: IngressContext, signal: Abor
   );
   let serviceErrors = new Map<string, string>();
   const statuses = new IngressStatusWriter(context, eventRecorder(context, "ingress-controller"));
-  let areClassesThere = false;
+  let hasEnsuredClasses = false;
   queue.add(everything);
   recordQueue.add(everything);
 
   services.on({
-    add: look,
-    update: (service, old) => !same(routingFields(service), routingFields(old)) && look(),
-    delete: look,
+    add: enqueue,
+    update: (service, old) => !same(routingFields(service), routingFields(old)) && enqueue(),
+    delete: enqueue,
   });
   nodes.on({
-    add: look,
-    update: (node, old) => !same(servingOf(node), servingOf(old)) && look(),
-    delete: look,
+    add: enqueue,
+    update: (node, old) => !same(servingOf(node), servingOf(old)) && enqueue(),
+    delete: enqueue,
   });
 
   const hasHostPorts = (pod: ObservedPod) => hostPortsOf(pod).length > 0;
-  const lookIfOnHost = (pod: ObservedPod) => hasHostPorts(pod) && look();
-  pods.on({ add: lookIfOnHost, update: lookIfOnHost, delete: lookIfOnHost });
+  const enqueueIfHostPorts = (pod: ObservedPod) => hasHostPorts(pod) && enqueue();
+  pods.on({ add: enqueueIfHostPorts, update: enqueueIfHostPorts, delete: enqueueIfHostPorts });
 
   const reconcileServices = async (gateways: readonly GatewayReport[], failures: Failures) => {
     const errors = new Map<string, string>();
@@ -107,8 +107,8 @@ export async function runIngressController(context: IngressContext, signal: Abor
   };
 
   const reconcile: ControllerOptions["reconcile"] = async () => {
-    if (!areClassesThere) await ensureClasses(context, classes.list());
-    areClassesThere = true;
+    if (!hasEnsuredClasses) await ensureClasses(context, classes.list());
+    hasEnsuredClasses = true;
     const hostPods = pods.list().filter(hasHostPorts);
     const gatewayPorts = new GatewayPorts({
       hasAddressPool,
@@ -128,11 +128,11 @@ export async function runIngressController(context: IngressContext, signal: Abor
     ];
     const failures = new Failures();
     const nodeState = { addresses, portProblems };
-    const againAfterMs = await statuses.tell(found.ingresses, ingresses.list(), nodeState, failures);
+    const againAfterMs = await statuses.update(found.ingresses, ingresses.list(), nodeState, failures);
     await reconcileServices(found.gateways.gateways, failures);
     await writeGatewayStatuses(context, found.gateways, (report) => gatewayPorts.addresses(report), failures);
     failures.throwFirst();
-    return { requeueAfterMs: againAfterMs ?? lookAgainMs };
+    return { requeueAfterMs: againAfterMs ?? resyncMs };
   };
 
   const releases = new HostReleases();

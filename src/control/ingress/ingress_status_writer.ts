@@ -31,9 +31,9 @@ export class IngressStatusWriter {
   readonly #events: EventRecorder;
   readonly #findings = new StableFindings();
   /** The UIDs of the Ingresses whose addresses this controller has written. */
-  readonly #told = new Set<string>();
+  readonly #managed = new Set<string>();
   /** The UIDs of the Ingresses for which a rejection has been reported. */
-  #reportedRefusals = new Set<string>();
+  #reportedRejections = new Set<string>();
 
   constructor(context: Pick<ControlContext, "client" | "clock">, events: EventRecorder) {
     this.#context = context;
@@ -41,7 +41,7 @@ export class IngressStatusWriter {
   }
 
   /** Resolves to the delay before the next reconcile, if one is needed. */
-  async tell(
+  async update(
     { served, refused, findings }: IngressRoutes,
     all: readonly Observed<Ingress>[],
     { addresses, portProblems }: { readonly addresses: readonly string[]; readonly portProblems: readonly string[] },
@@ -50,26 +50,26 @@ export class IngressStatusWriter {
     const ofPorts = served.flatMap((ingress) =>
       portProblems.map((message): IngressFinding => ({ ingress, type: "Warning", reason: "PortTaken", message })),
     );
-    const wrong = [...findings, ...ofPorts, ...served.flatMap(addressesProblem)];
-    const { ready, againAfterMs } = this.#findings.settled(wrong, this.#context.clock.monotonicMs());
+    const problems = [...findings, ...ofPorts, ...served.flatMap(addressesProblem)];
+    const { ready, againAfterMs } = this.#findings.settled(problems, this.#context.clock.monotonicMs());
     for (const { ingress, type, reason, message } of ready) this.#events.report(ingress, type, reason, message);
-    const isRefusal = ({ reason }: IngressFinding) => refusalReasons.includes(reason);
-    for (const { ingress } of ready.filter(isRefusal)) this.#reportedRefusals.add(ingress.metadata.uid);
-    const stillRefused = new Set(findings.filter(isRefusal).map(({ ingress }) => ingress.metadata.uid));
+    const isRejection = ({ reason }: IngressFinding) => refusalReasons.includes(reason);
+    for (const { ingress } of ready.filter(isRejection)) this.#reportedRejections.add(ingress.metadata.uid);
+    const stillRejected = new Set(findings.filter(isRejection).map(({ ingress }) => ingress.metadata.uid));
     for (const ingress of served)
-      if (this.#reportedRefusals.has(ingress.metadata.uid) && !stillRefused.has(ingress.metadata.uid))
+      if (this.#reportedRejections.has(ingress.metadata.uid) && !stillRejected.has(ingress.metadata.uid))
         this.#events.report(ingress, "Normal", refusalEndedReason, "all hosts of this Ingress are served now");
-    this.#reportedRefusals = this.#reportedRefusals.intersection(stillRefused);
+    this.#reportedRejections = this.#reportedRejections.intersection(stillRejected);
     const uids = new Set(served.map(({ metadata }) => metadata.uid));
     for (const ingress of served) {
-      this.#told.add(ingress.metadata.uid);
+      this.#managed.add(ingress.metadata.uid);
       const listed = refused.has(ingress.metadata.uid) ? [] : listedAddresses(ingress, addresses);
       await failures.attempt(() => this.#write(ingress, listed));
     }
     for (const ingress of all)
-      if (this.#told.has(ingress.metadata.uid) && !uids.has(ingress.metadata.uid))
+      if (this.#managed.has(ingress.metadata.uid) && !uids.has(ingress.metadata.uid))
         await failures.attempt(() => this.#write(ingress, []));
-    if (failures.isEmpty) for (const uid of this.#told) if (!uids.has(uid)) this.#told.delete(uid);
+    if (failures.isEmpty) for (const uid of this.#managed) if (!uids.has(uid)) this.#managed.delete(uid);
     return againAfterMs;
   }
 

@@ -15,23 +15,23 @@ export async function issueInternally(
   pki: Pick<Pki, "createCa" | "issue">,
   hosts: readonly string[],
 ): Promise<KeyPair> {
-  const authority = await ensureCa(client, pki);
+  const ca = await ensureCa(client, pki);
   const request = {
     commonName: hosts[0] ?? "",
     dnsNames: hosts,
     usages: ["server"],
     validDays: certificateDays,
   } as const;
-  const { certificatePem, privateKeyPem } = await pki.issue(authority, request);
-  return { certificatePem: certificatePem + authority.certificatePem, privateKeyPem };
+  const { certificatePem, privateKeyPem } = await pki.issue(ca, request);
+  return { certificatePem: certificatePem + ca.certificatePem, privateKeyPem };
 }
 
 async function ensureCa(client: Client, pki: Pick<Pki, "createCa">): Promise<KeyPair> {
   const secret = await readSecret(client, caSecret);
   const [certificatePem, privateKeyPem] = [secretText(secret, "tls.crt"), secretText(secret, "tls.key")];
-  const isThere = certificatePem !== undefined && privateKeyPem !== undefined;
-  const pair = isThere ? { certificatePem, privateKeyPem } : await pki.createCa("Wherry internal", caValidityDays);
-  if (!isThere) {
+  const exists = certificatePem !== undefined && privateKeyPem !== undefined;
+  const pair = exists ? { certificatePem, privateKeyPem } : await pki.createCa("Wherry internal", caValidityDays);
+  if (!exists) {
     const texts = { "tls.crt": pair.certificatePem, "tls.key": pair.privateKeyPem };
     await mergeIntoSecret(client, caSecret, texts, { type: "kubernetes.io/tls" });
   }

@@ -32,8 +32,8 @@ export class AccountKey {
    * Signs a request body. An undefined `payload` makes a POST-as-GET. Without `account`, the JWK identifies the signer.
    */
   signed(url: string, nonce: string, account: string | undefined, payload: object | undefined): string {
-    const who = account === undefined ? { jwk: this.#jwk } : { kid: account };
-    const head = base64url(JSON.stringify({ alg: "ES256", ...who, nonce, url }));
+    const identity = account === undefined ? { jwk: this.#jwk } : { kid: account };
+    const head = base64url(JSON.stringify({ alg: "ES256", ...identity, nonce, url }));
     const body = payload === undefined ? "" : base64url(JSON.stringify(payload));
     const signature = sign("sha256", Buffer.from(`${head}.${body}`), { key: this.#key, dsaEncoding: "ieee-p1363" });
     return JSON.stringify({ protected: head, payload: body, signature: base64url(signature) });

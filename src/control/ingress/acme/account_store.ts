@@ -26,10 +26,10 @@ const minuteMs = 60_000;
 const dayMs = 86_400_000;
 /** Let's Encrypt allows five failed validations of a host per hour. */
 const delays = {
-  refused: { firstMs: 15 * minuteMs, longestMs: dayMs },
-  failed: { firstMs: 15_000, longestMs: 15 * minuteMs },
+  refused: { firstMs: 15 * minuteMs, maxMs: dayMs },
+  failed: { firstMs: 15_000, maxMs: 15 * minuteMs },
 };
-const longestRetryAfterMs = 7 * dayMs;
+const maxRetryAfterMs = 7 * dayMs;
 
 export function nextBackoff(
   before: Backoff | undefined,
@@ -39,8 +39,8 @@ export function nextBackoff(
 ): Backoff {
   const { kind, message, retryAfterMs = 0 } = failure;
   const count = before?.kind === kind ? before.count + 1 : 1;
-  const { firstMs, longestMs } = delays[kind];
-  const delayMs = Math.max(backoffDelayMs(count - 1, firstMs, longestMs), Math.min(retryAfterMs, longestRetryAfterMs));
+  const { firstMs, maxMs } = delays[kind];
+  const delayMs = Math.max(backoffDelayMs(count - 1, firstMs, maxMs), Math.min(retryAfterMs, maxRetryAfterMs));
   // Other Ingresses may share the host, so their tokens are retained.
   const others = (before?.retryTokens ?? []).filter((token) => !retryTokens.includes(token)).slice(-20);
   return { kind, message, count, notBeforeMs: nowMs + delayMs, retryTokens: [...others, ...retryTokens] };

@@ -42,7 +42,7 @@ interface Signer {
 const limits = { maxBytes: 1 << 20, attempts: 2, totalMs: 60_000 };
 const nonceAttempts = 10;
 const transientAttempts = 3;
-const longestRetryDelayMs = 30_000;
+const maxRetryDelayMs = 30_000;
 
 export function parseResponse<T>(schema: z.ZodType<T>, { body }: AcmeResponse): T {
   const parsed = schema.safeParse(parseJson(body));
@@ -152,7 +152,7 @@ export class AcmeSession {
       } catch (error) {
         if (error instanceof AcmeError && error.type === "badNonce" && ++badNonces < nonceAttempts) continue;
         const delayMs = (error instanceof AcmeError ? error.retryAfterMs : undefined) ?? backoffDelayMs(failures, 1000);
-        const canRetry = isRetryable(error, payload === undefined) && delayMs <= longestRetryDelayMs;
+        const canRetry = isRetryable(error, payload === undefined) && delayMs <= maxRetryDelayMs;
         if (!canRetry || ++failures >= transientAttempts) throw error;
         await sleep(clock, delayMs, signal);
       }

@@ -35,11 +35,11 @@ export interface TestCa extends AsyncDisposable {
  * instead of contacting the host. Certificates are valid for `days`.
  */
 export async function startTestCa(
-  answerOf: (host: string, token: string) => Promise<string | undefined>,
+  fetchChallenge: (host: string, token: string) => Promise<string | undefined>,
   days = 90,
 ): Promise<TestCa> {
   const pki = realPki(realClock, realRandom);
-  const authority = await pki.createCa("Test authority", 3650);
+  const root = await pki.createCa("Test authority", 3650);
   const nonces = new Set<string>();
   const accounts = new Map<string, JsonWebKey>();
   const orders: { hosts: string[]; state: Record<string, string>; certificate?: string }[] = [];
@@ -67,29 +67,29 @@ export async function startTestCa(
     const nonce = `nonce-${counter++}`;
     nonces.add(nonce);
     response.setHeader("replay-nonce", nonce);
-    const answer = (status: number, body: unknown, headers: Record<string, string> = {}) => {
+    const respond = (status: number, body: unknown, headers: Record<string, string> = {}) => {
       response.writeHead(status, headers);
       response.end(typeof body === "string" ? body : JSON.stringify(body));
     };
     const problem = (type: string, detail: string, retryAfter?: string) =>
-      answer(
+      respond(
         400,
         { type: `urn:ietf:params:acme:error:${type}`, detail },
         retryAfter ? { "retry-after": retryAfter } : {},
       );
     if (what === "directory")
-      return answer(200, {
+      return respond(200, {
         newNonce: `${base}/newNonce`,
         newAccount: `${base}/newAccount`,
         newOrder: `${base}/newOrder`,
         renewalInfo: `${base}/renewalInfo`,
       });
     if (what === "renewalInfo") {
-      const start = made.renewalInfo(number);
-      if (typeof start === "number") return answer(start, "");
-      return answer(200, { suggestedWindow: { start, end: new Date(start.getTime() + 1000) } });
+      const start = ca.renewalInfo(number);
+      if (typeof start === "number") return respond(start, "");
+      return respond(200, { suggestedWindow: { start, end: new Date(start.getTime() + 1000) } });
     }
-    if (what === "newNonce") return answer(200, "");
+    if (what === "newNonce") return respond(200, "");
 
     let text = "";
     for await (const chunk of request) text += chunk;
@@ -104,7 +104,7 @@ export async function startTestCa(
       Buffer.from(sent.signature, "base64url"),
     );
     if (!isSigned || head.url !== `${base}${request.url}`) return problem("malformed", "the signature is wrong");
-    if (!nonces.delete(head.nonce) || made.staleNonces-- > 0) return problem("badNonce", "that nonce is old");
+    if (!nonces.delete(head.nonce) || ca.staleNonces-- > 0) return problem("badNonce", "that nonce is old");
     const payload = sent.payload === "" ? undefined : JSON.parse(Buffer.from(sent.payload, "base64url").toString());
 
     if (what === "newAccount") {
@@ -112,45 +112,45 @@ export async function startTestCa(
       const url = `${base}/account/${print}`;
       const status = accounts.has(url) ? 200 : 201;
       accounts.set(url, key);
-      made.calls.push(`newAccount ${status}`);
-      return answer(status, { status: "valid" }, { location: url });
+      ca.calls.push(`newAccount ${status}`);
+      return respond(status, { status: "valid" }, { location: url });
     }
     if (what === "newOrder") {
       const hosts = payload.identifiers.map(({ value }: { value: string }) => value);
-      made.calls.push(`newOrder ${hosts.join()}${payload.replaces ? ` replaces ${payload.replaces}` : ""}`);
-      if (hosts.some((host: string) => made.stalledHosts.has(host))) return;
-      if (made.busyOrders-- > 0) return answer(503, "busy", { "retry-after": "0" });
-      if (made.refuse) return problem(made.refuse.type, made.refuse.detail, made.refuse.retryAfter);
+      ca.calls.push(`newOrder ${hosts.join()}${payload.replaces ? ` replaces ${payload.replaces}` : ""}`);
+      if (hosts.some((host: string) => ca.stalledHosts.has(host))) return;
+      if (ca.busyOrders-- > 0) return respond(503, "busy", { "retry-after": "0" });
+      if (ca.refuse) return problem(ca.refuse.type, ca.refuse.detail, ca.refuse.retryAfter);
       orders.push({ hosts, state: Object.fromEntries(hosts.map((host: string) => [host, "pending"])) });
-      return answer(201, orderText(orders.length - 1), { location: `${base}/order/${orders.length - 1}` });
+      return respond(201, orderText(orders.length - 1), { location: `${base}/order/${orders.length - 1}` });
     }
     const order = orders[Number(number)];
     if (order === undefined) return problem("malformed", "there is no such order");
-    if (what === "order") return answer(200, orderText(Number(number)));
+    if (what === "order") return respond(200, orderText(Number(number)));
     if (what === "authorization" || what === "challenge") {
       const host = order.hosts[Number(index)] ?? "";
       const token = `token_${number}-${index}`;
       if (what === "challenge") {
         const expected = `${token}.${await thumbprint(key)}`;
-        order.state[host] = (await answerOf(host, token)) === expected ? "valid" : "invalid";
+        order.state[host] = (await fetchChallenge(host, token)) === expected ? "valid" : "invalid";
       }
       const error = { type: "urn:ietf:params:acme:error:unauthorized", detail: `${host} answered something else` };
       const status = order.state[host];
       const url = `${base}/challenge/${number}/${index}`;
       const challenge = { type: "http-01", url, token, status, ...(status === "invalid" ? { error } : {}) };
       const others = { type: "dns-01", url: `${url}/dns`, token: "other", status };
-      return answer(200, { status, identifier: { type: "dns", value: host }, challenges: [others, challenge] });
+      return respond(200, { status, identifier: { type: "dns", value: host }, challenges: [others, challenge] });
     }
     if (what === "finalize") {
       const der = Buffer.from(payload.csr, "base64url").toString("base64");
       const pem = `-----BEGIN CERTIFICATE REQUEST-----\n${der}\n-----END CERTIFICATE REQUEST-----\n`;
       const { dnsNames } = await pki.readRequest(pem);
       if (dnsNames.join() !== order.hosts.join()) return problem("badCSR", "the request is for other names");
-      const wish = { usages: ["server"], keyEncipherment: false, validSeconds: days * 86_400 } as const;
-      order.certificate = (await pki.certify(authority, pem, wish)) + authority.certificatePem;
-      return answer(200, orderText(Number(number)));
+      const signingOptions = { usages: ["server"], keyEncipherment: false, validSeconds: days * 86_400 } as const;
+      order.certificate = (await pki.certify(root, pem, signingOptions)) + root.certificatePem;
+      return respond(200, orderText(Number(number)));
     }
-    return answer(200, order.certificate ?? "");
+    return respond(200, order.certificate ?? "");
   };
   const server = createServer((request, response) => {
     handle(request, response).catch((error: unknown) => response.writeHead(500).end(String(error)));
@@ -158,9 +158,9 @@ export async function startTestCa(
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   // Sound: it listens on a TCP port.
   base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const made: TestCa = {
+  const ca: TestCa = {
     directoryUrl: `${base}/directory`,
-    caPem: authority.certificatePem,
+    caPem: root.certificatePem,
     calls: [],
     refuse: undefined,
     staleNonces: 0,
@@ -172,5 +172,5 @@ export async function startTestCa(
       await new Promise((resolve) => server.close(resolve));
     },
   };
-  return made;
+  return ca;
 }
