@@ -10,8 +10,8 @@ export interface Transport {
    */
   send(call: ApiCall, signal?: AbortSignal): Promise<unknown>;
   /**
-   * Yields events until the server or `signal` ends the watch. Throws StatusError 410 when `resourceVersion` is too old,
-   * at the start or later; the caller lists again.
+   * Yields events until the server or `signal` ends the watch. Throws StatusError 410, at the start or later, if
+   * `resourceVersion` is too old. The caller must then list again.
    */
   watch(call: WatchCall, signal: AbortSignal): AsyncIterable<TransportEvent>;
 }
