@@ -33,7 +33,7 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
         }
       });
 
-    trial("reads what was written, and less at the end of the file", async (disk, directory) => {
+    trial("reads what was written, with a short read at the end of the file", async (disk, directory) => {
       const file = await disk.open(`${directory}/f`, { create: "new" });
       await file.write(3, bytes("hello"));
       await file.sync();
@@ -47,7 +47,7 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
       expect((await disk.readFile(`${directory}/f`)).length).toBe(4);
     });
 
-    trial("writes of more than one page of the pool arrive whole", async (disk, directory) => {
+    trial("a large write is read back intact", async (disk, directory) => {
       const file = await disk.open(`${directory}/f`, { create: true });
       const large = new Uint8Array(300_000).map((_, at) => at % 251);
       await file.write(10, large);
@@ -55,7 +55,7 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
       await file.close();
     });
 
-    trial("renames a folder with all that is in it, and not onto one that is not empty", async (disk, directory) => {
+    trial("renames a directory with its contents, but not onto a non-empty one", async (disk, directory) => {
       await disk.makeDirectory(`${directory}/from/deep`);
       await disk.makeDirectory(`${directory}/other`);
       await disk.writeFileAtomic(`${directory}/from/deep/f`, bytes("1"));
@@ -68,7 +68,7 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
       expect(await disk.exists(`${directory}/from`)).toBe(false);
     });
 
-    trial("opens, makes or refuses as asked", async (disk, directory) => {
+    trial("opens, creates or fails according to the create option", async (disk, directory) => {
       expect(await codeOf(disk.open(`${directory}/f`))).toBe("ENOENT");
       await (await disk.open(`${directory}/f`, { create: "new" })).close();
       expect(await codeOf(disk.open(`${directory}/f`, { create: "new" }))).toBe("EEXIST");
@@ -78,7 +78,7 @@ function diskContract(name: string, make: () => { disk: Disk; directory: string;
       expect(await codeOf(disk.list(`${directory}/none`))).toBe("ENOENT");
     });
 
-    trial("allocates zeros and keeps what is there", async (disk, directory) => {
+    trial("allocation adds zeros and keeps existing data", async (disk, directory) => {
       const file = await disk.open(`${directory}/f`, { create: "new" });
       await file.write(0, bytes("abc"));
       await file.allocate(600_000);

@@ -481,7 +481,7 @@ test("a restore that leaves an excluded claim alone is undone with the printed c
     expect(await settled()).toEqual(["new"]);
   }));
 
-test("a restore says if its undo needs --allow-mixed", () =>
+test("a restore reports when undoing it needs --allow-mixed", () =>
   simulate(1, async (sim) => {
     const { wherry, settled, write, backUp } = await project(sim, named("data"), bind("wal"));
     await backUp("--no-bind-mounts");

@@ -231,7 +231,7 @@ test("an undelete that is interrupted at any write is finished by repeating it",
     }
   }));
 
-test("if the objects cannot be kept, the deletion goes on and the claim can still be undeleted", () =>
+test("if the objects cannot be kept, the deletion continues and the claim can still be undeleted", () =>
   simulate(1, async (sim) => {
     const { client, clock, now, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
     const quota = { metadata: { namespace: "kube-system", name: "none" }, spec: { hard: { secrets: "0" } } };
