@@ -188,7 +188,7 @@ const forger = `
         console.log("client: " + error.message);
         isTold = error.code !== "ECONNRESET" && error.code !== "EPIPE";
       });
-      // Who refuses closes at once, and then the reason may get lost on the way: by a reset, or (from Deno) by an end without a word.
+      // The rejecting side closes immediately, so the TLS alert may be lost to a reset or (from Deno) a plain EOF.
       client.on("close", () => isTold || setTimeout(dial, 10));
     };
     dial();
