@@ -31,7 +31,7 @@ import {
 } from "../../node/container/runtime.ts";
 import { SimProcess } from "./container_process.ts";
 
-/** What each container uses of memory, always. */
+/** The constant memory usage of every container. */
 const processBytes = 1_000_000;
 
 interface SimSandbox {
@@ -48,7 +48,7 @@ interface SimContainer {
   readonly cluster: string;
   readonly sandboxId: string;
   readonly config: ContainerConfig;
-  /** Its own since an update; before that those of its config. */
+  /** Initially the resources in `config`. `updateContainer` changes them. */
   resources: ContainerResources;
   readonly createdAtMs: number;
   process: SimProcess | undefined;
@@ -64,11 +64,11 @@ interface SimContainer {
 export interface SimRuntimeOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** Images that are there from the start. */
+  /** Images that are already present on the node. */
   readonly images?: readonly string[];
-  /** Images that a pull finds. */
+  /** Images that can be pulled. */
   readonly registry?: readonly string[];
-  /** Hears of everything that starts, dies and is removed: for the trace of a simulation. */
+  /** Called for every runtime event, to record it in the simulation's trace. */
   readonly note?: (text: string) => void;
 }
 
@@ -85,7 +85,7 @@ export type Verb =
   | "version"
   | "image";
 
-/** One machine's engine; `forCluster` gives the view that a kubelet of that cluster has. */
+/** One host's Docker daemon. `forCluster` returns the `ContainerRuntime` for one cluster's kubelet. */
 export class SimDocker {
   readonly #clock: Clock;
   readonly #random: Random;
@@ -101,12 +101,12 @@ export class SimDocker {
   onStart: (containerId: string) => void = () => undefined;
   readonly #listeners = new Set<(event: RuntimeEvent | "cut") => void>();
   handlers: readonly RuntimeHandler[] = ["", "runc"].map((name) => ({ name, recursiveReadOnly: true }));
-  /** Of every image. */
+  /** The /etc/passwd and /etc/group that every image contains. */
   accounts: ImageAccounts = { passwd: "root:x:0:0::/root:/bin/sh\n", group: "root:x:0:\n" };
   #available = true;
   #registryAvailable = true;
   #slowness = 1;
-  /** How often, of all calls of a verb, one fails or hangs; between 0 and 1. */
+  /** Injected failures by verb. `share` is the probability, from 0 to 1, that a call fails. */
   readonly #faults = new Map<
     Verb,
     { readonly share: number; readonly code: RuntimeErrorCode; readonly hangMs: number }
@@ -137,7 +137,7 @@ export class SimDocker {
     });
   }
 
-  /** As `docker tag` does. */
+  /** Like `docker tag`. */
   tagImage(name: string, tag: string): void {
     const found = this.image(name);
     if (found === undefined) throw new Error(`there is no image ${name}`);
@@ -149,7 +149,7 @@ export class SimDocker {
     for (const tag of tags) this.#images.set(tag, { ...image, tags });
   }
 
-  /** The tag gets another image, and the earlier one stays under its ID. */
+  /** Points the tag at a new image. The previous image remains available by its ID. */
   moveTag(tag: string): void {
     const earlier = this.#images.get(tag);
     if (earlier === undefined) throw new Error(`there is no image ${tag}`);
@@ -164,14 +164,14 @@ export class SimDocker {
     });
   }
 
-  /** From now on a pull finds it. */
+  /** Makes an image available for pulling. */
   addRegistryImage(name: string): void {
     this.#registry.add(name);
   }
 
   // Faults
 
-  /** A fault: the engine does not answer any more; containers run on. */
+  /** The daemon stops responding. Containers keep running. */
   becomeUnavailable(): void {
     this.#available = false;
     for (const listener of [...this.#listeners]) listener("cut");
@@ -181,7 +181,7 @@ export class SimDocker {
     this.#available = true;
   }
 
-  /** A fault: the engine is started anew without live-restore, so that everything it ran has ended. */
+  /** Restarts the daemon without live-restore, which kills all containers and sandboxes. */
   restart(): void {
     for (const listener of [...this.#listeners]) listener("cut");
     for (const container of this.containers.values()) if (container.state === "running") this.#ended(container, 137);
@@ -189,7 +189,7 @@ export class SimDocker {
     this.#available = true;
   }
 
-  /** A fault: a container's process dies. */
+  /** Kills a container's process. */
   kill(containerId: string, exitCode = 137, oomKilled = false): void {
     const container = this.containers.get(containerId);
     if (container?.state !== "running") return;
@@ -197,13 +197,13 @@ export class SimDocker {
     this.#ended(container, exitCode);
   }
 
-  /** A fault: a sandbox's own process dies; its containers run on, without a way out. */
+  /** Kills a sandbox's pause process. Its containers keep running, without a network. */
   killSandbox(sandboxId: string): void {
     const sandbox = this.sandboxes.get(sandboxId);
     if (sandbox?.state === "running") this.#sandboxEnded(sandbox);
   }
 
-  /** A fault: somebody removes a sandbox or a container by force; what is in the sandbox runs on. */
+  /** Removes a sandbox or a container, like `docker rm -f`. A sandbox's containers keep running. */
   removeByHand(id: string): void {
     const container = this.containers.get(id);
     const sandbox = this.sandboxes.get(id);
@@ -215,13 +215,13 @@ export class SimDocker {
     if (pod) this.tell({ type: "removed", podUid: pod.uid });
   }
 
-  /** A fault: this share of the calls of a verb fails, after hanging for `hangMs`. */
+  /** Makes calls of `verb` fail with probability `share`, after hanging for `hangMs`. */
   fail(verb: Verb, share: number, code: RuntimeErrorCode = "Unknown", hangMs = 0): void {
     if (share === 0) this.#faults.delete(verb);
     else this.#faults.set(verb, { share, code, hangMs });
   }
 
-  /** A fault: everything takes so many times longer. */
+  /** Multiplies all latencies by `factor`. */
   slow(factor: number): void {
     this.#slowness = factor;
   }
@@ -230,7 +230,7 @@ export class SimDocker {
     this.#registryAvailable = available;
   }
 
-  // What the views below call
+  // Used by `SimRuntime`
 
   async begin(verb: Verb, fromMs: number, toMs: number): Promise<void> {
     const latency = (fromMs + this.#random.fraction() * (toMs - fromMs)) * this.#slowness;
@@ -266,7 +266,7 @@ export class SimDocker {
     return [...new Map([...this.#images.values()].map((image) => [image.id, image])).values()];
   }
 
-  /** False: a container needs it. */
+  /** Returns false if a container uses the image. */
   removeImage(reference: string): boolean {
     const found = this.image(reference);
     if (found === undefined) return true;
@@ -329,7 +329,7 @@ export class SimDocker {
     for (const container of this.containers.values())
       if (container.sandboxId === sandboxId && container.state === "running") this.#ended(container, 137);
     const sandbox = this.sandboxes.get(sandboxId);
-    // One that never ran stays "created", as Docker has it.
+    // A sandbox that never started stays "created", as in Docker.
     if (sandbox?.state === "running") this.#sandboxEnded(sandbox);
   }
 
@@ -483,7 +483,7 @@ class SimRuntime implements ContainerRuntime {
     const timer = this.#engine.clock.schedule(graceSeconds * 1000, () => this.#engine.kill(containerId));
     await container.process.ended;
     timer.cancel();
-    // Let the engine take note of the end first.
+    // Yield, so that the exit is recorded before this call returns.
     await Promise.resolve();
   }
 
@@ -608,7 +608,7 @@ class SimRuntime implements ContainerRuntime {
   async saveImage(tag: string): Promise<AsyncIterable<Uint8Array>> {
     await this.#engine.begin("image", 100, 500);
     if (this.#engine.image(tag) === undefined) throw new RuntimeError("NotFound", `Cannot save the image ${tag}`);
-    // Its name is all that an image is here.
+    // A simulated image archive contains only the image's name.
     return (async function* () {
       yield new TextEncoder().encode(tag);
     })();
