@@ -66,7 +66,11 @@ export const nodeDependencies: Readonly<Record<string, string>> = {
   iptables: "iptables",
 };
 
-export async function ensureDocker(say: (line: string) => void): Promise<DockerDaemon> {
+/** `dockerd` returns the command that starts the daemon, if none is running and the host has no systemd. */
+export async function ensureDocker(
+  say: (line: string) => void,
+  dockerd: () => readonly string[] = () => ["dockerd"],
+): Promise<DockerDaemon> {
   if (await isDockerRunning()) return { startedHere: false, pid: undefined, stop: async () => undefined };
   if (process.env.DOCKER_HOST)
     throw new Error(
@@ -82,7 +86,8 @@ export async function ensureDocker(say: (line: string) => void): Promise<DockerD
   say("starting dockerd (log: /var/log/wherry-dockerd.log)");
   mkdirSync("/var/log", { recursive: true });
   const log = openSync("/var/log/wherry-dockerd.log", "a");
-  const child = spawn("dockerd", [], { detached: true, stdio: ["ignore", log, log] });
+  const [program = "dockerd", ...args] = dockerd();
+  const child = spawn(program, args, { detached: true, stdio: ["ignore", log, log] });
   child.unref();
   const gone = new Promise<void>((resolve) => child.once("exit", () => resolve()));
   for (let tries = 0; tries < 240; tries++) {

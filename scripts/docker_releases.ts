@@ -1,6 +1,15 @@
 /** The Docker releases that tests run on. Debian's newer packages are unpacked into a cache, and are not installed. */
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { homedir } from "node:os";
 import { basename, join } from "node:path";
 import { z } from "zod";
@@ -9,7 +18,9 @@ import { z } from "zod";
  * - `newest`: the newest Docker that Debian packages, with the containerd image store.
  * - `installed`: the host's own dockerd with its default store. On Debian 12, that is 20.10 with the classic store.
  */
-const DockerRelease = z.enum(["newest", "installed"], { error: 'WHERRY_TEST_DOCKER must be "newest" or "installed"' });
+export const DockerRelease = z.enum(["newest", "installed"], {
+  error: 'WHERRY_TEST_DOCKER must be "newest" or "installed"',
+});
 export type DockerRelease = z.infer<typeof DockerRelease>;
 
 export const cacheDirectory = process.env.WHERRY_CACHE ?? join(homedir(), ".cache", "wherry");
@@ -17,8 +28,10 @@ const keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
 const newestSuite = "forky";
 const programs = ["dockerd", "docker-proxy", "containerd", "containerd-shim-runc-v2"];
 
+/** The newest release is the default on Debian. Other distributions have no source for its packages. */
 export function selectedRelease(): DockerRelease {
-  return DockerRelease.parse(process.env.WHERRY_TEST_DOCKER ?? "installed");
+  const isDebian = existsSync("/etc/os-release") && /^ID=debian$/m.test(readFileSync("/etc/os-release", "utf8"));
+  return DockerRelease.parse(process.env.WHERRY_TEST_DOCKER ?? (isDebian ? "newest" : "installed"));
 }
 
 /** The command that starts dockerd, which starts its own containerd. WHERRY_TEST_DOCKERD replaces the newest dockerd. */

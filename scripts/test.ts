@@ -2,6 +2,7 @@
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { ensureDocker, installMissing, nodeDependencies } from "./docker.ts";
+import { type DockerRelease, dockerdCommand, selectedRelease } from "./docker_releases.ts";
 import { ensureGo } from "./kubernetes_api/go.ts";
 import { type Result, run, runTasks } from "./test_runner/processes.ts";
 import { counts, type Outcome, stepOutcome, suiteOutcome, summary, total } from "./test_runner/tally.ts";
@@ -68,20 +69,30 @@ async function step(name: string, command: readonly string[], { idle = false } =
   return result.code === 0;
 }
 
-async function runFiles(batch: readonly TestFile[], { idle = false, quick = false } = {}): Promise<Outcome> {
+interface RunOptions {
+  readonly idle?: boolean;
+  readonly quick?: boolean;
+  /** Runs the files in a network namespace, with a temporary daemon of this release. */
+  readonly docker?: DockerRelease | undefined;
+}
+
+async function runFiles(batch: readonly TestFile[], options: RunOptions = {}): Promise<Outcome> {
+  const { idle = false, quick = false, docker } = options;
   const paths = batch.map(({ path }) => path);
-  const name = paths.length === 1 ? `${paths[0]}` : `${paths.length} files from ${paths[0]}`;
+  const subject = paths.length === 1 ? `${paths[0]}` : `${paths.length} files from ${paths[0]}`;
+  const name = docker === undefined ? subject : `${subject} on the ${docker} Docker`;
+  const daemon = docker === undefined ? [] : [bun, "test/with_docker.ts", docker];
   // Long enough for a busy host; a test that hangs still fails.
   const timeout = ["--timeout", batch[0]?.kind === "sim" ? "900000" : "120000"];
   const filter = quick ? ["--pass-with-no-tests", "-t", unprivilegedTests] : [];
   const seeds = quick ? ["env", "SEEDS=1..4"] : [];
-  const command = [...seeds, bun, "test", ...timeout, ...filter, ...paths.map((path) => `./${path}`)];
+  const command = [...daemon, ...seeds, bun, "test", ...timeout, ...filter, ...paths.map((path) => `./${path}`)];
   const result = await run(command, { cwd: root, idle });
   return report(name, result, suiteOutcome(name, result));
 }
 
 /** The batches do not depend on timing, so a file always follows the same files in its process. */
-function batchTasks(kind: TestKind, size: number, options: { idle?: boolean; quick?: boolean } = {}) {
+function batchTasks(kind: TestKind, size: number, options: RunOptions = {}) {
   const all = filesOf(kind);
   return Array.from({ length: Math.ceil(all.length / size) }, (_, index) => async () => {
     outcomes.push(await runFiles(all.slice(index * size, (index + 1) * size), options));
@@ -139,35 +150,61 @@ function simulate(): Promise<void> {
   return runTasks([...batchTasks("sim", 6, idle), ...fleets, ...sequences], 2);
 }
 
-async function endToEnd(): Promise<void> {
+interface EndToEndRun {
+  readonly file: TestFile;
+  readonly docker?: DockerRelease;
+}
+
+const runtimeContract = "src/node/docker/real/runtime.test.ts";
+/** These files run a second time, on the host's own Docker with the classic image store: 20.10 on Debian 12. */
+const installedDockerSuite = [runtimeContract, "test/e2e/crash.test.ts", "test/e2e/pod_details.test.ts"];
+
+/** Together with the runs on the host's daemon, these cover both image stores. */
+function otherDockerRuns(isHostDaemonNewest: boolean): EndToEndRun[] {
+  if (selectedRelease() === "installed") {
+    log("only the installed Docker is tested: WHERRY_TEST_DOCKER is set, or this host is not Debian");
+    return [];
+  }
+  const runs = (docker: DockerRelease, paths: readonly string[]) =>
+    paths.map((path) => {
+      const file = files.find((candidate) => candidate.path === path);
+      if (file === undefined) throw new Error(`Cannot find the test file ${path}`);
+      return { file, docker };
+    });
+  return [...runs("installed", installedDockerSuite), ...runs("newest", isHostDaemonNewest ? [] : [runtimeContract])];
+}
+
+async function endToEnd(isHostDaemonNewest: boolean): Promise<void> {
   try {
     installMissing({ chromium: "chromium" }, log);
   } catch (error) {
     log(`the console's browser tests will be skipped: ${error instanceof Error ? error.message : error}`);
   }
   if (!(await step("build", ["./scripts/build.sh"]))) return;
-  const results = new Map<TestFile, Outcome>();
-  const drain = async (queue: TestFile[] = []) => {
-    for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
-      log(`starting ${file.path}`);
-      results.set(file, await runFiles([file]));
+  const results = new Map<EndToEndRun, Outcome>();
+  const runOne = async (one: EndToEndRun) => results.set(one, await runFiles([one.file], { docker: one.docker }));
+  const drain = async (queue: EndToEndRun[] = []) => {
+    for (let one = queue.shift(); one !== undefined; one = queue.shift()) {
+      log(`starting ${one.file.path}`);
+      await runOne(one);
     }
   };
   // Only one node can use the host's network. Files that bring their own network and Docker run in a second lane.
   // The package test starts no node and spends minutes in npm, so it gets a third.
-  const laneOf = ({ path, isIsolated }: TestFile) => {
+  const laneOf = ({ file: { path, isIsolated }, docker }: EndToEndRun) => {
     if (isSerial) return "host";
     if (path.endsWith("/packages.test.ts")) return "packages";
-    return isIsolated ? "isolated" : "host";
+    return isIsolated || docker !== undefined ? "isolated" : "host";
   };
-  const { host, isolated, packages } = Object.groupBy(filesOf("e2e"), laneOf);
+  const runs = [...filesOf("e2e").map((file) => ({ file })), ...otherDockerRuns(isHostDaemonNewest)];
+  const { host, isolated, packages } = Object.groupBy(runs, laneOf);
   // The isolated files take the longest, so the host's lane shares them once it has finished.
   await Promise.all([drain(host).then(() => drain(isolated)), drain(isolated), drain(packages)]);
-  const retriable = [...results].filter(([file, { failed }]) => failed.length > 0 && file.mayRetry);
-  for (const [index, [file, { failed }]] of retriable.slice(0, maxRetries).entries()) {
-    log(`retry ${index + 1} of at most ${maxRetries}: ${file.path}`);
+  const retriable = [...results].filter(([{ file }, { failed }]) => failed.length > 0 && file.mayRetry);
+  for (const [index, [one, { failed }]] of retriable.slice(0, maxRetries).entries()) {
+    log(`retry ${index + 1} of at most ${maxRetries}: ${one.file.path}`);
     retried.push(...failed);
-    results.set(file, await runFiles([file]));
+    await runOne(one);
   }
   outcomes.push(...results.values());
 }
@@ -192,14 +229,17 @@ const testPrograms = {
 };
 
 async function privilegedTests(): Promise<void> {
-  const engine = await ensureDocker(log);
+  // A separate data root keeps the newest release from migrating the installed Docker's data.
+  const newest = () => [...dockerdCommand("newest"), "--data-root=/var/lib/wherry-test-docker"];
+  const engine = await ensureDocker(log, selectedRelease() === "newest" ? newest : undefined);
+  if (!engine.startedHere) log("tests on the host's network use the Docker daemon that is already running");
   try {
     installMissing(testPrograms, log);
     if (parts.has("unit") && !ensureGo())
       log("the comparisons with Kubernetes' Go modules will be skipped: Go is missing");
     await step("test images", [bun, "scripts/test_images.ts"]);
     if (parts.has("unit")) await runTasks(batchTasks("unit", filesPerBatch), isSerial ? 1 : cores);
-    if (parts.has("e2e")) await endToEnd();
+    if (parts.has("e2e")) await endToEnd(engine.startedHere);
   } finally {
     await engine.stop();
   }

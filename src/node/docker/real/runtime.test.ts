@@ -128,7 +128,9 @@ const runtimeOf = (clusterUid: string, host = dockerHost) =>
 
 describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
   const clusters: string[] = [];
-  beforeAll(() => {
+  beforeAll(async () => {
+    // Building the images downloads a package, which is not possible in a network namespace.
+    if ((await engine.listImages({ filters: { reference: ["busybox:latest"] } })).length > 0) return;
     const script = join(import.meta.dirname, "..", "..", "..", "..", "scripts", "test_images.ts");
     const made = spawnSync(process.execPath, [script], { encoding: "utf8" });
     expect(made.status, made.stderr).toBe(0);
@@ -267,7 +269,9 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
           return found?.sources ?? runtime.imageSources(found?.id ?? "");
         };
         expect(await runtime.imageStatus(image)).toMatchObject({ tags: [image] });
-        expect(await sourcesOf(image)).toEqual([image.replace(/:[^:/]*$/, "")]);
+        // The containerd store records the registry without its port.
+        const isContainerdStore = JSON.stringify((await engine.info()).DriverStatus).includes("containerd.snapshotter");
+        expect(await sourcesOf(image)).toEqual([`${isContainerdStore ? "127.0.0.1" : host}/secret/image`]);
         expect(await sourcesOf("busybox:latest")).toEqual([]);
       } finally {
         await engine
