@@ -46,8 +46,9 @@ export function handleRequest(toRequest: () => Request, handler: HttpHandler, pe
   try {
     request = toRequest();
   } catch {
-    const headers = { "content-type": "text/plain", "content-length": "33" };
-    return Promise.resolve(new Response("the request URL is invalid\n", { status: 400, headers }));
+    const body = "the request URL is invalid\n";
+    const headers = { "content-type": "text/plain", "content-length": String(body.length) };
+    return Promise.resolve(new Response(body, { status: 400, headers }));
   }
   return handler.fetch(request, peer);
 }
