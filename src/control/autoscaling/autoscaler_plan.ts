@@ -58,8 +58,7 @@ export function decidedByBounds(
 ): { readonly replicas: number; readonly reason: string } | undefined {
   const { minReplicas = 1, maxReplicas } = spec;
   // If a user scaled the target to zero, autoscaling is paused. If the autoscaler did, it can scale up again.
-  const isOwnZero = status.conditions?.some(({ type, status }) => type === "ScaledToZero" && status === "True");
-  if (current === 0 && !isOwnZero) return { replicas: 0, reason: "" };
+  if (current === 0 && !isScaledToZero(status.conditions)) return { replicas: 0, reason: "" };
   if (current > maxReplicas)
     return { replicas: maxReplicas, reason: "Current number of replicas above Spec.MaxReplicas" };
   if (current < minReplicas)
@@ -133,6 +132,10 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
         ? "All metrics below target"
         : "";
   return { ...plan, replicas, reason, proposal: highest.replicas, metrics: statuses };
+}
+
+export function isScaledToZero(conditions: DeepReadonly<HorizontalPodAutoscalerCondition[]> = []): boolean {
+  return conditions.some(({ type, status }) => type === "ScaledToZero" && status === "True");
 }
 
 /** Records whether a rescale to `replicas` leaves the target at zero. */

@@ -118,6 +118,25 @@ describe("an autoscaler", () => {
     });
   });
 
+  test("pauses at a user's zero, even if that user had scaled the target up from the autoscaler's zero", async () => {
+    let queued = "0";
+    const read: ReadExtension = async () => ({ items: [{ timestamp: "2026-01-01T00:00:00Z", value: queued }] });
+    const external = { metric: { name: "queued" }, target: { type: "AverageValue", averageValue: "10" } };
+    const spec = { minReplicas: 0, metrics: [{ type: "External", external }] };
+    await withAutoscaler(spec, read, async (cluster, replicas) => {
+      const { clock, client } = cluster;
+      await clock.runUntil(() => replicas() === 0, 400_000, "no pods");
+      await clock.advance(1000);
+      await client.scale(deploymentKind, name, 1);
+      queued = "10";
+      await clock.advance(60_000);
+      await client.scale(deploymentKind, name, 0);
+      await clock.advance(120_000);
+      expect(replicas()).toBe(0);
+      expect(conditions(cluster)).toContain("ScalingActive False ScalingDisabled");
+    });
+  });
+
   test("reads resource usage from metrics.k8s.io", async () => {
     const resource = { name: "memory", target: { type: "AverageValue", averageValue: "1Mi" } };
     await withAutoscaler({ metrics: [{ type: "Resource", resource }] }, undefined, async (cluster, replicas) => {

@@ -17,6 +17,7 @@ import { same } from "../same.ts";
 import {
   type AutoscalerProblem,
   decidedByBounds,
+  isScaledToZero,
   planAutoscaler,
   setCondition,
   setScaledToZero,
@@ -97,6 +98,8 @@ export function runAutoscalerController(
 
     const { conditions, replicas = current, reason } = plan;
     const rescales = replicas !== current;
+    // A user has scaled the target up. If the condition stayed, that user's next zero would not pause autoscaling.
+    if (current > 0 && replicas > 0 && isScaledToZero(conditions)) setScaledToZero(conditions, current, nowMs);
     if (rescales && replicas === 0) {
       // Written first, because a target that is at zero without this condition is never scaled up again.
       setScaledToZero(conditions, 0, nowMs);
