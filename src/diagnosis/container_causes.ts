@@ -1,7 +1,7 @@
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { addQuantities, formatQuantity, parseQuantity } from "../kinds/machinery/quantity.ts";
-import { command, target } from "./command_text.ts";
+import { command, quoted, target } from "./command_text.ts";
 import type { Cause, Remedy } from "./diagnosis.ts";
 import { terminationText } from "./exit_code.ts";
 import { missingObject } from "./missing_object.ts";
@@ -265,7 +265,7 @@ function diskSpaceRemedy(volume: Volume | undefined, pod: Observed<Pod>, owner: 
       "Find where the volume is stored, and check the free space there",
     );
   const text = `On ${pod.spec.nodeName}, check what is using the disk space`;
-  return { text, command: hostPath === undefined ? "docker system df" : `df -h ${hostPath.path}` };
+  return { text, command: hostPath === undefined ? "docker system df" : `df -h ${quoted(hostPath.path)}` };
 }
 
 function crashCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {

@@ -163,6 +163,17 @@ const broken: readonly (readonly [name: string, given: Given, id: string, comman
     "docker system df",
   ],
   [
+    "a full host path whose name has shell syntax",
+    {
+      container: { volumeMounts: [{ name: "data", mountPath: "/data" }] },
+      spec: { volumes: [{ name: "data", hostPath: { path: "/srv/my shop; $(id)" } }] },
+      containerStatus: crashing({ exitCode: 1 }),
+      observation: { lastLogLines: [{ pod: "shop-1", container: "app", lines: ["/data/a: No space left on device"] }] },
+    },
+    "DiskFull",
+    "df -h '/srv/my shop; $(id)'",
+  ],
+  [
     "a Service that leads to no pod",
     { observation: service({ app: "stop" }, { port: 80 }) },
     "NoEndpoints",

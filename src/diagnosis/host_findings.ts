@@ -2,6 +2,7 @@ import type { DiskDiagnostics, HostDiagnostics } from "../env/host_inspector.ts"
 import { formatCapacity } from "../lib/byte_size.ts";
 import { parseCidr } from "../lib/ip.ts";
 import { isSmallHost } from "../lib/small_host.ts";
+import { quoted } from "./command_text.ts";
 import type { Finding, Severity } from "./finding.ts";
 
 /** Checks one host. `sharedPorts` are the host ports that Services and pods use. */
@@ -74,7 +75,7 @@ function severityOf(free: number, high: number, medium: number): Severity | unde
 export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInodes }: DiskDiagnostics): Finding[] {
   // `docker image prune` is not suggested, because it would also delete images that users built or pushed here.
   const clear = (counting: string) => ({
-    command: `wherry images prune   # then check: du ${counting} --max-depth=2 ${path} | sort -h | tail`,
+    command: `wherry images prune   # then check: du ${counting} --max-depth=2 ${quoted(path)} | sort -h | tail`,
     autoFixable: false,
   });
   const spaceSeverity = severityOf(availableBytes / sizeBytes, 0.1, 0.2);
