@@ -67,9 +67,7 @@ export interface LocalNode {
   readonly dataDir: string;
   /** Undefined: DOCKER_HOST, else the local socket. */
   readonly dockerHost: string | undefined;
-  /** The user has specified the data directory, so the host's witness stays. */
-  readonly isNamed?: boolean;
-  /** Also remove the binary, if install.sh installed it. */
+  /** Also remove the host's witness, and the binary if install.sh installed it. */
   readonly program: boolean;
 }
 

@@ -14,7 +14,8 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { removeEmpty, removeNode, surveyNode, unmountBelow } from "./uninstall.ts";
+import { diskWith, unit, unitPath } from "../../installation/disk.test_support.ts";
+import { directoriesOf, removeEmpty, removeNode, surveyNode, unmountBelow } from "./uninstall.ts";
 
 test("a data directory on a disk of its own stays after uninstall, without an error (needs root)", async () => {
   const directory = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
@@ -119,5 +120,41 @@ test("the backups of upgrades and the copies of the store are removed, because t
     expect(readdirSync(dataDir)).toEqual(["store.mine"]);
   } finally {
     rmSync(dataDir, { recursive: true });
+  }
+});
+
+test("the host's witness is removed only with the executable, even if the node is already gone", async () => {
+  const disk = await diskWith({ [unitPath.replace("wherry", "wherry-witness")]: unit("witness") });
+  const node = { dataDir: "/nonexistent/wherry", dockerHost: undefined };
+  expect(await directoriesOf({ ...node, program: false }, disk)).toEqual([node.dataDir]);
+  expect(await directoriesOf({ ...node, program: true }, disk)).toEqual([node.dataDir, "/var/lib/wherry-witness"]);
+});
+
+test("the containers and the network of another node on the host are kept", async () => {
+  const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+  const create = (name: string, entry: string, clusterUid?: string) => {
+    mkdirSync(join(top, name, entry), { recursive: true });
+    if (clusterUid !== undefined) writeFileSync(join(top, name, "cluster-uid"), clusterUid);
+    return join(top, name);
+  };
+  const uninstall = async (dataDir: string, otherNode?: string) => {
+    const said: string[] = [];
+    const node = { dataDir, dockerHost: `unix://${top}/docker.sock` };
+    await removeNode(
+      node,
+      async (line) => void said.push(line),
+      async () => otherNode,
+    );
+    expect(existsSync(dataDir)).toBe(false);
+    return said.join("\n");
+  };
+  try {
+    const restored = create("restored", "kubelet", "uid");
+    await expect(uninstall(create("original", "kubelet", "uid"), restored)).rejects.toThrow("the same cluster");
+    expect(readdirSync(join(top, "original")).sort()).toEqual(["cluster-uid", "kubelet"]);
+    expect(await uninstall(create("no-kubelet", "store", "uid"), restored)).toContain("The pod network was kept");
+    expect(await uninstall(create("failed-join", "pki"))).not.toContain("network");
+  } finally {
+    rmSync(top, { recursive: true });
   }
 });

@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { rm, rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { LocalNode } from "../../cli/cli.ts";
+import type { Log } from "../../env/log.ts";
 import { realEnv } from "../../env/real/env.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { removeUnlessMounted } from "../../env/real/fs/mount_safe_remove.ts";
@@ -12,6 +13,7 @@ import { realPodFiles } from "../../env/real/fs/pod_files.ts";
 import { installedFiles, isPackaged, removeInstallation, stopService } from "../../env/real/host/installation.ts";
 import { logindSettings, oldLogindSettings } from "../../env/real/host/shutdown_inhibitor.ts";
 import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
+import type { DiskReader } from "../../installation/files.ts";
 import { findLocalNode } from "../../installation/local_node.ts";
 import { recordFile } from "../../installation/record.ts";
 import { witnessService } from "../../installation/service.ts";
@@ -31,7 +33,7 @@ import { releasePool } from "../../volumes/pool/real/release_pool.ts";
 import { TrashIndex, trashDirectoryName, trashIndexName } from "../../volumes/trash/node_trash.ts";
 import { offlineCacheDirectory } from "../agent/agent_files.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
-import { lockDataDirectory } from "./host.ts";
+import { lockDataDirectory, runningNode } from "./host.ts";
 import { releaseService, servicesOf } from "./uninstall_services.ts";
 
 /** What a node makes in its data directory. Anything else there is somebody else's, and stays. */
@@ -67,10 +69,10 @@ const ownEntries = [
 const storeCopy = /^store\.(restoring|recovering|damaged-\d+)$/;
 const containerGraceSeconds = 2;
 
-/** The data directories to remove: the node's, and the host's witness's unless the user has singled out the node. */
-async function directoriesOf({ dataDir, program, isNamed }: LocalNode): Promise<string[]> {
-  if (isNamed || (!program && ownEntriesIn(dataDir).length > 0)) return [dataDir];
-  const witness = await findLocalNode({ disk: realDisk, environment: {} }, {}, witnessService);
+/** The data directories to remove: the node's, and the host's witness's if the executable is removed too. */
+export async function directoriesOf({ dataDir, program }: LocalNode, disk: DiskReader = realDisk): Promise<string[]> {
+  if (!program) return [dataDir];
+  const witness = await findLocalNode({ disk, environment: {} }, {}, witnessService);
   return witness.isService && witness.dataDir !== dataDir ? [dataDir, witness.dataDir] : [dataDir];
 }
 
@@ -119,16 +121,20 @@ export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promi
   ];
 }
 
-/** Rejects with DataDirectoryInUse while the node runs, and when its Docker Engine does not answer. */
+/**
+ * Rejects with DataDirectoryInUse while the node runs. Also rejects if Docker does not respond, or if another running
+ * node may use this node's containers.
+ */
 export async function removeNode(
   { dataDir, dockerHost }: Pick<LocalNode, "dataDir" | "dockerHost">,
   say: (line: string) => Promise<void>,
+  findRunningNode: () => Promise<string | undefined> = runningNode,
 ): Promise<void> {
   const unlock = await lockDataDirectory(dataDir);
   const trashes = trashDirectoriesOf(dataDir);
   try {
     // On the machine of a witness there may be a node too, with a data directory of its own: what is shared is that one's.
-    if (!isOfWitness(dataDir)) await removeFromHost(dataDir, dockerHost, say);
+    if (!isOfWitness(dataDir)) await removeFromHost(dataDir, dockerHost, await findRunningNode(), say);
     const keptImage = await releasePool(dataDir);
     if (keptImage !== undefined)
       await say(`Replicated volumes were kept in ${keptImage}. Delete that file if you no longer need them.`);
@@ -159,17 +165,29 @@ export async function removeNode(
   else await say(`Removed the node's data; ${dataDir} was kept because it is a mount point.`);
 }
 
-/** What is not in the data directory: containers, the proxy, the pods' network and volumes. */
+/**
+ * Removes what is not in the data directory: containers, the proxy, the pod network and mounts. `otherNode` is the data
+ * directory of another node that is running on this host, and so owns the network.
+ */
 async function removeFromHost(
   dataDir: string,
   dockerHost: string | undefined,
+  otherNode: string | undefined,
   say: (line: string) => Promise<void>,
 ): Promise<void> {
   const { log, clock } = realEnv({ logLevel: "error", logFormat: "text" });
+  const clusterUid = clusterUidOf(dataDir);
+  // Containers are labelled with their cluster, and a restored node adopts those of the node that it replaces.
+  const sharesContainers =
+    otherNode !== undefined && clusterUid !== undefined && clusterUidOf(otherNode) === clusterUid;
+  if (sharesContainers && ["kubelet", "pods"].some((entry) => existsSync(join(dataDir, entry))))
+    throw new Error(
+      `${dataDir} was not removed, because the running node in ${otherNode} belongs to the same cluster, and its pods may use files there. ` +
+        "Stop that node, repeat this command, and start the node again. Its pods are restarted",
+    );
   // Docker cannot stop a container that is frozen.
   await removeGuard(dataDir, clock, log);
-  const clusterUid = clusterUidOf(dataDir);
-  if (clusterUid === undefined) await say("The node never started a container.");
+  if (clusterUid === undefined || sharesContainers) await say("The node never started a container.");
   else {
     const host = dockerHost ?? process.env.DOCKER_HOST ?? "unix:///var/run/docker.sock";
     const runtime = createDockerRuntime({ dockerHost: host, clusterUid, dataDir, clock, log });
@@ -178,14 +196,21 @@ async function removeFromHost(
     await removeBrokenLogLinks(realPodFiles);
     await say(`Removed ${count} containers.`);
   }
-  await stopProxy(join(dataDir, "proxy"), { clock, log });
+  await stopProxy(join(dataDir, "proxy"), { clock, log, keepsRules: otherNode !== undefined });
+  if (otherNode !== undefined) await say(`The pod network was kept, because the node in ${otherNode} uses it.`);
+  // A node without a cluster, such as a witness whose join failed, has not changed the network.
+  else if (clusterUid !== undefined) await removeNetwork(dataDir, log, say);
+  await unmountBelow(dataDir);
+  await rm(offlineCacheDirectory(dataDir), { recursive: true, force: true });
+}
+
+/** Removes what the host has only once, whichever node created it. */
+async function removeNetwork(dataDir: string, log: Log, say: (line: string) => Promise<void>): Promise<void> {
   await say("Removed the proxy and its rules.");
   await createPodNetwork(log, defaultPrivateAddress, join(dataDir, "wireguard.key")).removeNode();
   await new LoadBalancerAddresses(log).hold([]);
   await removePolicies();
   await say("Removed the pod network.");
-  await unmountBelow(dataDir);
-  await rm(offlineCacheDirectory(dataDir), { recursive: true, force: true });
   for (const path of [logindSettings, oldLogindSettings]) await rm(path, { force: true });
 }
 

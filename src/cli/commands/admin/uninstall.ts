@@ -10,7 +10,10 @@ export function define(cli: Cli) {
     .description(
       "Remove Wherry from this host: the node's containers, networks, firewall rules and data, and the binary if install.sh installed it",
     )
-    .option("--keep-program", "Remove the node but keep the binary, for example to join another cluster")
+    .option(
+      "--keep-program",
+      "Remove the node but keep the binary and any witness, for example to join another cluster",
+    )
     .option(
       "--data-dir <dir>",
       "Remove only the node with this data directory, and keep the binary (default: $WHERRY_DATA_DIR, the service's directory, or /var/lib/wherry)",
@@ -31,8 +34,7 @@ export function define(cli: Cli) {
       );
       if (named === "") throw new UsageError("--data-dir is empty: specify the node's data directory");
       const directory = local.dataDir;
-      const isNamed = named !== undefined;
-      const node = { dataDir: directory, dockerHost: local.dockerHost, isNamed, program: !keepProgram && !isNamed };
+      const node = { dataDir: directory, dockerHost: local.dockerHost, program: !keepProgram && named === undefined };
       const found = await uninstall.survey(node);
       if (found.length === 0) return cli.print(`There is no node in ${directory}: nothing to remove.`);
       if (yes !== true) {

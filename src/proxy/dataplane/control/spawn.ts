@@ -270,18 +270,20 @@ export interface StopProxyOptions {
   readonly log: Log;
   /** How long connections may go on. */
   readonly drainMs?: number;
+  /** Leave the table, route and address, because another node's proxy uses them. */
+  readonly keepsRules?: boolean;
 }
 
 /** For uninstall: ends the proxy of this folder, and removes its table, route and address, and the folder. */
 export async function stopProxy(path: string, options: StopProxyOptions): Promise<void> {
   if (!existsSync(path)) return;
-  const { clock, log, drainMs = 0 } = options;
+  const { clock, log, drainMs = 0, keepsRules = false } = options;
   const directory = new ProxyDirectory(path);
   const last = directory.readState(log);
   const running = await connectControl(directory.socketPath, clock).catch(() => undefined);
   let removed = false;
   if (running !== undefined) {
-    await running.request({ type: "shutdown", drainMs, removeRules: true }).then(
+    await running.request({ type: "shutdown", drainMs, removeRules: !keepsRules }).then(
       () => {
         removed = true;
       },
@@ -294,7 +296,7 @@ export async function stopProxy(path: string, options: StopProxyOptions): Promis
   while (directory.holder() !== undefined && clock.monotonicMs() < giveUpMs) await sleep(clock, pollMs);
   const holder = directory.holder();
   if (holder !== undefined) process.kill(holder, "SIGKILL");
-  if (last !== undefined && !removed) await removeFromHost(last.serviceCidr, defaultPrivateAddress);
+  if (last !== undefined && !removed && !keepsRules) await removeFromHost(last.serviceCidr, defaultPrivateAddress);
   directory.remove();
 }
 
