@@ -26,6 +26,8 @@ const InstallationRecord = z.looseObject({
   settings: z.record(z.string(), z.string()).default({}),
   /** The files outside the data directory that start and configure this node. */
   files: z.array(z.string()).default([]),
+  /** A first start from a shell has begun, but has not saved its flags for the service yet. */
+  isSetupPending: z.boolean().optional(),
   /** The versions that `wherry upgrade` replaced, newest first. See upgrade/DESIGN.md. */
   earlierVersions: z.array(EarlierVersion).optional(),
 });

@@ -26,6 +26,7 @@ async function start(disk: Disk, argv: string[], { executable = "/usr/local/bin/
   const config = readConfig({ ...sources, inherited: setup.inherited });
   const obstacle = await setup.whyNotStart(config);
   if (obstacle !== undefined) return { config, obstacle };
+  await disk.makeDirectory(config.dataDir);
   await setup.beforeStart(config, recordingLog());
   if (fails) return { config, obstacle };
   await disk.makeDirectory(`${config.dataDir}/store`);
@@ -40,6 +41,18 @@ test("the first start saves its flags for the service, without the token, and la
   expect(saved).toMatch(/^A=b\n#.*\nWHERRY_AGENT=true\nWHERRY_DATA_DIR=\/srv\/w\nWHERRY_POD_NETWORK=wireguard\n$/);
   expect((await start(disk, ["--log-level", "debug"])).config).toMatchObject({ agent: true, dataDir: "/srv/w" });
   expect(await readText(disk, defaults)).toBe(saved);
+});
+
+test.each(["/var/lib/wherry", "/srv/w"])("a first start in %s that fails late is not the first", async (dataDir) => {
+  const disk = await diskWith({ [unitPath]: unit(), [defaults]: "" });
+  await start(disk, ["--data-dir", dataDir, "--log-level", "warn"], { fails: true });
+  await disk.makeDirectory(`${dataDir}/store`);
+  await start(disk, ["--data-dir", dataDir, "--pod-network", "wireguard"]);
+  await start(disk, ["--log-level", "debug"]);
+  const saved = await readText(disk, defaults);
+  expect(saved).toContain("WHERRY_POD_NETWORK=wireguard");
+  expect(saved).not.toContain("LOG_LEVEL");
+  expect(await readText(disk, pointer)).toBe(`${dataDir}\n`);
 });
 
 test.each<[string, Record<string, string>, string?]>([

@@ -3,7 +3,7 @@ import type { Disk } from "../../env/disk.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { readText } from "../../installation/files.ts";
 import { isSamePath } from "../../installation/local_node.ts";
-import { updateRecord } from "../../installation/record.ts";
+import { readRecord, updateRecord } from "../../installation/record.ts";
 import { readPointer, readService, type Service, type ServiceKind, type Settings } from "../../installation/service.ts";
 import {
   containsNode,
@@ -61,14 +61,17 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
   const dataDir = own["data-dir"] ?? serviceDir;
   const isServiceNode = service !== undefined && isSamePath(dataDir, serviceDir);
   const hasNode = (directory: string) => containsNode(disk, directory).catch(() => true);
+  // A first start that fails may leave a node behind, and the next attempt must still set up the service.
+  const isUnused = async (directory: string) =>
+    !(await hasNode(directory)) || (await readRecord(disk, directory).catch(() => undefined))?.isSetupPending === true;
   // The first start from a shell sets up the service, unless the service has another node or another executable.
   const isSetup =
     !isService &&
     service !== undefined &&
     (isServiceNode || assignedDir === undefined) &&
     resolve(service.executable) === executable &&
-    !(await hasNode(serviceDir)) &&
-    !(await hasNode(dataDir));
+    (await isUnused(serviceDir)) &&
+    (await isUnused(dataDir));
   let isFinished = false;
 
   const save = async ({ settings, environmentFiles }: Service, log: Log) => {
@@ -98,8 +101,10 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
       isService && !start.agent && start.server === undefined && start.restore === undefined
         ? whyNoNewCluster(disk, start.dataDir)
         : undefined,
-    // If the join fails, the service must not create a cluster instead.
     beforeStart: async (start, log) => {
+      if (isSetup)
+        await attempt(log, () => updateRecord(disk, start.dataDir, (record) => ({ ...record, isSetupPending: true })));
+      // If the join fails, the service must not create a cluster instead.
       if ((isService || isSetup) && start.server !== undefined && !(await hasNode(serviceDir)))
         await attempt(log, async () => (await disk.exists(kind.pointer)) || writePointer(disk, kind, start.dataDir));
     },
@@ -110,7 +115,7 @@ export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
         await writePointer(disk, kind, start.dataDir);
         if (isSetup) await save(service, log);
         const files = [...((await readService(disk, kind))?.files ?? []), kind.pointer];
-        await updateRecord(disk, start.dataDir, (record) => ({ ...record, files }));
+        await updateRecord(disk, start.dataDir, ({ isSetupPending: _, ...record }) => ({ ...record, files }));
       }),
   };
 }
