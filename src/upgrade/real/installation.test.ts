@@ -270,6 +270,13 @@ describe("a version on probation", () => {
     expect(installedText()).toContain(recovers ? "0.3.0" : "0.2.0");
   });
 
+  test("does not roll back over a version that a user installs during the previous version's trial", async () => {
+    writeFileSync(join(directory, "fix"), script("0.3.1"), { mode: 0o755 });
+    await upgrade(`mv ${directory}/fix ${executable}; echo ready now; exec sleep 60`);
+    await run(4);
+    expect([executed, installedText()]).toEqual([[executable], script("0.3.1")]);
+  });
+
   test("stays, and the previous version never runs, if the data needs the new one", async () => {
     await upgrade(`touch ${directory}/ran`);
     await requireVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });

@@ -6,6 +6,7 @@ import { z } from "zod";
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
+import { versionOf } from "./executable.ts";
 import { readJson, type UpgradeFiles, writeJson } from "./files.ts";
 import { installPrevious, stagePrevious } from "./rollback.ts";
 import { runTrial } from "./trial.ts";
@@ -133,6 +134,14 @@ export class Probation {
         await this.#files.discard();
         await this.#save({ version, crashes: crashes.slice(1 - crashLimit), previousStarts: true });
         return "start";
+      }
+      // The trial can take ten minutes, in which a user may have installed a fix.
+      const installed = await versionOf(executable).catch(() => version);
+      if (installed !== version && installed !== previous) {
+        say(`${reason}, but ${installed} was installed meanwhile; starting it`);
+        await this.#files.discard();
+        await this.#end();
+        return "execute";
       }
       await installPrevious(this.#files, { dataDir, version, executable, reason });
       say(`rolled back to Wherry ${previous}, because ${reason}`);
