@@ -1,10 +1,14 @@
 import { expect, test } from "bun:test";
 import { withinMemory } from "./keys.ts";
 
-test("only a passphrase on a small host gets the lighter key derivation", () => {
+test("only a passphrase on a small host gets the lighter key derivation, and a warning", async () => {
   const [passphrase, key] = [{ passphrase: "correct horse" }, { recipients: ["age1example"] }];
-  expect(withinMemory(passphrase, 1e9)).toEqual({ ...passphrase, workFactor: 15 });
-  expect(withinMemory(passphrase, 4e9)).toEqual(passphrase);
-  expect(withinMemory(passphrase, undefined)).toEqual(passphrase);
-  expect(withinMemory(key, 1e9)).toEqual(key);
+  const warnings: string[] = [];
+  const warn = async (line: string) => void warnings.push(line);
+  expect(await withinMemory(passphrase, 4e9, warn)).toEqual(passphrase);
+  expect(await withinMemory(passphrase, undefined, warn)).toEqual(passphrase);
+  expect(await withinMemory(key, 1e9, warn)).toEqual(key);
+  expect(warnings).toEqual([]);
+  expect(await withinMemory(passphrase, 1e9, warn)).toEqual({ ...passphrase, workFactor: 15 });
+  expect(warnings).toEqual([expect.stringContaining("lighter key derivation")]);
 });

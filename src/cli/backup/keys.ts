@@ -34,9 +34,16 @@ export async function readEncryptionKey(cli: Cli, { passphraseFile, recipient }:
 }
 
 /** age's default key derivation takes 256 MiB, for which a small host would evict pods. */
-export function withinMemory(encryption: Encryption, memoryBytes: number | undefined): Encryption {
-  const isTooCostly = "passphrase" in encryption && memoryBytes !== undefined && isSmallHost(memoryBytes);
-  return isTooCostly ? { ...encryption, workFactor: lightWorkFactor } : encryption;
+export async function withinMemory(
+  encryption: Encryption,
+  memoryBytes: number | undefined,
+  warn: (line: string) => Promise<void>,
+): Promise<Encryption> {
+  if (!("passphrase" in encryption) || memoryBytes === undefined || !isSmallHost(memoryBytes)) return encryption;
+  await warn(
+    "Warning: this host has little memory, so the backup uses a lighter key derivation, and its passphrase is eight times as fast to guess. Use a long, random passphrase, or --recipient",
+  );
+  return { ...encryption, workFactor: lightWorkFactor };
 }
 
 export async function readDecryptionKey(cli: Cli, { passphraseFile, identity }: DecryptionFlags): Promise<Decryption> {

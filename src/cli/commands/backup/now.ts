@@ -45,7 +45,7 @@ export function define(cli: Cli) {
       const { api } = await cli.session();
       const destination = await openDestination(cli, to);
       await destination.list();
-      const encryption = withinMemory(await readEncryptionKey(cli, flags), cli.env.memoryBytes);
+      const encryption = await withinMemory(await readEncryptionKey(cli, flags), cli.env.memoryBytes, cli.warn);
       await checkDestination((await volumeCluster(cli)).client, destination, { acceptMissing });
       const settings = { bindMounts: bindMounts ?? true, commandLimitMs, dumpLimitBytes };
       const target = {
