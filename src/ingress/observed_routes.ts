@@ -2,6 +2,7 @@ import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
 import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
 import type { Secret } from "../kinds/core/secret.ts";
+import { addressPoolEntry, apiService, heldPortsOf } from "../kinds/core/service/held_ports.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -12,6 +13,7 @@ import { ingressHostsOf } from "./ingress_hosts.ts";
 import { type IngressRoutes, ingressRoutes } from "./ingress_routes.ts";
 import { mergedState } from "./merged_state.ts";
 import { NamedObjects, NamedSecrets, type WatchOptions } from "./named_secrets.ts";
+import type { HostOwners } from "./owners/host_owners.ts";
 import { ObservedHosts } from "./owners/observed_hosts.ts";
 import { dataFor, type SecretUse } from "./secret_uses.ts";
 
@@ -33,6 +35,8 @@ export interface RoutesOptions extends RouteSources {
   readonly slices?: Informer<EndpointSlice>;
   readonly portProblem?: NonNullable<GatewayObjects["portProblem"]>;
   readonly outdatedNodes?: () => readonly string[];
+  /** Default: as the leader has recorded it. */
+  readonly hasAddressPool?: boolean;
 }
 
 /** Ingresses, Gateways and all that they name, as they are now. */
@@ -46,6 +50,7 @@ export class ObservedRoutes {
   readonly synced: Promise<unknown>;
   /** Ports are taken from the machine only once there is something to serve, and kept from then on. */
   #hasServed = false;
+  #record: ReadonlySet<string> | undefined;
 
   constructor(options: RoutesOptions, changed: () => void, signal: AbortSignal) {
     this.#options = options;
@@ -62,6 +67,17 @@ export class ObservedRoutes {
       this.routes();
       return Promise.all([this.#secrets.synced(), this.#configMaps.synced()]);
     });
+  }
+
+  #hasAddressPool(): boolean {
+    const { hasAddressPool, services } = this.#options;
+    // The last record stays in force while that Service is re-created.
+    this.#record = heldPortsOf(services.get(apiService.namespace, apiService.name)) ?? this.#record;
+    return hasAddressPool ?? this.#record?.has(addressPoolEntry) === true;
+  }
+
+  owners(): HostOwners {
+    return this.hosts.owners(this.#hasAddressPool());
   }
 
   routes(): { readonly ingresses: IngressRoutes; readonly gateways: GatewayRoutes } {
@@ -81,16 +97,17 @@ export class ObservedRoutes {
     };
     const { hosts } = this;
     const ofIngresses = { ingresses: hosts.ingresses.list(), classes: hosts.classes.list() };
-    const ingresses = ingressRoutes({ ...named, ...ofIngresses }, clock.now(), hosts.owners());
+    const ingresses = ingressRoutes({ ...named, ...ofIngresses }, clock.now(), this.owners());
     const { all, withTls } = ingressHostsOf(ingresses);
     const objects = {
       ...named,
       ...hosts.gateways.objects(),
       ingressTlsHosts: withTls,
+      hasAddressPool: this.#hasAddressPool(),
       outdatedNodes: outdatedNodes?.() ?? [],
       ...(portProblem && { portProblem }),
     };
-    const gateways = gatewayRoutes(objects, hosts.owners(), all);
+    const gateways = gatewayRoutes(objects, this.owners(), all);
     this.#secrets.forgetOthers();
     this.#configMaps.forgetOthers();
     return { ingresses, gateways };

@@ -137,7 +137,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
 
   const releases = new HostReleases();
   const record: ControllerOptions["reconcile"] = async () => {
-    const owners = routes.hosts.owners();
+    const owners = routes.owners();
     const { released, nextInMs } = releases.update(owners.unusedHosts(), clock.now());
     await writeHostRecords(context.client, owners, routes.hosts.namespaces.list(), released);
     return nextInMs === undefined ? undefined : { requeueAfterMs: nextInMs };

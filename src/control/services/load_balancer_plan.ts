@@ -3,7 +3,8 @@
  * rules.
  */
 
-import { hostReportOf } from "../../kinds/core/host_report.ts";
+import { unavailablePorts } from "../../ingress/node_condition.ts";
+import { hostReportOf, isTunnelPort } from "../../kinds/core/host_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { matchesMap } from "../../kinds/meta/label_selector.ts";
@@ -78,13 +79,17 @@ function planNodeAddresses(
   const decide = (service: ObservedService, ports: readonly string[]): AddressResult => {
     const held = addressesOf(service);
     const added = ports.filter((port) => !owners.holds(service, undefined, port));
-    const ofHttp = view.httpPorts?.find((port) => added.includes(`${port}/TCP`));
-    if (ofHttp !== undefined)
-      return rejected(service, "PortTaken", `port ${ofHttp}/TCP of the nodes is taken by Ingresses or Gateways`);
     for (const port of ports) {
       const holder = owners.holderOf(service, undefined, port);
       if (holder !== undefined)
         return rejected(service, "PortTaken", `port ${port} of the nodes is taken by ${holder}`);
+    }
+    // Checked last, because `httpPorts` includes the listeners that did not get their port.
+    const ofHttp = view.httpPorts?.find((port) => added.includes(`${port}/TCP`));
+    if (ofHttp !== undefined) {
+      const isOfHosts = nodes.length > 0 && nodes.every((node) => unavailablePorts(node).has(ofHttp));
+      const holder = isOfHosts ? "a process on each host" : "Ingresses or Gateways";
+      return rejected(service, "PortTaken", `port ${ofHttp}/TCP of the nodes is taken by ${holder}`);
     }
     const endpointNodes = service.spec.externalTrafficPolicy === "Local" ? view.nodesWithEndpoints(service) : undefined;
     const candidates = nodes.filter(({ metadata }) => endpointNodes?.has(metadata.name) ?? true);
@@ -98,9 +103,10 @@ function planNodeAddresses(
         isHeld && metadata.namespace !== service.metadata.namespace ? added : ports;
       const pod = pods.find((one) => hasPortConflict(one, service, contested(one)));
       if (pod !== undefined) conflicts.push(`${describeHolder("pod", pod.metadata, service)} on ${name}`);
-      if (pod !== undefined || (isHeld && added.length === 0)) return pod === undefined;
+      const checked = isHeld ? ports.filter((one) => added.includes(one) || isTunnelPort(node, one)) : ports;
+      if (pod !== undefined || (isHeld && checked.length === 0)) return pod === undefined;
       const report = hostReportOf(node);
-      const port = (isHeld ? added : ports).find((one) => report?.ports.includes(one));
+      const port = checked.find((one) => report?.ports.includes(one));
       // The process that uses the port may be one of the Service's own host-network pods.
       const isTaken = port !== undefined && !pods.some((one) => one.spec.hostNetwork && selects(service, one));
       if (isTaken) conflicts.push(`a process on ${name} (${port})`);

@@ -1,8 +1,9 @@
 import { describe, expect, test } from "bun:test";
+import { ingressReady } from "../../ingress/node_condition.ts";
 import { reportAnnotations } from "../../kinds/core/host_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
-import { formatHeldPorts, heldPortsCondition } from "../../kinds/core/service/held_ports.ts";
+import { addressPoolEntry, formatHeldPorts, heldPortsCondition } from "../../kinds/core/service/held_ports.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { AddressPool } from "./load_balancer_pool.ts";
@@ -182,4 +183,47 @@ test("an external IP cannot have a witness's own peer port", () => {
   const { shop, thief } = cluster.plan();
   expect(thief).toMatchObject({ held: [], rejection: expect.stringContaining("witness") });
   expect(shop?.held).toEqual([`${a}:7000/TCP`]);
+});
+
+test.each([4789, 51_820])("a Service loses the UDP port %d of a node when a tunnel starts there", (port) => {
+  const udp = (port: number) => ({ ports: [{ port, protocol: "UDP" }] });
+  for (const spec of [{ type: "LoadBalancer" }, { externalIPs: [a] }]) {
+    const cluster = new Cluster().put("shop", { ...spec, ...udp(port) }).put("other", { ...spec, ...udp(53) });
+    const before = cluster.plan();
+    expect(before.shop?.rejection).toBeUndefined();
+    const annotations = reportAnnotations({ ports: [`${port}/UDP`, "53/UDP"], networks: [] });
+    cluster.view = { nodes: nodes.map((node) => ({ ...node, metadata: { ...node.metadata, annotations } })) };
+    for (const { shop, other } of [cluster.plan(), cluster.plan()]) {
+      expect(shop).toMatchObject({ addresses: [], rejection: expect.stringContaining(`${port}/UDP`) });
+      expect(shop?.held).not.toContain(`${a}:${port}/UDP`);
+      expect(other).toEqual(before.other);
+    }
+  }
+});
+
+test("a listener that did not get its port is not named as the holder", () => {
+  const cluster = new Cluster().put("shop", balancer(7000));
+  cluster.plan();
+  const taken = { type: ingressReady, status: "True", reason: "PortTaken", message: "port 22 is in use by sshd" };
+  cluster.view = {
+    httpPorts: [22, 6443, 7000],
+    nodes: nodes.map((node) => ({
+      ...node,
+      status: { ...node.status, conditions: [...(node.status.conditions ?? []), taken] },
+    })),
+  };
+  const holderOf = (spec: Spec) => cluster.put("late", spec).plan().late?.rejection?.split("taken by ")[1];
+  expect([balancer(22), balancer(6443), balancer(7000), nodePort(7000)].map(holderOf)).toEqual([
+    "a process on each host",
+    "the Wherry server",
+    'a Service in namespace "shop"',
+    'a Service in namespace "shop"',
+  ]);
+});
+
+test("the record of the API's Service shows the nodes whether there is an address pool", () => {
+  const cluster = new Cluster();
+  expect(cluster.plan().default?.held).not.toContain(addressPoolEntry);
+  cluster.view = { pool: AddressPool.parse([outside]) };
+  expect(cluster.plan().default?.held).toContain(addressPoolEntry);
 });

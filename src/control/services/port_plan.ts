@@ -1,14 +1,17 @@
 /** Plans everything that Services hold outside the cluster: load balancers first, then external IPs. Pure. */
 
-import { hostReportOf } from "../../kinds/core/host_report.ts";
+import { hostReportOf, isTunnelPort } from "../../kinds/core/host_report.ts";
+import type { Node } from "../../kinds/core/node.ts";
 import { hasAllAddresses } from "../../kinds/core/service/annotations.ts";
 import {
+  addressPoolEntry,
   heldPortsOf,
   httpPortEntry,
   isApiService,
   isHeldForHttp,
   portName,
 } from "../../kinds/core/service/held_ports.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import {
   type AddressResult,
@@ -65,9 +68,9 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
   const ofHttp = httpRecord(view, services, heldPortsOf(api));
   const plans = services.map((service): ServicePlan => {
     const ofNodePorts = nodePortsOf(service).flatMap((port) => {
-      const holder = isHeldForHttp(ofHttp, port, service.metadata.namespace)
-        ? "Ingresses or Gateways"
-        : owners.holderOf(service, undefined, port);
+      const holder =
+        owners.holderOf(service, undefined, port) ??
+        (isHeldForHttp(ofHttp, port, service.metadata.namespace) ? "Ingresses or Gateways" : undefined);
       return holder === undefined ? [] : `node port ${port} is taken by ${holder}`;
     });
     const conflicts = [...ofNodePorts, ...external.grant(service)];
@@ -75,6 +78,7 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
   });
   if (api === undefined) return plans;
   const held = new Set([...serverPorts.map((port) => portName({ port })), ...ofHttp]);
+  if (pool !== undefined) held.add(addressPoolEntry);
   return [...plans, { ...resultOf(api), held, conflicts: [] }];
 }
 
@@ -143,6 +147,9 @@ class ExternalIps {
       return portName({ port: Number(peerPort) }) === port && (host === address || parseIpv4(host) === undefined);
     });
     if (isPeer) return "a Wherry server or witness";
+    const isTunnel = (node: Observed<Node>) =>
+      isTunnelPort(node, port) && node.status.addresses?.some((one) => one.address === address);
+    if (this.#view.nodes.some(isTunnel)) return "the pod network";
     if (this.#clusterIps.has(address)) return "a Service's cluster IP";
     const isPodAddress = this.#view.nodes.some(
       ({ spec }) => spec.podCIDR && cidrsOverlap(spec.podCIDR, `${address}/32`),

@@ -36,6 +36,8 @@ export interface GatewayObjects extends ServiceObjects {
   portProblem?(port: GatewayPort): PortProblem | undefined;
   /** The nodes whose release serves only HTTP and HTTPS listeners, without their TLS settings. Affects only statuses. */
   readonly outdatedNodes?: readonly string[];
+  /** If true, Gateways are served only through their Services, and not on the listeners' ports of the nodes. */
+  readonly hasAddressPool?: boolean;
   configMap?(namespace: string, name: string): Observed<ConfigMap> | undefined;
   readonly grants: readonly Observed<ReferenceGrant>[];
   namespaceLabels(name: string): Readonly<Record<string, string>> | undefined;

@@ -129,7 +129,7 @@ function portsOf(listeners: readonly LiveListener[]) {
   const refused = new Map<LiveListener, PortProblem>();
   for (const listener of listeners) {
     const { nodePort: port, spec } = listener;
-    if (port === undefined) continue;
+    if (port === undefined || listener.awaitsService) continue;
     const [first] = open.get(port) ?? [];
     const spoken = { 80: "HTTP", 443: "HTTPS" }[port] ?? first?.spec.protocol ?? spec.protocol;
     if (portProtocol(spoken) === portProtocol(spec.protocol)) open.set(port, [...(open.get(port) ?? []), listener]);

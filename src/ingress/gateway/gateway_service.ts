@@ -17,11 +17,11 @@ export function portServiceName(
   return `gateway-${stem}-${uid.slice(0, 8)}-${transport.toLowerCase()}-${port}`;
 }
 
-/** Where the nodes listen for a TCP port of the Gateway: its Service's node port, else the port itself. */
+/** The node port that the Gateway's Service has for a TCP port of the Gateway. */
 export function nodePortsOf(
   gateway: Observed<Gateway>,
   { service }: Pick<ServiceObjects, "service">,
-): (port: number) => number {
+): (port: number) => number | undefined {
   const ports = service(gateway.metadata.namespace ?? "", gatewayServiceName(gateway))?.spec.ports ?? [];
-  return (port) => ports.find((one) => one.port === port && one.protocol !== "UDP")?.nodePort || port;
+  return (port) => ports.find((one) => one.port === port && one.protocol !== "UDP")?.nodePort || undefined;
 }

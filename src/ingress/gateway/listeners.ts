@@ -22,6 +22,11 @@ export interface LiveListener extends GatewayPort {
   /** In lower case; "" for every host. */
   readonly hostname: string;
   readonly isPassthrough: boolean;
+  /**
+   * There is an address pool, but the Gateway's Service lacks the port. The listener stays closed, because `nodePort`
+   * would open on every address of the nodes, and may be the node port of another Gateway.
+   */
+  readonly awaitsService: boolean;
   /** Kinds of routes that it takes. */
   readonly kinds: readonly RouteKind[];
   readonly certificates: readonly ServedCertificate[];
@@ -87,7 +92,8 @@ export function listenersOf(
       spec,
       port,
       transport,
-      nodePort: protocol === transport ? undefined : nodePortOf(port),
+      nodePort: protocol === transport ? undefined : (nodePortOf(port) ?? port),
+      awaitsService: objects.hasAddressPool === true && nodePortOf(port) === undefined,
       hostname,
       isPassthrough,
       kinds,

@@ -81,7 +81,7 @@ export class Placements {
         const placement = { listener, host, declaredHost: declared.find((name) => coversHost(name, host)) ?? "" };
         for (const route of routes) this.routes.push({ ...placement, route });
         if (one.kind === "HTTPRoute" || one.kind === "GRPCRoute") {
-          if (listener.isProgrammed) this.#httpHosts.add(`${listener.nodePort} ${host}`);
+          if (listener.isProgrammed && !listener.awaitsService) this.#httpHosts.add(`${listener.nodePort} ${host}`);
           continue;
         }
         const key = `${listener.id} ${placement.declaredHost}`;
@@ -102,9 +102,10 @@ export class Placements {
   }
 
   /** The claim of another namespace that a rule without a host would take requests from. */
-  #foreignPath(namespace: string, { gateway, port, nodePort }: LiveListener, { path }: HttpRoute): string | undefined {
+  #foreignPath(namespace: string, { gateway, nodePort: port }: LiveListener, { path }: HttpRoute): string | undefined {
     // A Gateway with a dedicated address shares its port with no other.
-    if (nodePort !== port || (path.type !== "regex" && isChallengePath(path.value))) return undefined;
+    if (this.#objects.hasAddressPool || port === undefined) return undefined;
+    if (path.type !== "regex" && isChallengePath(path.value)) return undefined;
     const claim = pathClaim(path.value, port);
     const { uid } = gateway.metadata;
     if (!this.#owners.allows(namespace, claim, uid)) return claim;

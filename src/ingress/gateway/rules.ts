@@ -26,6 +26,8 @@ type TlsFor = Referring["tlsFor"];
 
 /** Between retries, if the rule specifies none. */
 const defaultBackoffMs = 25;
+/** The API sets no limit, so one request could otherwise load a failing backend for as long as its client waits. */
+const maxRetries = 10;
 
 /** A backend is not served without one of its filters. */
 const unsupported: HttpFilter = { type: "answer", status: 500, body: "Internal Server Error\n" };
@@ -91,6 +93,8 @@ function readRules(
     };
     if (rule.sessionPersistence !== undefined)
       problems.push(holds("Accepted", "Accepted", "sessionPersistence is not supported and has no effect"));
+    if ((rule.retry?.attempts ?? 0) > maxRetries)
+      problems.push(holds("Accepted", "Accepted", `retry.attempts is limited to ${maxRetries}`));
     problems.push(...matches.flatMap(regexProblems));
     return matches.map((match): HttpRoute => ({ ...shared, ...match }));
   });
@@ -98,7 +102,8 @@ function readRules(
 }
 
 function retryPolicyOf({ attempts = 1, codes = [], backoff }: NonNullable<Rule["retry"]>) {
-  return { attempts, codes, backoffMs: backoff === undefined ? defaultBackoffMs : (durationMs(backoff) ?? 0) };
+  const backoffMs = backoff === undefined ? defaultBackoffMs : (durationMs(backoff) ?? 0);
+  return { attempts: Math.min(attempts, maxRetries), codes, backoffMs };
 }
 
 /** A regular expression that cannot be used matches no request. */

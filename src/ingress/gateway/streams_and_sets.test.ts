@@ -1,9 +1,11 @@
 import { expect, test } from "bun:test";
 import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
+import type { Service } from "../../kinds/core/service.ts";
 import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
 import type { Gateway, GatewayListener } from "../../kinds/gateway/gateway.ts";
 import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
+import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
 import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
 import type { ReferenceGrant } from "../../kinds/gateway/reference_grant.ts";
 import type { BackendRef, ParentRef } from "../../kinds/gateway/route.ts";
@@ -14,6 +16,7 @@ import { gatewayClaims } from "../owners/host_claims.ts";
 import { HostOwners, markerNamespace } from "../owners/host_owners.ts";
 import { type Finding, type GatewayObjects, ownGatewayClass } from "./gateway_objects.ts";
 import { type GatewayRoutes, gatewayRoutes } from "./gateway_routes.ts";
+import { gatewayServiceName } from "./gateway_service.ts";
 
 type Listeners = Partial<GatewayListener>[];
 const listenersOf = (listeners: Listeners) =>
@@ -261,4 +264,46 @@ test("statuses name the nodes whose release does not verify certificates or serv
   const reports = [...(found.gateways[0]?.listeners ?? []), ...(found.policies[0]?.ancestors ?? [])];
   expect(reports.map(failures)).toEqual(["", "Pending", "", "Pending"]);
   expect(reports.map((one) => JSON.stringify(one.findings).includes("old-node"))).toEqual([false, true, true, true]);
+});
+
+test.each([true, false])("a Gateway does not get another Gateway's node port (pool: %p)", (hasAddressPool) => {
+  // With a pool, the Service of "team" is missing. Without one, "shop" has created a Service under that name itself.
+  const [shop, team] = [gatewayOf("shop", [{}]), gatewayOf("team", [{ port: 31000 }, { port: 8088 }])];
+  const service = stored<Service>({ metadata: { name: "any" }, spec: { ports: [{ port: 80, nodePort: 31000 }] } });
+  const cluster = clusterOf([]);
+  const found = read({
+    hasAddressPool,
+    gateways: [shop, team],
+    httpRoutes: hasAddressPool
+      ? [routeOf("team", "team"), routeOf("shop", "shop")]
+      : [routeOf("shop", "shop"), routeOf("team", "team")],
+    service: (namespace, name) => (name === gatewayServiceName(shop) ? service : cluster.service(namespace, name)),
+  });
+  const responses = found.listeners.map(({ port, hosts }) => `${port} ${responseFor(hosts, "x", "/")}`);
+  expect(responses).toEqual(hasAddressPool ? ["31000 shop"] : ["31000 team", "8088 team"]);
+});
+
+test("with an address pool, routes without hostnames claim no paths of the nodes", () => {
+  const claimsOf = (hasAddressPool: boolean) =>
+    gatewayClaims({
+      hasAddressPool,
+      gatewayClasses: [stored<GatewayClass>(structuredClone(ownGatewayClass))],
+      gateways: [gatewayOf("shop", [{}])],
+      httpRoutes: [routeOf("shop", "web")],
+      grpcRoutes: [],
+      grants: [],
+      namespaceLabels: () => ({}),
+    }).filter(({ host }) => host !== "");
+  expect([claimsOf(true).length, claimsOf(false).length]).toEqual([0, 1]);
+});
+
+test.each([
+  [10, 10, ""],
+  [2_000_000_000, 10, "retry.attempts is limited to 10"],
+])("retry.attempts %d is applied as %d", (attempts, applied, message) => {
+  const rules = [{ retry: { attempts }, backendRefs: [{ name: "web", port: 80 }] }];
+  const route = stored<HTTPRoute>({ metadata: { name: "route" }, spec: { parentRefs: [{ name: "edge" }], rules } });
+  const found = read({ gateways: [gatewayOf("shop", [{}])], httpRoutes: [route] });
+  expect(routeFor(found.listeners[0]?.hosts ?? [], "x", "/")?.retryPolicy?.attempts).toBe(applied);
+  expect(found.routes[0]?.parents[0]?.findings[0]).toMatchObject({ status: "True", message });
 });

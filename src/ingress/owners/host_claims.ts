@@ -81,7 +81,7 @@ export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices"
         const kind = host === listener.hostname ? "secondary" : "route";
         claims.push({ ...claim(host, kind), isDeep: true, listener: listener.id });
         // All listeners of a Gateway share its paths, so that a redirect to HTTPS does not reserve them.
-        for (const path of host === "" ? pathsOf(attached, unresolved) : [])
+        for (const path of host === "" && !objects.hasAddressPool ? pathsOf(attached, unresolved) : [])
           claims.push({ ...claim(pathClaim(path, listener.port), "route"), listener: listener.gateway.metadata.uid });
       }
   }

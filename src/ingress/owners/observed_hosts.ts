@@ -18,6 +18,7 @@ export class ObservedHosts {
   readonly namespaces: Informer<Namespace>;
   readonly synced: Promise<unknown>;
   #owners: HostOwners | undefined;
+  #hadAddressPool = false;
 
   constructor(informers: Informers, onChange: () => void) {
     const changed = () => {
@@ -41,11 +42,14 @@ export class ObservedHosts {
     );
   }
 
-  owners(): HostOwners {
+  /** With an address pool, Gateways claim no paths. The owners of hosts are the same either way. */
+  owners(hasAddressPool = false): HostOwners {
+    if (hasAddressPool !== this.#hadAddressPool) this.#owners = undefined;
+    this.#hadAddressPool = hasAddressPool;
     this.#owners ??= new HostOwners(
       [
         ...ingressClaims({ ingresses: this.ingresses.list(), classes: this.classes.list() }),
-        ...gatewayClaims(this.gateways.objects()),
+        ...gatewayClaims({ ...this.gateways.objects(), hasAddressPool }),
       ],
       this.namespaces.list(),
     );

@@ -29,6 +29,16 @@ export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>)
     : { ports: listed(ports), networks: listed(networks), ...(otherAddresses.length > 0 && { otherAddresses }) };
 }
 
+/** The fixed UDP ports of the tunnels between nodes. */
+export const tunnelPorts = { vxlan: 4789, wireguard: 51_820 } as const;
+
+/**
+ * Whether the node's host listens on `port` ("4789/UDP") and that is a tunnel's port. A tunnel can start long after a
+ * Service got its port, and takes precedence because all traffic between the nodes' pods depends on it.
+ */
+export const isTunnelPort = (node: Observed<Node>, port: string): boolean =>
+  Object.values(tunnelPorts).some((one) => `${one}/UDP` === port) && hostReportOf(node)?.ports.includes(port) === true;
+
 export function reportAnnotations({ ports, networks, otherAddresses = [] }: HostReport): Record<string, string> {
   return {
     [portsAnnotation]: ports.join(),

@@ -2,6 +2,7 @@
  * Chooses the path to another node's pods: a direct route if both nodes share a network, and otherwise a tunnel. Pure;
  * pod_routes.ts applies it.
  */
+import { tunnelPorts } from "../../kinds/core/host_report.ts";
 import { gatewayOf, macOf } from "./ip_pool.ts";
 import type { NodeRoute } from "./pod_network_link.ts";
 
@@ -22,8 +23,8 @@ export type NodePath = NodeRoute & {
   readonly linkMtu: number;
 };
 
-export const vxlan = { device: "wherry-vxlan", port: 4789, vni: 4242 } as const;
-export const wireguard = { device: "wherry-wg", port: 51_820 } as const;
+export const vxlan = { device: "wherry-vxlan", port: tunnelPorts.vxlan, vni: 4242 } as const;
+export const wireguard = { device: "wherry-wg", port: tunnelPorts.wireguard } as const;
 /** Outer IPv4 and UDP, and what the tunnel puts before the packet: VXLAN's header and an Ethernet frame's; WireGuard's header and seal. */
 const overhead = { direct: 0, vxlan: 20 + 8 + 8 + 14, wireguard: 20 + 8 + 32 } as const;
 /** The routing protocol that marks our routes to other nodes' pods: one of those that nobody has registered. */

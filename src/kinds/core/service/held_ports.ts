@@ -43,6 +43,9 @@ export function publishedPortsOf(service: Observed<Service>) {
   );
 }
 
+/** In the record of the API's Service: the servers have an address pool, so each Gateway gets a dedicated address. */
+export const addressPoolEntry = "address-pool";
+
 export const formatHeldPorts = (held: Iterable<string>): string => [...held].sort().join(", ");
 
 /**
