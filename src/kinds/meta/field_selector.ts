@@ -71,9 +71,13 @@ export function fieldMatcher(
   const compiled = requirements.map(({ field, operator, value }) => {
     const get = Object.hasOwn(getters, field) ? getters[field] : undefined;
     if (get === undefined) throw new SelectorError(unknownField(kind, field));
-    return (object: Observed<KubeObject>) => (get(object) === value) === (operator === "=");
+    return { get, value, isEqual: operator === "=" };
   });
-  return (object) => compiled.every((matches) => matches(object));
+  // A plain loop, because this runs twice for each change and watcher.
+  return (object) => {
+    for (const { get, value, isEqual } of compiled) if ((get(object) === value) !== isEqual) return false;
+    return true;
+  };
 }
 
 function unknownField(kind: AnyKind, field: string): string {

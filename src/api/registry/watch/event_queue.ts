@@ -29,7 +29,7 @@ export class WatchEventQueue {
   #ended = false;
   #error: StatusError | undefined;
   #last = false;
-  #wake: (() => void) | undefined;
+  #reader: PromiseWithResolvers<IteratorResult<CoreEvent, undefined>> | undefined;
   readonly #options: WatchEventQueueOptions;
   readonly #timer: Timer | undefined;
   #stallTimer: Timer | undefined;
@@ -45,10 +45,10 @@ export class WatchEventQueue {
   }
 
   push(event: CoreEvent, size: number): void {
-    if (this.#ended || this.#error || this.#last) return;
+    if (this.#isClosing) return;
     this.#events.push({ event, size });
     this.#bytes += size;
-    this.#wake?.();
+    this.#serve();
   }
 
   get isFull(): boolean {
@@ -67,46 +67,63 @@ export class WatchEventQueue {
   /** Calls `make` for an event once nothing else waits, so that a bookmark never overtakes a change. */
   remind(make: () => CoreEvent): void {
     this.#reminder = make;
-    this.#wake?.();
+    this.#serve();
   }
 
   fail(error: StatusError): void {
     this.#error ??= error;
-    this.#wake?.();
+    this.#serve();
   }
 
   /** Takes no more: what waits is the last. */
   finish(): void {
     this.#last = true;
-    this.#wake?.();
+    this.#serve();
   }
 
-  /** The next event; undefined at the end. What waits is delivered before an error is thrown. */
-  async next(): Promise<CoreEvent | undefined> {
-    for (;;) {
-      if (this.#ended) return undefined;
-      this.#stallTimer?.cancel();
-      this.#stallTimer = undefined;
-      const first = this.#events.shift();
-      if (first) {
-        this.#bytes -= first.size;
-        return first.event;
-      }
-      this.#options.emptied();
-      if (this.#events.length > 0) continue;
-      if (this.#error) throw this.#error;
-      if (this.#last) this.#end();
-      if (this.#last) return undefined;
-      const reminder = this.#reminder;
-      if (reminder) {
-        this.#reminder = undefined;
-        return reminder();
-      }
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
-      this.#wake = undefined;
+  /**
+   * Queued events are delivered before an error. This is not an async function, because each additional promise per
+   * event and client is measurable with many watchers.
+   */
+  next(): Promise<IteratorResult<CoreEvent, undefined>> {
+    this.#stallTimer?.cancel();
+    this.#stallTimer = undefined;
+    if (this.#events.length === 0 && !this.#ended) this.#options.emptied();
+    const reader = Promise.withResolvers<IteratorResult<CoreEvent, undefined>>();
+    this.#reader = reader;
+    this.#serve();
+    return reader.promise;
+  }
+
+  /** Settles the pending `next`, if there is one and its result is known. */
+  #serve(): void {
+    const reader = this.#reader;
+    if (reader === undefined) return;
+    const value = this.#take();
+    if (value === undefined && !this.#isClosing) return;
+    this.#reader = undefined;
+    if (value !== undefined) reader.resolve({ done: false, value });
+    else {
+      if (this.#error && !this.#ended) reader.reject(this.#error);
+      else reader.resolve({ done: true, value: undefined });
+      this.#end();
     }
+  }
+
+  /** The oldest event, or else a bookmark that is due. */
+  #take(): CoreEvent | undefined {
+    const first = this.#events.shift();
+    if (first) {
+      this.#bytes -= first.size;
+      return first.event;
+    }
+    const reminder = this.#isClosing ? undefined : this.#reminder;
+    this.#reminder = undefined;
+    return reminder?.();
+  }
+
+  get #isClosing(): boolean {
+    return this.#ended || this.#error !== undefined || this.#last;
   }
 
   get ended(): boolean {
@@ -125,6 +142,6 @@ export class WatchEventQueue {
     this.#stallTimer?.cancel();
     this.#options.signal.removeEventListener("abort", this.#finish);
     this.#options.release();
-    this.#wake?.();
+    this.#serve();
   }
 }

@@ -91,8 +91,12 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     return this;
   }
 
-  async next(): Promise<IteratorResult<CoreEvent, undefined>> {
-    // Not a generator on purpose: an event that waits costs one tick, whatever the number of clients.
+  next(): Promise<IteratorResult<CoreEvent, undefined>> {
+    // Not a generator or an async function, either of which would add promises for each event and client.
+    return this.#live && this.#initial.length === 0 ? this.#inbox.next() : this.#nextInitial();
+  }
+
+  async #nextInitial(): Promise<IteratorResult<CoreEvent, undefined>> {
     if (!this.#live) {
       this.#begun ??= this.#begin();
       try {
@@ -107,13 +111,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
       if (this.#sent === this.#initial.length) this.#initial = [];
       if (value) return { done: false, value };
     }
-    try {
-      const value = await this.#inbox.next();
-      return value === undefined ? { done: true, value: undefined } : { done: false, value };
-    } catch (error) {
-      this.#inbox.close();
-      throw error;
-    }
+    return this.#inbox.next();
   }
 
   async return(): Promise<IteratorResult<CoreEvent, undefined>> {
