@@ -10,7 +10,7 @@ test("a machine that is shut down waits for its pods, the critical ones last, an
   node = new NodeInTest();
   node.settings = { ...node.settings, shutdown: { graceSeconds: 30, criticalSeconds: 10 } };
   node.start();
-  await node.until(() => node.nodeReady() && node.power.isFollowed, "a ready node");
+  await node.until(() => node.nodeReady() && node.power.isWatched, "a ready node");
   const deaf = { name: "deaf", image: "busybox", command: ["sim", "deaf"] };
   await node.createPod("web", { containers: [{ name: "web", image: "nginx" }] });
   await node.createPod("deaf", { containers: [deaf], terminationGracePeriodSeconds: 3600 });
@@ -58,5 +58,5 @@ test("without time for it pods are left alone", async () => {
   node = new NodeInTest();
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
-  expect(node.power.isFollowed).toBe(false);
+  expect(node.power.isWatched).toBe(false);
 });

@@ -23,7 +23,7 @@ test("a follower whose disk was rolled back rejoins with one start, and no ackno
       third.kill();
       await clock.complete(first.server.client.create(configMapKind, { metadata, data: { paid: "yes" } }), 5000);
       second.kill();
-      second.disk.goBackTo(image);
+      second.disk.restoreFrom(image);
 
       await clock.complete(Promise.all([second.start(), third.start()]), 60_000, "one start of each");
       await clock.complete(second.server.ready, 60_000, "the node's readiness");

@@ -19,8 +19,8 @@ export async function firstServer(
   await clock.complete(first.server.ready, 60_000, "the first node's readiness");
   const secret = bootstrapTokenSecret(joinToken.id, joinToken.secret, "2026-01-02T00:00:00Z", "the test");
   await clock.complete(first.server.client.create(secretKind, secret), 1000);
-  const authority = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
-  const text = formatJoinToken({ ...joinToken, caSha256: caHash(authority) });
+  const caPem = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
+  const text = formatJoinToken({ ...joinToken, caSha256: caHash(caPem) });
   return { first, flags: ["--server", "https://192.0.2.1:6443", "--token", text] };
 }
 
@@ -37,8 +37,8 @@ export async function agentOf(
   number: number,
   options: SimulatedNodeOptions = {},
 ): Promise<SimulatedNode> {
-  const authority = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
-  const token = formatJoinToken({ ...joinToken, caSha256: caHash(authority) });
+  const caPem = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
+  const token = formatJoinToken({ ...joinToken, caSha256: caHash(caPem) });
   return new SimulatedNode(sim, {
     name: `a${number}`,
     address: `192.0.2.${100 + number}`,

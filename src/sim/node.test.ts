@@ -37,12 +37,12 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
   const { clock } = sim;
   const node = new SimulatedNode(sim, options);
   const { client } = node;
-  const now = <T>(work: Promise<T>) => clock.complete(work, 60_000, "an answer");
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000, "an answer");
   const start = async () => {
     await clock.complete(node.start(), 10_000, "the API");
     await clock.complete(node.server.ready, 60_000, "the node's readiness");
   };
-  const get = () => now(client.get(deploymentKind, web));
+  const get = () => complete(client.get(deploymentKind, web));
   /** Polls every 50 virtual milliseconds. */
   const until = async (what: string, condition: (web: Observed<Deployment>) => boolean, limitMs = 60_000) => {
     const endMs = clock.monotonicMs() + limitMs;
@@ -54,10 +54,10 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
   const image = async (to: string) => {
     const copy = editable(await get());
     for (const container of copy.spec.template.spec?.containers ?? []) container.image = to;
-    return now(client.update(deploymentKind, copy));
+    return complete(client.update(deploymentKind, copy));
   };
   await start();
-  return { node, client, clock, now, start, get, until, image };
+  return { node, client, clock, complete, start, get, until, image };
 }
 
 const ready = (replicas: number) => (one: Observed<Deployment>) =>
@@ -68,16 +68,16 @@ const ready = (replicas: number) => (one: Observed<Deployment>) =>
 
 /** Creates a Deployment with three replicas, and waits until its Service has three endpoints. */
 async function deployToReady(sim: Simulation) {
-  const { node, client, clock, now, get } = await boot(sim);
-  expect((await now(client.get(nodeKind, { name: "boat" }))).status?.conditions).toContainEqual(
+  const { node, client, clock, complete, get } = await boot(sim);
+  expect((await complete(client.get(nodeKind, { name: "boat" }))).status?.conditions).toContainEqual(
     expect.objectContaining({ type: "Ready", status: "True" }),
   );
-  await now(client.create(deploymentKind, deployment(3)));
-  const address = (await now(client.create(serviceKind, service))).spec.clusterIP ?? "";
+  await complete(client.create(deploymentKind, deployment(3)));
+  const address = (await complete(client.create(serviceKind, service))).spec.clusterIP ?? "";
   const listener = () => node.proxy.listener(address, 8080);
   await clock.runUntil(() => listener()?.endpoints.length === 3, 60_000, "three endpoints behind the Service");
   const reached = [1, 2, 3].map(() => node.proxy.endpointOf(address, 8080));
-  for (const endpoint of reached) expect(node.answers(endpoint?.address ?? "")).toBe(true);
+  for (const endpoint of reached) expect(node.acceptsConnections(endpoint?.address ?? "")).toBe(true);
   expect(new Set(reached.map((endpoint) => endpoint?.address)).size).toBe(3);
   expect((await get()).status.readyReplicas).toBe(3);
   return { elapsedMs: clock.monotonicMs(), reached };
@@ -103,8 +103,8 @@ test("a node makes a Deployment ready in virtual time, and the same seed gives t
 
 test("containers survive a clean stop, are re-created after a Docker restart, and are removed on delete", () =>
   simulate(42, async (sim) => {
-    const { node, client, clock, now, until, start } = await boot(sim);
-    await now(client.create(deploymentKind, deployment(3)));
+    const { node, client, clock, complete, until, start } = await boot(sim);
+    await complete(client.create(deploymentKind, deployment(3)));
     await until("three pods", ready(3));
     const before = node.running();
     expect(before.length).toBe(3);
@@ -123,9 +123,9 @@ test("containers survive a clean stop, are re-created after a Docker restart, an
     expect(node.running().length).toBe(3);
     expect(node.running().some((id) => before.includes(id))).toBe(false);
 
-    await now(client.delete(deploymentKind, web));
+    await complete(client.delete(deploymentKind, web));
     await clock.advance(10_000);
-    expect((await now(client.list(podKind, { namespace: "default" }))).items).toEqual([]);
+    expect((await complete(client.list(podKind, { namespace: "default" }))).items).toEqual([]);
     expect(node.engine.containers.size).toBe(0);
     expect(node.engine.sandboxes.size).toBe(0);
     expect(node.network.attached.size).toBe(0);
@@ -133,9 +133,9 @@ test("containers survive a clean stop, are re-created after a Docker restart, an
 
 test("a power cut during a rollout loses no acknowledged write and restarts no container, and the rollout completes", () =>
   simulate(3, async (sim) => {
-    const { node, client, clock, now, start, until, image } = await boot(sim);
-    await now(client.create(deploymentKind, deployment(4)));
-    await now(client.create(serviceKind, service));
+    const { node, client, clock, complete, start, until, image } = await boot(sim);
+    await complete(client.create(deploymentKind, deployment(4)));
+    await complete(client.create(serviceKind, service));
     await until("four pods", ready(4));
 
     const acknowledged: string[] = [];
@@ -150,7 +150,7 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
       );
       await clock.advance(index < 19 ? 20 : 0.1);
     }
-    const updated = (await now(client.get(deploymentKind, web))).status.updatedReplicas ?? 0;
+    const updated = (await complete(client.get(deploymentKind, web))).status.updatedReplicas ?? 0;
     expect(updated).toBeGreaterThan(0);
     const metadata = { namespace: "default", name: "never-answered" };
     client.create(configMapKind, { metadata }).catch(() => lost++);
@@ -162,10 +162,10 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
 
     const survivors = node.running();
     expect(survivors.length).toBeGreaterThan(0);
-    const spans = new Map([...node.engine.containers.values()].map(({ id, startedAtMs }) => [id, startedAtMs]));
+    const startTimes = new Map([...node.engine.containers.values()].map(({ id, startedAtMs }) => [id, startedAtMs]));
     await start();
     for (const name of acknowledged)
-      expect((await now(client.get(configMapKind, { namespace: "default", name }))).metadata.name).toBe(name);
+      expect((await complete(client.get(configMapKind, { namespace: "default", name }))).metadata.name).toBe(name);
     await until("the end of the rollout", ready(4));
     const inUse = () => [...node.engine.containers.values()].filter(({ state }) => state === "running");
     // An old pod may still be terminating.
@@ -173,10 +173,10 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
     const running = inUse();
     expect(running).toHaveLength(4);
     // New pods that existed before the power cut still have their original containers.
-    const kept = running.filter(({ id }) => spans.has(id));
+    const kept = running.filter(({ id }) => startTimes.has(id));
     expect(kept.length).toBeGreaterThan(0);
     for (const { id, startedAtMs, config } of kept) {
-      if (spans.get(id) !== undefined) expect(startedAtMs).toBe(spans.get(id) ?? 0);
+      if (startTimes.get(id) !== undefined) expect(startedAtMs).toBe(startTimes.get(id) ?? 0);
       expect(config.attempt).toBe(0);
     }
     for (const { config } of node.engine.containers.values()) expect(config.attempt).toBe(0);
@@ -184,17 +184,17 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
 
 test("while Docker is down the node is not ready, and afterwards it catches up without restarting containers", () =>
   simulate(4, async (sim) => {
-    const { node, client, clock, now, until } = await boot(sim);
-    await now(client.create(deploymentKind, deployment(2)));
+    const { node, client, clock, complete, until } = await boot(sim);
+    await complete(client.create(deploymentKind, deployment(2)));
     await until("two pods", ready(2));
     const before = node.running();
     node.engine.becomeUnavailable();
     await clock.advance(20_000);
-    const copy = editable(await now(client.get(deploymentKind, web)));
+    const copy = editable(await complete(client.get(deploymentKind, web)));
     copy.spec.replicas = 3;
-    await now(client.update(deploymentKind, copy));
+    await complete(client.update(deploymentKind, copy));
     await clock.advance(100_000);
-    const conditions = (await now(client.get(nodeKind, { name: "boat" }))).status?.conditions;
+    const conditions = (await complete(client.get(nodeKind, { name: "boat" }))).status?.conditions;
     expect(conditions?.find(({ type }) => type === "Ready")?.status).toBe("False");
     node.engine.comeBack();
     await until("three pods", ready(3), 120_000);
@@ -204,8 +204,8 @@ test("while Docker is down the node is not ready, and afterwards it catches up w
 
 test("a full disk rejects writes but serves reads, and the node recovers when space is freed", () =>
   simulate(5, async (sim) => {
-    const { node, client, clock, now, until } = await boot(sim);
-    await now(client.create(deploymentKind, deployment(2)));
+    const { node, client, clock, complete, until } = await boot(sim);
+    await complete(client.create(deploymentKind, deployment(2)));
     await until("two pods", ready(2));
     const before = node.running();
     node.disk.capacityBytes = node.disk.usedBytes();
@@ -214,32 +214,32 @@ test("a full disk rejects writes but serves reads, and the node recovers when sp
     for (let index = 0; refused === "" && index < 200; index++) {
       const metadata = { namespace: "default", name: `filler-${index}` };
       try {
-        await now(client.create(configMapKind, { metadata, data: { filler: "x".repeat(50_000) } }));
+        await complete(client.create(configMapKind, { metadata, data: { filler: "x".repeat(50_000) } }));
         acknowledged.push(metadata.name);
       } catch (error) {
         refused = String(error);
       }
     }
     expect(refused).toContain("is full: nothing was changed");
-    expect((await now(client.get(deploymentKind, web))).status.readyReplicas).toBe(2);
+    expect((await complete(client.get(deploymentKind, web))).status.readyReplicas).toBe(2);
     await clock.advance(300_000);
     expect(node.running()).toEqual(before);
     node.disk.capacityBytes = Number.POSITIVE_INFINITY;
     await clock.advance(60_000);
-    const copy = editable(await now(client.get(deploymentKind, web)));
+    const copy = editable(await complete(client.get(deploymentKind, web)));
     copy.spec.replicas = 3;
-    await now(client.update(deploymentKind, copy));
+    await complete(client.update(deploymentKind, copy));
     await until("three pods", ready(3), 120_000);
     expect(node.running().filter((id) => before.includes(id))).toEqual(before);
-    const { items } = await now(client.list(configMapKind, { namespace: "default" }));
+    const { items } = await complete(client.list(configMapKind, { namespace: "default" }));
     const names = items.map(({ metadata }) => metadata.name);
     for (const name of acknowledged) expect(names).toContain(name);
   }));
 
 test("a node with ten idle pods writes almost nothing in half an hour", () =>
   simulate(6, async (sim) => {
-    const { node, client, clock, now, until } = await boot(sim);
-    await now(client.create(deploymentKind, deployment(10)));
+    const { node, client, clock, complete, until } = await boot(sim);
+    await complete(client.create(deploymentKind, deployment(10)));
     await until("ten pods", ready(10));
     await clock.advance(120_000);
     const { bytesWritten, syncs } = node.disk;
@@ -252,7 +252,7 @@ test("a node with ten idle pods writes almost nothing in half an hour", () =>
 
 test("a pod gets its token and the cluster CA, and tokens are refreshed before expiry and after a node restart", () =>
   simulate(7, async (sim) => {
-    const { node, client, clock, now, start, until } = await boot(sim);
+    const { node, client, clock, complete, start, until } = await boot(sim);
     const wanted = deployment(1);
     const sources = [{ serviceAccountToken: { path: "ten-minutes", expirationSeconds: 600 } }];
     const spec = wanted.spec?.template.spec;
@@ -260,7 +260,7 @@ test("a pod gets its token and the cluster CA, and tokens are refreshed before e
       spec.volumes = [{ name: "short", projected: { sources } }];
       for (const container of spec.containers) container.volumeMounts = [{ name: "short", mountPath: "/short" }];
     }
-    await now(client.create(deploymentKind, wanted));
+    await complete(client.create(deploymentKind, wanted));
     await until("a pod", ready(1));
     const read = (name: string) => {
       const { files } = node.files;

@@ -74,9 +74,9 @@ export class SharedNetwork {
 
   /** The powered hosts that can exchange packets with `node` in both directions. */
   neighboursOf(node: SimulatedNode): SimulatedNode[] {
-    const hears = (one: SimulatedNode, other: SimulatedNode) => this.network.carries(one.host, other.host);
+    const reaches = (one: SimulatedNode, other: SimulatedNode) => this.network.carries(one.host, other.host);
     return this.nodes.filter(
-      (other) => other !== node && other.isPowered && node.isPowered && hears(node, other) && hears(other, node),
+      (other) => other !== node && other.isPowered && node.isPowered && reaches(node, other) && reaches(other, node),
     );
   }
 
@@ -119,7 +119,7 @@ export class SimulatedNode {
   readonly files = new SimPodFiles();
   readonly plugins: SimPlugins;
   readonly pool: SimPool;
-  readonly folders = new SimStorageDirectories(this.files);
+  readonly storageDirectories = new SimStorageDirectories(this.files);
   readonly kernelFiles: SimKernelFiles;
   readonly diskStats = new SimDiskStats();
   readonly proxy: SimulatedProxy;
@@ -193,7 +193,7 @@ export class SimulatedNode {
       [...this.engine.sandboxes.values()].some(({ config, state }) => config.pod.uid === podUid && state === "running"),
     );
     this.proxy = new SimulatedProxy(clock, this.#random.fork());
-    this.#dialer = new SimDialer((address) => this.answers(address));
+    this.#dialer = new SimDialer((address) => this.acceptsConnections(address));
     this.#pki = new SimulatedPki(clock, this.name);
     this.transport = this.#transport();
     this.client = new Client(this.transport);
@@ -271,7 +271,7 @@ export class SimulatedNode {
         restoreFiles: lifetime.bind(restoreFiles),
         freezer: lifetime.bind(this.freezer),
         directoryCopies: async () => lifetime.bind(simDirectoryCopies(this.files)),
-        storageDirectories: lifetime.bind(this.folders),
+        storageDirectories: lifetime.bind(this.storageDirectories),
         dialer: lifetime.bind(this.#dialer),
         openEtcdStore: () => Promise.reject(new Error("There is no gRPC in the simulator")),
         startEtcdServer: () => Promise.reject(new Error("There is no gRPC in the simulator")),
@@ -354,7 +354,7 @@ export class SimulatedNode {
   }
 
   /** Whether something at a pod's address would accept a connection. */
-  answers(address: string): boolean {
+  acceptsConnections(address: string): boolean {
     for (const [uid, taken] of this.network.wired()) {
       if (taken.split("/")[0] !== address || this.engine.frozenPods.has(uid)) continue;
       for (const { config, state } of this.engine.containers.values())
@@ -380,7 +380,7 @@ export class SimulatedNode {
       if (!this.sharedNetwork.network.carries(this.host, neighbour.host)) throw new Error("no route to host");
       return neighbour.http.fetch(Number(port), new Request(url, init), { address: this.address });
     }
-    if (!this.answers(new URL(url).hostname)) throw new Error("connection refused");
+    if (!this.acceptsConnections(new URL(url).hostname)) throw new Error("connection refused");
     return new Response("", { status: 200 });
   }
 
@@ -403,7 +403,7 @@ export class SimulatedNode {
 
   #transport(): Transport {
     const http = this.http.client();
-    const make = () => {
+    const connect = () => {
       // On the first start, the token is not known until startup has finished.
       if (this.#token === undefined) throw new StatusError(503, "ServiceUnavailable", "Connection refused: not yet");
       return httpTransport({
@@ -414,8 +414,8 @@ export class SimulatedNode {
       });
     };
     return {
-      send: async (call, signal) => make().send(call, signal),
-      watch: (call, signal) => make().watch(call, signal),
+      send: async (call, signal) => connect().send(call, signal),
+      watch: (call, signal) => connect().watch(call, signal),
     };
   }
 }

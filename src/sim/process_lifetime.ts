@@ -54,7 +54,7 @@ export class ProcessLifetime {
         const value: unknown = Reflect.get(target, key, target);
         if (typeof value !== "function") return this.#bound(value);
         return (...args: unknown[]): unknown =>
-          this.#isOver ? silence() : this.#bound(Reflect.apply(value, target, args));
+          this.#isOver ? neverSettles() : this.#bound(Reflect.apply(value, target, args));
       },
     });
   }
@@ -63,8 +63,8 @@ export class ProcessLifetime {
     if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return value;
     if (value instanceof Promise) return this.#promise(value);
     if (isAsyncIterable(value)) return this.#iterable(value);
-    const speaks = Object.values(value).some((member) => typeof member === "function");
-    return speaks ? this.bind(value) : value;
+    const hasMethods = Object.values(value).some((member) => typeof member === "function");
+    return hasMethods ? this.bind(value) : value;
   }
 
   #promise(promise: Promise<unknown>): Promise<unknown> {
@@ -97,7 +97,7 @@ export class ProcessLifetime {
 }
 
 /** The result of a dead process's call: a promise that never settles, and a stream that never yields. */
-function silence(): Promise<never> & AsyncIterable<never> {
+function neverSettles(): Promise<never> & AsyncIterable<never> {
   const never = new Promise<never>(() => undefined);
   return Object.assign(never, {
     [Symbol.asyncIterator]: () => ({ next: () => new Promise<IteratorResult<never>>(() => undefined) }),

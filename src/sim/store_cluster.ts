@@ -31,7 +31,7 @@ export class ProcessClock implements Clock {
   #beforeMs = 0;
   #sinceMs = 0;
   /** The total of all wall clock jumps. */
-  #setMs = 0;
+  #wallOffsetMs = 0;
   isStopped = false;
   /** When the host was suspended. During a suspend the monotonic clock stops, but the wall clock does not. */
   #asleepMs: number | undefined;
@@ -60,19 +60,19 @@ export class ProcessClock implements Clock {
   }
 
   now(): number {
-    return this.#clock.now() - this.#clock.monotonicMs() + this.#runMs() + this.#setMs;
+    return this.#clock.now() - this.#clock.monotonicMs() + this.#runMs() + this.#wallOffsetMs;
   }
 
   /** Sets the wall clock forward or back. Timers and the monotonic clock are not affected. */
   jump(byMs: number): void {
-    this.#setMs += byMs;
+    this.#wallOffsetMs += byMs;
   }
 
   monotonicMs(): number {
     return (this.#asleepMs ?? this.#runMs()) - this.#sleptMs;
   }
 
-  /** Suspends the host until `goOn`. */
+  /** Suspends the host until `resume`. */
   sleep(): void {
     this.#asleepMs ??= this.#runMs();
     this.isStopped = true;
@@ -95,7 +95,7 @@ export class ProcessClock implements Clock {
   }
 
   /** Resumes the clock, and fires the timers that became due in the meantime. */
-  goOn(): void {
+  resume(): void {
     this.isStopped = false;
     if (this.#asleepMs !== undefined) this.#sleptMs += this.#runMs() - this.#asleepMs;
     this.#asleepMs = undefined;
@@ -213,10 +213,10 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
     this.#process = undefined;
     if (!this.clock.isStopped) return;
     this.cluster.network.resume(this.name);
-    this.clock.goOn();
+    this.clock.resume();
   }
 
-  /** SIGSTOP. `goOn` sends SIGCONT. */
+  /** SIGSTOP. `resume` sends SIGCONT. */
   pause(): void {
     this.clock.isStopped = true;
     this.cluster.network.pause(this.name);
@@ -228,10 +228,10 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
     this.cluster.network.pause(this.name);
   }
 
-  goOn(): void {
+  resume(): void {
     if (!this.clock.isStopped) return;
     this.cluster.network.resume(this.name);
-    this.clock.goOn();
+    this.clock.resume();
   }
 
   /** SIGTERM. */
@@ -248,7 +248,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
 /** A member with data. */
 export class StoreMachine extends MemberMachine<RunningStore> {
   /** Options that apply only to this member, from its next start. */
-  own: Partial<EmbeddedStoreOptions> = {};
+  overrides: Partial<EmbeddedStoreOptions> = {};
 
   get store(): RunningStore {
     return this.process;
@@ -263,7 +263,7 @@ export class StoreMachine extends MemberMachine<RunningStore> {
       segmentBytes: 64 * 1024,
       ...(slot === undefined ? {} : { slot }),
       ...options,
-      ...this.own,
+      ...this.overrides,
     });
   }
 }
@@ -316,7 +316,7 @@ export class StoreCluster {
   }
 
   /** Creates a cluster of `count` voting members. The first bootstraps it, and the others join. */
-  async found(count: number, prepare: (machine: StoreMachine) => void = () => undefined): Promise<this> {
+  async bootstrap(count: number, prepare: (machine: StoreMachine) => void = () => undefined): Promise<this> {
     const first = await this.machine();
     prepare(first);
     await this.wait(first.start());
@@ -362,7 +362,7 @@ export class StoreCluster {
   }
 
   /** Like `wherry up --server`: a member without a store first requests a member slot, on every start. */
-  async startAgain(machine: StoreMachine | WitnessMachine): Promise<void> {
+  async restart(machine: StoreMachine | WitnessMachine): Promise<void> {
     if (machine.disk.isDown) machine.disk.restore();
     const mustJoin = machine instanceof StoreMachine && !(await containsStore(machine.disk, "/store"));
     await machine.start(mustJoin ? await this.#requestSlot(machine, "learner") : undefined);

@@ -11,27 +11,27 @@ export class SimProcess {
   readonly #onOutput: (chunk: LogChunk) => void;
   readonly #output: LogChunk[] = [];
   readonly #wakers = new Set<() => void>();
-  readonly #over = new AbortController();
+  readonly #exited = new AbortController();
   #stdin: Uint8Array[] = [];
   #stdinEnded = false;
   #ignoresSigterm = false;
   #termCode = 143;
-  #isOver = false;
+  #hasExited = false;
   #finish: (code: number) => void = () => undefined;
 
-  constructor(clock: Clock, words: readonly string[], onOutput: (chunk: LogChunk) => void) {
+  constructor(clock: Clock, script: readonly string[], onOutput: (chunk: LogChunk) => void) {
     this.#clock = clock;
     this.#onOutput = onOutput;
     this.ended = new Promise((resolve) => {
       this.#finish = (code) => {
-        if (this.#isOver) return;
-        this.#isOver = true;
+        if (this.#hasExited) return;
+        this.#hasExited = true;
         resolve(code);
-        this.#over.abort();
+        this.#exited.abort();
         this.#wakeAll();
       };
     });
-    void this.#run(words[0] === "sim" ? words.slice(1) : []);
+    void this.#run(script[0] === "sim" ? script.slice(1) : []);
   }
 
   /** The number of output chunks so far. */
@@ -39,17 +39,17 @@ export class SimProcess {
     return this.#output.length;
   }
 
-  async #run(words: readonly string[]): Promise<void> {
-    for (let at = 0; at < words.length && !this.#isOver; at++) {
-      switch (words[at]) {
+  async #run(script: readonly string[]): Promise<void> {
+    for (let at = 0; at < script.length && !this.#hasExited; at++) {
+      switch (script[at]) {
         case "print":
-          this.#write("stdout", `${words[++at] ?? ""}\n`);
+          this.#write("stdout", `${script[++at] ?? ""}\n`);
           break;
         case "print-error":
-          this.#write("stderr", `${words[++at] ?? ""}\n`);
+          this.#write("stderr", `${script[++at] ?? ""}\n`);
           break;
         case "sleep":
-          await sleep(this.#clock, Number(words[++at]), this.#over.signal);
+          await sleep(this.#clock, Number(script[++at]), this.#exited.signal);
           break;
         case "copy":
           await this.#copy();
@@ -62,16 +62,16 @@ export class SimProcess {
           this.#termCode = 0;
           break;
         case "exit":
-          this.#finish(Number(words[++at]));
+          this.#finish(Number(script[++at]));
           break;
         default:
-          throw new Error(`The simulated script has an unknown instruction "${words[at]}"`);
+          throw new Error(`The simulated script has an unknown instruction "${script[at]}"`);
       }
     }
   }
 
   async #copy(): Promise<void> {
-    while (!this.#isOver) {
+    while (!this.#hasExited) {
       const bytes = this.#stdin.shift();
       if (bytes !== undefined) this.#emit({ stream: "stdout", bytes });
       else if (this.#stdinEnded) return;
@@ -115,7 +115,7 @@ export class SimProcess {
       if (chunk !== undefined) {
         at++;
         yield chunk;
-      } else if (this.#isOver || !follow) return;
+      } else if (this.#hasExited || !follow) return;
       else await this.#wait(signal);
     }
   }

@@ -21,7 +21,7 @@ interface NameChange {
   readonly directory: string;
   readonly changes: readonly (readonly [path: string, content: Content | undefined])[];
   /** For a directory rename, the directory paths that it removed and added. */
-  readonly folders?: { readonly gone: readonly string[]; readonly come: readonly string[] };
+  readonly directories?: { readonly removed: readonly string[]; readonly added: readonly string[] };
 }
 
 export interface SimulatedDiskOptions {
@@ -111,7 +111,7 @@ export class SimulatedDisk implements Disk {
   }
 
   /** Replaces the contents with those of `image`, as when a VM snapshot is restored. The disk must not be in use. */
-  goBackTo(image: SimulatedDisk): void {
+  restoreFrom(image: SimulatedDisk): void {
     this.erase();
     for (const directory of image.#directories) this.#directories.add(directory);
     for (const [path, { visible, mode }] of image.#names) {
@@ -138,7 +138,7 @@ export class SimulatedDisk implements Disk {
   /** Copies the files to a new disk, on which they are all durable. */
   copy(random: Random): SimulatedDisk {
     const other = new SimulatedDisk({ random, capacityBytes: this.capacityBytes });
-    other.goBackTo(this);
+    other.restoreFrom(this);
     return other;
   }
 
@@ -156,27 +156,27 @@ export class SimulatedDisk implements Disk {
    * Returns the disk that a power cut would leave now if only the selected unsynced items survived. Items are numbered
    * from 0. This disk is not changed.
    */
-  imageAfterPowerCut(survives: (thing: number) => boolean, random: Random): SimulatedDisk {
+  imageAfterPowerCut(survives: (item: number) => boolean, random: Random): SimulatedDisk {
     const image = new SimulatedDisk({ random, capacityBytes: this.capacityBytes });
     for (const directory of this.#directories) image.#directories.add(directory);
     const names = new Map(this.#durableNames);
-    let thing = 0;
-    for (const { changes, folders } of this.#nameChanges) {
-      if (survives(thing++)) {
+    let item = 0;
+    for (const { changes, directories } of this.#nameChanges) {
+      if (survives(item++)) {
         for (const [path, content] of changes) {
           if (content === undefined) names.delete(path);
           else names.set(path, content);
         }
       } else {
-        for (const folder of folders?.come ?? []) image.#directories.delete(folder);
-        for (const folder of folders?.gone ?? []) image.#directories.add(folder);
+        for (const directory of directories?.added ?? []) image.#directories.delete(directory);
+        for (const directory of directories?.removed ?? []) image.#directories.add(directory);
       }
     }
     const settled = new Map<Content, Content>();
     for (const content of this.#contents()) {
       let durable: Uint8Array = content.durable.slice();
       for (const change of content.pending)
-        for (const part of partsOf(change)) if (survives(thing++)) durable = apply(durable, part);
+        for (const part of partsOf(change)) if (survives(item++)) durable = apply(durable, part);
       settled.set(content, { visible: durable.slice(), durable, pending: [], mode: content.mode });
     }
     for (const [path, content] of names) {
@@ -221,10 +221,10 @@ export class SimulatedDisk implements Disk {
   /** Restores the power, and decides which unsynced changes survived. */
   restore(): void {
     if (!this.#down) this.cutPower();
-    for (const { changes, folders } of this.#nameChanges) {
+    for (const { changes, directories } of this.#nameChanges) {
       if (this.#random.fraction() < 0.5) {
-        for (const folder of folders?.come ?? []) this.#directories.delete(folder);
-        for (const folder of folders?.gone ?? []) this.#directories.add(folder);
+        for (const directory of directories?.added ?? []) this.#directories.delete(directory);
+        for (const directory of directories?.removed ?? []) this.#directories.add(directory);
         continue;
       }
       for (const [path, content] of changes) {
@@ -248,10 +248,10 @@ export class SimulatedDisk implements Disk {
   #settle(content: Content): void {
     let bytes = content.durable;
     // Chooses whether the file's writes are all lost, all kept, or decided per sector.
-    const mood = this.#random.fraction();
+    const outcome = this.#random.fraction();
     for (const change of content.pending) {
-      if (mood < 0.25) continue;
-      if (change.type === "size" || mood < 0.45) {
+      if (outcome < 0.25) continue;
+      if (change.type === "size" || outcome < 0.45) {
         if (change.type === "write" || this.#random.fraction() < 0.5) bytes = apply(bytes, change);
         continue;
       }
@@ -286,12 +286,16 @@ export class SimulatedDisk implements Disk {
     return content;
   }
 
-  #setNames(changes: NameChange["changes"], path: string, folders?: NameChange["folders"]): void {
+  #setNames(changes: NameChange["changes"], path: string, directories?: NameChange["directories"]): void {
     for (const [name, content] of changes) {
       if (content === undefined) this.#names.delete(name);
       else this.#names.set(name, content);
     }
-    this.#nameChanges.push({ directory: directoryOf(path), changes, ...(folders === undefined ? {} : { folders }) });
+    this.#nameChanges.push({
+      directory: directoryOf(path),
+      changes,
+      ...(directories === undefined ? {} : { directories }),
+    });
   }
 
   async open(path: string, options?: { readonly create?: boolean | "new" }): Promise<DiskFile> {
@@ -310,10 +314,10 @@ export class SimulatedDisk implements Disk {
   }
 
   #handle(path: string, content: Content): DiskFile {
-    const life = this.#incarnation;
+    const incarnation = this.#incarnation;
     const alive = (action: string) => {
       this.#check(action, path);
-      if (life !== this.#incarnation)
+      if (incarnation !== this.#incarnation)
         throw new DiskError(action, path, "EBADF", new Error("opened before the restart"));
     };
     const change = (action: string) => {
@@ -334,8 +338,8 @@ export class SimulatedDisk implements Disk {
         const cut = change("write");
         // Existing bytes can be overwritten even on a full disk.
         const growth = this.#freeBytes();
-        const room = content.visible.length - offset + growth;
-        const fits = bytes.subarray(0, Math.max(0, Math.min(bytes.length, room))).slice();
+        const availableBytes = content.visible.length - offset + growth;
+        const fits = bytes.subarray(0, Math.max(0, Math.min(bytes.length, availableBytes))).slice();
         if (fits.length > 0 || bytes.length === 0) add({ type: "write", offset, bytes: fits });
         this.bytesWritten += fits.length;
         if (cut) this.#interrupted("write", path);
@@ -445,18 +449,18 @@ export class SimulatedDisk implements Disk {
 
   /** As in rename(2), the target must be missing or an empty directory. */
   #renameDirectory(from: string, to: string): void {
-    const inside = (path: string, folder: string) => path === folder || path.startsWith(`${folder}/`);
+    const inside = (path: string, directory: string) => path === directory || path.startsWith(`${directory}/`);
     const taken = [...this.#names.keys(), ...this.#directories].some((path) => path.startsWith(`${to}/`));
     if (taken) throw new DiskError("rename", to, "ENOTEMPTY");
     const moved = (path: string) => `${to}${path.slice(from.length)}`;
     const changes: [string, Content | undefined][] = [];
     for (const [path, content] of [...this.#names])
       if (inside(path, from)) changes.push([path, undefined], [moved(path), content]);
-    const gone = [...this.#directories].filter((path) => inside(path, from));
-    const come = gone.map(moved).filter((path) => !this.#directories.has(path));
-    for (const path of gone) this.#directories.delete(path);
-    for (const path of come) this.#directories.add(path);
-    this.#setNames(changes, to, { gone, come });
+    const removed = [...this.#directories].filter((path) => inside(path, from));
+    const added = removed.map(moved).filter((path) => !this.#directories.has(path));
+    for (const path of removed) this.#directories.delete(path);
+    for (const path of added) this.#directories.add(path);
+    this.#setNames(changes, to, { removed, added });
   }
 
   async remove(path: string): Promise<void> {

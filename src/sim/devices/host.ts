@@ -14,7 +14,7 @@ import type {
 
 type Kind = "file" | "directory" | "socket" | "characterDevice" | "blockDevice";
 
-const isBelow = (path: string, folder: string) => path[folder.length] === "/" && path.startsWith(folder);
+const isBelow = (path: string, directory: string) => path[directory.length] === "/" && path.startsWith(directory);
 
 export class SimPodFiles implements PodFiles {
   readonly files = new Map<string, { readonly content: Uint8Array; readonly mode: number }>();
@@ -156,14 +156,14 @@ export class SimPodFiles implements PodFiles {
 /** A shutdown inhibitor whose host shuts down when the test calls `shutDown`. */
 export class SimPower implements ShutdownInhibitor {
   /** Whether the node is waiting for a shutdown. */
-  isFollowed = false;
+  isWatched = false;
   /** Whether the node has released its inhibitor lock. */
   isReleased = false;
   maxDelaySeconds = Number.POSITIVE_INFINITY;
   shutDown: () => void = () => {};
 
   shutdown(seconds: number, signal: AbortSignal): Promise<{ readonly seconds: number; release(): void } | undefined> {
-    this.isFollowed = true;
+    this.isWatched = true;
     const release = () => {
       this.isReleased = true;
     };
@@ -186,9 +186,9 @@ export class SimDialer implements Dialer {
   }
 
   async callGrpc(address: string, port: number, method: string): Promise<GrpcResponse> {
-    const answer = this.grpc.get(`${address}:${port}${method}`);
-    if (answer === undefined) throw new Error(`dial tcp ${address}:${port}: connect: connection refused`);
-    return answer;
+    const response = this.grpc.get(`${address}:${port}${method}`);
+    if (response === undefined) throw new Error(`dial tcp ${address}:${port}: connect: connection refused`);
+    return response;
   }
 
   connectInside(pid: number, port: number): Promise<Connection> {
@@ -201,9 +201,9 @@ export class SimDialer implements Dialer {
       throw new Error(`dial tcp ${where}: connect: connection refused`);
     const queue: Uint8Array[] = [];
     let wake: () => void = () => undefined;
-    let over = false;
+    let isClosed = false;
     const end = () => {
-      over = true;
+      isClosed = true;
       wake();
     };
     return {
@@ -211,7 +211,7 @@ export class SimDialer implements Dialer {
         while (true) {
           const bytes = queue.shift();
           if (bytes !== undefined) yield bytes;
-          else if (over) return;
+          else if (isClosed) return;
           else
             await new Promise<void>((resolve) => {
               wake = resolve;

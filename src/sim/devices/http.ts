@@ -48,48 +48,48 @@ export class SimulatedHttp implements HttpServer {
     const abort = () => reject(request.signal.reason);
     this.#connections.add(reject);
     request.signal.addEventListener("abort", abort, { once: true });
-    let answered: Response | undefined;
-    const over = () => {
-      if (answered) notifyWritten(answered);
+    let sentResponse: Response | undefined;
+    const finish = () => {
+      if (sentResponse) notifyWritten(sentResponse);
       this.#connections.delete(reject);
       request.signal.removeEventListener("abort", abort);
     };
     let response: Response;
     try {
       response = await Promise.race([handler.fetch(request, peer), broken]);
-      answered = response;
+      sentResponse = response;
     } catch (error) {
-      over();
+      finish();
       throw error;
     }
     const { body } = response;
     if (body === null || response.headers.has("content-length")) {
-      over();
+      finish();
       return response;
     }
     const reader = body.getReader();
-    const cuttable = new ReadableStream<Uint8Array>(
+    const resettable = new ReadableStream<Uint8Array>(
       {
         async pull(controller) {
           try {
             const { done, value } = await Promise.race([reader.read(), broken]);
             if (!done) return controller.enqueue(value);
-            over();
+            finish();
             controller.close();
           } catch (error) {
-            over();
+            finish();
             void reader.cancel().catch(() => undefined);
             controller.error(error);
           }
         },
         cancel() {
-          over();
+          finish();
           return reader.cancel();
         },
       },
       { highWaterMark: 0 },
     );
-    return new Response(cuttable, { status: response.status, headers: response.headers });
+    return new Response(resettable, { status: response.status, headers: response.headers });
   }
 
   /** An upgrade to a protocol other than WebSocket. `connect` creates the client's and the server's end. */
@@ -103,17 +103,17 @@ export class SimulatedHttp implements HttpServer {
     if (handler === undefined) throw new Error(`Connection refused: no server listens on port ${port}`);
     const broken = Promise.withResolvers<never>();
     request.signal.addEventListener("abort", () => broken.reject(request.signal.reason), { once: true });
-    const answer = await Promise.race([handler.upgrade(request, peer), broken.promise]);
-    if (answer instanceof Response) return { status: answer.status, headers: answer.headers, body: answer.body };
-    if ("protocol" in answer) throw new Error("There are no WebSockets in the simulator");
+    const result = await Promise.race([handler.upgrade(request, peer), broken.promise]);
+    if (result instanceof Response) return { status: result.status, headers: result.headers, body: result.body };
+    if ("protocol" in result) throw new Error("There are no WebSockets in the simulator");
     const [client, server] = connect();
     const close = () => {
       this.#connections.delete(close);
       server.close();
     };
     this.#connections.add(close);
-    answer.serveRaw(server).then(close, close);
-    return { status: 101, headers: answer.switchTo, body: null, switched: client };
+    result.serveRaw(server).then(close, close);
+    return { status: 101, headers: result.switchTo, body: null, switched: client };
   }
 
   /** A client on the same host. The URL's port selects the server. */
@@ -125,12 +125,12 @@ export class SimulatedHttp implements HttpServer {
 }
 
 /** A relay based on a fetch function. It does not support upgrades. */
-export function relayBy(ask: HttpClient["fetch"]): HttpRelay {
+export function relayBy(fetchFrom: HttpClient["fetch"]): HttpRelay {
   return {
     async send({ url, method, headers, body, signal }) {
       const sent = body === null ? {} : { body: new Uint8Array(await new Response(body).arrayBuffer()) };
-      const answer = await ask(url, { method, headers, signal, ...sent });
-      return { status: answer.status, headers: answer.headers, body: answer.body };
+      const result = await fetchFrom(url, { method, headers, signal, ...sent });
+      return { status: result.status, headers: result.headers, body: result.body };
     },
   };
 }

@@ -10,7 +10,7 @@ export interface Neighbour {
 /** The load balancer addresses that one host holds. They outlive the node's process. */
 export class SimAddresses implements AddressLink {
   #held: readonly HeldAddress[] = [];
-  #answers = new Set<string>();
+  #replies = new Set<string>();
   readonly #others: () => readonly Neighbour[];
 
   /** `others` returns the hosts that can currently exchange packets with this one. */
@@ -29,16 +29,16 @@ export class SimAddresses implements AddressLink {
   }
 
   announce(address: string): void {
-    for (const { addresses } of this.#others()) addresses.#answers.add(address);
+    for (const { addresses } of this.#others()) addresses.#replies.add(address);
   }
 
-  async poll(ask: readonly string[], neighbours: readonly string[] = []): Promise<ArpObservations> {
-    const addresses = this.#answers;
-    this.#answers = new Set();
+  async poll(targets: readonly string[], neighbours: readonly string[] = []): Promise<ArpObservations> {
+    const addresses = this.#replies;
+    this.#replies = new Set();
     for (const { address, addresses: other } of this.#others())
-      for (const one of [...ask, ...neighbours])
-        if (one === address || other.held.includes(one)) this.#answers.add(one);
-    return { addresses, asked: new Set(ask) };
+      for (const one of [...targets, ...neighbours])
+        if (one === address || other.held.includes(one)) this.#replies.add(one);
+    return { addresses, asked: new Set(targets) };
   }
 
   close(): void {}

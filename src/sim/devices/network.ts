@@ -25,7 +25,7 @@ export class SimulatedNetwork implements PeerWires {
   /** The bandwidth of each connection, in each direction. */
   bytesPerMs = 100_000;
   /** Faults that violate the PeerNetwork contract. Off by default. */
-  hostile: FrameFaults = { drop: 0, double: 0, reorder: 0 };
+  hostile: FrameFaults = { drop: 0, duplicate: 0, reorder: 0 };
   readonly #hosts = new Map<string, SimulatedHost>();
   /** The blocked directions, as "from>to" with host names. */
   readonly #cuts = new Set<string>();
@@ -90,8 +90,8 @@ export class SimulatedNetwork implements PeerWires {
   }
 
   delayMs(from: PeerHost, to: PeerHost): number {
-    const [least, most] = this.#slow.get(`${from.name}>${to.name}`) ?? this.latencyMs;
-    return least + (most - least) * this.random.fraction();
+    const [minMs, maxMs] = this.#slow.get(`${from.name}>${to.name}`) ?? this.latencyMs;
+    return minMs + (maxMs - minMs) * this.random.fraction();
   }
 
   find(address: string, from: PeerHost) {

@@ -4,7 +4,7 @@ import type { SeededRandom } from "../random.ts";
 /** Per-frame probabilities of faults that no real link has, but that Raft must tolerate. */
 export interface FrameFaults {
   readonly drop: number;
-  readonly double: number;
+  readonly duplicate: number;
   /**
    * Delays a frame by up to 50 ms, or one in ten by up to 5 s. It may even arrive after frames of a later connection.
    */
@@ -54,7 +54,7 @@ export class PeerEnd {
   #arriving: Arriving[] = [];
   #arrivingBytes = 0;
   #lastDueMs = 0;
-  #deaf: Timer | undefined;
+  #heartbeatTimeout: Timer | undefined;
 
   private constructor(wires: Wires, owner: EndOwner) {
     this.#wires = wires;
@@ -85,7 +85,7 @@ export class PeerEnd {
   send(frame: Uint8Array): void {
     const { random, hostile } = this.#wires;
     if (random.chance(hostile.drop)) return;
-    if (random.chance(hostile.double)) this.other.#arriveLate(frame);
+    if (random.chance(hostile.duplicate)) this.other.#arriveLate(frame);
     if (random.chance(hostile.reorder)) this.other.#arriveLate(frame);
     else this.other.#arrive(frame);
   }
@@ -103,7 +103,7 @@ export class PeerEnd {
     this.#arrivingBytes += frame?.length ?? 0;
     clock.schedule(dueMs - now, () => {
       item.hasArrived = true;
-      this.#takeIn();
+      this.#deliverArrived();
     });
   }
 
@@ -111,16 +111,16 @@ export class PeerEnd {
     const { clock, random } = this.#wires;
     const lateMs = (random.chance(0.1) ? 5000 : 50) * random.fraction();
     clock.schedule(lateMs + this.#wires.delayMs(this.other.owner.peerHost, this.owner.peerHost), () => {
-      if (this.#hears) this.owner.deliver(this.other.owner.publicKey, frame.slice());
+      if (this.#canReceive) this.owner.deliver(this.other.owner.publicKey, frame.slice());
     });
   }
 
-  get #hears(): boolean {
+  get #canReceive(): boolean {
     return this.#wires.carries(this.other.owner.peerHost, this.owner.peerHost);
   }
 
-  #takeIn(): void {
-    while (this.#isOpen && this.#hears && this.#arriving[0]?.hasArrived) {
+  #deliverArrived(): void {
+    while (this.#isOpen && this.#canReceive && this.#arriving[0]?.hasArrived) {
       const frame = this.#arriving.shift()?.frame;
       if (frame === undefined) {
         this.#shut();
@@ -136,16 +136,16 @@ export class PeerEnd {
   review(): void {
     if (!this.#isOpen) return;
     const { clock, random } = this.#wires;
-    if (this.#hears && !this.other.#isSilent) {
-      this.#deaf?.cancel();
-      this.#deaf = undefined;
+    if (this.#canReceive && !this.other.#isSilent) {
+      this.#heartbeatTimeout?.cancel();
+      this.#heartbeatTimeout = undefined;
       // TCP retransmits unacknowledged data after a short delay.
-      if (this.#arriving.length > 0) clock.schedule(200 * random.fraction(), () => this.#takeIn());
+      if (this.#arriving.length > 0) clock.schedule(200 * random.fraction(), () => this.#deliverArrived());
     } else if (this.owner.peerHost.isPaused) {
-      this.#deaf?.cancel();
-      this.#deaf = undefined;
+      this.#heartbeatTimeout?.cancel();
+      this.#heartbeatTimeout = undefined;
     } else {
-      this.#deaf ??= clock.schedule(2000 + 1000 * random.fraction(), () => {
+      this.#heartbeatTimeout ??= clock.schedule(2000 + 1000 * random.fraction(), () => {
         this.close("reset");
         this.owner.lost(this, "silent");
       });
@@ -170,8 +170,8 @@ export class PeerEnd {
 
   #shut(): void {
     this.#isOpen = false;
-    this.#deaf?.cancel();
-    this.#deaf = undefined;
+    this.#heartbeatTimeout?.cancel();
+    this.#heartbeatTimeout = undefined;
     this.#forgetArriving();
   }
 }

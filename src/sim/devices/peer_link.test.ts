@@ -20,7 +20,7 @@ peerLinkContract("the simulated network", async () => {
 });
 
 /** Three hosts that send each other a numbered frame every 10 ms, and record what arrives. */
-async function threeMachines(seed: number) {
+async function threeHosts(seed: number) {
   const clock = new VirtualClock();
   const trace = new Trace(clock);
   const network = new SimulatedNetwork({ clock, random: new SeededRandom(seed), note: (text) => trace.note(text) });
@@ -36,7 +36,7 @@ async function threeMachines(seed: number) {
   const running = new Map<Name, PeerNetwork>();
   /** For each direction, such as "n1>n2": the numbers received, with "found" and "lost" for connection events. */
   const got = new Map<string, (number | "lost" | "found")[]>();
-  const heard = (from: string, at: Name): (number | "lost" | "found")[] => {
+  const eventsOf = (from: string, at: Name): (number | "lost" | "found")[] => {
     const pair = `${nameOf.get(from)}>${at}`;
     const list = got.get(pair) ?? [];
     got.set(pair, list);
@@ -51,11 +51,11 @@ async function threeMachines(seed: number) {
       {
         admits: (key) => nameOf.has(key),
         received(from, frame) {
-          heard(from, name).push(new DataView(frame.buffer).getUint32(0));
+          eventsOf(from, name).push(new DataView(frame.buffer).getUint32(0));
           trace.note(`${name} got ${frame.join(".")}`);
         },
-        connected: (key) => heard(key, name).push("found"),
-        disconnected: (key) => heard(key, name).push("lost"),
+        connected: (key) => eventsOf(key, name).push("found"),
+        disconnected: (key) => eventsOf(key, name).push("lost"),
       },
     );
     peers.setPeers(names.map((other) => ({ publicKey: keyOf(other), addresses: [`${address(other)}:2380`] })));
@@ -99,8 +99,8 @@ const gaps = (numbers: readonly number[]) =>
 describe("the simulated network", () => {
   test("is deterministic for a seed, including its faults", async () => {
     const run = async (seed: number) => {
-      const { clock, network, hosts, start, trace } = await threeMachines(seed);
-      network.hostile = { drop: 0.01, double: 0.02, reorder: 0.1 };
+      const { clock, network, hosts, start, trace } = await threeHosts(seed);
+      network.hostile = { drop: 0.01, duplicate: 0.02, reorder: 0.1 };
       network.partition(["n1"], ["n2", "n3"]);
       await clock.advance(4000);
       network.heal();
@@ -117,7 +117,7 @@ describe("the simulated network", () => {
   });
 
   test("a short partition delays frames but loses none", async () => {
-    const { clock, network, got, all, sent } = await threeMachines(1);
+    const { clock, network, got, all, sent } = await threeHosts(1);
     network.partition(["n1"], ["n2", "n3"]);
     const before = got("n1>n2").length;
     await clock.advance(1500);
@@ -134,7 +134,7 @@ describe("the simulated network", () => {
   });
 
   test("a long partition closes connections within three seconds, and they reopen within two after it heals", async () => {
-    const { clock, network, got, numbers, connected, all } = await threeMachines(2);
+    const { clock, network, got, numbers, connected, all } = await threeHosts(2);
     network.partition(["n1"], ["n2", "n3"]);
     await clock.advance(3000);
     expect([connected("n1", "n2"), connected("n2", "n1"), connected("n2", "n3")]).toEqual([false, false, true]);
@@ -149,7 +149,7 @@ describe("the simulated network", () => {
   });
 
   test("a one-way partition blocks that direction, and then closes the connection on both sides", async () => {
-    const { clock, network, got, connected } = await threeMachines(3);
+    const { clock, network, got, connected } = await threeHosts(3);
     network.cut("n1", "n2");
     const before = { there: got("n1>n2").length, back: got("n2>n1").length };
     await clock.advance(1500);
@@ -160,23 +160,23 @@ describe("the simulated network", () => {
   });
 
   test("a killed process is detected at once, and a power failure after the heartbeat timeout", async () => {
-    const killed = await threeMachines(4);
+    const killed = await threeHosts(4);
     killed.hosts.get("n2")?.kill();
     await killed.clock.advance(2);
     expect(killed.got("n2>n1").at(-1)).toBe("lost");
 
-    const dark = await threeMachines(4);
-    dark.hosts.get("n2")?.cutPower();
-    const before = dark.got("n2>n1").length;
-    await dark.clock.advance(1900);
-    expect(dark.got("n2>n1").length).toBe(before);
-    expect(dark.connected("n1", "n2")).toBe(true);
-    await dark.clock.advance(1100);
-    expect(dark.got("n2>n1").slice(before)).toEqual(["lost"]);
+    const poweredOff = await threeHosts(4);
+    poweredOff.hosts.get("n2")?.cutPower();
+    const before = poweredOff.got("n2>n1").length;
+    await poweredOff.clock.advance(1900);
+    expect(poweredOff.got("n2>n1").length).toBe(before);
+    expect(poweredOff.connected("n1", "n2")).toBe(true);
+    await poweredOff.clock.advance(1100);
+    expect(poweredOff.got("n2>n1").slice(before)).toEqual(["lost"]);
   });
 
   test("a killed process receives nothing, and reconnects when it restarts", async () => {
-    const { clock, hosts, start, running, got, all } = await threeMachines(5);
+    const { clock, hosts, start, running, got, all } = await threeHosts(5);
     hosts.get("n2")?.kill();
     running.delete("n2");
     await clock.advance(1000);
@@ -188,7 +188,7 @@ describe("the simulated network", () => {
   });
 
   test("a host that restarts before its peers time out replaces its old connection", async () => {
-    const { clock, hosts, start, got, all } = await threeMachines(6);
+    const { clock, hosts, start, got, all } = await threeHosts(6);
     hosts.get("n2")?.cutPower();
     await start("n2");
     await clock.advance(200);
@@ -197,7 +197,7 @@ describe("the simulated network", () => {
   });
 
   test("frames sent to a paused host arrive when it resumes", async () => {
-    const { clock, network, got, numbers, all } = await threeMachines(7);
+    const { clock, network, got, numbers, all } = await threeHosts(7);
     network.pause("n3");
     const before = got("n1>n3").length;
     await clock.advance(1500);
@@ -210,7 +210,7 @@ describe("the simulated network", () => {
   });
 
   test("a host whose address changed reconnects by dialling its peers", async () => {
-    const { clock, network, hosts, got, all } = await threeMachines(8);
+    const { clock, network, hosts, got, all } = await threeHosts(8);
     network.partition(["n2"], ["n1", "n3"]);
     await clock.advance(4000);
     for (const host of hosts.values()) if (host.name === "n2") host.addresses = ["198.51.100.2"];
@@ -220,14 +220,14 @@ describe("the simulated network", () => {
   });
 
   test("frames are dropped, duplicated and reordered only in hostile mode", async () => {
-    const { clock, network, numbers } = await threeMachines(9);
+    const { clock, network, numbers } = await threeHosts(9);
     await clock.advance(2000);
     expect(gaps(numbers("n1>n2"))).toEqual([]);
-    network.hostile = { drop: 0.1, double: 0, reorder: 0 };
+    network.hostile = { drop: 0.1, duplicate: 0, reorder: 0 };
     await clock.advance(5000);
     expect(isGrowing(numbers("n1>n2"))).toBe(true);
     expect(gaps(numbers("n1>n2")).length).toBeGreaterThan(10);
-    network.hostile = { drop: 0, double: 0.1, reorder: 0.1 };
+    network.hostile = { drop: 0, duplicate: 0.1, reorder: 0.1 };
     await clock.advance(5000);
     expect(isGrowing(numbers("n1>n2"))).toBe(false);
     expect(new Set(numbers("n1>n2")).size).toBeLessThan(numbers("n1>n2").length);

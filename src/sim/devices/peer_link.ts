@@ -14,7 +14,7 @@ import { backoffDelayMs } from "../../lib/backoff.ts";
 import { type EndOwner, PeerEnd, type PeerHost, type Wires } from "./peer_connection.ts";
 
 /** The timeout of a connection attempt. */
-const dialLimitMs = 1000;
+const dialTimeoutMs = 1000;
 
 /** The part of the network that one process's peer link uses. */
 export interface PeerWires extends Wires {
@@ -30,7 +30,7 @@ interface Dial {
   failures: number;
   nextAddress: number;
   /** The last failure reason, so that a repeated one is traced only once. */
-  refusal: string | undefined;
+  lastFailure: string | undefined;
 }
 
 /** One process's peer connections. Dials and rejects as the real link does, but TLS is only a comparison of keys. */
@@ -47,7 +47,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   readonly #targets = new Map<string, PeerTarget>();
   readonly #dials = new Map<string, Dial>();
   readonly #ends = new Map<string, { readonly end: PeerEnd; readonly peer: SimulatedPeerNetwork; address: string }>();
-  #isOver = false;
+  #isClosed = false;
 
   constructor(
     wires: PeerWires,
@@ -57,8 +57,8 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     handler: PeerHandler,
     onEnd: () => void,
   ) {
-    const facts: CertificateInfo = JSON.parse(options.identity.certificatePem);
-    this.publicKey = facts.publicKeySha256;
+    const info: CertificateInfo = JSON.parse(options.identity.certificatePem);
+    this.publicKey = info.publicKeySha256;
     this.#holdsKey = options.identity.privateKeyPem === this.publicKey;
     this.build = options.build;
     this.#wires = wires;
@@ -70,7 +70,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   }
 
   setPeers(peers: readonly PeerTarget[]): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     this.#targets.clear();
     for (const peer of peers) if (peer.publicKey !== this.publicKey) this.#targets.set(peer.publicKey, peer);
     for (const [key, { end }] of [...this.#ends]) {
@@ -83,7 +83,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
       dial.timer?.cancel();
       this.#dials.delete(key);
     }
-    for (const key of this.#targets.keys()) this.#seek(key);
+    for (const key of this.#targets.keys()) this.#startDialling(key);
   }
 
   send(to: string, frame: Uint8Array): boolean {
@@ -106,7 +106,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
       return {
         publicKey,
         connected: connection !== undefined,
-        refuses: connection === undefined && this.#dials.get(publicKey)?.refusal === notAdmitted,
+        refuses: connection === undefined && this.#dials.get(publicKey)?.lastFailure === notAdmitted,
         address: connection?.address,
         build: connection?.peer.build,
         roundTripMs: connection === undefined ? undefined : 1,
@@ -120,8 +120,8 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
 
   /** The process has closed the link, been killed or lost power. No more events are reported. */
   end(how: "flush" | "reset" | "silence"): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     for (const dial of this.#dials.values()) dial.timer?.cancel();
     this.#dials.clear();
     for (const { end } of this.#ends.values()) end.close(how);
@@ -143,7 +143,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   }
 
   deliver(from: string, frame: Uint8Array): void {
-    if (!this.#isOver && this.#handler.admits(from)) this.#handler.received(from, frame);
+    if (!this.#isClosed && this.#handler.admits(from)) this.#handler.received(from, frame);
   }
 
   lost(end: PeerEnd, reason: string): void {
@@ -152,7 +152,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
       this.#ends.delete(key);
       this.#wires.note(`${this.peerHost.name} has lost ${connection.peer.peerHost.name}: ${reason}`);
       this.#report(() => this.#handler.disconnected?.(key));
-      this.#seek(key);
+      this.#startDialling(key);
       return;
     }
   }
@@ -160,13 +160,13 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   /** Calls the handler asynchronously, unless the link has closed by then. */
   #report(call: () => void): void {
     this.#wires.clock.schedule(0, () => {
-      if (!this.#isOver) call();
+      if (!this.#isClosed) call();
     });
   }
 
-  #seek(key: string): void {
+  #startDialling(key: string): void {
     if (this.#dials.has(key) || this.#ends.has(key) || !this.#targets.get(key)?.addresses.length) return;
-    const dial: Dial = { timer: undefined, failures: 0, nextAddress: 0, refusal: undefined };
+    const dial: Dial = { timer: undefined, failures: 0, nextAddress: 0, lastFailure: undefined };
     this.#dials.set(key, dial);
     this.#later(dial, 50 * this.#wires.random.fraction(), () => this.#dial(key, dial));
   }
@@ -184,36 +184,36 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     }
     const wires = this.#wires;
     const failed = (reason: string) => {
-      if (dial.refusal !== reason) wires.note(`${this.peerHost.name} cannot connect to ${address}: ${reason}`);
-      dial.refusal = reason;
+      if (dial.lastFailure !== reason) wires.note(`${this.peerHost.name} cannot connect to ${address}: ${reason}`);
+      dial.lastFailure = reason;
       const waitMs = backoffDelayMs(dial.failures++, 100, 1000) * (0.5 + 0.5 * wires.random.fraction());
       this.#later(dial, waitMs, () => this.#dial(key, dial));
     };
-    const there = wires.find(address, this.peerHost);
+    const target = wires.find(address, this.peerHost);
     const reaches = () =>
-      there !== undefined &&
-      wires.carries(this.peerHost, there.peerHost) &&
-      wires.carries(there.peerHost, this.peerHost);
-    const noAnswer = () => this.#later(dial, dialLimitMs, () => failed("no answer"));
-    if (there === undefined || !reaches()) {
-      noAnswer();
+      target !== undefined &&
+      wires.carries(this.peerHost, target.peerHost) &&
+      wires.carries(target.peerHost, this.peerHost);
+    const timeOut = () => this.#later(dial, dialTimeoutMs, () => failed("no answer"));
+    if (target === undefined || !reaches()) {
+      timeOut();
       return;
     }
     // One round trip for the TCP handshake, and one for TLS.
     const handshakeMs =
-      2 * (wires.delayMs(this.peerHost, there.peerHost) + wires.delayMs(there.peerHost, this.peerHost));
+      2 * (wires.delayMs(this.peerHost, target.peerHost) + wires.delayMs(target.peerHost, this.peerHost));
     this.#later(dial, handshakeMs, () => {
-      if (!reaches()) return noAnswer();
-      const peer = there.listener();
+      if (!reaches()) return timeOut();
+      const peer = target.listener();
       if (peer === undefined) return failed("connection refused");
-      const refusal = peer.publicKey === key ? this.#refusal(peer) : "another key answers there";
-      if (refusal !== undefined) return failed(refusal);
+      const rejection = peer.publicKey === key ? this.#rejectionReason(peer) : "another key answers there";
+      if (rejection !== undefined) return failed(rejection);
       this.#dials.delete(key);
       if (this.#ends.get(key)?.end.other.isOpen !== true) this.#connect(peer, address);
     });
   }
 
-  #refusal(peer: SimulatedPeerNetwork): string | undefined {
+  #rejectionReason(peer: SimulatedPeerNetwork): string | undefined {
     if (!peer.#holdsKey || !this.#holdsKey) return "the key is not proved";
     if (!this.#handler.admits(peer.publicKey) || !peer.#handler.admits(this.publicKey)) return notAdmitted;
     const [ours, theirs] = [this.#options.clusterId(), peer.#options.clusterId()];

@@ -29,7 +29,7 @@ export class SimulatedPki implements Pki {
     return this.#pair({ commonName, validDays, usages: [] });
   }
 
-  async issue(_authority: KeyPair, request: CertificateRequest): Promise<KeyPair> {
+  async issue(_ca: KeyPair, request: CertificateRequest): Promise<KeyPair> {
     return this.#pair(request);
   }
 
@@ -42,14 +42,14 @@ export class SimulatedPki implements Pki {
     return privateKeyPem;
   }
 
-  async issueForKey(_authority: KeyPair, publicKeyPem: string, request: CertificateRequest): Promise<string> {
+  async issueForKey(_ca: KeyPair, publicKeyPem: string, request: CertificateRequest): Promise<string> {
     return this.#pair(request, publicKeyPem).certificatePem;
   }
 
   async createPeerIdentity(commonName: string): Promise<PeerIdentity> {
     const name = `${commonName} ${this.#clock.now()} ${++this.#identities}`;
     const publicKeySha256 = Buffer.from(sha256(utf8ToBytes(name))).toString("base64");
-    const facts: CertificateInfo = {
+    const info: CertificateInfo = {
       commonName,
       organizations: [],
       dnsNames: [],
@@ -58,12 +58,12 @@ export class SimulatedPki implements Pki {
       notAfter: Date.UTC(9999, 11, 31, 23, 59, 59),
       publicKeySha256,
     };
-    return { certificatePem: JSON.stringify(facts), privateKeyPem: publicKeySha256, publicKeySha256 };
+    return { certificatePem: JSON.stringify(info), privateKeyPem: publicKeySha256, publicKeySha256 };
   }
 
   async inspect(certificatePem: string): Promise<CertificateInfo> {
-    const facts: CertificateInfo = JSON.parse(certificatePem);
-    return facts;
+    const info: CertificateInfo = JSON.parse(certificatePem);
+    return info;
   }
 
   async createStubRequest(keyType: string): Promise<StubRequest> {
@@ -88,15 +88,15 @@ export class SimulatedPki implements Pki {
     return names;
   }
 
-  async certify(_authority: KeyPair, requestPem: string, certification: SigningOptions): Promise<string> {
-    const { usages, validSeconds } = certification;
+  async certify(_ca: KeyPair, requestPem: string, options: SigningOptions): Promise<string> {
+    const { usages, validSeconds } = options;
     const request = { ...(await this.readRequest(requestPem)), usages, validDays: (validSeconds * 1000) / dayMs };
     return this.#pair(request).certificatePem;
   }
 
   async isIssuedBy(certificatePem: string, caPem: string): Promise<boolean> {
-    const [certificate, authority] = [await this.inspect(certificatePem), await this.inspect(caPem)];
-    return certificate.notBefore >= authority.notBefore;
+    const [certificate, ca] = [await this.inspect(certificatePem), await this.inspect(caPem)];
+    return certificate.notBefore >= ca.notBefore;
   }
 
   async matches({ certificatePem, privateKeyPem }: KeyPair): Promise<boolean> {
@@ -104,7 +104,7 @@ export class SimulatedPki implements Pki {
   }
 
   #pair(request: CertificateRequest, key = `${request.commonName} ${this.#clock.now()}`): KeyPair {
-    const facts: CertificateInfo = {
+    const info: CertificateInfo = {
       commonName: request.commonName,
       organizations: request.organizations ?? [],
       dnsNames: request.dnsNames ?? [],
@@ -113,6 +113,6 @@ export class SimulatedPki implements Pki {
       notAfter: this.#clock.now() + request.validDays * dayMs,
       publicKeySha256: key,
     };
-    return { certificatePem: JSON.stringify(facts), privateKeyPem: key };
+    return { certificatePem: JSON.stringify(info), privateKeyPem: key };
   }
 }

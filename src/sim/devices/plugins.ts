@@ -19,7 +19,7 @@ export class SimPlugins implements PluginLink {
   readonly #clock: Clock;
   /** By socket path. `methods` is null if the socket file exists but no process listens. */
   readonly #served = new Map<string, { readonly id: string; methods: GrpcMethods | null }>();
-  readonly #watchers = new Set<{ readonly folder: string; changed(): void }>();
+  readonly #watchers = new Set<{ readonly directory: string; changed(): void }>();
   /** Functions that break the open streams, with their sockets. */
   readonly #streams = new Map<(error: GrpcError) => void, string>();
   #count = 0;
@@ -30,7 +30,7 @@ export class SimPlugins implements PluginLink {
 
   serve(path: string, methods: GrpcMethods): void {
     this.#served.set(path, { id: String(++this.#count), methods });
-    this.#tell(path);
+    this.#notifyWatchers(path);
   }
 
   /** Kills the plugin, which leaves its socket file behind. */
@@ -43,7 +43,7 @@ export class SimPlugins implements PluginLink {
 
   remove(path: string): void {
     this.#served.delete(path);
-    this.#tell(path);
+    this.#notifyWatchers(path);
   }
 
   async listen(path: string, methods: GrpcMethods): Promise<{ close(): Promise<void> }> {
@@ -60,16 +60,16 @@ export class SimPlugins implements PluginLink {
     this.remove(path);
   }
 
-  #tell(path: string): void {
-    for (const { folder, changed } of this.#watchers) if (path.startsWith(`${folder}/`)) changed();
+  #notifyWatchers(path: string): void {
+    for (const { directory, changed } of this.#watchers) if (path.startsWith(`${directory}/`)) changed();
   }
 
-  async sockets(folder: string): Promise<readonly PluginSocket[]> {
-    return [...this.#served].flatMap(([path, { id }]) => (path.startsWith(`${folder}/`) ? [{ path, id }] : []));
+  async sockets(directory: string): Promise<readonly PluginSocket[]> {
+    return [...this.#served].flatMap(([path, { id }]) => (path.startsWith(`${directory}/`) ? [{ path, id }] : []));
   }
 
-  watch(folder: string, changed: () => void): () => void {
-    const watcher = { folder, changed };
+  watch(directory: string, changed: () => void): () => void {
+    const watcher = { directory, changed };
     this.#watchers.add(watcher);
     return () => void this.#watchers.delete(watcher);
   }
@@ -122,9 +122,9 @@ export class SimPlugins implements PluginLink {
           : this.#clock.schedule(timeoutMs, () =>
               reject(new GrpcCallError(grpcCodes.deadlineExceeded, "no answer", { sent: true })),
             );
-      const settle = (over: () => void) => {
+      const settle = (finish: () => void) => {
         limit?.cancel();
-        over();
+        finish();
       };
       const fail = (error: unknown) =>
         settle(() =>
@@ -143,7 +143,7 @@ export class SimPlugins implements PluginLink {
         }
         Promise.resolve()
           .then(() => method.handle(request, noCall))
-          .then((answer) => settle(() => resolve(answer)), fail);
+          .then((response) => settle(() => resolve(response)), fail);
       });
     });
   }

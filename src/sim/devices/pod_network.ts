@@ -21,17 +21,17 @@ export class SimPodNetwork implements PodNetwork {
   /** A fault: if set, `restore` fails with this message. */
   trouble: string | undefined;
 
-  readonly #lives: (podUid: string) => boolean;
+  readonly #isAlive: (podUid: string) => boolean;
 
-  /** `lives` reports whether a pod's network namespace exists. The kernel removes the pod's link together with it. */
-  constructor(clock: Clock, lives: (podUid: string) => boolean = () => true) {
+  /** `isAlive` reports whether a pod's network namespace exists. The kernel removes the pod's link together with it. */
+  constructor(clock: Clock, isAlive: (podUid: string) => boolean = () => true) {
     this.#clock = clock;
-    this.#lives = lives;
+    this.#isAlive = isAlive;
   }
 
   /** The attached pods whose network namespace still exists. */
   wired(): ReadonlyMap<string, string> {
-    for (const uid of [...this.attached.keys()]) if (!this.#lives(uid)) this.attached.delete(uid);
+    for (const uid of [...this.attached.keys()]) if (!this.#isAlive(uid)) this.attached.delete(uid);
     return this.attached;
   }
 
@@ -66,7 +66,7 @@ export class SimPodNetwork implements PodNetwork {
     if (this.config === undefined) throw new Error("attach before prepareNode");
     if (pid === 0) throw new Error(`the pod ${podUid} has no process to attach`);
     for (const [other, taken] of this.attached)
-      if (taken === address && other !== podUid && this.#lives(other))
+      if (taken === address && other !== podUid && this.#isAlive(other))
         throw new Error(`${address} belongs to ${other}, not to ${podUid}`);
     this.attached.set(podUid, address);
   }

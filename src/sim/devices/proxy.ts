@@ -29,8 +29,11 @@ export class SimulatedProxy implements ProxyLink {
 
   listener(address: string, port: number, protocol: "TCP" | "UDP" = "TCP"): Listener | undefined {
     return this.state?.listeners.find(
-      ({ frontend, protocol: spoken }) =>
-        frontend.type === "clusterIP" && frontend.address === address && frontend.port === port && spoken === protocol,
+      ({ frontend, protocol: listenerProtocol }) =>
+        frontend.type === "clusterIP" &&
+        frontend.address === address &&
+        frontend.port === port &&
+        listenerProtocol === protocol,
     );
   }
 

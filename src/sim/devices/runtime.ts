@@ -212,7 +212,7 @@ export class SimDocker {
     this.containers.delete(id);
     this.sandboxes.delete(id);
     const pod = (container ?? sandbox)?.config.pod;
-    if (pod) this.tell({ type: "removed", podUid: pod.uid });
+    if (pod) this.emit({ type: "removed", podUid: pod.uid });
   }
 
   /** Makes calls of `verb` fail with probability `share`, after hanging for `hangMs`. */
@@ -287,8 +287,8 @@ export class SimDocker {
 
   run(container: SimContainer): void {
     const { command = [], args = [] } = container.config;
-    const words = [...command, ...args];
-    if (words[0] === "/no/such/program") {
+    const argv = [...command, ...args];
+    if (argv[0] === "/no/such/program") {
       container.state = "exited";
       container.exitCode = 127;
       container.finishedAtMs = this.now();
@@ -297,18 +297,18 @@ export class SimDocker {
     }
     container.state = "running";
     container.startedAtMs = this.now();
-    const process = new SimProcess(this.#clock, words, (chunk) => {
+    const process = new SimProcess(this.#clock, argv, (chunk) => {
       for (const attached of container.attached) attached(chunk);
     });
     container.process = process;
     if (!container.config.stdin) process.endStdin();
     this.onStart(container.id);
-    this.tell({ type: "started", podUid: container.config.pod.uid });
+    this.emit({ type: "started", podUid: container.config.pod.uid });
     process.ended.then((code) => this.#ended(container, code));
   }
 
-  startProcess(words: readonly string[], onOutput: (chunk: LogChunk) => void): SimProcess {
-    return new SimProcess(this.#clock, words, onOutput);
+  startProcess(argv: readonly string[], onOutput: (chunk: LogChunk) => void): SimProcess {
+    return new SimProcess(this.#clock, argv, onOutput);
   }
 
   #ended(container: SimContainer, exitCode: number): void {
@@ -317,12 +317,12 @@ export class SimDocker {
     container.exitCode = exitCode;
     container.finishedAtMs = this.now();
     container.process?.kill();
-    this.tell({ type: "died", podUid: container.config.pod.uid });
+    this.emit({ type: "died", podUid: container.config.pod.uid });
   }
 
   #sandboxEnded(sandbox: SimSandbox): void {
     sandbox.state = "exited";
-    this.tell({ type: "died", podUid: sandbox.config.pod.uid });
+    this.emit({ type: "died", podUid: sandbox.config.pod.uid });
   }
 
   endSandbox(sandboxId: string): void {
@@ -333,7 +333,7 @@ export class SimDocker {
     if (sandbox?.state === "running") this.#sandboxEnded(sandbox);
   }
 
-  tell(event: RuntimeEvent): void {
+  emit(event: RuntimeEvent): void {
     this.#note(`runtime: event ${event.type} for pod ${event.podUid}`);
     if (!this.#available) return;
     for (const listener of [...this.#listeners]) listener(event);
@@ -418,7 +418,7 @@ class SimRuntime implements ContainerRuntime {
     if (sandbox.state === "created") {
       sandbox.state = "running";
       sandbox.pid = this.#engine.newPid();
-      this.#engine.tell({ type: "started", podUid: sandbox.config.pod.uid });
+      this.#engine.emit({ type: "started", podUid: sandbox.config.pod.uid });
     }
     return { pid: sandbox.pid };
   }
@@ -434,7 +434,7 @@ class SimRuntime implements ContainerRuntime {
     if (!sandbox) return;
     this.#engine.endSandbox(sandboxId);
     this.#engine.sandboxes.delete(sandboxId);
-    this.#engine.tell({ type: "removed", podUid: sandbox.config.pod.uid });
+    this.#engine.emit({ type: "removed", podUid: sandbox.config.pod.uid });
   }
 
   async createContainer(sandboxId: string, config: ContainerConfig): Promise<string> {
@@ -493,7 +493,7 @@ class SimRuntime implements ContainerRuntime {
     if (!container) return;
     this.#engine.kill(containerId);
     this.#engine.containers.delete(containerId);
-    this.#engine.tell({ type: "removed", podUid: container.config.pod.uid });
+    this.#engine.emit({ type: "removed", podUid: container.config.pod.uid });
   }
 
   async updateContainer(containerId: string, resources: ContainerResources): Promise<void> {
@@ -653,10 +653,10 @@ class SimRuntime implements ContainerRuntime {
     const { timeoutMs } = options;
     const exitCode = (async () => {
       if (timeoutMs === undefined) return process.ended;
-      const over = new AbortController();
-      const late = sleep(this.#engine.clock, timeoutMs, over.signal).then((): "late" => "late");
+      const cancelTimeout = new AbortController();
+      const late = sleep(this.#engine.clock, timeoutMs, cancelTimeout.signal).then((): "late" => "late");
       const first = await Promise.race([process.ended, late]);
-      over.abort();
+      cancelTimeout.abort();
       if (first !== "late") return first;
       process.kill();
       throw new RuntimeError("Timeout", `${options.command.join(" ")} timed out`);
@@ -670,9 +670,9 @@ class SimRuntime implements ContainerRuntime {
     const { process, config, state } = this.#container(containerId);
     if (!process || state !== "running")
       throw new RuntimeError("InvalidArgument", `Cannot attach to the container ${containerId}: it is not running`);
-    const letGo = new AbortController();
-    const output = process.read(process.written, true, letGo.signal);
-    const stream = streamOf(process, output, process.ended, () => letGo.abort());
+    const detach = new AbortController();
+    const output = process.read(process.written, true, detach.signal);
+    const stream = streamOf(process, output, process.ended, () => detach.abort());
     return config.stdinOnce ? stream : { ...stream, endStdin: () => undefined };
   }
 }

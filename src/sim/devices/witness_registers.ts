@@ -31,7 +31,7 @@ export class SimulatedWitnessRegisters {
     return this.#records.get(id) ?? { record: emptyWitnessRecord, version: 0 };
   }
 
-  async #way(): Promise<void> {
+  async #transmit(): Promise<void> {
     const [from, to] = this.latencyMs;
     await sleep(this.#clock, from + this.#random.fraction() * (to - from));
     if (this.#random.chance(this.lost)) throw new Error("the register is not responding");
@@ -40,17 +40,17 @@ export class SimulatedWitnessRegisters {
   #registerOf(id: MemberId): WitnessRegister<number> {
     return {
       read: async () => {
-        await this.#way();
+        await this.#transmit();
         const state = this.#stateOf(id);
-        await this.#way();
+        await this.#transmit();
         return state;
       },
       swap: async (expected, record) => {
-        await this.#way();
+        await this.#transmit();
         const fits = this.#stateOf(id).version === expected;
         if (fits) this.#records.set(id, { record, version: expected + 1 });
         if (fits) this.swaps++;
-        await this.#way();
+        await this.#transmit();
         return fits;
       },
     };

@@ -28,7 +28,7 @@ const mergePatch = "application/merge-patch+json";
 
 function tools(sim: Simulation, server: SimulatedNode) {
   const { clock } = sim;
-  const now = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
   const admin = (via = server): Client => via.server.client;
   const until = async (what: string, condition: () => boolean | Promise<boolean>, limitMs = 30_000) => {
     for (let waitedMs = 0; !(await condition()); waitedMs += 500) {
@@ -38,18 +38,18 @@ function tools(sim: Simulation, server: SimulatedNode) {
   };
   const peer = { address: "192.0.2.200" };
   return {
-    now,
+    complete,
     admin,
     until,
     async join(number: number, options?: SimulatedNodeOptions) {
       const agent = await agentOf(sim, server, number, options);
-      await now(agent.start());
-      await now(agent.server.ready);
+      await complete(agent.start());
+      await complete(agent.server.ready);
       return agent;
     },
     /** The status of a request, with its message if it failed. */
     outcome: (work: Promise<unknown>) =>
-      now(
+      complete(
         work.then(
           () => "ok",
           (error) => (error instanceof StatusError ? `${error.code} ${error.message}` : describeError(error)),
@@ -61,28 +61,28 @@ function tools(sim: Simulation, server: SimulatedNode) {
       ];
       const metadata = { namespace, name };
       const nodeSelector = { "kubernetes.io/hostname": nodeName };
-      await now(admin(via).create(podKind, { metadata, spec: { nodeSelector, containers, ...spec } }));
+      await complete(admin(via).create(podKind, { metadata, spec: { nodeSelector, containers, ...spec } }));
       await until(
         `${name} runs`,
-        async () => (await now(admin(via).get(podKind, metadata))).status.phase === "Running",
+        async () => (await complete(admin(via).get(podKind, metadata))).status.phase === "Running",
       );
     },
     async readiness(name: string, via = server) {
-      const { status } = await now(admin(via).get(nodeKind, { name }));
+      const { status } = await complete(admin(via).get(nodeKind, { name }));
       return status.conditions?.find(({ type }) => type === "Ready")?.status;
     },
     /** Sends a request as the administrator. */
     async http(path: string, init: RequestInit = {}, via = server) {
       const token = new TextDecoder().decode(await via.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
       const request = new Request(`https://n1:6443${path}`, { ...init, headers: { authorization: `Bearer ${token}` } });
-      return now(via.http.fetch(6443, request, peer));
+      return complete(via.http.fetch(6443, request, peer));
     },
     /** Sends a request with an agent's certificate, outside its tunnel. */
     async asAgent(agent: SimulatedNode, path: string, init: RequestInit = {}) {
       const certificate = JSON.parse(
         new TextDecoder().decode(await agent.disk.readFile("/var/lib/wherry/pki/node.crt")),
       );
-      return now(server.http.fetch(6443, new Request(`https://n1:6443${path}`, init), { ...peer, certificate }));
+      return complete(server.http.fetch(6443, new Request(`https://n1:6443${path}`, init), { ...peer, certificate }));
     },
   };
 }
@@ -94,40 +94,40 @@ async function oneServer(sim: Simulation, options?: SimulatedNodeOptions) {
 
 test("agents join at once, get separate pod CIDRs and no secrets, run pods with volumes, and serve their logs", async () => {
   await simulate(1, async (sim) => {
-    const { server, now, admin, run, http, until } = await oneServer(sim, { images: ["nginx:1", "built:1"] });
+    const { server, complete, admin, run, http, until } = await oneServer(sim, { images: ["nginx:1", "built:1"] });
     const agents = await Promise.all([1, 2, 3].map((number) => agentOf(sim, server, number)));
-    await now(Promise.all(agents.map((agent) => agent.start().then(() => agent.server.ready))));
-    const { items } = await now(admin().list(nodeKind));
+    await complete(Promise.all(agents.map((agent) => agent.start().then(() => agent.server.ready))));
+    const { items } = await complete(admin().list(nodeKind));
     expect(new Set(items.map(({ spec }) => spec.podCIDR)).size).toBe(4);
     expect(await agents[0]?.disk.list("/var/lib/wherry/pki")).toEqual(["ca.crt", "node.crt", "node.key"]);
 
     const claim = { namespace, name: "data" };
     const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
-    await now(admin().create(persistentVolumeClaimKind, { metadata: claim, spec }));
+    await complete(admin().create(persistentVolumeClaimKind, { metadata: claim, spec }));
     await run("db", "a1", { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] });
-    expect(await now((await http("/api/v1/namespaces/default/pods/db/log")).text())).toBe("I am db\n");
-    expect(await now((await http("/api/v1/nodes/a1/proxy/healthz")).text())).toBe("ok");
+    expect(await complete((await http("/api/v1/namespaces/default/pods/db/log")).text())).toBe("I am db\n");
+    expect(await complete((await http("/api/v1/nodes/a1/proxy/healthz")).text())).toBe("ok");
     const containers = [{ name: "main", image: "nginx:1", command: ["sim", "print", "no database", "exit", "3"] }];
-    await now(
+    await complete(
       admin().create(podKind, {
         metadata: { namespace, name: "crash" },
         spec: { nodeName: "a3", restartPolicy: "Never", containers },
       }),
     );
     await until("the crash is in the history", async () =>
-      (await now((await http("/wherry/v1/history?namespace=default")).text())).includes("no database"),
+      (await complete((await http("/wherry/v1/history?namespace=default")).text())).includes("no database"),
     );
     await run("built", "a2", { containers: [{ name: "main", image: "built:1" }] });
 
-    await now(admin().delete(podKind, { namespace, name: "db" }));
-    await now(admin().delete(persistentVolumeClaimKind, claim));
+    await complete(admin().delete(podKind, { namespace, name: "db" }));
+    await complete(admin().delete(persistentVolumeClaimKind, claim));
     await until(
       "the volume is gone",
-      async () => (await now(admin().list(persistentVolumeKind))).items.length === 0,
+      async () => (await complete(admin().list(persistentVolumeKind))).items.length === 0,
       60_000,
     );
 
-    const revision = async () => (await now(admin().list(nodeKind))).resourceVersion;
+    const revision = async () => (await complete(admin().list(nodeKind))).resourceVersion;
     await sim.clock.advance(20_000);
     const before = await revision();
     await sim.clock.advance(60_000);
@@ -137,18 +137,22 @@ test("agents join at once, get separate pod CIDRs and no secrets, run pods with 
 
 test("an agent reads only what its pods and its proxy need, and writes only its own objects", async () => {
   await simulate(2, async (sim) => {
-    const { server, now, admin, run, join, outcome, asAgent, until } = await oneServer(sim);
+    const { server, complete, admin, run, join, outcome, asAgent, until } = await oneServer(sim);
     const [edge, inner] = [await join(1), await join(2, { flags: ["--disable", "ingress"] })];
     for (const name of ["own", "other", "tls"])
-      await now(admin().create(secretKind, { metadata: { namespace, name }, stringData: { key: name } }));
+      await complete(admin().create(secretKind, { metadata: { namespace, name }, stringData: { key: name } }));
     await run("own", "a1", { volumes: [{ name: "s", secret: { secretName: "own" } }] });
     await run("other", "n1", {
       containers: [{ name: "main", image: "nginx:1", env: [{ name: "PASSWORD", value: "hunter2" }] }],
     });
     const defaultBackend = { service: { name: "web", port: { number: 80 } } };
     const tls = [{ hosts: ["shop.example"], secretName: "tls" }];
-    await now(admin().create(ingressKind, { metadata: { namespace, name: "shop" }, spec: { defaultBackend, tls } }));
-    await now(admin().create(networkPolicyKind, { metadata: { namespace, name: "deny" }, spec: { podSelector: {} } }));
+    await complete(
+      admin().create(ingressKind, { metadata: { namespace, name: "shop" }, spec: { defaultBackend, tls } }),
+    );
+    await complete(
+      admin().create(networkPolicyKind, { metadata: { namespace, name: "deny" }, spec: { podSelector: {} } }),
+    );
     await sim.clock.advance(2000);
 
     const read = async (agent: SimulatedNode, name: string, inNamespace = namespace) =>
@@ -161,7 +165,7 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
       expect(await outcome(list())).toStartWith("403");
     for (const path of ["/wherry/v1/backup", "/wherry/v1/members", "/wherry/v1/image?name=nginx:2"])
       expect([path, (await asAgent(edge, path)).status]).toEqual([path, 403]);
-    const pods = await now((await asAgent(edge, "/wherry/v1/agent/pods")).text());
+    const pods = await complete((await asAgent(edge, "/wherry/v1/agent/pods")).text());
     expect([pods.includes('"other"'), pods.includes("hunter2")]).toEqual([true, false]);
     // Under a policy, a pod starts only if the agent can watch all pods.
     await run("policed", "a2");
@@ -173,7 +177,7 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
     );
     const storage = { storage: "1Gi" };
     const accessModes = ["ReadWriteOnce"];
-    const claim = await now(
+    const claim = await complete(
       admin().create(persistentVolumeClaimKind, {
         metadata: { namespace, name: "db" },
         spec: { accessModes, resources: { requests: storage } },
@@ -199,7 +203,7 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
       "claims that were scheduled to it",
     );
     expect(await outcome(client.create(persistentVolumeKind, volumeOn("n1")))).toContain("on its own disk");
-    await now(admin().create(persistentVolumeKind, volumeOn("n1")));
+    await complete(admin().create(persistentVolumeKind, volumeOn("n1")));
     expect(await outcome(client.delete(persistentVolumeKind, { name: "on-n1" }))).toContain("on its own disk");
     expect(await outcome(client.delete(persistentVolumeClaimKind, claim.metadata))).toStartWith("403");
 
@@ -207,7 +211,7 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
     const restart = async (flags: readonly string[]) => {
       edge.kill();
       Object.assign(edge.config, { token: undefined, disable: flags });
-      await now(edge.start());
+      await complete(edge.start());
       await sim.clock.advance(3000);
     };
     await restart(["ingress"]);
@@ -215,17 +219,17 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
     expect(await read(edge, "tls")).toBe("403");
     edge.kill();
     Object.assign(edge.config, { token: (await agentOf(sim, server, 3)).config.token });
-    await now(edge.start());
+    await complete(edge.start());
     await until("the right is back", async () => (await read(edge, "tls")) === "ok");
   });
 });
 
 test("a join is rejected for a wrong token, role or name, and for a data directory of the other role", async () => {
   await simulate(3, async (sim) => {
-    const { server, flags, now, admin, join, outcome } = await oneServer(sim);
+    const { server, flags, complete, admin, join, outcome } = await oneServer(sim);
     const { sharedNetwork } = server;
     const tokenFor = async (id: string, role: JoinRole | undefined, expiresAt = "2027-01-01T00:00:00Z") => {
-      await now(admin().create(secretKind, bootstrapTokenSecret(id, joinToken.secret, expiresAt, "", role)));
+      await complete(admin().create(secretKind, bootstrapTokenSecret(id, joinToken.secret, expiresAt, "", role)));
       return ["--token", flags[3]?.replace(`.${joinToken.id}.`, `.${id}.`) ?? ""];
     };
     let hosts = 10;
@@ -251,7 +255,7 @@ test("a join is rejected for a wrong token, role or name, and for a data directo
     expect(await start("n1", "--agent")).toContain('a member named "n1"');
     expect(await start("a1", "--agent")).toContain('an agent named "a1" with a different key');
     expect(await start("a1")).toContain('an agent named "a1"');
-    await now(admin().create(nodeKind, { metadata: { name: "old" } }));
+    await complete(admin().create(nodeKind, { metadata: { name: "old" } }));
     expect(await start("old", "--agent")).toContain("wherry delete node old");
 
     for (const [node, text] of [
@@ -267,11 +271,13 @@ test("a join is rejected for a wrong token, role or name, and for a data directo
 
 test("a partitioned agent restarts crashed containers, even after its own restart, and then catches up", async () => {
   await simulate(4, async (sim) => {
-    const { server, now, admin, run, join, until, readiness } = await oneServer(sim);
+    const { server, complete, admin, run, join, until, readiness } = await oneServer(sim);
     const agent = await join(1);
-    await now(admin().create(secretKind, { metadata: { namespace, name: "login" }, stringData: { key: "value" } }));
+    await complete(
+      admin().create(secretKind, { metadata: { namespace, name: "login" }, stringData: { key: "value" } }),
+    );
     const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
-    await now(admin().create(persistentVolumeClaimKind, { metadata: { namespace, name: "data" }, spec }));
+    await complete(admin().create(persistentVolumeClaimKind, { metadata: { namespace, name: "data" }, spec }));
     await run("db", "a1", {
       volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }],
       containers: [
@@ -299,17 +305,17 @@ test("a partitioned agent restarts crashed containers, even after its own restar
     await crashAll();
     const running = agent.running();
     agent.kill();
-    await now(agent.start());
+    await complete(agent.start());
     await sim.clock.advance(10_000);
     expect(agent.running()).toEqual(running);
     await crashAll();
 
-    await now(admin().delete(podKind, { namespace, name: "doomed" }, { gracePeriodSeconds: 0 }));
+    await complete(admin().delete(podKind, { namespace, name: "doomed" }, { gracePeriodSeconds: 0 }));
     server.sharedNetwork.network.heal();
     await until("the node is back", async () => (await readiness("a1")) === "True", 20_000);
     await until("the deleted pod has stopped", () => agent.running().length === 1, 40_000);
     const restarts = async () =>
-      (await now(admin().get(podKind, { namespace, name: "db" }))).status.containerStatuses?.[0]?.restartCount;
+      (await complete(admin().get(podKind, { namespace, name: "db" }))).status.containerStatuses?.[0]?.restartCount;
     await until("the restarts are reported", async () => (await restarts()) === 2, 40_000);
   });
 });
@@ -318,11 +324,11 @@ test("an agent learns all servers, fails over, and stays Ready while it reaches 
   await simulate(5, async (sim) => {
     const [n1, n2, n3] = await fleet(sim);
     if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("there are three");
-    const { now, run, join, http, readiness } = tools(sim, n1);
+    const { complete, run, join, http, readiness } = tools(sim, n1);
     const { network } = n1.sharedNetwork;
     await join(1);
     await sim.clock.advance(2000);
-    expect(await now((await http("/wherry/v1/agents")).json())).toMatchObject({
+    expect(await complete((await http("/wherry/v1/agents")).json())).toMatchObject({
       agents: [{ name: "a1", servers: ["n1", "n2", "n3"] }],
     });
 
@@ -335,7 +341,7 @@ test("an agent learns all servers, fails over, and stays Ready while it reaches 
     network.partition(["a1"], ["n2", "n3"]);
     await sim.clock.advance(90_000);
     expect(await readiness("a1", n2)).toBe("True");
-    expect(await now((await http("/api/v1/namespaces/default/pods/one/log", {}, n3)).text())).toBe("I am one\n");
+    expect(await complete((await http("/api/v1/namespaces/default/pods/one/log", {}, n3)).text())).toBe("I am one\n");
     network.heal();
     await sim.clock.advance(5000);
 
@@ -348,7 +354,7 @@ test("an agent learns all servers, fails over, and stays Ready while it reaches 
 
 test("a removed agent loses its tunnel, its watches and its certificate at once, and exits", async () => {
   await simulate(6, async (sim) => {
-    const { now, admin, join, http, asAgent, until, outcome } = await oneServer(sim);
+    const { complete, admin, join, http, asAgent, until, outcome } = await oneServer(sim);
     const agent = await join(1);
     const watch = (await asAgent(agent, "/api/v1/services?watch=true")).text();
     expect((await http("/wherry/v1/members/a1", { method: "DELETE" })).status).toBe(200);
@@ -358,7 +364,7 @@ test("a removed agent loses its tunnel, its watches and its certificate at once,
     expect(agent.failure).toBeInstanceOf(ConfigError);
     expect(await outcome(agent.start())).toContain("This agent was removed from its cluster");
 
-    await now(admin().delete(nodeKind, { name: "a1" }));
+    await complete(admin().delete(nodeKind, { name: "a1" }));
     await join(2, { flags: ["--node-name", "a1"] });
     expect((await asAgent(agent, "/api/v1/services")).status).toBe(401);
   });
@@ -366,7 +372,7 @@ test("a removed agent loses its tunnel, its watches and its certificate at once,
 
 test("an agent renews its certificate, and needs a token again only if that has expired", async () => {
   await simulate(7, async (sim) => {
-    const { now, join, until, outcome } = await oneServer(sim);
+    const { complete, join, until, outcome } = await oneServer(sim);
     const agent = await join(1);
     const certificate = async () => new TextDecoder().decode(await agent.disk.readFile("/var/lib/wherry/pki/node.crt"));
     const first = await certificate();
@@ -375,7 +381,7 @@ test("an agent renews its certificate, and needs a token again only if that has 
     agent.kill();
     Object.assign(agent.config, { token: undefined, server: undefined });
     sim.clock.jumpWallClock(200 * 86_400_000);
-    await now(agent.start().then(() => agent.server.ready));
+    await complete(agent.start().then(() => agent.server.ready));
     await sim.clock.advance(3000);
     await sim.clock.complete(agent.stop(), 1000);
     sim.clock.jumpWallClock(400 * 86_400_000);
@@ -385,8 +391,10 @@ test("an agent renews its certificate, and needs a token again only if that has 
 
 test("a server has the control plane's label, and an agent's labels and taints follow its flags across restarts", async () => {
   await simulate(11, async (sim) => {
-    const { server, now, admin, join, outcome } = await oneServer(sim, { flags: ["--node-taint", "busy:NoSchedule"] });
-    const get = (name: string) => now(admin().get(nodeKind, { name }));
+    const { server, complete, admin, join, outcome } = await oneServer(sim, {
+      flags: ["--node-taint", "busy:NoSchedule"],
+    });
+    const get = (name: string) => complete(admin().get(nodeKind, { name }));
     const keysOf = async (name: string) => (await get(name)).spec.taints?.map(({ key }) => key) ?? [];
     const role = "node-role.kubernetes.io/control-plane";
     expect((await get(server.name)).metadata.labels?.[role]).toBe("");
@@ -397,14 +405,14 @@ test("a server has the control plane's label, and an agent's labels and taints f
     expect([metadata.labels?.disk, metadata.labels?.[role]]).toEqual(["ssd", undefined]);
     expect(await keysOf("a1")).toEqual(["gpu"]);
     const taints = [...(spec.taints ?? []), { key: "quarantine", effect: "NoSchedule" }];
-    await now(admin().patch(nodeKind, { name: "a1" }, mergePatch, { spec: { taints } }));
+    await complete(admin().patch(nodeKind, { name: "a1" }, mergePatch, { spec: { taints } }));
     const change = (body: object) => outcome(agent.server.client.patch(nodeKind, { name: "a1" }, mergePatch, body));
     expect(await change({ metadata: { labels: { [role]: "" } } })).toStartWith("403");
     expect(await change({ spec: { taints: [] } })).toStartWith("403");
 
-    await now(agent.stop());
+    await complete(agent.stop());
     Object.assign(agent.config.node, { labels: {}, taints: [{ key: "edge", effect: "NoSchedule" }] });
-    await now(agent.start().then(() => agent.server.ready));
+    await complete(agent.start().then(() => agent.server.ready));
     expect(await keysOf("a1")).toEqual(["quarantine", "edge"]);
     expect((await get("a1")).metadata.labels?.disk).toBeUndefined();
   });
@@ -412,14 +420,16 @@ test("a server has the control plane's label, and an agent's labels and taints f
 
 test("an agent holds a replicated volume and hands it over, but cannot fetch or take another node's", async () => {
   await simulate(8, async (sim) => {
-    const { now, admin, run, join, until, asAgent, outcome } = await oneServer(sim);
+    const { complete, admin, run, join, until, asAgent, outcome } = await oneServer(sim);
     const [holder, stranger] = [await join(1), await join(2)];
     const resources = { requests: { storage: "1Gi" } };
     const spec = { storageClassName: "replicated", accessModes: ["ReadWriteOnce"], resources };
-    const claim = await now(admin().create(persistentVolumeClaimKind, { metadata: { namespace, name: "data" }, spec }));
+    const claim = await complete(
+      admin().create(persistentVolumeClaimKind, { metadata: { namespace, name: "data" }, spec }),
+    );
     await run("db", "a1", { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] });
     const name = `pvc-${claim.metadata.uid}`;
-    const record = async () => replicaRecordOf(await now(admin().get(persistentVolumeKind, { name })));
+    const record = async () => replicaRecordOf(await complete(admin().get(persistentVolumeKind, { name })));
     await until("the server has a copy", async () => (await record())?.state === "Protected", 90_000);
     expect(await record()).toMatchObject({ holder: "a1", standby: "n1" });
 
@@ -439,8 +449,8 @@ test("an agent holds a replicated volume and hands it over, but cannot fetch or 
     expect(await change(stranger, { holder: "a2" })).toContain("on its own disk");
     expect(await change(holder, { standby: "a2" })).toContain("cannot choose the nodes");
 
-    await now(admin().patch(nodeKind, { name: "a1" }, mergePatch, { spec: { unschedulable: true } }));
-    await now(admin().delete(podKind, { namespace, name: "db" }));
+    await complete(admin().patch(nodeKind, { name: "a1" }, mergePatch, { spec: { unschedulable: true } }));
+    await complete(admin().delete(podKind, { namespace, name: "db" }));
     await until("the server holds the volume", async () => (await record())?.holder === "n1", 120_000);
   });
 });
@@ -465,12 +475,14 @@ test("only the fourth server logs that it adds no fault tolerance", async () => 
 
 test("an agent gets only the data of a Secret that a route can use, and follows changes of that use", async () => {
   await simulate(2, async (sim) => {
-    const { now, admin, join, run } = await oneServer(sim);
+    const { complete, admin, join, run } = await oneServer(sim);
     const { client } = (await join(1)).server;
     const login = { namespace, name: "login" };
     const token = { namespace: "kube-system", name: `bootstrap-token-${joinToken.id}` };
     const stringData = { auth: "ada:{PLAIN}one\ndatabase:hunter2", bob: "{PLAIN}two", other: "hunter2" };
-    await now(admin().create(secretKind, { metadata: { ...login, annotations: { copy: "hunter2" } }, stringData }));
+    await complete(
+      admin().create(secretKind, { metadata: { ...login, annotations: { copy: "hunter2" } }, stringData }),
+    );
     const prefix = "nginx.ingress.kubernetes.io/";
     const defaultBackend = { service: { name: "web", port: { number: 80 } } };
     for (const [name, secret] of Object.entries({ own: "login", foreign: `${token.namespace}/${token.name}` })) {
@@ -478,11 +490,11 @@ test("an agent gets only the data of a Secret that a route can use, and follows 
       const rules = [
         { host: `${name}.example`, http: { paths: [{ path: "/", pathType: "Prefix", backend: defaultBackend }] } },
       ];
-      await now(admin().create(ingressKind, { metadata: { namespace, name, annotations }, spec: { rules } }));
+      await complete(admin().create(ingressKind, { metadata: { namespace, name, annotations }, spec: { rules } }));
     }
     await sim.clock.advance(2000);
-    expect((await now(client.get(secretKind, token))).data ?? {}).toEqual({});
-    expect(JSON.stringify(await now(client.get(secretKind, login)))).not.toContain("hunter2");
+    expect((await complete(client.get(secretKind, token))).data ?? {}).toEqual({});
+    expect(JSON.stringify(await complete(client.get(secretKind, login)))).not.toContain("hunter2");
 
     const stop = new AbortController();
     const select = { namespace, fieldSelector: "metadata.name=login" };
@@ -500,14 +512,14 @@ test("an agent gets only the data of a Secret that a route can use, and follows 
     };
     expect(await seen()).toEqual(["auth=ada:{PLAIN}one\n"]);
     const asMap = { metadata: { annotations: { [`${prefix}auth-secret-type`]: "auth-map" } } };
-    await now(admin().patch(ingressKind, { namespace, name: "own" }, mergePatch, asMap));
+    await complete(admin().patch(ingressKind, { namespace, name: "own" }, mergePatch, asMap));
     expect(await seen()).toEqual(["bob={PLAIN}two"]);
-    await now(admin().patch(secretKind, login, mergePatch, { stringData: { bob: "{PLAIN}three" } }));
+    await complete(admin().patch(secretKind, login, mergePatch, { stringData: { bob: "{PLAIN}three" } }));
     expect(await seen()).toEqual(["bob={PLAIN}three"]);
 
     await run("reader", "a1", { volumes: [{ name: "s", secret: { secretName: "login" } }] });
-    expect(Object.keys((await now(client.get(secretKind, login))).data ?? {})).toHaveLength(3);
-    await now(admin().delete(secretKind, login));
+    expect(Object.keys((await complete(client.get(secretKind, login))).data ?? {})).toHaveLength(3);
+    await complete(admin().delete(secretKind, login));
     expect(await seen()).toEqual([]);
     stop.abort();
   });

@@ -118,10 +118,10 @@ test("a join request without a valid token gets 401 before its body is checked",
   await simulate(8, async (sim) => {
     const [first] = await fleet(sim);
     if (!first) throw new Error("there are three");
-    const authority = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
+    const caPem = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
     const join = async (secret: string, body: string) => {
-      const shown = formatJoinToken({ ...joinToken, secret, caSha256: caHash(authority) });
-      const init = { method: "POST", headers: { authorization: `Bearer ${shown}` }, body };
+      const token = formatJoinToken({ ...joinToken, secret, caSha256: caHash(caPem) });
+      const init = { method: "POST", headers: { authorization: `Bearer ${token}` }, body };
       const request = new Request("https://n1:6443/wherry/v1/join", init);
       return (await sim.clock.complete(first.http.fetch(6443, request), 5000)).status;
     };
@@ -135,16 +135,16 @@ test("a join request without a valid token gets 401 before its body is checked",
   });
 });
 
-/** Whether `words` appears in any file below `folder`, literally or in base64 at any offset. */
-async function isReadable(disk: SimulatedDisk, folder: string, words: string): Promise<boolean> {
-  const forms = [words, ...[0, 1, 2].map((offset) => btoa(" ".repeat(offset) + words).slice(4, -4))];
-  for (const name of await disk.list(folder)) {
-    const path = `${folder}/${name}`;
+/** Whether `plaintext` appears in any file below `directory`, literally or in base64 at any offset. */
+async function isReadable(disk: SimulatedDisk, directory: string, plaintext: string): Promise<boolean> {
+  const forms = [plaintext, ...[0, 1, 2].map((offset) => btoa(" ".repeat(offset) + plaintext).slice(4, -4))];
+  for (const name of await disk.list(directory)) {
+    const path = `${directory}/${name}`;
     const text = await disk.readFile(path).then(
       (bytes) => Buffer.from(bytes).toString("latin1"),
       () => undefined,
     );
-    if (text === undefined ? await isReadable(disk, path, words) : forms.some((form) => text.includes(form)))
+    if (text === undefined ? await isReadable(disk, path, plaintext) : forms.some((form) => text.includes(form)))
       return true;
   }
   return false;
@@ -157,8 +157,8 @@ test("a Secret is readable through every server but encrypted on disk, also afte
     const [first, second, third] = nodes;
     if (!first || !second || !third) throw new Error("there are three");
     const name = { namespace: "default", name: "word" };
-    const words = "open sesame, said the boatman";
-    const data = { word: btoa(words) };
+    const plaintext = "open sesame, said the boatman";
+    const data = { word: btoa(plaintext) };
     await clock.complete(second.server.client.create(secretKind, { metadata: name, data }), 5000);
     const keysOf = async (node: SimulatedNode) =>
       new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/encryption.keys"));
@@ -181,7 +181,7 @@ test("a Secret is readable through every server but encrypted on disk, also afte
     for (const node of nodes) {
       const secret = await clock.complete(node.server.client.get(secretKind, name), 5000);
       expect(secret.data).toEqual(data);
-      expect(await isReadable(node.disk, "/var/lib/wherry/store", words)).toBe(false);
+      expect(await isReadable(node.disk, "/var/lib/wherry/store", plaintext)).toBe(false);
     }
     // Check that the search does find unencrypted text.
     expect(await isReadable(first.disk, "/var/lib/wherry/store", "kube-root-ca.crt")).toBe(true);

@@ -76,12 +76,12 @@ async function start(sim: Simulation, options?: ControlPlaneOptions) {
 test("a Deployment gets scheduled pods and ready endpoints, and the controllers then write nothing", () =>
   simulate(1, async (sim) => {
     const calls: string[] = [];
-    const { client, clock, now, addNode, rolledOut, pods, endpointsReady, informers } = await start(sim, {
+    const { client, clock, complete, addNode, rolledOut, pods, endpointsReady, informers } = await start(sim, {
       onCall: (line) => calls.push(line),
     });
     await addNode("one");
-    await now(client.create(deploymentKind, deployment()));
-    await now(
+    await complete(client.create(deploymentKind, deployment()));
+    await complete(
       client.create(serviceKind, {
         metadata: web,
         spec: { selector: podLabels, ports: [{ port: 8080, targetPort: 80 }] },
@@ -90,17 +90,17 @@ test("a Deployment gets scheduled pods and ready endpoints, and the controllers 
     await rolledOut("nginx:1");
     await clock.runUntil(() => endpointsReady() === 3, 10_000, "ready endpoints");
     expect(pods.list("default").map(({ spec }) => spec.nodeName)).toEqual(["one", "one", "one"]);
-    const node = await now(client.get(nodeKind, { name: "one" }));
+    const node = await complete(client.get(nodeKind, { name: "one" }));
     expect(node.spec.podCIDR).toBe("10.42.0.0/24");
     expect(node.spec.taints ?? []).toEqual([]);
-    for (const { name } of (await now(client.list(namespaceKind))).items.map(({ metadata }) => metadata)) {
-      await now(client.get(serviceAccountKind, { namespace: name, name: "default" }));
-      expect((await now(client.get(configMapKind, { namespace: name, name: "kube-root-ca.crt" }))).data).toEqual({
+    for (const { name } of (await complete(client.list(namespaceKind))).items.map(({ metadata }) => metadata)) {
+      await complete(client.get(serviceAccountKind, { namespace: name, name: "default" }));
+      expect((await complete(client.get(configMapKind, { namespace: name, name: "kube-root-ca.crt" }))).data).toEqual({
         "ca.crt": "the authority",
       });
     }
     const endpoints = informers.of(endpointsKind);
-    await now(endpoints.synced);
+    await complete(endpoints.synced);
     await clock.runUntil(() => endpoints.get("default", "web")?.subsets?.[0]?.addresses?.length === 3, 10_000);
     await clock.advance(10_000);
     calls.length = 0;
@@ -112,10 +112,10 @@ test("a rolling update on the real API keeps enough pods in the endpoints at eve
   simulate(2, async (sim) => {
     const delays = sim.random.fork();
     const plane = await start(sim, { readyAfterMs: () => delays.between(100, 4000) });
-    const { client, now, addNode, rolledOut, endpointsReady, slices, clock } = plane;
+    const { client, complete, addNode, rolledOut, endpointsReady, slices, clock } = plane;
     await addNode("one");
-    await now(client.create(serviceKind, { metadata: web, spec: { selector: podLabels, ports: [{ port: 80 }] } }));
-    await now(client.create(deploymentKind, deployment()));
+    await complete(client.create(serviceKind, { metadata: web, spec: { selector: podLabels, ports: [{ port: 80 }] } }));
+    await complete(client.create(deploymentKind, deployment()));
     await rolledOut("nginx:1");
     await clock.runUntil(() => endpointsReady() === 3, 10_000);
     let fewest = 3;
@@ -125,9 +125,9 @@ test("a rolling update on the real API keeps enough pods in the endpoints at eve
       },
     });
     for (const image of ["nginx:2", "nginx:3"]) {
-      const copy = editable(await now(client.get(deploymentKind, web)));
+      const copy = editable(await complete(client.get(deploymentKind, web)));
       copy.spec.template.spec = { containers: [{ name: "nginx", image }] };
-      await now(client.update(deploymentKind, copy));
+      await complete(client.update(deploymentKind, copy));
       await rolledOut(image);
     }
     expect(fewest).toBe(3);
@@ -136,22 +136,22 @@ test("a rolling update on the real API keeps enough pods in the endpoints at eve
 for (const policy of ["Background", "Foreground", "Orphan"] as const) {
   test(`deleting a Deployment with ${policy} propagation treats its dependents accordingly`, () =>
     simulate(3, async (sim) => {
-      const { client, clock, now, addNode, rolledOut, pods, replicaSets, deployments } = await start(sim);
+      const { client, clock, complete, addNode, rolledOut, pods, replicaSets, deployments } = await start(sim);
       await addNode("one");
-      await now(client.create(deploymentKind, deployment()));
+      await complete(client.create(deploymentKind, deployment()));
       await rolledOut("nginx:1");
       const order: string[] = [];
       deployments.on({ delete: () => order.push("deployment") });
       replicaSets.on({ delete: () => order.push("replicaset") });
       pods.on({ delete: () => order.push("pod") });
-      await now(client.delete(deploymentKind, web, { propagationPolicy: policy }));
+      await complete(client.delete(deploymentKind, web, { propagationPolicy: policy }));
       await clock.advance(30_000);
       if (policy === "Orphan") {
         expect(order).toEqual(["deployment"]);
         expect(pods.list("default")).toHaveLength(3);
         expect(replicaSets.list("default").map(({ metadata }) => metadata.ownerReferences ?? [])).toEqual([[]]);
         // A re-created Deployment adopts the orphans.
-        await now(client.create(deploymentKind, deployment()));
+        await complete(client.create(deploymentKind, deployment()));
         await clock.advance(5000);
         expect(pods.list("default")).toHaveLength(3);
         expect(replicaSets.list("default").map(({ metadata }) => metadata.ownerReferences?.[0]?.name)).toEqual(["web"]);
@@ -165,65 +165,65 @@ for (const policy of ["Background", "Foreground", "Orphan"] as const) {
 
 test("an object is garbage-collected if no owner exists, and otherwise loses only its dangling references", () =>
   simulate(4, async (sim) => {
-    const { client, clock, now } = await start(sim);
-    const owner = await now(client.create(configMapKind, { metadata: { namespace: "default", name: "owner" } }));
+    const { client, clock, complete } = await start(sim);
+    const owner = await complete(client.create(configMapKind, { metadata: { namespace: "default", name: "owner" } }));
     const reference = (name: string, uid: string) => ({ apiVersion: "v1", kind: "ConfigMap", name, uid });
     const real = reference("owner", owner.metadata.uid);
     const ghost = reference("owner", "11111111-2222-4333-8444-555555555555");
-    const make = (name: string, ...ownerReferences: (typeof real)[]) =>
-      now(client.create(configMapKind, { metadata: { namespace: "default", name, ownerReferences } }));
-    await make("kept", real);
-    await make("collected", ghost);
-    await make("both", real, ghost);
+    const create = (name: string, ...ownerReferences: (typeof real)[]) =>
+      complete(client.create(configMapKind, { metadata: { namespace: "default", name, ownerReferences } }));
+    await create("kept", real);
+    await create("collected", ghost);
+    await create("both", real, ghost);
     await clock.advance(5000);
     const names = async () =>
-      (await now(client.list(configMapKind, { namespace: "default" }))).items
+      (await complete(client.list(configMapKind, { namespace: "default" }))).items
         .map(({ metadata }) => metadata.name)
         .filter((name) => name !== "kube-root-ca.crt");
     expect(await names()).toEqual(["both", "kept", "owner"]);
-    const both = await now(client.get(configMapKind, { namespace: "default", name: "both" }));
+    const both = await complete(client.get(configMapKind, { namespace: "default", name: "both" }));
     expect(both.metadata.ownerReferences?.map(({ uid }) => uid)).toEqual([owner.metadata.uid]);
-    await now(client.delete(configMapKind, { namespace: "default", name: "owner" }));
+    await complete(client.delete(configMapKind, { namespace: "default", name: "owner" }));
     await clock.advance(5000);
     expect(await names()).toEqual([]);
   }));
 
 test("foreground deletion removes all objects in an ownership cycle", () =>
   simulate(4, async (sim) => {
-    const { client, clock, now } = await start(sim);
-    const place = (name: string) => ({ namespace: "default", name });
+    const { client, clock, complete } = await start(sim);
+    const keyOf = (name: string) => ({ namespace: "default", name });
     const uids = new Map<string, string>();
     for (const name of ["one", "two", "three", "beside"]) {
-      const { metadata } = await now(client.create(configMapKind, { metadata: place(name) }));
+      const { metadata } = await complete(client.create(configMapKind, { metadata: keyOf(name) }));
       uids.set(name, metadata.uid);
     }
     const own = (owner: string, dependent: string) => {
       const reference = { apiVersion: "v1", kind: "ConfigMap", name: owner, uid: uids.get(owner) };
       const ownerReferences = [{ ...reference, controller: true, blockOwnerDeletion: true }];
       const patch = { metadata: { ownerReferences } };
-      return now(client.patch(configMapKind, place(dependent), "application/merge-patch+json", patch));
+      return complete(client.patch(configMapKind, keyOf(dependent), "application/merge-patch+json", patch));
     };
     await own("three", "one");
     await own("one", "two");
     await own("two", "three");
     await own("two", "beside");
-    await now(client.delete(configMapKind, place("one"), { propagationPolicy: "Foreground" }));
+    await complete(client.delete(configMapKind, keyOf("one"), { propagationPolicy: "Foreground" }));
     await clock.advance(5000);
-    const { items } = await now(client.list(configMapKind, { namespace: "default" }));
+    const { items } = await complete(client.list(configMapKind, { namespace: "default" }));
     expect(items.map(({ metadata }) => metadata.name)).toEqual(["kube-root-ca.crt"]);
   }));
 
 test("a FlowSchema reports whether its priority level exists, and keeps other conditions", () =>
   simulate(4, async (sim) => {
-    const { client, clock, now } = await start(sim);
+    const { client, clock, complete } = await start(sim);
     const name = { name: "mine" };
     const priorityLevelConfiguration = { name: "nowhere" };
-    await now(client.create(flowSchemaKind, { metadata: name, spec: { priorityLevelConfiguration } }));
+    await complete(client.create(flowSchemaKind, { metadata: name, spec: { priorityLevelConfiguration } }));
     const status = { conditions: [{ type: "Reviewed", status: "True" }] };
     const patch = "application/merge-patch+json";
-    await now(client.patch(flowSchemaKind, name, patch, { status }, { subresource: "status" }));
+    await complete(client.patch(flowSchemaKind, name, patch, { status }, { subresource: "status" }));
     await clock.advance(1000);
-    const { conditions = [] } = (await now(client.get(flowSchemaKind, name))).status;
+    const { conditions = [] } = (await complete(client.get(flowSchemaKind, name))).status;
     expect(conditions.map(({ type, status }) => `${type} ${status}`).sort()).toEqual([
       "Dangling True",
       "Reviewed True",
@@ -232,8 +232,8 @@ test("a FlowSchema reports whether its priority level exists, and keeps other co
 
 test("with an external controller manager, only CRDs and FlowSchemas are reconciled", () =>
   simulate(4, async (sim) => {
-    const { client, clock, now } = await start(sim, { onlyApi: true });
-    await now(
+    const { client, clock, complete } = await start(sim, { onlyApi: true });
+    await complete(
       client.create(flowSchemaKind, {
         metadata: { name: "mine" },
         spec: { priorityLevelConfiguration: { name: "x" } },
@@ -244,28 +244,28 @@ test("with an external controller manager, only CRDs and FlowSchemas are reconci
     const versions = [{ name: "v1", served: true, storage: true, schema }];
     const metadata = { name: "boats.example.com" };
     const spec = { group: "example.com", scope: "Namespaced", names, versions };
-    await now(client.create(customResourceDefinitionKind, { metadata, spec }));
-    await now(client.create(deploymentKind, deployment()));
+    await complete(client.create(customResourceDefinitionKind, { metadata, spec }));
+    await complete(client.create(deploymentKind, deployment()));
     await clock.advance(5000);
-    const { conditions = [] } = (await now(client.get(customResourceDefinitionKind, metadata))).status;
+    const { conditions = [] } = (await complete(client.get(customResourceDefinitionKind, metadata))).status;
     expect(conditions.map(({ type, status }) => `${type} ${status}`)).toContain("Established True");
-    expect((await now(client.get(flowSchemaKind, { name: "mine" }))).status.conditions).toHaveLength(1);
-    expect((await now(client.list(replicaSetKind))).items).toEqual([]);
+    expect((await complete(client.get(flowSchemaKind, { name: "mine" }))).status.conditions).toHaveLength(1);
+    expect((await complete(client.list(replicaSetKind))).items).toEqual([]);
   }));
 
 test("an APIService reports whether its server is available, and keeps other conditions", () =>
   simulate(4, async (sim) => {
     const checkExtension = async () => ({ status: "False", reason: "Away", message: "" }) as const;
-    const { client, clock, now } = await start(sim, { checkExtension });
+    const { client, clock, complete } = await start(sim, { checkExtension });
     const name = { name: "v1.a.example.com" };
     const service = { namespace: "default", name: "nowhere" };
     const spec = { group: "a.example.com", version: "v1", groupPriorityMinimum: 1, versionPriority: 1, service };
-    await now(client.create(apiServiceKind, { metadata: name, spec }));
+    await complete(client.create(apiServiceKind, { metadata: name, spec }));
     const status = { conditions: [{ type: "Reviewed", status: "True" }] };
     const patch = "application/merge-patch+json";
-    await now(client.patch(apiServiceKind, name, patch, { status }, { subresource: "status" }));
+    await complete(client.patch(apiServiceKind, name, patch, { status }, { subresource: "status" }));
     await clock.advance(5000);
-    const { conditions = [] } = (await now(client.get(apiServiceKind, name))).status;
+    const { conditions = [] } = (await complete(client.get(apiServiceKind, name))).status;
     expect(conditions.map(({ type, status }) => `${type} ${status}`).sort()).toEqual([
       "Available False",
       "Reviewed True",
@@ -274,46 +274,46 @@ test("an APIService reports whether its server is available, and keeps other con
 
 test("a terminating namespace keeps its other objects until its last pod is gone", () =>
   simulate(5, async (sim) => {
-    const { client, clock, now, addNode, informers } = await start(sim);
+    const { client, clock, complete, addNode, informers } = await start(sim);
     const namespaces = informers.of(namespaceKind);
-    await now(namespaces.synced);
+    await complete(namespaces.synced);
     await addNode("one");
     const held = { namespace: "shop", name: "held" };
     const settings = { namespace: "shop", name: "settings" };
-    await now(client.create(namespaceKind, { metadata: { name: "shop" } }));
-    await now(client.create(configMapKind, { metadata: settings }));
-    await now(
+    await complete(client.create(namespaceKind, { metadata: { name: "shop" } }));
+    await complete(client.create(configMapKind, { metadata: settings }));
+    await complete(
       client.create(podKind, {
         metadata: { ...held, finalizers: ["example.com/hold"] },
         spec: { containers: [{ name: "nginx", image: "nginx:1" }] },
       }),
     );
     await clock.advance(10_000);
-    await now(client.delete(namespaceKind, { name: "shop" }));
+    await complete(client.delete(namespaceKind, { name: "shop" }));
     await clock.advance(60_000);
-    expect((await now(client.get(podKind, held))).metadata.deletionTimestamp).toBeDefined();
-    expect((await now(client.get(configMapKind, settings))).metadata.deletionTimestamp).toBeUndefined();
+    expect((await complete(client.get(podKind, held))).metadata.deletionTimestamp).toBeDefined();
+    expect((await complete(client.get(configMapKind, settings))).metadata.deletionTimestamp).toBeUndefined();
     const conditions = namespaces.get(undefined, "shop")?.status.conditions ?? [];
     expect(conditions.find(({ type }) => type === "NamespaceContentRemaining")?.message).toBe(
       "Some resources are remaining: pods. has 1 resource instances",
     );
-    await now(client.patch(podKind, held, "application/merge-patch+json", { metadata: { finalizers: null } }));
+    await complete(client.patch(podKind, held, "application/merge-patch+json", { metadata: { finalizers: null } }));
     await clock.runUntil(() => namespaces.get(undefined, "shop") === undefined, 10_000, "the end of the namespace");
   }));
 
 test("a terminating namespace deletes its contents and reports what it is waiting for", () =>
   simulate(5, async (sim) => {
-    const { client, clock, now, addNode, informers } = await start(sim);
+    const { client, clock, complete, addNode, informers } = await start(sim);
     const namespaces = informers.of(namespaceKind);
-    await now(namespaces.synced);
+    await complete(namespaces.synced);
     await addNode("one");
-    await now(client.create(namespaceKind, { metadata: { name: "shop" } }));
-    await now(client.create(deploymentKind, { ...deployment(), metadata: { namespace: "shop", name: "web" } }));
-    await now(
+    await complete(client.create(namespaceKind, { metadata: { name: "shop" } }));
+    await complete(client.create(deploymentKind, { ...deployment(), metadata: { namespace: "shop", name: "web" } }));
+    await complete(
       client.create(configMapKind, { metadata: { namespace: "shop", name: "held", finalizers: ["example.com/hold"] } }),
     );
     await clock.advance(10_000);
-    await now(client.delete(namespaceKind, { name: "shop" }));
+    await complete(client.delete(namespaceKind, { name: "shop" }));
     await clock.advance(30_000);
     const conditions = namespaces.get(undefined, "shop")?.status.conditions ?? [];
     expect(
@@ -322,23 +322,23 @@ test("a terminating namespace deletes its contents and reports what it is waitin
       "SomeResourcesRemain: Some resources are remaining: configmaps. has 1 resource instances",
       "SomeFinalizersRemain: Some content in the namespace has finalizers remaining: example.com/hold in 1 resource instances",
     ]);
-    await now(
+    await complete(
       client.patch(configMapKind, { namespace: "shop", name: "held" }, "application/merge-patch+json", {
         metadata: { finalizers: null },
       }),
     );
     await clock.runUntil(() => namespaces.get(undefined, "shop") === undefined, 10_000, "the end of the namespace");
-    expect((await now(client.list(podKind, { namespace: "shop" }))).items).toEqual([]);
+    expect((await complete(client.list(podKind, { namespace: "shop" }))).items).toEqual([]);
   }));
 
 test("a node without heartbeats becomes Unknown and tainted, its pods leave the endpoints, and it recovers", () =>
   simulate(6, async (sim) => {
-    const { client, clock, now, addNode, rolledOut, endpointsReady, informers } = await start(sim);
+    const { client, clock, complete, addNode, rolledOut, endpointsReady, informers } = await start(sim);
     const nodes = informers.of(nodeKind);
-    await now(nodes.synced);
+    await complete(nodes.synced);
     const silence = await addNode("one");
-    await now(client.create(serviceKind, { metadata: web, spec: { selector: podLabels, ports: [{ port: 80 }] } }));
-    await now(client.create(deploymentKind, deployment()));
+    await complete(client.create(serviceKind, { metadata: web, spec: { selector: podLabels, ports: [{ port: 80 }] } }));
+    await complete(client.create(deploymentKind, deployment()));
     await rolledOut("nginx:1");
     await clock.advance(120_000);
     const condition = () => nodes.get(undefined, "one")?.status.conditions?.find(({ type }) => type === "Ready");
@@ -351,13 +351,13 @@ test("a node without heartbeats becomes Unknown and tainted, its pods leave the 
       "node.kubernetes.io/unreachable:NoSchedule",
       "node.kubernetes.io/unreachable:NoExecute",
     ]);
-    const copy = editable(await now(client.get(nodeKind, { name: "one" })));
+    const copy = editable(await complete(client.get(nodeKind, { name: "one" })));
     for (const each of copy.status.conditions ?? []) {
       if (each.type !== "Ready") continue;
       each.status = "True";
       each.lastHeartbeatTime = rfc3339(clock.now());
     }
-    await now(client.updateStatus(nodeKind, copy));
+    await complete(client.updateStatus(nodeKind, copy));
     await clock.runUntil(
       () => (nodes.get(undefined, "one")?.spec.taints ?? []).length === 0,
       10_000,
@@ -367,7 +367,7 @@ test("a node without heartbeats becomes Unknown and tainted, its pods leave the 
 
 test("pods are evicted from an unreachable node after five minutes, but only if another node is ready", () =>
   simulate(10, async (sim) => {
-    const { client, clock, now, addNode, ready, pods } = await start(sim);
+    const { client, clock, complete, addNode, ready, pods } = await start(sim);
     const silenceA = await addNode("a");
     const silenceB = await addNode("b");
     const tolerations = ["unreachable", "not-ready"].map((key) => ({
@@ -376,9 +376,9 @@ test("pods are evicted from an unreachable node after five minutes, but only if 
       effect: "NoExecute",
       tolerationSeconds: 300,
     }));
-    const made = deployment();
-    const template = { ...made.spec.template, spec: { ...made.spec.template.spec, tolerations } };
-    await now(client.create(deploymentKind, { ...made, spec: { ...made.spec, replicas: 4, template } }));
+    const base = deployment();
+    const template = { ...base.spec.template, spec: { ...base.spec.template.spec, tolerations } };
+    await complete(client.create(deploymentKind, { ...base, spec: { ...base.spec, replicas: 4, template } }));
     await clock.runUntil(() => ready().length === 4, 60_000, "four pods");
     const on = (node: string) =>
       pods
@@ -398,11 +398,11 @@ test("pods are evicted from an unreachable node after five minutes, but only if 
 
 test("a NoExecute taint immediately evicts pods that do not tolerate it", () =>
   simulate(11, async (sim) => {
-    const { client, clock, now, addNode, pods } = await start(sim);
+    const { client, clock, complete, addNode, pods } = await start(sim);
     await addNode("a");
     const taint = { key: "maintenance", effect: "NoExecute" };
     const pod = (name: string, tolerations: { key: string; operator: string }[]) =>
-      now(
+      complete(
         client.create(podKind, {
           metadata: { namespace: "default", name },
           spec: { containers: [{ name: "x", image: "y" }], tolerations },
@@ -411,33 +411,35 @@ test("a NoExecute taint immediately evicts pods that do not tolerate it", () =>
     await pod("stays", [{ key: "maintenance", operator: "Exists" }]);
     await pod("goes", []);
     await clock.advance(5000);
-    await now(client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", { spec: { taints: [taint] } }));
+    await complete(
+      client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", { spec: { taints: [taint] } }),
+    );
     await clock.advance(2000);
     expect(pods.list("default").map(({ metadata }) => metadata.name)).toEqual(["stays"]);
   }));
 
 test("tolerationSeconds counts from a pod's arrival, and removing the taint cancels the eviction", () =>
   simulate(13, async (sim) => {
-    const { client, clock, now, addNode, pods } = await start(sim);
+    const { client, clock, complete, addNode, pods } = await start(sim);
     await addNode("a");
-    const say = (taints: object[] | null) =>
-      now(client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", { spec: { taints } }));
+    const setTaints = (taints: object[] | null) =>
+      complete(client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", { spec: { taints } }));
     const named = () => pods.list("default").map(({ metadata }) => metadata.name);
-    await say([{ key: "maintenance", effect: "NoExecute" }]);
+    await setTaints([{ key: "maintenance", effect: "NoExecute" }]);
     await clock.advance(600_000);
     const tolerations = [{ key: "maintenance", operator: "Exists", effect: "NoExecute", tolerationSeconds: 60 }];
     const spec = { containers: [{ name: "x", image: "y" }], tolerations };
-    await now(client.create(podKind, { metadata: { namespace: "default", name: "late" }, spec }));
+    await complete(client.create(podKind, { metadata: { namespace: "default", name: "late" }, spec }));
     await clock.advance(55_000);
     expect(named()).toEqual(["late"]);
     await clock.advance(15_000);
     expect(named()).toEqual([]);
-    await now(client.create(podKind, { metadata: { namespace: "default", name: "spared" }, spec }));
+    await complete(client.create(podKind, { metadata: { namespace: "default", name: "spared" }, spec }));
     await clock.advance(30_000);
-    await say(null);
+    await setTaints(null);
     await clock.advance(600_000);
     expect(named()).toEqual(["spared"]);
-    const { items } = await now(client.list(eventKind, { fieldSelector: "reason=TaintManagerEviction" }));
+    const { items } = await complete(client.list(eventKind, { fieldSelector: "reason=TaintManagerEviction" }));
     expect(items.map(({ message }) => message)).toEqual([
       "Marking for deletion Pod default/late",
       "Cancelling deletion of Pod default/spared",
@@ -446,32 +448,32 @@ test("tolerationSeconds counts from a pod's arrival, and removing the taint canc
 
 test("pods spread over three nodes, each with its own pod CIDR", () =>
   simulate(7, async (sim) => {
-    const { client, clock, now, addNode, ready } = await start(sim);
+    const { client, clock, complete, addNode, ready } = await start(sim);
     for (const name of ["a", "b", "c"]) await addNode(name);
-    await now(client.create(deploymentKind, { ...deployment(), spec: { ...deployment().spec, replicas: 9 } }));
+    await complete(client.create(deploymentKind, { ...deployment(), spec: { ...deployment().spec, replicas: 9 } }));
     await clock.runUntil(() => ready().length === 9, 60_000, "nine pods");
     const counts: Record<string, number> = {};
     for (const { spec } of ready()) counts[spec.nodeName ?? ""] = (counts[spec.nodeName ?? ""] ?? 0) + 1;
     expect(counts).toEqual({ a: 3, b: 3, c: 3 });
-    const { items } = await now(client.list(nodeKind));
+    const { items } = await complete(client.list(nodeKind));
     expect(items.map(({ spec }) => spec.podCIDR)).toEqual(["10.42.0.0/24", "10.42.1.0/24", "10.42.2.0/24"]);
   }));
 
 test("the controllers and the scheduler stop promptly when aborted during their work", () =>
   simulate(12, async (sim) => {
-    const { client, clock, now, core } = await startControlPlane(sim);
-    const ending = new AbortController();
+    const { client, clock, complete, core } = await startControlPlane(sim);
+    const shutdown = new AbortController();
     const context = {
       client: new Client(inProcessTransport(core, componentIdentity("system:second"), "second")),
       ...sim,
     };
     const running = [
-      startControllers({ ...context, clusterCidr: "10.42.0.0/16" }, ending.signal),
-      startScheduler(context, ending.signal),
+      startControllers({ ...context, clusterCidr: "10.42.0.0/16" }, shutdown.signal),
+      startScheduler(context, shutdown.signal),
     ];
     await clock.advance(500);
-    await now(client.create(deploymentKind, { ...deployment(), spec: { ...deployment().spec, replicas: 50 } }));
-    ending.abort();
+    await complete(client.create(deploymentKind, { ...deployment(), spec: { ...deployment().spec, replicas: 50 } }));
+    shutdown.abort();
     await clock.complete(Promise.all(running), 1000, "the end");
     const aborted = new AbortController();
     aborted.abort();
@@ -487,7 +489,7 @@ test("the same seed gives the same control plane run, down to every request", as
         readyAfterMs: () => sim.random.between(1, 3000),
       });
       await plane.addNode("one");
-      await plane.now(plane.client.create(deploymentKind, deployment()));
+      await plane.complete(plane.client.create(deploymentKind, deployment()));
       await plane.rolledOut("nginx:1");
       return plane.pods.list("default").map(({ metadata }) => metadata.uid);
     });

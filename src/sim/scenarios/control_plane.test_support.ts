@@ -70,7 +70,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
   informers.start(sim.signal);
 
   /** Advances virtual time until the promise settles. */
-  const now = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
   return {
     client,
     informers,
@@ -78,10 +78,10 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
     kinds,
     store,
     clock,
-    now,
+    complete,
     /** A node that renews its Lease and runs pods until the returned function is called. */
     async addNode(name: string) {
-      const node = await now(
+      const node = await complete(
         client.create(nodeKind, {
           metadata: { name, labels: { "kubernetes.io/hostname": name } },
           spec: { taints: [{ key: "node.kubernetes.io/not-ready", effect: "NoSchedule" }] },
@@ -93,7 +93,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
         { client, informers, clock },
         { nodeName: name, binds: false, readyAfterMs: options.readyAfterMs ?? (() => 1000) },
       );
-      const copy = editable(await now(client.get(nodeKind, { name: node.metadata.name })));
+      const copy = editable(await complete(client.get(nodeKind, { name: node.metadata.name })));
       const time = rfc3339(clock.now());
       const amounts = { cpu: "4", memory: "8Gi", pods: "110" };
       copy.status = {
@@ -102,17 +102,17 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
         allocatable: amounts,
         conditions: [{ type: "Ready", status: "True", lastHeartbeatTime: time, lastTransitionTime: time }],
       };
-      await now(client.updateStatus(nodeKind, copy));
-      const beat = async () => {
-        const place = { namespace: "kube-node-lease", name };
-        await client.create(leaseKind, { metadata: place, spec: { holderIdentity: name } });
+      await complete(client.updateStatus(nodeKind, copy));
+      const renewLease = async () => {
+        const leaseKey = { namespace: "kube-node-lease", name };
+        await client.create(leaseKind, { metadata: leaseKey, spec: { holderIdentity: name } });
         while (!lost.signal.aborted) {
           const body = { spec: { renewTime: rfc3339Micro(clock.now()) } };
-          await client.patch(leaseKind, place, "application/merge-patch+json", body);
+          await client.patch(leaseKind, leaseKey, "application/merge-patch+json", body);
           await sleep(clock, 10_000, lost.signal);
         }
       };
-      beat().catch((error: unknown) => log.warn("A played node stopped", { error: String(error) }));
+      renewLease().catch((error: unknown) => log.warn("A played node stopped", { error: String(error) }));
       return () => lost.abort();
     },
   };

@@ -84,13 +84,13 @@ async function database(sim: Simulation, nodes: SimulatedNode[], parameters: Rec
 
 export function run(
   parameters: Record<string, string>,
-  story: (scene: Awaited<ReturnType<typeof database>>) => Promise<void>,
+  scenario: (scene: Awaited<ReturnType<typeof database>>) => Promise<void>,
 ) {
   return simulate(1, async (sim) => {
     const nodes = await fleet(sim);
     const work = async () => {
       const scene = await database(sim, nodes, parameters);
-      await Promise.race([scene.untilProtected().then(() => story(scene)), scene.write()]);
+      await Promise.race([scene.untilProtected().then(() => scenario(scene)), scene.write()]);
     };
     await sim.clock.complete(work(), 3_600_000, "the scenario");
   });

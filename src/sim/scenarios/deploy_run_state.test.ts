@@ -66,16 +66,16 @@ const migrating = (ms: number) =>
     }),
   );
 
-for (const way of ["the command", "the route", "the command after a failover"])
-  scenario(`a source does not undo a stop by ${way} while its commit waits`, async (shop, cluster) => {
+for (const entryPoint of ["the command", "the route", "the command after a failover"])
+  scenario(`a source does not undo a stop by ${entryPoint} while its commit waits`, async (shop, cluster) => {
     await shop.must(`source add ${await cluster.push("app", migrating(1))} --interval 30s`);
     await cluster.push("app", migrating(200_000));
     await cluster.sleep(45_000);
-    if (way.endsWith("failover")) await cluster.restartServer();
-    const output = await (way === "the route"
+    if (entryPoint.endsWith("failover")) await cluster.restartServer();
+    const output = await (entryPoint === "the route"
       ? cluster.post(`${deployPath}/stop`, project)
       : shop.must("compose -p shop stop"));
-    if (!way.endsWith("failover"))
+    if (!entryPoint.endsWith("failover"))
       expect(output).toMatch(/the commit \w{7} of the source app is not completely applied/);
     await cluster.restartServer();
     await cluster.sleep(100_000);

@@ -13,21 +13,21 @@ import { startControlPlane } from "./control_plane.test_support.ts";
 const driver = "boats.example.com";
 const namespace = "default";
 
-async function sharedNetwork(sim: Simulation) {
+async function startCluster(sim: Simulation) {
   const plane = await startControlPlane(sim);
-  const { client, now } = plane;
-  const findPod = (name: string) => now(client.get(podKind, { namespace, name }));
+  const { client, complete } = plane;
+  const findPod = (name: string) => complete(client.get(podKind, { namespace, name }));
   return {
     ...plane,
     createClaim: (name: string, storage: string, spec: { storageClassName?: string; volumeName?: string }) =>
-      now(
+      complete(
         client.create(persistentVolumeClaimKind, {
           metadata: { namespace, name },
           spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage } }, ...spec },
         }),
       ),
     createPod: (name: string, claimName: string) =>
-      now(
+      complete(
         client.create(podKind, {
           metadata: { namespace, name },
           spec: {
@@ -44,15 +44,15 @@ async function sharedNetwork(sim: Simulation) {
 
 test("a node's CSI volume limit is enforced, and a waiting pod is scheduled when a volume is freed", () =>
   simulate(1, async (sim) => {
-    const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await sharedNetwork(sim);
+    const { client, complete, clock, addNode, createClaim, createPod, nodeOf, why } = await startCluster(sim);
     await addNode("node-1");
-    await now(client.create(csiDriverKind, { metadata: { name: driver }, spec: { attachRequired: false } }));
+    await complete(client.create(csiDriverKind, { metadata: { name: driver }, spec: { attachRequired: false } }));
     const drivers = [{ name: driver, nodeID: "1", allocatable: { count: 1 } }];
-    await now(client.create(csiNodeKind, { metadata: { name: "node-1" }, spec: { drivers } }));
+    await complete(client.create(csiNodeKind, { metadata: { name: "node-1" }, spec: { drivers } }));
     for (const name of ["one", "two"]) {
       const csi = { driver, volumeHandle: name };
       const spec = { accessModes: ["ReadWriteOnce"], capacity: { storage: "1Gi" }, csi };
-      await now(client.create(persistentVolumeKind, { metadata: { name }, spec }));
+      await complete(client.create(persistentVolumeKind, { metadata: { name }, spec }));
       await createClaim(name, "1Gi", { volumeName: name });
     }
     await clock.advance(5000);
@@ -68,40 +68,42 @@ test("a node's CSI volume limit is enforced, and a waiting pod is scheduled when
       undefined,
     ]);
     expect(await why("second")).toStartWith("0/1 nodes are available: 1 node(s) exceed max volume count.");
-    for (const name of ["first", "guest"]) await now(client.delete(podKind, { namespace, name }));
+    for (const name of ["first", "guest"]) await complete(client.delete(podKind, { namespace, name }));
     await clock.advance(30_000);
     expect(await nodeOf("second")).toBe("node-1");
   }));
 
 test("a pod waits for a node with its driver, if the CSIDriver sets preventPodSchedulingIfMissing", () =>
   simulate(1, async (sim) => {
-    const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await sharedNetwork(sim);
+    const { client, complete, clock, addNode, createClaim, createPod, nodeOf, why } = await startCluster(sim);
     await addNode("node-1");
     const settings = { attachRequired: false, preventPodSchedulingIfMissing: true };
-    await now(client.create(csiDriverKind, { metadata: { name: driver }, spec: settings }));
+    await complete(client.create(csiDriverKind, { metadata: { name: driver }, spec: settings }));
     const spec = { accessModes: ["ReadWriteOnce"], capacity: { storage: "1Gi" }, csi: { driver, volumeHandle: "one" } };
-    await now(client.create(persistentVolumeKind, { metadata: { name: "one" }, spec }));
+    await complete(client.create(persistentVolumeKind, { metadata: { name: "one" }, spec }));
     await createClaim("one", "1Gi", { volumeName: "one" });
     await clock.advance(5000);
     await createPod("first", "one");
     await clock.advance(5000);
     expect(await why("first")).toContain(`1 ${driver} CSI driver is not installed on the node`);
     const drivers = [{ name: driver, nodeID: "1" }];
-    await now(client.create(csiNodeKind, { metadata: { name: "node-1" }, spec: { drivers } }));
+    await complete(client.create(csiNodeKind, { metadata: { name: "node-1" }, spec: { drivers } }));
     await clock.advance(15_000);
     expect(await nodeOf("first")).toBe("node-1");
   }));
 
 test("a volume is provisioned on a node whose CSIStorageCapacity is large enough", () =>
   simulate(2, async (sim) => {
-    const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await sharedNetwork(sim);
+    const { client, complete, clock, addNode, createClaim, createPod, nodeOf, why } = await startCluster(sim);
     for (const name of ["node-1", "node-2"]) await addNode(name);
     const spec = { attachRequired: false, storageCapacity: true };
-    await now(client.create(csiDriverKind, { metadata: { name: driver }, spec }));
+    await complete(client.create(csiDriverKind, { metadata: { name: driver }, spec }));
     const volumeBindingMode = "WaitForFirstConsumer";
-    await now(client.create(storageClassKind, { metadata: { name: "disks" }, provisioner: driver, volumeBindingMode }));
-    const say = (node: string, capacity: string, maximumVolumeSize?: string) =>
-      now(
+    await complete(
+      client.create(storageClassKind, { metadata: { name: "disks" }, provisioner: driver, volumeBindingMode }),
+    );
+    const reportCapacity = (node: string, capacity: string, maximumVolumeSize?: string) =>
+      complete(
         client.create(csiStorageCapacityKind, {
           metadata: { namespace, name: node },
           storageClassName: "disks",
@@ -110,14 +112,14 @@ test("a volume is provisioned on a node whose CSIStorageCapacity is large enough
           ...(maximumVolumeSize === undefined ? {} : { maximumVolumeSize }),
         }),
       );
-    await say("node-1", "100Gi", "1Gi");
+    await reportCapacity("node-1", "100Gi", "1Gi");
     await createClaim("data", "5Gi", { storageClassName: "disks" });
     await createPod("web", "data");
     await clock.advance(5000);
     expect(await why("web")).toStartWith("0/2 nodes are available: 2 node(s) did not have enough free storage.");
-    await say("node-2", "5Gi");
+    await reportCapacity("node-2", "5Gi");
     await clock.advance(10_000);
-    const claim = await now(client.get(persistentVolumeClaimKind, { namespace, name: "data" }));
+    const claim = await complete(client.get(persistentVolumeClaimKind, { namespace, name: "data" }));
     expect(claim.metadata.annotations?.["volume.kubernetes.io/selected-node"]).toBe("node-2");
     expect(await nodeOf("web")).toBeUndefined();
   }));

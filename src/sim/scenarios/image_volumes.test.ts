@@ -36,11 +36,11 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
   // Every image declares /data.
   const docker = new SimDockerVolumes(engine, node.files, () => "/data/");
   const { names: volumes, spared } = docker;
-  const now = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
   const start = async (hasImageVolumes: boolean) => {
     node.dockerVolumes = hasImageVolumes ? docker : undefined;
-    await now(node.start());
-    await now(node.server.ready);
+    await complete(node.start());
+    await complete(node.server.ready);
   };
   /** Waits for the pods to settle, and returns the running containers' volumes. Checks that no volume is shared. */
   const mounted = async () => {
@@ -57,56 +57,57 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
   let changes = 0;
   const change = () => {
     const template = { metadata: { annotations: { change: String(++changes) } } };
-    return now(client.patch(deploymentKind, db, mergePatch, { spec: { template } }));
+    return complete(client.patch(deploymentKind, db, mergePatch, { spec: { template } }));
   };
   await start(!isEarlierRelease);
-  return { node, client, volumes, spared, now, start, mounted, change };
+  return { node, client, volumes, spared, complete, start, mounted, change };
 }
 
 test("each replica keeps its volume through an update, a deleted pod and a restart, until the claims are deleted", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, volumes, now, mounted, change } = await boot(sim);
-    await now(client.create(deploymentKind, deployment(2)));
+    const { node, client, volumes, complete, mounted, change } = await boot(sim);
+    await complete(client.create(deploymentKind, deployment(2)));
     const original = await mounted();
     expect(original).toHaveLength(2);
     await change();
     expect(await mounted()).toEqual(original);
-    await now(client.deleteCollection(podKind, { namespace }));
+    await complete(client.deleteCollection(podKind, { namespace }));
     expect(await mounted()).toEqual(original);
     node.engine.restart();
     await mounted();
     expect(await mounted()).toEqual(original);
-    await now(client.delete(deploymentKind, db));
+    await complete(client.delete(deploymentKind, db));
     expect(await mounted()).toEqual([]);
-    await now(client.create(deploymentKind, deployment(2)));
+    await complete(client.create(deploymentKind, deployment(2)));
     expect(await mounted()).toEqual(original);
 
-    await now(client.deleteCollection(persistentVolumeClaimKind, { namespace }));
+    await complete(client.deleteCollection(persistentVolumeClaimKind, { namespace }));
     expect([await mounted(), [...volumes].sort()]).toEqual([original, original]);
     await change();
     const fresh = await mounted();
     expect(fresh.filter((name) => !original.includes(name))).toHaveLength(2);
     expect([...volumes].sort()).toEqual(fresh);
-    expect((await now(client.list(persistentVolumeKind))).items).toHaveLength(2);
+    expect((await complete(client.list(persistentVolumeKind))).items).toHaveLength(2);
   });
 });
 
 test("a service waits while its volume is held or missing, and then gets the same volume", async () => {
   await simulate(1, async (sim) => {
-    const { client, now, mounted } = await boot(sim);
-    await now(client.create(deploymentKind, deployment()));
+    const { client, complete, mounted } = await boot(sim);
+    await complete(client.create(deploymentKind, deployment()));
     const original = await mounted();
-    const name = (await now(client.list(persistentVolumeKind))).items[0]?.metadata.name ?? "";
-    const patch = (metadata: unknown) => now(client.patch(persistentVolumeKind, { name }, mergePatch, { metadata }));
+    const name = (await complete(client.list(persistentVolumeKind))).items[0]?.metadata.name ?? "";
+    const patch = (metadata: unknown) =>
+      complete(client.patch(persistentVolumeKind, { name }, mergePatch, { metadata }));
     await patch({ annotations: { "wherry.io/hold": "a test" } });
-    await now(client.deleteCollection(podKind, { namespace }));
+    await complete(client.deleteCollection(podKind, { namespace }));
     expect(await mounted()).toEqual([]);
     const { metadata, spec } = editable(await patch({ annotations: { "wherry.io/hold": null } }));
-    await now(client.delete(persistentVolumeKind, { name }));
+    await complete(client.delete(persistentVolumeKind, { name }));
     await patch({ finalizers: null });
     expect(await mounted()).toEqual([]);
     const { labels, annotations } = metadata;
-    await now(client.create(persistentVolumeKind, { metadata: { name, labels, annotations }, spec }));
+    await complete(client.create(persistentVolumeKind, { metadata: { name, labels, annotations }, spec }));
     await sim.clock.advance(60_000);
     expect(await mounted()).toEqual(original);
   });
@@ -114,8 +115,8 @@ test("a service waits while its volume is held or missing, and then gets the sam
 
 test("the anonymous volume of a container that an earlier release started is reused", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, spared, now, start, mounted, change } = await boot(sim, { isEarlierRelease: true });
-    await now(client.create(deploymentKind, deployment()));
+    const { node, client, spared, complete, start, mounted, change } = await boot(sim, { isEarlierRelease: true });
+    await complete(client.create(deploymentKind, deployment()));
     const original = await mounted();
     node.kill();
     await start(true);
@@ -133,68 +134,68 @@ test("the anonymous volume of a container that an earlier release started is reu
 
 test("a pod waits for the node that has its volume instead of starting empty", async () => {
   await simulate(1, async (sim) => {
-    const { client, now, mounted } = await boot(sim);
-    await now(client.create(deploymentKind, deployment()));
+    const { client, complete, mounted } = await boot(sim);
+    await complete(client.create(deploymentKind, deployment()));
     await mounted();
-    const [volume] = (await now(client.list(persistentVolumeKind))).items;
+    const [volume] = (await complete(client.list(persistentVolumeKind))).items;
     const key = "compose.wherry.io/image-volume";
     const moved = volume?.metadata.annotations?.[key]?.replace('"node":"boat"', '"node":"away"');
     const patch = { metadata: { annotations: { [key]: moved } } };
-    await now(client.patch(persistentVolumeKind, { name: volume?.metadata.name ?? "" }, mergePatch, patch));
-    await now(client.deleteCollection(podKind, { namespace }));
+    await complete(client.patch(persistentVolumeKind, { name: volume?.metadata.name ?? "" }, mergePatch, patch));
+    await complete(client.deleteCollection(podKind, { namespace }));
     expect(await mounted()).toEqual([]);
-    const [pod] = (await now(client.list(podKind, { namespace }))).items;
+    const [pod] = (await complete(client.list(podKind, { namespace }))).items;
     expect(pod?.status.conditions?.[0]?.message).toContain(`to start empty: ${volume?.spec.claimRef?.name} on away`);
-    await now(client.deleteCollection(persistentVolumeClaimKind, { namespace }));
+    await complete(client.deleteCollection(persistentVolumeClaimKind, { namespace }));
     expect(await mounted()).toHaveLength(1);
   });
 });
 
 test("other pods, and paths where the service mounts something, get no image volume", async () => {
   await simulate(1, async (sim) => {
-    const { client, volumes, now, mounted } = await boot(sim);
-    await now(client.create(deploymentKind, deployment(1, { app: "db" })));
+    const { client, volumes, complete, mounted } = await boot(sim);
+    await complete(client.create(deploymentKind, deployment(1, { app: "db" })));
     const containers = [{ name: "db", image: "nginx:1", volumeMounts: [{ name: "v", mountPath: "/data" }] }];
     const metadata = { namespace, name: "mounted", labels: composeLabels };
-    await now(client.create(podKind, { metadata, spec: { containers, volumes: [{ name: "v", emptyDir: {} }] } }));
+    await complete(client.create(podKind, { metadata, spec: { containers, volumes: [{ name: "v", emptyDir: {} }] } }));
     expect([await mounted(), volumes.size]).toEqual([[expect.stringMatching(/^anonymous-/)], 0]);
-    const { items } = await now(client.list(podKind, { namespace }));
+    const { items } = await complete(client.list(podKind, { namespace }));
     expect(items.map(({ status }) => status.phase)).toEqual(["Running", "Running"]);
   });
 });
 
 test("a service keeps its volume at a restart, although an older one is unused", async () => {
   await simulate(1, async (sim) => {
-    const { client, now, mounted, change } = await boot(sim);
-    await now(client.create(deploymentKind, deployment()));
+    const { client, complete, mounted, change } = await boot(sim);
+    await complete(client.create(deploymentKind, deployment()));
     await mounted();
-    const [older] = (await now(client.list(podKind, { namespace }))).items;
-    await now(client.patch(deploymentKind, db, mergePatch, { spec: { replicas: 2 } }));
+    const [older] = (await complete(client.list(podKind, { namespace }))).items;
+    await complete(client.patch(deploymentKind, db, mergePatch, { spec: { replicas: 2 } }));
     await mounted();
     const annotations = { "controller.kubernetes.io/pod-deletion-cost": "-1" };
-    await now(client.patch(podKind, older?.metadata ?? db, mergePatch, { metadata: { annotations } }));
-    await now(client.patch(deploymentKind, db, mergePatch, { spec: { replicas: 1 } }));
+    await complete(client.patch(podKind, older?.metadata ?? db, mergePatch, { metadata: { annotations } }));
+    await complete(client.patch(deploymentKind, db, mergePatch, { spec: { replicas: 1 } }));
     const running = await mounted();
     await change();
     expect(await mounted()).toEqual(running);
-    await now(client.deleteCollection(podKind, { namespace }));
+    await complete(client.deleteCollection(podKind, { namespace }));
     expect(await mounted()).toEqual(running);
   });
 });
 
 test("scaling down keeps the oldest volumes, whichever pods are newest", async () => {
   await simulate(1, async (sim) => {
-    const { client, now, mounted } = await boot(sim);
+    const { client, complete, mounted } = await boot(sim);
     const scale = (replicas: number, template = {}) =>
-      now(client.patch(deploymentKind, db, mergePatch, { spec: { replicas, template } }));
-    await now(client.create(deploymentKind, deployment()));
+      complete(client.patch(deploymentKind, db, mergePatch, { spec: { replicas, template } }));
+    await complete(client.create(deploymentKind, deployment()));
     const one = await mounted();
     await scale(2);
     const two = await mounted();
-    const older = (await now(client.list(podKind, { namespace }))).items;
+    const older = (await complete(client.list(podKind, { namespace }))).items;
     await scale(4);
     await mounted();
-    for (const { metadata } of older) await now(client.delete(podKind, metadata));
+    for (const { metadata } of older) await complete(client.delete(podKind, metadata));
     await mounted();
     await scale(2);
     expect(await mounted()).toEqual(two);
@@ -209,16 +210,18 @@ test("scaling down keeps the oldest volumes, whichever pods are newest", async (
 
 test("a pod waits while a quota denies the claim of its image volume, and leaves no volume behind", async () => {
   await simulate(1, async (sim) => {
-    const { client, volumes, now, mounted } = await boot(sim);
+    const { client, volumes, complete, mounted } = await boot(sim);
     const quota = { namespace, name: "no-storage" };
-    await now(client.create(resourceQuotaKind, { metadata: quota, spec: { hard: { persistentvolumeclaims: "0" } } }));
+    await complete(
+      client.create(resourceQuotaKind, { metadata: quota, spec: { hard: { persistentvolumeclaims: "0" } } }),
+    );
     await sim.clock.advance(2000);
-    await now(client.create(deploymentKind, deployment()));
+    await complete(client.create(deploymentKind, deployment()));
     expect([await mounted(), [...volumes]]).toEqual([[], []]);
-    expect((await now(client.list(persistentVolumeKind))).items).toEqual([]);
-    const [pod] = (await now(client.list(podKind, { namespace }))).items;
+    expect((await complete(client.list(persistentVolumeKind))).items).toEqual([]);
+    const [pod] = (await complete(client.list(podKind, { namespace }))).items;
     expect(pod?.status.containerStatuses?.[0]?.state?.waiting?.message).toContain("exceeded quota: no-storage");
-    await now(client.delete(resourceQuotaKind, quota));
+    await complete(client.delete(resourceQuotaKind, quota));
     await mounted();
     expect(await mounted()).toHaveLength(1);
   });
@@ -226,13 +229,13 @@ test("a pod waits while a quota denies the claim of its image volume, and leaves
 
 test("a volume that never got a claim is not given to a later namespace of the same name", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, now, mounted } = await boot(sim);
+    const { node, client, complete, mounted } = await boot(sim);
     const service = { namespace: "team", project: "shop", service: "db" };
     const record = { ...service, slot: "1", path: "/data", node: node.config.nodeName, dockerVolume: "earlier" };
-    await now(createVolume(client, record, { id: "abcde", hostPath: "/earlier", podUid: "gone" }));
+    await complete(createVolume(client, record, { id: "abcde", hostPath: "/earlier", podUid: "gone" }));
     await sim.clock.advance(2000);
-    await now(client.create(namespaceKind, { metadata: { name: "team" } }));
-    await now(client.create(deploymentKind, { ...deployment(), metadata: { namespace: "team", name: "db" } }));
+    await complete(client.create(namespaceKind, { metadata: { name: "team" } }));
+    await complete(client.create(deploymentKind, { ...deployment(), metadata: { namespace: "team", name: "db" } }));
     expect(await mounted()).toEqual([expect.stringContaining("wherry_team_shop_db_")]);
   });
 });

@@ -27,22 +27,22 @@ test("a load balancer address moves within two seconds of its node's failure, an
       await clock.runUntil(() => holders(nodes) !== "", 1500, "a node that answers");
       // Let all nodes learn the assignment.
       await clock.advance(1000);
-      const wayOfEnd = { 1: "cutPower", 2: "kill", 3: "stop" } as const;
-      const end = wayOfEnd[seed as keyof typeof wayOfEnd];
+      const faultBySeed = { 1: "cutPower", 2: "kill", 3: "stop" } as const;
+      const fault = faultBySeed[seed as keyof typeof faultBySeed];
       for (let round = 0; round < 2; round++) {
         const holder = nodes.find(({ name }) => name === holders(nodes)) ?? first;
-        if (end === "stop") await clock.complete(holder.stop(), 10_000, "a clean end");
-        else holder[end]();
+        if (fault === "stop") await clock.complete(holder.stop(), 10_000, "a clean end");
+        else holder[fault]();
         const others = nodes.filter((node) => node !== holder);
         await clock.runUntil(() => holders(others) !== "", 2000, `an heir of ${holder.name}`);
-        const heir = holders(nodes);
-        expect(nodes.map(({ name }) => name)).toContain(heir);
+        const successor = holders(nodes);
+        expect(nodes.map(({ name }) => name)).toContain(successor);
         await clock.advance(15_000);
         await clock.complete(holder.start(), 20_000, "its return");
         // The address does not move back.
         for (let at = 0; at < 50; at++) {
           await clock.advance(200);
-          expect(holders(nodes)).toBe(heir);
+          expect(holders(nodes)).toBe(successor);
         }
       }
     });
@@ -70,9 +70,9 @@ test("a partitioned node releases the address, and another node takes it over", 
     );
     await clock.advance(2000);
     expect(others.map(({ name }) => name)).toContain(holders(nodes));
-    const heir = holders(nodes);
+    const successor = holders(nodes);
     await clock.advance(20_000);
     first.sharedNetwork.network.heal();
     await clock.advance(10_000);
-    expect(holders(nodes)).toBe(heir);
+    expect(holders(nodes)).toBe(successor);
   }));

@@ -36,14 +36,14 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
   const { clock } = sim;
   const node = new SimulatedNode(sim, options);
   const { client, files } = node;
-  const now = <T>(work: Promise<T>) => clock.complete(work, 60_000, "an answer");
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000, "an answer");
   const start = async () => {
     await clock.complete(node.start(), 10_000, "the API");
     await clock.complete(node.server.ready, 60_000, "the node's readiness");
   };
   /** Polls every 50 virtual milliseconds. */
   const until = async (what: string, condition: () => Promise<boolean>) => {
-    for (let tries = 0; !(await now(condition())); tries++) {
+    for (let tries = 0; !(await complete(condition())); tries++) {
       if (tries > 1200) throw new Error(`Waited in vain for ${what}`);
       await clock.advance(50);
     }
@@ -54,25 +54,26 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
     () =>
       client.get(kind, name).then(() => false, isNotFound);
   const volumes = async () => (await client.list(persistentVolumeKind)).items;
-  const said = async (name: string) => {
-    const { items } = await now(client.list(eventKind));
+  const eventReasons = async (name: string) => {
+    const { items } = await complete(client.list(eventKind));
     return items.filter(({ involvedObject }) => involvedObject.name === name).map(({ reason }) => reason);
   };
   await start();
-  return { node, client, clock, files, now, start, until, isRunning, isGone, volumes, said };
+  return { node, client, clock, files, complete, start, until, isRunning, isGone, volumes, eventReasons };
 }
 
 test("a claim without a class gets a directory on its pod's node, which lasts until the claim is deleted", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, clock, files, now, start, until, isRunning, isGone, volumes, said } = await boot(sim);
-    await now(client.create(persistentVolumeClaimKind, claim()));
+    const { node, client, clock, files, complete, start, until, isRunning, isGone, volumes, eventReasons } =
+      await boot(sim);
+    await complete(client.create(persistentVolumeClaimKind, claim()));
     await clock.advance(5000);
     // No volume is provisioned until a pod uses the claim.
-    expect([await now(volumes()), await files.list(base)]).toEqual([[], []]);
-    await now(client.create(podKind, pod));
+    expect([await complete(volumes()), await files.list(base)]).toEqual([[], []]);
+    await complete(client.create(podKind, pod));
     await until("a pod that runs", isRunning);
-    const [volume] = await now(volumes());
-    const { uid } = (await now(client.get(persistentVolumeClaimKind, data))).metadata;
+    const [volume] = await complete(volumes());
+    const { uid } = (await complete(client.get(persistentVolumeClaimKind, data))).metadata;
     const path = `${base}/pvc-${uid}_default_data`;
     expect(volume).toMatchObject({
       metadata: { name: `pvc-${uid}` },
@@ -80,7 +81,7 @@ test("a claim without a class gets a directory on its pod's node, which lasts un
       status: { phase: "Bound" },
     });
     expect(files.directories.get(path)).toBe(0o777);
-    expect((await said("data")).sort()).toEqual([
+    expect((await eventReasons("data")).sort()).toEqual([
       "ExternalProvisioning",
       "Provisioning",
       "ProvisioningSucceeded",
@@ -89,22 +90,22 @@ test("a claim without a class gets a directory on its pod's node, which lasts un
     ]);
     await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
 
-    await now(client.delete(podKind, web));
+    await complete(client.delete(podKind, web));
     await until("the end of the pod", isGone(podKind, web));
     node.cutPower();
     node.engine.restart();
     await start();
-    await now(client.create(podKind, pod));
+    await complete(client.create(podKind, pod));
     await until("a pod that runs", isRunning);
     const mounts = [...node.engine.containers.values()].flatMap(({ config }) => config.mounts);
     expect(mounts).toContainEqual({ hostPath: path, containerPath: "/v", readOnly: false });
     expect(await files.list(path)).toEqual(["file"]);
 
     // A deleted claim and its data stay while a pod uses them.
-    await now(client.delete(persistentVolumeClaimKind, data));
+    await complete(client.delete(persistentVolumeClaimKind, data));
     await clock.advance(10_000);
     expect(await files.list(path)).toEqual(["file"]);
-    await now(client.delete(podKind, web));
+    await complete(client.delete(podKind, web));
     await until("the end of the claim", isGone(persistentVolumeClaimKind, data));
     await until("the end of the volume", async () => (await client.list(persistentVolumeKind)).items.length === 0);
     expect(await files.list(base)).toEqual([".trash"]);
@@ -113,18 +114,18 @@ test("a claim without a class gets a directory on its pod's node, which lasts un
 
 test("data is kept while a container uses it, even after its pod is force-deleted", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, clock, files, now, until, isRunning, volumes } = await boot(sim);
-    await now(client.create(persistentVolumeClaimKind, claim()));
-    await now(client.create(podKind, pod));
+    const { node, client, clock, files, complete, until, isRunning, volumes } = await boot(sim);
+    await complete(client.create(persistentVolumeClaimKind, claim()));
+    await complete(client.create(podKind, pod));
     await until("a pod that runs", isRunning);
-    const path = (await now(volumes()))[0]?.spec.local?.path ?? "";
+    const path = (await complete(volumes()))[0]?.spec.local?.path ?? "";
     await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
     // Docker cannot stop the container, so it keeps running after its pod is deleted from the API.
     node.engine.fail("stop", 1);
-    await now(client.delete(podKind, web, { gracePeriodSeconds: 0 }));
-    await now(client.delete(persistentVolumeClaimKind, data));
+    await complete(client.delete(podKind, web, { gracePeriodSeconds: 0 }));
+    await complete(client.delete(persistentVolumeClaimKind, data));
     await clock.advance(30_000);
-    expect((await now(volumes()))[0]?.status.phase).toBe("Released");
+    expect((await complete(volumes()))[0]?.status.phase).toBe("Released");
     expect(await files.list(path)).toEqual(["file"]);
     node.engine.fail("stop", 0);
     await until("the end of the volume", async () => (await volumes()).length === 0);
@@ -135,7 +136,7 @@ test("data is kept while a container uses it, even after its pod is force-delete
 
 test("a class sets the directory and reclaim policy, and retained data survives the deletion of its volume", async () => {
   await simulate(1, async (sim) => {
-    const { client, clock, files, now, until, isRunning, isGone, volumes } = await boot(sim);
+    const { client, clock, files, complete, until, isRunning, isGone, volumes } = await boot(sim);
     const ssd = {
       metadata: { name: "ssd" },
       provisioner: "rancher.io/local-path",
@@ -143,22 +144,22 @@ test("a class sets the directory and reclaim policy, and retained data survives 
       parameters: { nodePath: "/mnt/ssd" },
     };
     // With Immediate binding, the node is chosen without waiting for a pod.
-    await now(client.create(storageClassKind, ssd));
-    await now(client.create(persistentVolumeClaimKind, claim({ storageClassName: "ssd" })));
+    await complete(client.create(storageClassKind, ssd));
+    await complete(client.create(persistentVolumeClaimKind, claim({ storageClassName: "ssd" })));
     await until("a volume", async () => (await client.get(persistentVolumeClaimKind, data)).status.phase === "Bound");
-    await now(client.create(podKind, pod));
+    await complete(client.create(podKind, pod));
     await until("a pod that runs", isRunning);
-    const [volume] = await now(volumes());
+    const [volume] = await complete(volumes());
     const path = volume?.spec.local?.path ?? "";
     expect(path).toStartWith("/mnt/ssd/pvc-");
     await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
-    await now(client.delete(podKind, web));
-    await now(client.delete(persistentVolumeClaimKind, data));
+    await complete(client.delete(podKind, web));
+    await complete(client.delete(persistentVolumeClaimKind, data));
     await until("the end of the claim", isGone(persistentVolumeClaimKind, data));
     await until("a released volume", async () => (await volumes())[0]?.status.phase === "Released");
     await clock.advance(10_000);
     expect(await files.list(path)).toEqual(["file"]);
-    await now(client.delete(persistentVolumeKind, { name: volume?.metadata.name ?? "" }));
+    await complete(client.delete(persistentVolumeKind, { name: volume?.metadata.name ?? "" }));
     await until("the end of the volume", async () => (await volumes()).length === 0);
     expect(await files.list(path)).toEqual(["file"]);
   });
@@ -166,8 +167,8 @@ test("a class sets the directory and reclaim policy, and retained data survives 
 
 test("a manually created hostPath volume is deleted with its claim only if it is below /tmp", async () => {
   await simulate(1, async (sim) => {
-    const { client, files, now, until } = await boot(sim);
-    const made = async (name: string, path: string) => {
+    const { client, files, complete, until } = await boot(sim);
+    const createBound = async (name: string, path: string) => {
       const where = { namespace, name };
       const spec = { ...claim().spec, storageClassName: "", volumeName: name };
       await files.writeFile(`${path}/file`, new Uint8Array([1]), 0o644);
@@ -187,9 +188,9 @@ test("a manually created hostPath volume is deleted with its claim only if it is
       ["try", "/tmp/try"],
       ["dear", "/srv/dear"],
     ] as const) {
-      await now(made(name, path));
+      await complete(createBound(name, path));
       await until("a bound volume", async () => (await phase(name)) === "Bound");
-      await now(client.delete(persistentVolumeClaimKind, { namespace, name }));
+      await complete(client.delete(persistentVolumeClaimKind, { namespace, name }));
     }
     await until("a failure", async () => (await phase("dear")) === "Failed");
     await until("one volume", async () => (await client.list(persistentVolumeKind)).items.length === 1);
@@ -199,49 +200,49 @@ test("a manually created hostPath volume is deleted with its claim only if it is
 
 test("expanding a claim raises its directory's quota", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, now, until, isRunning, volumes } = await boot(sim);
-    node.folders.hasQuotas = true;
-    await now(client.create(persistentVolumeClaimKind, claim()));
-    await now(client.create(podKind, pod));
+    const { node, client, complete, until, isRunning, volumes } = await boot(sim);
+    node.storageDirectories.hasQuotas = true;
+    await complete(client.create(persistentVolumeClaimKind, claim()));
+    await complete(client.create(podKind, pod));
     await until("a pod that runs", isRunning);
-    const limits = () => [...node.folders.limits.values()];
+    const limits = () => [...node.storageDirectories.limits.values()];
     expect(limits()).toEqual([2 ** 30]);
     const more = { spec: { resources: { requests: { storage: "3Gi" } } } };
-    await now(client.patch(persistentVolumeClaimKind, data, "application/merge-patch+json", more));
+    await complete(client.patch(persistentVolumeClaimKind, data, "application/merge-patch+json", more));
     const size = async () => (await client.get(persistentVolumeClaimKind, data)).status.capacity?.storage;
     await until("a larger volume", async () => (await size()) === "3Gi");
-    expect([(await now(volumes()))[0]?.spec.capacity, limits()]).toEqual([{ storage: "3Gi" }, [3 * 2 ** 30]]);
+    expect([(await complete(volumes()))[0]?.spec.capacity, limits()]).toEqual([{ storage: "3Gi" }, [3 * 2 ** 30]]);
   });
 });
 
 test("an unsupported claim reports why, and a failure to create the directory is retried", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, now, until, isRunning, volumes, clock } = await boot(sim);
+    const { node, client, complete, until, isRunning, volumes, clock } = await boot(sim);
     const messages = async () =>
       (await client.list(eventKind)).items
         .filter(({ reason }) => reason === "ProvisioningFailed")
         .map(({ message }) => message);
-    node.folders.problem = "EROFS: read-only file system, mkdir";
-    await now(client.create(persistentVolumeClaimKind, claim()));
-    await now(client.create(podKind, pod));
+    node.storageDirectories.problem = "EROFS: read-only file system, mkdir";
+    await complete(client.create(persistentVolumeClaimKind, claim()));
+    await complete(client.create(podKind, pod));
     await until("a failure", async () => (await messages()).length > 0);
     const prefix = 'failed to provision volume with StorageClass "local-path": ';
-    expect(await now(messages())).toEqual([`${prefix}EROFS: read-only file system, mkdir`]);
-    node.folders.problem = undefined;
+    expect(await complete(messages())).toEqual([`${prefix}EROFS: read-only file system, mkdir`]);
+    node.storageDirectories.problem = undefined;
     await until("a pod that runs", isRunning);
     const shared = { ...claim({ accessModes: ["ReadWriteMany"] }), metadata: { namespace, name: "shared" } };
-    await now(client.create(persistentVolumeClaimKind, shared));
+    await complete(client.create(persistentVolumeClaimKind, shared));
     const volume = { name: "v", persistentVolumeClaim: { claimName: "shared" } };
     const other = {
       metadata: { namespace, name: "other" },
       spec: { ...pod.spec, containers: pod.spec?.containers ?? [], volumes: [volume] },
     };
-    await now(client.create(podKind, other));
+    await complete(client.create(podKind, other));
     await clock.advance(5000);
-    expect(await now(messages())).toContain(
+    expect(await complete(messages())).toContain(
       `${prefix}its volumes are directories on one node: use access mode ReadWriteOnce or ReadWriteOncePod, not ReadWriteMany`,
     );
-    expect(await now(volumes())).toHaveLength(1);
+    expect(await complete(volumes())).toHaveLength(1);
   });
 });
 
@@ -249,7 +250,7 @@ test("whenever the node is killed, volumes and directories stay consistent and r
   for (let seed = 1; seed <= 3; seed++)
     await simulate(seed, async (sim) => {
       const { random } = sim;
-      const { node, client, clock, files, now, start, until, volumes } = await boot(sim);
+      const { node, client, clock, files, complete, start, until, volumes } = await boot(sim);
       const names = ["a", "b", "c"];
       const kept = names.map((name) => ({ namespace, name }));
       const create = async (name: string) => {
@@ -264,23 +265,23 @@ test("whenever the node is killed, volumes and directories stay consistent and r
         await start();
       };
       for (const name of names) {
-        await now(create(name));
+        await complete(create(name));
         await cut();
       }
       const isBound = async (name: string) =>
         (await client.get(persistentVolumeClaimKind, { namespace, name })).status.phase === "Bound";
       for (const name of names) await until("a bound claim", () => isBound(name));
-      for (const volume of await now(volumes()))
+      for (const volume of await complete(volumes()))
         await files.writeFile(`${volume.spec.local?.path}/file`, new Uint8Array([1]), 0o644);
       const [first, ...others] = kept;
       if (first === undefined) return;
-      await now(client.delete(podKind, first));
-      await now(client.delete(persistentVolumeClaimKind, first));
+      await complete(client.delete(podKind, first));
+      await complete(client.delete(persistentVolumeClaimKind, first));
       for (let times = 0; times < 4; times++) await cut();
       await until("the end of one volume", async () => (await client.list(persistentVolumeKind)).items.length === 2);
-      const paths = (await now(volumes())).map(({ spec }) => spec.local?.path ?? "");
+      const paths = (await complete(volumes())).map(({ spec }) => spec.local?.path ?? "");
       expect(paths.map((path) => path.split("_").at(-1)).sort()).toEqual(others.map(({ name }) => name));
-      expect((await files.list(base)).map((folder) => `${base}/${folder}`)).toEqual(
+      expect((await files.list(base)).map((directory) => `${base}/${directory}`)).toEqual(
         [`${base}/.trash`, ...paths].sort(),
       );
       for (const path of paths) expect(await files.list(path)).toEqual(["file"]);
@@ -289,27 +290,29 @@ test("whenever the node is killed, volumes and directories stay consistent and r
 
 test("no container starts on a held volume, also after a power cut, until the hold is released", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, clock, now, start, until, isRunning, volumes } = await boot(sim);
-    await now(client.create(persistentVolumeClaimKind, claim()));
-    await now(client.create(podKind, pod));
+    const { node, client, clock, complete, start, until, isRunning, volumes } = await boot(sim);
+    await complete(client.create(persistentVolumeClaimKind, claim()));
+    await complete(client.create(podKind, pod));
     await until("a pod that runs", isRunning);
-    const name = (await now(volumes()))[0]?.metadata.name ?? "";
+    const name = (await complete(volumes()))[0]?.metadata.name ?? "";
     const running = () =>
       [...node.engine.containers.values()].filter(
         ({ state, config }) => state === "running" && config.name === "nginx",
       );
-    await now(takeHold({ client, clock }, name, { operation: "test", reason: "of a test", finish: "wherry finish" }));
+    await complete(
+      takeHold({ client, clock }, name, { operation: "test", reason: "of a test", finish: "wherry finish" }),
+    );
     node.engine.kill(running()[0]?.id ?? "");
     await clock.advance(60_000);
     expect(running()).toEqual([]);
-    const { items } = await now(client.list(eventKind));
+    const { items } = await complete(client.list(eventKind));
     expect(items.find(({ reason }) => reason === "FailedMount")?.message).toContain('finish it with "wherry finish"');
     node.cutPower();
     node.engine.restart();
     await start();
     await clock.advance(60_000);
     expect(running()).toEqual([]);
-    await now(releaseHold({ client, clock }, name, "test"));
+    await complete(releaseHold({ client, clock }, name, "test"));
     await until("a container that runs", async () => running().length === 1);
   });
 });

@@ -68,7 +68,7 @@ test("a host and a port stay with their owner on every node, even if an older ob
     };
     await ownerServes([...servers, agent], 10);
 
-    const thiefAsks = Promise.all([
+    const thiefPatches = Promise.all([
       client.patch(serviceKind, web("thief"), merge, {
         spec: { ...balancer(7101, 7102, 6443), externalIPs: ["192.0.2.1"] },
       }),
@@ -77,7 +77,7 @@ test("a host and a port stay with their owner on every node, even if an older ob
         spec: rules("shop.test", "/login"),
       }),
     ]);
-    await run(thiefAsks);
+    await run(thiefPatches);
     leader.kill();
     await ownerServes([...servers, agent], 8000);
     await run(leader.start());

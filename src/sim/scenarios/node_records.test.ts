@@ -33,14 +33,14 @@ async function cluster(sim: Simulation, size: 1 | 3) {
   if (n1 === undefined) throw new Error("there is a server");
   const { sharedNetwork } = n1;
   const joinToken = one?.flags[3] ?? servers[1]?.config.token ?? "";
-  const now = <T>(work: Promise<T>) => clock.complete(work, 90_000);
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 90_000);
   const up = async (node: SimulatedNode) => {
-    await now(node.start().then(() => node.server.ready));
+    await complete(node.start().then(() => node.server.ready));
     return node;
   };
   const http = (path: string, init: RequestInit = {}, token = n1.token, via = n1) => {
     const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
-    return now(via.http.fetch(6443, new Request(`https://n1:6443${path}`, { ...init, headers })));
+    return complete(via.http.fetch(6443, new Request(`https://n1:6443${path}`, { ...init, headers })));
   };
   let hosts = 10;
   const host = (...flags: string[]) =>
@@ -52,29 +52,31 @@ async function cluster(sim: Simulation, size: 1 | 3) {
     joinToken,
     joinFlags,
     network: sharedNetwork.network,
-    now,
+    complete,
     up,
     http,
     host,
     admin: n1.client,
     agent: async (number: number, ...flags: string[]) => up(await agentOf(sim, n1, number, { flags })),
-    outcome: (work: Promise<unknown>) => now(work.then(() => "ok", describeError)),
+    outcome: (work: Promise<unknown>) => complete(work.then(() => "ok", describeError)),
     /** Another host, or the same one at another address, with a copy of the agent's identity. */
     async copyOf(agent: SimulatedNode) {
       const copy = host("--agent", "--node-name", agent.name);
-      await now(copy.disk.makeDirectory(`${dataDir}/pki`));
+      await complete(copy.disk.makeDirectory(`${dataDir}/pki`));
       for (const file of ["agent.json", "cluster-uid", "pki/ca.crt", "pki/node.crt", "pki/node.key"])
-        await now(copy.disk.writeFileAtomic(`${dataDir}/${file}`, await agent.disk.readFile(`${dataDir}/${file}`)));
+        await complete(
+          copy.disk.writeFileAtomic(`${dataDir}/${file}`, await agent.disk.readFile(`${dataDir}/${file}`)),
+        );
       return copy;
     },
     async runOn(agent: SimulatedNode) {
       const spec = { nodeName: agent.name, containers: [{ name: "main", image: "nginx:1" }] };
-      await now(n1.client.create(podKind, { metadata: { namespace: "default", name: "db" }, spec }));
+      await complete(n1.client.create(podKind, { metadata: { namespace: "default", name: "db" }, spec }));
       await clock.runUntil(() => agent.running().length === 1, 30_000, "the pod");
     },
-    agents: async () => now((await http("/wherry/v1/agents")).text()),
+    agents: async () => complete((await http("/wherry/v1/agents")).text()),
     async expectDistinctPodCidrs(count: number) {
-      const { items } = await now(n1.client.list(nodeKind));
+      const { items } = await complete(n1.client.list(nodeKind));
       expect([items.length, new Set(items.flatMap(({ spec }) => spec.podCIDR ?? [])).size]).toEqual([count, count]);
     },
   };
@@ -92,9 +94,9 @@ describe("a copy of an agent", () => {
         await sim.clock.advance(ms);
         return (await starting) ?? clone.failure;
       };
-      const refusal = await start(10_000);
-      expect(refusal).toBeInstanceOf(ConfigError);
-      expect(refusal?.message).toContain('the agent "a1" is already connected from another host (192.0.2.101)');
+      const rejection = await start(10_000);
+      expect(rejection).toBeInstanceOf(ConfigError);
+      expect(rejection?.message).toContain('the agent "a1" is already connected from another host (192.0.2.101)');
       expect(await agents()).toContain(`"clone":{"address":"${clone.address}"`);
 
       original.kill();
@@ -110,14 +112,14 @@ describe("a copy of an agent", () => {
 
   test("gets no tunnel from a server that the original cannot reach, also after that server restarts", () =>
     simulate(2, async (sim) => {
-      const { servers, agent, copyOf, runOn, network, now, up } = await cluster(sim, 3);
+      const { servers, agent, copyOf, runOn, network, complete, up } = await cluster(sim, 3);
       const original = await agent(1);
       await runOn(original);
       const clone = await copyOf(original);
       network.partition(["a1"], ["n3"]);
       network.partition([clone.name], ["n1", "n2"]);
       await sim.clock.advance(15_000);
-      await now(clone.start());
+      await complete(clone.start());
       await sim.clock.advance(20_000);
       for (const server of servers.slice(2)) {
         server.kill();
@@ -132,7 +134,7 @@ describe("a copy of an agent", () => {
 
   test("is the agent itself if the original went silent, and connects before its Node is lost", () =>
     simulate(3, async (sim) => {
-      const { servers, agent, copyOf, agents, network, up, now, admin } = await cluster(sim, 3);
+      const { servers, agent, copyOf, agents, network, up, complete, admin } = await cluster(sim, 3);
       const before = await agent(1);
       await sim.clock.advance(10_000);
       const moved = await copyOf(before);
@@ -144,7 +146,7 @@ describe("a copy of an agent", () => {
       await sim.clock.advance(5000);
       expect(await agents()).toContain('"servers":["n1","n2","n3"]');
       expect(await agents()).not.toContain("clone");
-      expect((await now(admin.get(nodeKind, { name: "a1" }))).spec.taints ?? []).toEqual([]);
+      expect((await complete(admin.get(nodeKind, { name: "a1" }))).spec.taints ?? []).toEqual([]);
 
       // A restart of the process is admitted at once, although the servers still hold its tunnels.
       network.partition([moved.name], names);
@@ -163,15 +165,18 @@ describe("a copy of an agent", () => {
 describe("pod CIDRs", () => {
   test("stay with an agent and a server whose Nodes are deleted, and are free again after their removal", () =>
     simulate(4, async (sim) => {
-      const { servers, agent, host, joinFlags, up, now, admin, http, expectDistinctPodCidrs } = await cluster(sim, 3);
+      const { servers, agent, host, joinFlags, up, complete, admin, http, expectDistinctPodCidrs } = await cluster(
+        sim,
+        3,
+      );
       const absent = [await agent(1), ...servers.slice(2)];
-      const cidrOf = async (name: string) => (await now(admin.get(nodeKind, { name }))).spec.podCIDR;
+      const cidrOf = async (name: string) => (await complete(admin.get(nodeKind, { name }))).spec.podCIDR;
       const before = [await cidrOf("a1"), await cidrOf("n3")];
       for (const node of absent) {
         node.kill();
-        await now(admin.delete(nodeKind, { name: node.name }));
+        await complete(admin.delete(nodeKind, { name: node.name }));
       }
-      await now(admin.create(nodeKind, { metadata: { name: "manual" } }));
+      await complete(admin.create(nodeKind, { metadata: { name: "manual" } }));
       await agent(2);
       await up(host(...joinFlags));
       for (const node of absent) await up(node);
@@ -183,7 +188,7 @@ describe("pod CIDRs", () => {
         expect((await http(`/wherry/v1/members/${name}`, { method: "DELETE" })).ok).toBe(true);
       for (const node of absent) {
         node.kill();
-        await now(admin.delete(nodeKind, { name: node.name }));
+        await complete(admin.delete(nodeKind, { name: node.name }));
       }
       await agent(3);
       await agent(4);
@@ -192,13 +197,13 @@ describe("pod CIDRs", () => {
 
   test("differ for nodes that join at once through different servers", () =>
     simulate(5, async (sim) => {
-      const { servers, host, joinToken, now, expectDistinctPodCidrs } = await cluster(sim, 3);
+      const { servers, host, joinToken, complete, expectDistinctPodCidrs } = await cluster(sim, 3);
       const via = ({ address }: SimulatedNode) => ["--server", `https://${address}:6443`, "--token", joinToken];
       const nodes = servers.flatMap((server, index) => [
         host("--agent", ...via(server)),
         ...(index === 0 ? [] : [host(...via(server))]),
       ]);
-      await now(Promise.all(nodes.map((node) => node.start().then(() => node.server.ready))));
+      await complete(Promise.all(nodes.map((node) => node.start().then(() => node.server.ready))));
       await expectDistinctPodCidrs(8);
     }));
 });
@@ -233,18 +238,18 @@ describe("names", () => {
 
   test("if a server and an agent request the same name at once, only one gets it", () =>
     simulate(7, async (sim) => {
-      const { host, joinToken, now } = await cluster(sim, 3);
+      const { host, joinToken, complete } = await cluster(sim, 3);
       const via = (server: number) => ["--server", `https://192.0.2.${server}:6443`, "--token", joinToken];
       const rivals = [host("--node-name", "x", ...via(2)), host("--agent", "--node-name", "x", ...via(3))];
-      const results = await now(Promise.allSettled(rivals.map((node) => node.start())));
+      const results = await complete(Promise.allSettled(rivals.map((node) => node.start())));
       expect(results.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);
     }));
 
   test("a witness cannot join with a URL, or under the name of an agent, a server or a Node", () =>
     simulate(8, async (sim) => {
-      const { agent, http, joinToken, now, admin } = await cluster(sim, 3);
+      const { agent, http, joinToken, complete, admin } = await cluster(sim, 3);
       await agent(1);
-      await now(admin.create(nodeKind, { metadata: { name: "retired" } }));
+      await complete(admin.create(nodeKind, { metadata: { name: "retired" } }));
       const join = async (nodeName: string, clientUrls: string[] = []) => {
         const identity = { publicKey: `${"A".repeat(43)}=`, peerAddresses: ["192.0.2.66:2380"], version: "0.2.0" };
         const body = JSON.stringify({ ...identity, role: "witness", nodeName, clientUrls });
@@ -258,18 +263,18 @@ describe("names", () => {
 
   test("a witness that restarts or rejoins gets no URL and no name that is in use, and still votes", () =>
     simulate(13, async (sim) => {
-      const { n1, agent, http, joinToken, now, network } = await cluster(sim, 3);
+      const { n1, agent, http, joinToken, complete, network } = await cluster(sim, 3);
       const { clock, log } = sim;
       await agent(1);
-      const machine = network.host("witness", "192.0.2.66");
+      const witnessHost = network.host("witness", "192.0.2.66");
       const disk = new SimulatedDisk({ random: sim.random.fork(), clock });
-      const identity = await now(new SimulatedPki(clock, "witness").createPeerIdentity("w"));
+      const identity = await complete(new SimulatedPki(clock, "witness").createPeerIdentity("w"));
       const [publicKey, peerAddresses] = [identity.publicKeySha256, ["192.0.2.66:2380"]];
       const listen = { address: "0.0.0.0", port: 2380 };
       const recordAfterStartAs = async (name: string, slot?: MemberSlot) => {
         const self = { name, peerAddresses, clientUrls: ["https://192.0.2.66:6443"] };
-        const options = { link: machine.link, listen, identity, publicKey, self };
-        const witness = await now(
+        const options = { link: witnessHost.link, listen, identity, publicKey, self };
+        const witness = await complete(
           startWitness({ disk, clock, log, directory: "/w", cluster: options, ...(slot && { slot }) }),
         );
         await clock.advance(5000);
@@ -278,14 +283,14 @@ describe("names", () => {
           true,
           [],
         ]);
-        await now(witness.close());
+        await complete(witness.close());
         return record?.name;
       };
       const applicant = { role: "witness", nodeName: "w", publicKey, peerAddresses, clientUrls: [], version: "0.2.0" };
       const response = await http("/wherry/v1/join", { method: "POST", body: JSON.stringify(applicant) }, joinToken);
-      expect(await recordAfterStartAs("w", membershipOf(MemberGrant.parse(await now(response.json()))))).toBe("w");
+      expect(await recordAfterStartAs("w", membershipOf(MemberGrant.parse(await complete(response.json()))))).toBe("w");
       for (const name of ["a1", "n2"]) expect(await recordAfterStartAs(name)).toBe("w");
-      await now(markRejoinRequired(disk, "/w"));
+      await complete(markRejoinRequired(disk, "/w"));
       expect(await recordAfterStartAs("a1")).toBe("w");
       expect(await recordAfterStartAs("free")).toBe("free");
       expect((await http("/wherry/v1/members/free", { method: "DELETE" })).status).toBe(200);
@@ -295,7 +300,7 @@ describe("names", () => {
 describe("--token", () => {
   test("a join token is never the admin token, and does not create a new cluster", () =>
     simulate(9, async (sim) => {
-      const { host, joinFlags, joinToken, up, http, outcome, now } = await cluster(sim, 1);
+      const { host, joinFlags, joinToken, up, http, outcome, complete } = await cluster(sim, 1);
       const second = await up(host(...joinFlags));
       const statusWith = async (token: string) => (await http("/api/v1/secrets", {}, token, second)).status;
       for (const token of [joinToken, joinToken.slice(0, -1), `"${joinToken}"`]) {
@@ -305,7 +310,7 @@ describe("--token", () => {
         expect(await statusWith(token)).toBe(401);
       }
       second.kill();
-      await now(second.disk.writeFileAtomic(`${dataDir}/pki/admin.token`, new TextEncoder().encode(joinToken)));
+      await complete(second.disk.writeFileAtomic(`${dataDir}/pki/admin.token`, new TextEncoder().encode(joinToken)));
       await up(second);
       expect(await statusWith(joinToken)).toBe(401);
       expect(await outcome(host("--token", joinToken).start())).toContain("--server is missing");
@@ -327,7 +332,7 @@ describe("--token", () => {
 
   test("a member starts with a mismatched token, grants it no access, and records a warning", () =>
     simulate(31, async (sim) => {
-      const { agent, host, joinFlags, joinToken, up, http, now } = await cluster(sim, 1);
+      const { agent, host, joinFlags, joinToken, up, http, complete } = await cluster(sim, 1);
       const [worker, second] = [await agent(1), await up(host(...joinFlags))];
       const foreign = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
       for (const node of [worker, second])
@@ -335,7 +340,7 @@ describe("--token", () => {
           node.kill();
           Object.assign(node.config, { server: joinFlags[1], token });
           await up(node);
-          expect(await now(node.disk.exists(`${dataDir}/pki/token-warning`))).toBe(token !== undefined);
+          expect(await complete(node.disk.exists(`${dataDir}/pki/token-warning`))).toBe(token !== undefined);
           expect((await http("/api/v1/secrets", {}, token ?? "none", second)).status).toBe(401);
         }
     }));
@@ -360,7 +365,7 @@ describe("--token", () => {
 
 test("an agent cannot publish the address of another node, a pod or a Service, unless it connects from there", () =>
   simulate(32, async (sim) => {
-    const { n1, agent, admin, now, outcome } = await cluster(sim, 1);
+    const { n1, agent, admin, complete, outcome } = await cluster(sim, 1);
     const [worker, other] = [await agent(1), await agent(2)];
     const publish = (address: string, type = "InternalIP", client = worker.server.client, name = "a1") =>
       outcome(
@@ -381,21 +386,21 @@ test("an agent cannot publish the address of another node, a pod or a Service, u
     other.kill();
     expect(await publish("192.168.1.10", "InternalIP", admin, "a2")).toBe("ok");
     expect(await publish("192.168.1.10")).toContain('node "a2" has it');
-    await now(admin.patch(nodeKind, { name: "a2" }, mergePatch, annotate));
+    await complete(admin.patch(nodeKind, { name: "a2" }, mergePatch, annotate));
     expect(await publish("192.168.1.10")).toBe("ok");
     expect(await publish(other.address, "InternalIP", admin, "a2")).toBe("ok");
     expect(await publish(other.address)).toContain('node "a2" has it');
     // As after a new DHCP lease: a node that is off still lists the address from which the agent connects.
     expect(await publish(worker.address, "InternalIP", admin, "a2")).toBe("ok");
     expect(await publish(worker.address)).toBe("ok");
-    expect((await now(admin.get(nodeKind, { name: "a1" }))).status.addresses?.[0]?.address).toBe(worker.address);
+    expect((await complete(admin.get(nodeKind, { name: "a1" }))).status.addresses?.[0]?.address).toBe(worker.address);
   }));
 
 test("a restore names the agents and the unexpired join tokens that it brings back", () =>
   simulate(35, async (sim) => {
-    const { agent, http, joinToken, now } = await cluster(sim, 1);
+    const { agent, http, joinToken, complete } = await cluster(sim, 1);
     await agent(1);
-    const backup = await now(readArchive("backup", bodyChunks((await http("/wherry/v1/backup")).body)));
+    const backup = await complete(readArchive("backup", bodyChunks((await http("/wherry/v1/backup")).body)));
     const [tokens, agents] = describeCredentials(backup, undefined, sim);
     expect(tokens).toContain(joinToken.split(".")[2] ?? "its ID");
     expect(agents).toContain("these agents: a1.");
@@ -405,12 +410,12 @@ test("a restore names the agents and the unexpired join tokens that it brings ba
 
 test("the kubelet port rejects an agent's certificate", () =>
   simulate(33, async (sim) => {
-    const { n1, agent, now } = await cluster(sim, 1);
+    const { n1, agent, complete } = await cluster(sim, 1);
     const worker = await agent(1);
-    const pem = Buffer.from(await now(worker.disk.readFile(`${dataDir}/pki/node.crt`))).toString();
-    const certificate = await now(new SimulatedPki(sim.clock).inspect(pem));
+    const pem = Buffer.from(await complete(worker.disk.readFile(`${dataDir}/pki/node.crt`))).toString();
+    const certificate = await complete(new SimulatedPki(sim.clock).inspect(pem));
     const status = async (credential: Credential, path: string, port = n1.config.kubeletPort) =>
-      (await now(send(sim.clock, n1, credential, { method: "GET", path, port }))).status;
+      (await complete(send(sim.clock, n1, credential, { method: "GET", path, port }))).status;
     expect(await status({ certificate }, "/api/v1/nodes/a1", 6443)).toBe(200);
     for (const path of ["/pods", "/metrics", "/healthz"])
       expect([await status(bearer(n1.token), path), await status({ certificate }, path)]).toEqual([200, 401]);
@@ -418,20 +423,20 @@ test("the kubelet port rejects an agent's certificate", () =>
 
 test("an agent cannot remove an administrator's taint, whatever it declared before", () =>
   simulate(12, async (sim) => {
-    const { agent, admin, now, outcome } = await cluster(sim, 1);
+    const { agent, admin, complete, outcome } = await cluster(sim, 1);
     const { client } = (await agent(1)).server;
     const node = { name: "a1" };
     const taints = [{ key: "quarantine", effect: "NoSchedule" }];
     const metadata = { annotations: { [declaredTaintsAnnotation]: "quarantine:NoSchedule" } };
     for (const remover of [client, admin]) {
-      await now(client.patch(nodeKind, node, mergePatch, { metadata, spec: { taints } }));
-      await now(remover.patch(nodeKind, node, mergePatch, { spec: { taints: [] } }));
+      await complete(client.patch(nodeKind, node, mergePatch, { metadata, spec: { taints } }));
+      await complete(remover.patch(nodeKind, node, mergePatch, { spec: { taints: [] } }));
       await outcome(client.patch(nodeKind, node, mergePatch, { metadata }));
-      await now(admin.patch(nodeKind, node, mergePatch, { spec: { taints } }));
+      await complete(admin.patch(nodeKind, node, mergePatch, { spec: { taints } }));
       for (const subresource of [undefined, "status"])
         await outcome(client.patch(nodeKind, node, mergePatch, { metadata }, subresource ? { subresource } : {}));
       expect(await outcome(client.patch(nodeKind, node, mergePatch, { spec: { taints: [] } }))).toContain("taints");
       expect(await outcome(client.delete(nodeKind, node))).toContain("forbidden");
-      await now(admin.patch(nodeKind, node, mergePatch, { spec: { taints: [] } }));
+      await complete(admin.patch(nodeKind, node, mergePatch, { spec: { taints: [] } }));
     }
   }));

@@ -21,7 +21,7 @@ interface Scene {
 }
 
 /** The volume has a file of 60 kB, the standby's pool has 100 kB, and no other node can become the standby. */
-function run(story: (scene: Scene) => Promise<void>) {
+function run(scenario: (scene: Scene) => Promise<void>) {
   return simulate(1, async (sim) => {
     const nodes = await fleet(sim, {});
     const [holder, standby, last] = nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
@@ -48,7 +48,7 @@ function run(story: (scene: Scene) => Promise<void>) {
         (await standby.pool.snapshots(ledger.volume)).some(({ name }) => standby.pool.read(ledger.volume, name)?.large),
       );
       standby.pool.capacityBytes = 100_000;
-      await story({ holder, standby, ledger, until, wait, reported });
+      await scenario({ holder, standby, ledger, until, wait, reported });
     };
     await sim.clock.complete(Promise.race([work(), ledger.run(sim.signal)]), 3_600_000, "the scenario");
   });

@@ -27,10 +27,10 @@ const pod = (name: string, cpu = "100m") => ({
 
 test("a quota's usage is computed promptly, blocks a Deployment's pods, and admits them when usage falls", async () => {
   await simulate(1, async (sim) => {
-    const { client, informers, clock, now, addNode } = await startControlPlane(sim);
+    const { client, informers, clock, complete, addNode } = await startControlPlane(sim);
     await addNode("node-1");
-    await now(client.create(podKind, pod("before")));
-    await now(client.create(resourceQuotaKind, quota({ pods: "3", "requests.cpu": "1" })));
+    await complete(client.create(podKind, pod("before")));
+    await complete(client.create(resourceQuotaKind, quota({ pods: "3", "requests.cpu": "1" })));
     const quotas = informers.of(resourceQuotaKind);
     const used = () => quotas.get(namespace, "q")?.status.used;
     await clock.runUntil(() => used()?.pods === "1", 5000, "the first count");
@@ -39,7 +39,7 @@ test("a quota's usage is computed promptly, blocks a Deployment's pods, and admi
       used: { pods: "1", "requests.cpu": "100m" },
     });
     const template = { metadata: { labels: { app: "web" } }, spec: pod("x").spec };
-    await now(
+    await complete(
       client.create(deploymentKind, {
         metadata: { namespace, name: "web" },
         spec: { replicas: 3, selector: { matchLabels: { app: "web" } }, template },
@@ -49,28 +49,28 @@ test("a quota's usage is computed promptly, blocks a Deployment's pods, and admi
     const available = () => deployments.get(namespace, "web")?.status.availableReplicas;
     await clock.runUntil(() => available() === 2, 60_000, "two of three pods");
     expect(used()).toEqual({ pods: "3", "requests.cpu": "300m" });
-    await now(client.delete(podKind, { namespace, name: "before" }));
+    await complete(client.delete(podKind, { namespace, name: "before" }));
     await clock.runUntil(() => available() === 3, 600_000, "the third pod");
   });
 });
 
 test("a pod on a lost node releases its quota once, when its grace period has expired", async () => {
   await simulate(2, async (sim) => {
-    const { client, informers, clock, now } = await startControlPlane(sim);
-    await now(client.create(resourceQuotaKind, quota({ pods: "1", "count/pods": "9" })));
+    const { client, informers, clock, complete } = await startControlPlane(sim);
+    await complete(client.create(resourceQuotaKind, quota({ pods: "1", "count/pods": "9" })));
     const quotas = informers.of(resourceQuotaKind);
     const used = () => quotas.get(namespace, "q")?.status.used;
     await clock.runUntil(() => used()?.pods === "0", 5000, "the first count");
-    await now(client.create(podKind, { ...pod("lost"), spec: { ...pod("lost").spec, nodeName: "gone" } }));
-    await now(client.delete(podKind, { namespace, name: "lost" }, { gracePeriodSeconds: 30 }));
+    await complete(client.create(podKind, { ...pod("lost"), spec: { ...pod("lost").spec, nodeName: "gone" } }));
+    await complete(client.delete(podKind, { namespace, name: "lost" }, { gracePeriodSeconds: 30 }));
     await clock.advance(20_000);
     expect(used()).toEqual({ pods: "1", "count/pods": "1" });
     await clock.runUntil(() => used()?.pods === "0", 200_000, "the overdue pod to count no more");
-    await now(client.create(podKind, pod("next")));
-    const { metadata } = await now(client.get(podKind, { namespace, name: "lost" })).catch(() => ({
+    await complete(client.create(podKind, pod("next")));
+    const { metadata } = await complete(client.get(podKind, { namespace, name: "lost" })).catch(() => ({
       metadata: undefined,
     }));
-    if (metadata) await now(client.delete(podKind, { namespace, name: "lost" }, { gracePeriodSeconds: 0 }));
+    if (metadata) await complete(client.delete(podKind, { namespace, name: "lost" }, { gracePeriodSeconds: 0 }));
     await clock.advance(5000);
     expect(used()).toEqual({ pods: "1", "count/pods": "1" });
   });
@@ -87,10 +87,10 @@ test("concurrent writes through several servers never exceed a quota, and its us
   await fc.assert(
     fc.asyncProperty(fc.array(fc.array(step, { maxLength: 12 }), { minLength: 2, maxLength: 4 }), async (clients) => {
       await simulate(3, async (sim) => {
-        const { store, clock, now, client: first } = await startControlPlane(sim);
+        const { store, clock, complete, client: first } = await startControlPlane(sim);
         const { random, log } = sim;
         const hard = { pods: "4", "requests.cpu": "1500m" };
-        await now(first.create(resourceQuotaKind, quota(hard)));
+        await complete(first.create(resourceQuotaKind, quota(hard)));
         const check = async () => {
           const { items } = await first.list(podKind, { namespace });
           const truth = countQuota(
@@ -132,9 +132,9 @@ test("concurrent writes through several servers never exceed a quota, and its us
                 throw error;
             }
         };
-        await now(Promise.all(clients.map(run)));
-        const truth = await now(check());
-        const { status } = await now(first.get(resourceQuotaKind, { namespace, name: "q" }));
+        await complete(Promise.all(clients.map(run)));
+        const truth = await complete(check());
+        const { status } = await complete(first.get(resourceQuotaKind, { namespace, name: "q" }));
         expect(status).toEqual(truth);
       });
     }),

@@ -27,10 +27,10 @@ async function boot(sim: Simulation) {
   const { clock } = sim;
   const node = new SimulatedNode(sim);
   const { client } = node;
-  const now = <T>(work: Promise<T>) => clock.complete(work, 300_000);
-  await now(node.start());
-  await now(node.server.ready);
-  const token = new TextDecoder().decode(await now(node.disk.readFile("/var/lib/wherry/pki/admin.token"))).trim();
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 300_000);
+  await complete(node.start());
+  await complete(node.server.ready);
+  const token = new TextDecoder().decode(await complete(node.disk.readFile("/var/lib/wherry/pki/admin.token"))).trim();
   const unused = undefined as never;
   const api = httpConnection({
     access: { server: "https://boat:6443", token } as never,
@@ -43,7 +43,7 @@ async function boot(sim: Simulation) {
     clock,
   );
   const until = async (what: string, condition: () => Promise<boolean>) => {
-    for (let tries = 0; !(await now(condition().catch(() => false))); tries++) {
+    for (let tries = 0; !(await complete(condition().catch(() => false))); tries++) {
       if (tries > 300) throw new Error(`Timed out waiting for ${what}`);
       await clock.advance(500);
     }
@@ -51,7 +51,7 @@ async function boot(sim: Simulation) {
   const createPod = (name: string, claimName: string) => {
     const containers = [{ name: "app", image: "nginx:1", volumeMounts: [{ name: "data", mountPath: "/data" }] }];
     const volumes = [{ name: "data", persistentVolumeClaim: { claimName } }];
-    return now(client.create(podKind, { metadata: { namespace, name }, spec: { containers, volumes } }));
+    return complete(client.create(podKind, { metadata: { namespace, name }, spec: { containers, volumes } }));
   };
   const phaseOf = async (name: string) => (await client.get(podKind, { namespace, name })).status.phase;
   const running = (name: string) => until(`pod ${name}`, async () => (await phaseOf(name)) === "Running");
@@ -59,7 +59,9 @@ async function boot(sim: Simulation) {
   const install = async (name: string, overrides: PersistentVolumeClaim["spec"] = {}) => {
     const resources = { requests: { storage: "1Gi" } };
     const spec = { storageClassName: "replicated", accessModes: ["ReadWriteOnce" as const], resources, ...overrides };
-    const { metadata } = await now(client.create(persistentVolumeClaimKind, { metadata: { namespace, name }, spec }));
+    const { metadata } = await complete(
+      client.create(persistentVolumeClaimKind, { metadata: { namespace, name }, spec }),
+    );
     await createPod(name, name);
     return `pvc-${metadata.uid}`;
   };
@@ -69,7 +71,7 @@ async function boot(sim: Simulation) {
     node,
     client,
     cluster: { client, caller, clock },
-    now,
+    complete,
     until,
     createPod,
     phaseOf,
@@ -81,9 +83,9 @@ async function boot(sim: Simulation) {
 
 test("a claim creates the class and gets a volume that can be expanded and rolled back, and goes to the trash", () =>
   simulate(1, async (sim) => {
-    const { node, client, cluster, now, until, running, install } = await boot(sim);
+    const { node, client, cluster, complete, until, running, install } = await boot(sim);
     const { pool } = node;
-    expect((await now(client.list(storageClassKind))).items.map(({ metadata }) => metadata.name)).toEqual([
+    expect((await complete(client.list(storageClassKind))).items.map(({ metadata }) => metadata.name)).toEqual([
       "local-path",
     ]);
     expect(await pool.isInitialized()).toBe(false);
@@ -91,26 +93,26 @@ test("a claim creates the class and gets a volume that can be expanded and rolle
     await running("data");
 
     const patch = { spec: { resources: { requests: { storage: "2Gi" } } } };
-    await now(client.patch(persistentVolumeClaimKind, data, "application/merge-patch+json", patch));
+    await complete(client.patch(persistentVolumeClaimKind, data, "application/merge-patch+json", patch));
     const capacity = async () => (await client.get(persistentVolumeClaimKind, data)).status.capacity?.storage;
     await until("the expansion", async () => (await capacity()) === "2Gi");
 
     pool.write(volume, "file", "one");
-    await now(createSnapshot(cluster, data, "good"));
+    await complete(createSnapshot(cluster, data, "good"));
     pool.write(volume, "file", "two");
     pool.isFull = true;
-    await expect(now(rollBack(cluster, data, "good")).catch(String)).resolves.toContain("is full");
-    expect(holdOf(await now(client.get(persistentVolumeKind, { name: volume })))).toBeUndefined();
+    await expect(complete(rollBack(cluster, data, "good")).catch(String)).resolves.toContain("is full");
+    expect(holdOf(await complete(client.get(persistentVolumeKind, { name: volume })))).toBeUndefined();
     pool.isFull = false;
-    const { keptAs } = await now(rollBack(cluster, data, "good"));
+    const { keptAs } = await complete(rollBack(cluster, data, "good"));
     await running("data");
     expect([pool.read(volume), pool.read(volume, keptAs)]).toEqual([{ file: "one" }, { file: "two" }]);
     expect((await pool.usage(volume)).limitBytes).toBe(2 * 2 ** 30);
-    await now(deleteSnapshot(cluster, data, keptAs));
-    expect((await now(listSnapshots(cluster, data))).snapshots.map(({ name }) => name)).toEqual(["good"]);
+    await complete(deleteSnapshot(cluster, data, keptAs));
+    expect((await complete(listSnapshots(cluster, data))).snapshots.map(({ name }) => name)).toEqual(["good"]);
 
-    await now(client.delete(podKind, data));
-    await now(client.delete(persistentVolumeClaimKind, data));
+    await complete(client.delete(podKind, data));
+    await complete(client.delete(persistentVolumeClaimKind, data));
     await until("the deletion", async () => (await client.list(persistentVolumeKind)).items.length === 0);
     expect(await pool.volumes()).toEqual([]);
     const [entry] = await node.files.list(`${pool.root}/.trash`);
@@ -119,7 +121,7 @@ test("a claim creates the class and gets a volume that can be expanded and rolle
 
 test("the volumes of a deleted workload are rolled back together or not at all", () =>
   simulate(4, async (sim) => {
-    const { node, client, cluster, now, until, createPod, running, install } = await boot(sim);
+    const { node, client, cluster, complete, until, createPod, running, install } = await boot(sim);
     const names = [await install("data"), await install("log")];
     const [volumeName = ""] = names;
     const write = (text: string) => names.map((name) => node.pool.write(name, "file", text));
@@ -127,32 +129,34 @@ test("the volumes of a deleted workload are rolled back together or not at all",
     const isGrouped = async () =>
       replicaRecordOf(await client.get(persistentVolumeKind, { name: volumeName }))?.group !== undefined;
     const deletePods = async (...pods: string[]) => {
-      for (const name of pods) await now(client.delete(podKind, { namespace, name }));
+      for (const name of pods) await complete(client.delete(podKind, { namespace, name }));
       await until("no pods", async () => (await client.list(podKind, { namespace })).items.length === 0);
     };
     const containers = [{ name: "app", image: "nginx:1" }];
     const volumes = ["data", "log"].map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
-    await now(client.create(podKind, { metadata: { namespace, name: "both" }, spec: { containers, volumes } }));
+    await complete(client.create(podKind, { metadata: { namespace, name: "both" }, spec: { containers, volumes } }));
     for (const name of ["data", "log", "both"]) await running(name);
     await until("the group", isGrouped);
     await deletePods("data", "log", "both");
     write("one");
-    expect((await now(createSnapshot(cluster, data, "good"))).along).toEqual(["log"]);
+    expect((await complete(createSnapshot(cluster, data, "good"))).along).toEqual(["log"]);
     write("two");
-    await now(rollBack(cluster, data, "good"));
+    await complete(rollBack(cluster, data, "good"));
     expect(read()).toEqual(["one", "one"]);
 
     // A pod that uses only one of the volumes ends the group.
     write("three");
     await createPod("repair", "data");
     await until("the end of the group", async () => !(await isGrouped()));
-    await expect(now(rollBack(cluster, data, "good")).catch(String)).resolves.toContain('together with claim "log"');
+    await expect(complete(rollBack(cluster, data, "good")).catch(String)).resolves.toContain(
+      'together with claim "log"',
+    );
 
     // A client of an earlier release rolls back one volume, and sends no `keepAs`.
     await deletePods("repair");
-    await now(takeHold(cluster, volumeName, { operation: "rollback", reason: "of a test", finish: "none" }));
+    await complete(takeHold(cluster, volumeName, { operation: "rollback", reason: "of a test", finish: "none" }));
     const earlier = cluster.caller.call(node.name, rollbackOperation, { volumeName, name: "good" });
-    await expect(now(earlier).catch(String)).resolves.toContain("covers several volumes");
+    await expect(complete(earlier).catch(String)).resolves.toContain("covers several volumes");
     expect(read()).toEqual(["three", "three"]);
   }));
 
@@ -172,18 +176,18 @@ test("a claim that cannot be provisioned has an event with the cause", () =>
 
 test("a pod waits if the pool or the data is missing, and gets no empty volume", () =>
   simulate(3, async (sim) => {
-    const { node, now, createPod, phaseOf, running, install, reported } = await boot(sim);
+    const { node, complete, createPod, phaseOf, running, install, reported } = await boot(sim);
     const volume = await install("data");
     await running("data");
     node.pool.isMissing = true;
     await createPod("second", "data");
     await reported(`failed for volume "${volume}" : the pool at ${node.pool.root} is missing`);
-    expect(await now(phaseOf("second"))).toBe("Pending");
+    expect(await complete(phaseOf("second"))).toBe("Pending");
     node.pool.isMissing = false;
     await running("second");
 
     await node.files.removeTree(node.pool.dataPath(volume));
     await createPod("third", "data");
     await reported("its data is missing from the pool");
-    expect([await now(phaseOf("third")), await node.pool.hasData(volume)]).toEqual(["Pending", false]);
+    expect([await complete(phaseOf("third")), await node.pool.hasData(volume)]).toEqual(["Pending", false]);
   }));

@@ -80,7 +80,7 @@ function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[],
   const restic = { version: async () => "0.14.0", open: () => repository as ResticRepository };
   node.restoring = { restic, restoreFiles: restoreFiles as RestoreFiles };
 
-  const now = <T>(work: Promise<T>) => clock.complete(work, 300_000);
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 300_000);
   const lines: string[] = [];
   const write = async (line: string) => void lines.push(line);
   const httpClient = { fetch: (url: string, init?: RequestInit) => node.http.fetch(6443, new Request(url, init)) };
@@ -117,37 +117,37 @@ function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[],
     return running();
   };
   const backUp = async (): Promise<RestoreSource> => {
-    const headers = { authorization: `Bearer ${await now(token())}` };
-    const { body } = await now(httpClient.fetch("https://boat:6443/wherry/v1/backup", { headers }));
-    const backup = await now(readArchive(archive, bodyChunks(body)));
+    const headers = { authorization: `Bearer ${await complete(token())}` };
+    const { body } = await complete(httpClient.fetch("https://boat:6443/wherry/v1/backup", { headers }));
+    const backup = await complete(readArchive(archive, bodyChunks(body)));
     return { path: `/backups/${archive}`, backup, repository: { to: "/backups", password: "secret" } };
   };
   const nodes = async () =>
-    (await now(client.list(nodeKind))).items.map(
+    (await complete(client.list(nodeKind))).items.map(
       ({ metadata, status }) => `${metadata.name} ${status.conditions?.find(({ type }) => type === "Ready")?.status}`,
     );
-  return { node, client, cli, cutPower, lines, state, now, watch, backUp, nodes };
+  return { node, client, cli, cutPower, lines, state, complete, watch, backUp, nodes };
 }
 
 /** The shop runs `db-0` on n1. With three nodes, the others exist only as objects, each with one more replica. */
 async function shop(sim: Simulation, nodeNames: readonly string[]) {
   const snapshots: Snapshot[] = [];
   const host = hostWith(sim, "n1", snapshots, ["shop:1"]);
-  const { node, client, now } = host;
-  await now(node.start());
-  await now(node.server.ready);
-  await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+  const { node, client, complete } = host;
+  await complete(node.start());
+  await complete(node.server.ready);
+  await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
   const paths: string[] = [];
   for (const [index, nodeName] of nodeNames.entries()) {
     const labels = { "kubernetes.io/hostname": nodeName, disk: "ssd" };
     const allocatable = { pods: "10", cpu: "1", memory: "1Gi" };
     const status = { conditions: [{ type: "Ready", status: "True" }], allocatable, capacity: allocatable };
-    if (index > 0) await now(client.create(nodeKind, { metadata: { name: nodeName, labels }, status }));
+    if (index > 0) await complete(client.create(nodeKind, { metadata: { name: nodeName, labels }, status }));
     const metadata = { namespace, name: `data-db-${index}` };
-    const claim = await now(client.create(persistentVolumeClaimKind, { metadata, spec: claimSpec }));
+    const claim = await complete(client.create(persistentVolumeClaimKind, { metadata, spec: claimSpec }));
     const volume = localPathVolume(claim, localPathClass, nodeName, `${dataDir}/storage`);
     paths.push(volume.spec?.local?.path ?? "");
-    await now(client.create(persistentVolumeKind, volume));
+    await complete(client.create(persistentVolumeKind, volume));
     const label = { backup: archive, node: nodeName, volume: volume.metadata.name, consistency: "frozen" } as const;
     snapshots.push({ id: `a${index}`, time: "", root: "data", tags: tagsOf({ kind: "volume", ...label }) });
   }
@@ -157,7 +157,7 @@ async function shop(sim: Simulation, nodeNames: readonly string[]) {
   await node.files.writeFile(`${paths[0]}/last`, encode("live"), 0o644);
   const labels = { app: "db" };
   const containers = [{ name: "db", image: "shop:1", volumeMounts: [{ name: "data", mountPath: "/data" }] }];
-  await now(
+  await complete(
     client.create(statefulSetKind, {
       metadata: { namespace, name: "db" },
       spec: {
@@ -168,7 +168,7 @@ async function shop(sim: Simulation, nodeNames: readonly string[]) {
     }),
   );
   expect(await host.watch(5000)).toEqual(["shop/db-0 live"]);
-  const pods = (await now(client.list(podKind, { namespace }))).items;
+  const pods = (await complete(client.list(podKind, { namespace }))).items;
   expect(pods.map(({ spec }) => spec.nodeName)).toEqual([...nodeNames]);
   return { ...host, snapshots, source: await host.backUp() };
 }
@@ -181,15 +181,15 @@ test("three nodes come back on one new host within 30 s", async () => {
     const { node: old, snapshots, source } = await shop(sim, ["n1", "n2", "n3"]);
     old.cutPower();
     const name = "spare";
-    const { node, client, cli, now, watch, nodes } = hostWith(sim, name, snapshots);
-    await now(restoreCluster(cli, source, { dataDir }));
-    await now(node.start());
+    const { node, client, cli, complete, watch, nodes } = hostWith(sim, name, snapshots);
+    await complete(restoreCluster(cli, source, { dataDir }));
+    await complete(node.start());
     expect(await watch(30_000, isBack)).toEqual(restored);
     expect(await nodes()).toEqual([`${name} True`]);
-    expect((await now(client.get(nodeKind, { name }))).metadata.labels?.disk).toBe("ssd");
-    const claims = (await now(client.list(persistentVolumeClaimKind))).items;
+    expect((await complete(client.get(nodeKind, { name }))).metadata.labels?.disk).toBe("ssd");
+    const claims = (await complete(client.list(persistentVolumeClaimKind))).items;
     expect(claims.map(({ status }) => status.phase)).toEqual(["Bound", "Bound", "Bound"]);
-    expect(await now(node.disk.exists(`${dataDir}/restore-plan.json`))).toBe(false);
+    expect(await complete(node.disk.exists(`${dataDir}/restore-plan.json`))).toBe(false);
   });
 });
 
@@ -197,35 +197,37 @@ test.each(["spare", "n1"])("power cuts throughout a restore on %s never start a 
   await simulate(2, async (sim) => {
     const { node: old, snapshots, source } = await shop(sim, ["n1", "n2", "n3"]);
     old.cutPower();
-    const { node, cli, cutPower, now, watch } = hostWith(sim, name, snapshots);
-    await now(restoreCluster(cli, source, { dataDir }));
-    for (const lifeMs of [5, 10, 15, 20, 30, 700, 1700, 2500, 2800, 3100, 3400]) {
+    const { node, cli, cutPower, complete, watch } = hostWith(sim, name, snapshots);
+    await complete(restoreCluster(cli, source, { dataDir }));
+    for (const uptimeMs of [5, 10, 15, 20, 30, 700, 1700, 2500, 2800, 3100, 3400]) {
       node.start().catch(() => undefined);
-      await sim.clock.advance(lifeMs % 100);
-      await watch(lifeMs - (lifeMs % 100));
+      await sim.clock.advance(uptimeMs % 100);
+      await watch(uptimeMs - (uptimeMs % 100));
       cutPower();
     }
-    await now(node.start());
+    await complete(node.start());
     expect(await watch(120_000, isBack)).toEqual(restored);
   });
 });
 
 test("on a host that was a node, its data is kept, and the other nodes are awaited until they are deleted", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, cli, source, now, watch, nodes } = await shop(sim, ["n1", "n2", "n3"]);
-    await now(node.stop());
+    const { node, client, cli, source, complete, watch, nodes } = await shop(sim, ["n1", "n2", "n3"]);
+    await complete(node.stop());
     for (const name of ["store", "pki", "cluster-uid"])
-      await now(node.disk.rename(`${dataDir}/${name}`, `${dataDir}/old-${name}`));
-    await now(restoreCluster(cli, source, { dataDir }));
-    await now(node.start());
+      await complete(node.disk.rename(`${dataDir}/${name}`, `${dataDir}/old-${name}`));
+    await complete(restoreCluster(cli, source, { dataDir }));
+    await complete(node.start());
     expect((await nodes()).slice(1)).toEqual(["n2 Unknown", "n3 Unknown"]);
     expect(await watch(10_000)).toEqual(["shop/db-0 live"]);
-    const reasons = (await now(client.list(persistentVolumeKind))).items.flatMap((each) => holdOf(each)?.reason ?? []);
+    const reasons = (await complete(client.list(persistentVolumeKind))).items.flatMap(
+      (each) => holdOf(each)?.reason ?? [],
+    );
     expect(reasons.sort().map((reason) => /"(.*)"/.exec(reason)?.[1])).toEqual([
       "wherry delete node n2",
       "wherry delete node n3",
     ]);
-    await now(client.delete(nodeKind, { name: "n2" }));
+    await complete(client.delete(nodeKind, { name: "n2" }));
     expect(await watch(30_000, ({ length }) => length === 2)).toEqual(["shop/db-0 live", "shop/db-1 a1"]);
   });
 });
@@ -234,21 +236,21 @@ test("a backup without volume data warns and starts no pod, and a small disk is 
   await simulate(1, async (sim) => {
     const { node: old, snapshots, source } = await shop(sim, ["n1"]);
     old.cutPower();
-    const { node, cli, lines, state, now, watch } = hostWith(sim, "n1", snapshots, ["shop:1"]);
+    const { node, cli, lines, state, complete, watch } = hostWith(sim, "n1", snapshots, ["shop:1"]);
     state.freeBytes = 1e6;
-    expect(await now(restoreCluster(cli, source, { dataDir }).catch(String))).toContain("the volumes need 65 MB");
-    expect(await now(node.disk.exists(dataDir))).toBe(false);
-    await now(restoreCluster(cli, { ...source, repository: undefined }, { dataDir }));
+    expect(await complete(restoreCluster(cli, source, { dataDir }).catch(String))).toContain("the volumes need 65 MB");
+    expect(await complete(node.disk.exists(dataDir))).toBe(false);
+    await complete(restoreCluster(cli, { ...source, repository: undefined }, { dataDir }));
     expect(lines.join("\n")).toContain("WARNING: NO DATA is restored for these volumes: shop/data-db-0 (on n1)");
-    await now(node.start());
+    await complete(node.start());
     expect(await watch(20_000)).toEqual([]);
   });
 });
 
 test("a claim is restored in place only on request, a failure changes nothing, and a rerun finishes after a power cut", async () => {
   await simulate(1, async (sim) => {
-    const { node, cli, cutPower, lines, state, source, now, watch } = await shop(sim, ["n1"]);
-    const { items: volumes } = await now(node.client.list(persistentVolumeKind));
+    const { node, cli, cutPower, lines, state, source, complete, watch } = await shop(sim, ["n1"]);
+    const { items: volumes } = await complete(node.client.list(persistentVolumeKind));
     const restore = async (inPlace: boolean) => {
       const context = await restoreContext(cli);
       const data = (await DataRestore.open(context, source, {})) ?? expect.unreachable();
@@ -258,9 +260,9 @@ test("a claim is restored in place only on request, a failure changes nothing, a
         await planData(context, data, { namespace, claim: "data-db-0", inPlace }, undefined),
       );
     };
-    expect(await now(restore(false).catch(String))).toContain("Add --in-place");
+    expect(await complete(restore(false).catch(String))).toContain("Add --in-place");
     state.failure = "the repository is damaged";
-    expect(await now(restore(true).catch(String))).toContain("the repository is damaged");
+    expect(await complete(restore(true).catch(String))).toContain("the repository is damaged");
     expect(await watch(2000)).toEqual(["shop/db-0 live"]);
 
     state.failure = undefined;
@@ -268,13 +270,13 @@ test("a claim is restored in place only on request, a failure changes nothing, a
     const path = volumes[0]?.spec.local?.path ?? "";
     await watch(60_000, () => node.files.text(`${path}/last`) === undefined);
     cutPower();
-    await now(node.start());
+    await complete(node.start());
     expect(await watch(10_000)).toEqual([]);
-    const [held] = (await now(node.client.list(persistentVolumeKind))).items;
+    const [held] = (await complete(node.client.list(persistentVolumeKind))).items;
     expect(held && holdOf(held)?.finish).toBe(
       `wherry restore /backups/${archive} --namespace shop --volume data-db-0 --in-place`,
     );
-    await now(restore(true));
+    await complete(restore(true));
     expect(await watch(30_000, ({ length }) => length > 0)).toEqual(["shop/db-0 a0"]);
     const trashed = [...node.files.files.keys()].filter((file) => /\/\.trash\/.*\/last$/.test(file));
     expect(trashed.map((file) => node.files.text(file))).toEqual(["live"]);
@@ -284,11 +286,11 @@ test("a claim is restored in place only on request, a failure changes nothing, a
 
 test("a namespace comes back with its data, beside the original or after its deletion, and never empty", async () => {
   await simulate(1, async (sim) => {
-    const { client, cli, lines, source, now, watch } = await shop(sim, ["n1"]);
-    const context = await now(restoreContext(cli));
-    const data = await now(DataRestore.open(context, source, {}));
+    const { client, cli, lines, source, complete, watch } = await shop(sim, ["n1"]);
+    const context = await complete(restoreContext(cli));
+    const data = await complete(DataRestore.open(context, source, {}));
     const restore = (options: Parameters<typeof restoreNamespace>[4]) =>
-      now(
+      complete(
         restoreNamespace(context, source.backup, namespace, undefined, options).then((isOk) =>
           isOk ? "ok" : "incomplete",
         ),
@@ -296,7 +298,7 @@ test("a namespace comes back with its data, beside the original or after its del
     expect([await restore({ data }), await restore({ data, newName: "copy" })]).toEqual(["ok", "ok"]);
     expect(await watch(10_000)).toEqual(["copy/db-0 a0", "shop/db-0 live"]);
 
-    await now(client.delete(namespaceKind, { name: namespace }));
+    await complete(client.delete(namespaceKind, { name: namespace }));
     await sim.clock.advance(60_000);
     expect(await restore({})).toBe("incomplete");
     expect(lines.at(-1)).toContain("NO DATA for it was restored");

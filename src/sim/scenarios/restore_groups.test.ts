@@ -35,9 +35,9 @@ async function cluster(sim: Simulation, options: SimulatedNodeOptions = {}) {
   const { clock } = sim;
   const node = new SimulatedNode(sim, options);
   await clock.complete(node.start(), 60_000);
-  const start = (line: string, how: { input?: string; killAfterMs?: number } = {}) =>
-    runWherry(sim, node, line.split(" "), how);
-  const run = (line: string, how = {}) => clock.complete(start(line, how), 600_000);
+  const start = (line: string, runOptions: { input?: string; killAfterMs?: number } = {}) =>
+    runWherry(sim, node, line.split(" "), runOptions);
+  const run = (line: string, runOptions = {}) => clock.complete(start(line, runOptions), 600_000);
   const wherry = async (line: string, input = "") => {
     const result = await run(line, { input });
     expect(result).toMatchObject({ code: 0 });
@@ -224,8 +224,8 @@ test("a copy starts no workload on the original's storage, and has the Secrets t
       data: { key: "a2V5" },
     });
     await backUp();
-    const said = await wherry("restore /mnt/backups -n shop --new-name copy");
-    expect(said.match(/would write to the original's \/srv\/db/g)).toHaveLength(6);
+    const output = await wherry("restore /mnt/backups -n shop --new-name copy");
+    expect(output.match(/would write to the original's \/srv\/db/g)).toHaveLength(6);
     await sim.clock.advance(130_000);
     expect([...node.engine.containers.values()].filter(({ config }) => config.pod.namespace === "copy")).toEqual([]);
     expect(await wherry("get -n copy secret/db -o jsonpath={.data.key},{.metadata.ownerReferences[0].uid}")).toBe(
@@ -252,11 +252,11 @@ async function project(sim: Simulation, ...volumes: { name: string }[]) {
 }
 
 /** Fails the first move of a matching directory to the trash. */
-function failOnce({ folders }: SimulatedNode, source: RegExp): void {
-  const move = folders.move.bind(folders);
-  folders.move = (from, to) => {
+function failOnce({ storageDirectories }: SimulatedNode, source: RegExp): void {
+  const move = storageDirectories.move.bind(storageDirectories);
+  storageDirectories.move = (from, to) => {
     if (!source.test(from)) return move(from, to);
-    folders.move = move;
+    storageDirectories.move = move;
     return Promise.reject(new Error("EIO"));
   };
 }
@@ -318,9 +318,9 @@ test.each([named("data"), bind("data")])("a renamed service's old version does n
   }),
 );
 
-const comebacks = ["restore /mnt/backups -n shop", "undelete namespace shop"];
+const restoreCommands = ["restore /mnt/backups -n shop", "undelete namespace shop"];
 
-test.each(comebacks)("%s does not merge into a namespace that was created again for other users", (command) =>
+test.each(restoreCommands)("%s does not merge into a namespace that was created again for other users", (command) =>
   simulate(1, async (sim) => {
     const { wherry, fails, remove, backUp } = await project(sim, named("data"));
     const grant = (user: string) => wherry(`create rolebinding ${user} -n shop --clusterrole edit --user ${user}`);
@@ -339,7 +339,7 @@ test.each(comebacks)("%s does not merge into a namespace that was created again 
   }),
 );
 
-test.each(comebacks)("%s does not give the old users a namespace that has other objects by now", (command) =>
+test.each(restoreCommands)("%s does not give the old users a namespace that has other objects by now", (command) =>
   simulate(1, async (sim) => {
     const { wherry, fails, remove, backUp } = await project(sim, named("data"));
     await wherry("create rolebinding alice -n shop --clusterrole edit --user alice");
@@ -370,7 +370,7 @@ test("a copy does not merge into another team's namespace, and can be repeated",
     await wherry(`${copyTo("blog")} --allow-new-users`);
   }));
 
-test.each(comebacks)("%s names the hosts and ports that another namespace has taken", (command) =>
+test.each(restoreCommands)("%s names the hosts and ports that another namespace has taken", (command) =>
   simulate(1, async (sim) => {
     const { wherry, remove, backUp } = await project(sim, named("data"));
     const publish = async (namespace: string) => {

@@ -38,8 +38,8 @@ async function boot(sim: Simulation) {
   await clock.complete(node.start(), 10_000);
   await clock.complete(node.server.ready, 60_000);
   const { client } = node;
-  const now = <T>(work: Promise<T>) => clock.complete(work, 120_000);
-  const token = new TextDecoder().decode(await now(node.disk.readFile("/var/lib/wherry/pki/admin.token"))).trim();
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 120_000);
+  const token = new TextDecoder().decode(await complete(node.disk.readFile("/var/lib/wherry/pki/admin.token"))).trim();
   const httpClient = { fetch: (url: string, init?: RequestInit) => node.http.fetch(6443, new Request(url, init)) };
   const unused = undefined as never;
   const api = httpConnection({
@@ -47,9 +47,9 @@ async function boot(sim: Simulation) {
     ...{ httpClient, clock, webSocketClient: unused, httpRelay: unused },
     ...{ userAgent: "test", requestTimeoutMs: 0, warn() {} },
   });
-  await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+  await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
   for (const reclaimPolicy of ["Retain", "Delete"])
-    await now(
+    await complete(
       client.create(storageClassKind, {
         metadata: { name: reclaimPolicy.toLowerCase() },
         provisioner: localPathProvisioner,
@@ -60,20 +60,20 @@ async function boot(sim: Simulation) {
   return {
     node,
     client,
-    now,
+    complete,
     async create(volumes: readonly PersistentVolume[], claims: readonly PersistentVolumeClaim[] = []) {
-      for (const volume of volumes) await now(client.create(persistentVolumeKind, volume));
-      for (const each of claims) await now(client.create(persistentVolumeClaimKind, each));
+      for (const volume of volumes) await complete(client.create(persistentVolumeKind, volume));
+      for (const each of claims) await complete(client.create(persistentVolumeClaimKind, each));
       await settle();
     },
     async deleteVolume(name: string) {
-      await now(client.delete(persistentVolumeKind, { name }));
+      await complete(client.delete(persistentVolumeKind, { name }));
       await settle();
     },
     /** "PHASE VOLUME" by claim. */
     async claims() {
       await settle();
-      const { items } = await now(client.list(persistentVolumeClaimKind, { namespace }));
+      const { items } = await complete(client.list(persistentVolumeClaimKind, { namespace }));
       return Object.fromEntries(
         items.map(({ metadata, spec, status }) => [metadata.name, `${status.phase} ${spec.volumeName ?? ""}`]),
       );
@@ -81,10 +81,11 @@ async function boot(sim: Simulation) {
     /** Takes a backup and deletes the namespace. Returns a function that restores it. */
     async lose() {
       const headers = { authorization: `Bearer ${token}` };
-      const { body } = await now(httpClient.fetch("https://boat:6443/wherry/v1/backup", { headers }));
-      const backup = await now(readArchive("the backup", bodyChunks(body)));
-      await now(client.delete(namespaceKind, { name: namespace }));
-      while (!(await now(client.get(namespaceKind, { name: namespace }).then(() => false, isNotFound)))) await settle();
+      const { body } = await complete(httpClient.fetch("https://boat:6443/wherry/v1/backup", { headers }));
+      const backup = await complete(readArchive("the backup", bodyChunks(body)));
+      await complete(client.delete(namespaceKind, { name: namespace }));
+      while (!(await complete(client.get(namespaceKind, { name: namespace }).then(() => false, isNotFound))))
+        await settle();
       await settle();
       return async (clusterUid = backup.manifest.clusterUid, allowEmpty = true) => {
         const lines: string[] = [];
@@ -93,7 +94,7 @@ async function boot(sim: Simulation) {
         const cli = { env: { clock, random: sim.random }, session, print: write, warn: write } as unknown as Cli;
         const given = { ...backup, manifest: { ...backup.manifest, clusterUid } };
         const context = await restoreContext(cli);
-        const code = (await now(restoreNamespace(context, given, namespace, undefined, { allowEmpty }))) ? 0 : 1;
+        const code = (await complete(restoreNamespace(context, given, namespace, undefined, { allowEmpty }))) ? 0 : 1;
         return { code, text: lines.join("\n") };
       };
     },
@@ -102,8 +103,8 @@ async function boot(sim: Simulation) {
 
 test("named, static, retained and owned claims get their surviving volumes back, also a second time", async () => {
   await simulate(1, async (sim) => {
-    const { client, now, create, claims, lose } = await boot(sim);
-    const owner = await now(client.create(configMapKind, { metadata: { namespace, name: "owner" } }));
+    const { client, complete, create, claims, lose } = await boot(sim);
+    const owner = await complete(client.create(configMapKind, { metadata: { namespace, name: "owner" } }));
     const ownerReferences = [
       { apiVersion: "v1", kind: "ConfigMap", name: "owner", uid: owner.metadata.uid, controller: true },
     ];
@@ -124,23 +125,23 @@ test("named, static, retained and owned claims get their surviving volumes back,
       // An administrator has freed it.
       const patch = { spec: { claimRef: null } };
       if (round === 1)
-        await now(client.patch(persistentVolumeKind, { name: "static" }, "application/merge-patch+json", patch));
+        await complete(client.patch(persistentVolumeKind, { name: "static" }, "application/merge-patch+json", patch));
       const { code, text } = await restore();
       expect(text).toContain("persistentvolumeclaims/named is bound to its volume mine again");
       expect([code, await claims()]).toEqual([0, before]);
     }
-    const { spec } = await now(client.get(persistentVolumeKind, { name: "undeletable" }));
+    const { spec } = await complete(client.get(persistentVolumeKind, { name: "undeletable" }));
     expect(spec.persistentVolumeReclaimPolicy).toBe("Delete");
   });
 });
 
 test("a deleted volume is re-created if its storage was retained, and replaced with a warning if not", async () => {
   await simulate(1, async (sim) => {
-    const { node, client, now, create, deleteVolume, claims, lose } = await boot(sim);
+    const { node, client, complete, create, deleteVolume, claims, lose } = await boot(sim);
     await create([], [claim("kept", { storageClassName: "retain" }), claim("gone", { storageClassName: "delete" })]);
     const before = await claims();
     const name = before.kept?.split(" ")[1] ?? "";
-    const path = (await now(client.get(persistentVolumeKind, { name }))).spec.local?.path ?? "";
+    const path = (await complete(client.get(persistentVolumeKind, { name }))).spec.local?.path ?? "";
     await node.files.writeFile(`${path}/orders`, new Uint8Array([1]), 0o644);
     const restore = await lose();
     await deleteVolume(name);
@@ -155,12 +156,12 @@ test("a deleted volume is re-created if its storage was retained, and replaced w
 
 test("a claim whose volume was taken, replaced or left in another cluster gets no other volume", async () => {
   await simulate(1, async (sim) => {
-    const { client, now, create, deleteVolume, claims, lose } = await boot(sim);
+    const { client, complete, create, deleteVolume, claims, lose } = await boot(sim);
     for (const name of ["taken", "replaced", "absent"]) await create([nfs(name)], [claim(name)]);
     await create([], [claim("dynamic", { storageClassName: "delete" })]);
     const restore = await lose();
     const setClaimRef = (claimRef: object | null) =>
-      now(
+      complete(
         client.patch(persistentVolumeKind, { name: "taken" }, "application/merge-patch+json", { spec: { claimRef } }),
       );
     await setClaimRef({ namespace: "default", name: "other", uid: null });
@@ -181,7 +182,7 @@ test("a claim whose volume was taken, replaced or left in another cluster gets n
     await setClaimRef(null);
     await create([nfs("absent")]);
     const patch = { spec: { volumeName: "replaced" } };
-    await now(
+    await complete(
       client.patch(persistentVolumeClaimKind, { namespace, name: "replaced" }, "application/merge-patch+json", patch),
     );
     expect(await claims()).toMatchObject({ taken: "Bound taken", absent: "Bound absent", replaced: "Bound replaced" });
@@ -190,11 +191,11 @@ test("a claim whose volume was taken, replaced or left in another cluster gets n
 
 test("a claim that was re-created empty is left alone, and the released data beside it is pointed out", async () => {
   await simulate(1, async (sim) => {
-    const { client, now, create, claims, lose } = await boot(sim);
+    const { client, complete, create, claims, lose } = await boot(sim);
     await create([], [claim("data", { storageClassName: "retain" })]);
     const [, original] = (await claims()).data?.split(" ") ?? [];
     const restore = await lose();
-    await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+    await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
     await create([], [claim("data", { storageClassName: "delete" })]);
     const before = await claims();
     expect((await restore()).text).toContain(`warning: the released volume ${original} (`);
@@ -204,12 +205,12 @@ test("a claim that was re-created empty is left alone, and the released data bes
 
 test("a claim that is still being deleted does not count as restored", async () => {
   await simulate(1, async (sim) => {
-    const { client, now, create, lose } = await boot(sim);
+    const { client, complete, create, lose } = await boot(sim);
     await create([], [claim("data", { storageClassName: "retain" })]);
     const restore = await lose();
-    await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+    await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
     await create([], [claim("data", {}, { finalizers: ["example.com/slow"] })]);
-    await now(client.delete(persistentVolumeClaimKind, { namespace, name: "data" }));
+    await complete(client.delete(persistentVolumeClaimKind, { namespace, name: "data" }));
     expect(await restore().catch(String)).toContain(`the claim ${namespace}/data is still being deleted`);
   });
 });

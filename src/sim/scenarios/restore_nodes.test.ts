@@ -59,18 +59,18 @@ const seen = (node: SimulatedNode) =>
 /** Runs the objects on the agent, and backs them up with the text "saved". */
 async function backedUp(sim: Simulation, items: readonly { kind: string }[], flag = "--volumes") {
   const { clock } = sim;
-  const now = <T>(work: Promise<T>) => clock.complete(work, 600_000);
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 600_000);
   const { first: server } = await firstServer(sim, new SharedNetwork(sim));
   const agent = await agentOf(sim, server, 1, { backups: server.backups });
-  await now(agent.start());
-  await now(agent.server.ready);
+  await complete(agent.start());
+  await complete(agent.server.ready);
   const run = async (line: string, input = "", node = server) => {
     // Without a running server no timer is pending, and the clock would skip to its limit while a module is loaded.
     const done = new AbortController();
     void (async () => {
       while (!done.signal.aborted) await sleep(clock, 100, done.signal);
     })();
-    return now(runWherry(sim, node, line.split(" "), { input })).finally(() => done.abort());
+    return complete(runWherry(sim, node, line.split(" "), { input })).finally(() => done.abort());
   };
   const wherry = async (line: string, input = "", node = server) => {
     const result = await run(line, input, node);
@@ -81,18 +81,18 @@ async function backedUp(sim: Simulation, items: readonly { kind: string }[], fla
     for (const { file } of mountsOf(node)) await node.files.writeFile(file, Buffer.from(text), 0o644);
   };
   const restoreStore = async (flags = "") => {
-    await now(server.stop());
+    await complete(server.stop());
     for (const name of ["store", "pki", "cluster-uid"])
-      await now(server.disk.rename(`${dataDir}/${name}`, `${dataDir}/old-${name}`));
+      await complete(server.disk.rename(`${dataDir}/${name}`, `${dataDir}/old-${name}`));
     await wherry(`restore /mnt/backups${flags}`);
-    await now(server.start());
+    await complete(server.start());
   };
   await wherry("label node a1 disk=ssd");
   await wherry("apply -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
   await clock.advance(15_000);
   await write(agent, "saved");
   await wherry(`backup now --to /mnt/backups ${flag}`);
-  return { server, agent, now, run, wherry, write, restoreStore };
+  return { server, agent, complete, run, wherry, write, restoreStore };
 }
 
 const tied = [
@@ -110,22 +110,22 @@ const allSaved = ["bare saved", "labelled saved", "named saved", "path saved"];
 
 test("a new host runs the workloads that were tied to a replaced node", () =>
   simulate(1, async (sim) => {
-    const { server, agent, now, wherry } = await backedUp(sim, tied);
+    const { server, agent, complete, wherry } = await backedUp(sim, tied);
     for (const node of [server, agent]) node.cutPower();
     const spare = new SimulatedNode(sim, { name: "spare", address: "198.51.100.9", backups: server.backups });
     await wherry("restore /mnt/backups", "", spare);
-    await now(spare.start());
+    await complete(spare.start());
     await sim.clock.advance(120_000);
     expect(seen(spare)).toEqual(allSaved);
   }));
 
 test("a pod with a saved host path waits for the node that gets the path", () =>
   simulate(1, async (sim) => {
-    const { server, agent, now, wherry } = await backedUp(sim, tied.slice(-1));
+    const { server, agent, complete, wherry } = await backedUp(sim, tied.slice(-1));
     for (const node of [server, agent]) node.cutPower();
     const spare = new SimulatedNode(sim, { name: "spare", address: "198.51.100.9", backups: server.backups });
     await wherry("restore /mnt/backups --map-node a1=later", "", spare);
-    await now(spare.start());
+    await complete(spare.start());
     await sim.clock.advance(30_000);
     expect(seen(spare)).toEqual([]);
   }));
@@ -170,26 +170,26 @@ test.each(["--volumes", "--no-volumes"])("a pod of a backup with %s waits for th
       if (path.endsWith("restore-plan.json")) await sleep(sim.clock, 40_000);
       return writeFileAtomic.call(server.disk, path, ...rest);
     };
-    let most = 0;
+    let maxRunning = 0;
     const count = () => {
-      most = Math.max(most, seen(agent).length);
+      maxRunning = Math.max(maxRunning, seen(agent).length);
       timer = sim.clock.schedule(250, count);
     };
     let timer = sim.clock.schedule(250, count);
     await restoreStore();
     await sim.clock.advance(360_000);
     timer.cancel();
-    expect([most, seen(agent)]).toEqual([1, ["db newer"]]);
+    expect([maxRunning, seen(agent)]).toEqual([1, ["db newer"]]);
   }),
 );
 
 test.each(["is deleted", "returns"])("data that no backup has is not created empty if its node %s", (fate) =>
   simulate(1, async (sim) => {
-    const { server, agent, now, wherry, restoreStore } = await backedUp(sim, tied, "--no-volumes");
+    const { server, agent, complete, wherry, restoreStore } = await backedUp(sim, tied, "--no-volumes");
     agent.cutPower();
     agent.engine.restart();
     await restoreStore();
-    await (fate === "returns" ? now(agent.start()) : wherry("delete node a1"));
+    await (fate === "returns" ? complete(agent.start()) : wherry("delete node a1"));
     await sim.clock.advance(180_000);
     expect([seen(server), seen(agent)]).toEqual([[], fate === "returns" ? allSaved : []]);
     if (fate !== "returns") expect(await wherry("describe pod path")).toContain("the host path /srv/db is held");
@@ -276,10 +276,10 @@ test("a restore rejects a mapped node that does not fit, unless none does", () =
 
 test.each([false, true])("a cluster restore puts no data on a node that does not fit (mapped: %p)", (isMapped) =>
   simulate(1, async (sim) => {
-    const { server, agent, now, run, wherry, restoreStore } = await backedUp(sim, app("db"));
+    const { server, agent, complete, run, wherry, restoreStore } = await backedUp(sim, app("db"));
     const other = await agentOf(sim, server, 2, { backups: server.backups });
-    await now(other.start());
-    await now(other.server.ready);
+    await complete(other.start());
+    await complete(other.server.ready);
     await wherry("cordon n1");
     await sim.clock.advance(2000);
     await wherry("backup now --to /mnt/backups --volumes");

@@ -134,12 +134,12 @@ test("a group comes from the last backup that has it, and its pinned service fol
       "volume default/wal",
     ]);
     expect(output).toMatch(/NOT IN BACKUPS.*\/srv\/shop\/config of default \(it is mounted read-only\)/);
-    for (let lifeMs = 20; ; lifeMs += 90) {
+    for (let uptimeMs = 20; ; uptimeMs += 90) {
       node.start().catch(() => undefined);
-      const seen = await firstSeen(lifeMs);
+      const seen = await firstSeen(uptimeMs);
       if (seen.length > 0) expect(seen).toEqual(allSaved);
       cutPower();
-      if (seen.length > 0 || lifeMs > 2500) break;
+      if (seen.length > 0 || uptimeMs > 2500) break;
     }
     await start();
     expect(await firstSeen(120_000)).toEqual(allSaved);

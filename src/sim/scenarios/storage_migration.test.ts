@@ -24,10 +24,10 @@ const versionsWith = (stored: string) =>
 /** Three boats that are stored as v1, of a CRD whose storage version is now v2. Only the API's own controllers run. */
 async function outdatedBoats(sim: Simulation) {
   const plane = await startControlPlane(sim, { onlyApi: true });
-  const { client, clock, kinds, now, store, informers } = plane;
+  const { client, clock, kinds, complete, store, informers } = plane;
   const migrations = informers.of(storageVersionMigrationKind);
   const spec = { group: "example.com", scope: "Namespaced", names: { plural: "boats", kind: "Boat" } };
-  await now(
+  await complete(
     client.create(customResourceDefinitionKind, {
       metadata: { name },
       spec: { ...spec, versions: versionsWith("v1") },
@@ -37,9 +37,9 @@ async function outdatedBoats(sim: Simulation) {
   const boats = kinds.byResource("example.com", "v1", "boats");
   if (boats === undefined) throw new Error("boats are not served");
   for (const boat of ["a", "b", "c"])
-    await now(client.create(boats, { metadata: { namespace: "default", name: boat } }));
+    await complete(client.create(boats, { metadata: { namespace: "default", name: boat } }));
   const storeAs = (version: string) =>
-    now(
+    complete(
       client.patch(customResourceDefinitionKind, { name }, "application/merge-patch+json", {
         spec: { versions: versionsWith(version) },
       }),
@@ -49,9 +49,9 @@ async function outdatedBoats(sim: Simulation) {
   return {
     ...plane,
     storeAs,
-    definition: () => now(client.get(customResourceDefinitionKind, { name })),
+    definition: () => complete(client.get(customResourceDefinitionKind, { name })),
     migrate: (resource = "boats") =>
-      now(
+      complete(
         client.create(storageVersionMigrationKind, {
           metadata: { name: "m" },
           spec: { resource: { group: "example.com", resource } },
@@ -61,7 +61,7 @@ async function outdatedBoats(sim: Simulation) {
     reach: (state: MigrationState) =>
       clock.runUntil(() => isInState(migrations.get(undefined, "m")?.status ?? {}, state), 15 * 60_000, state),
     async storedVersions() {
-      const { kvs } = await now(store.range({ key: keyBytes(prefix), end: prefixEnd(prefix) }));
+      const { kvs } = await complete(store.range({ key: keyBytes(prefix), end: prefixEnd(prefix) }));
       return kvs.map(
         ({ value }) =>
           /"example\.com\/(v\d)"/.exec(new TextDecoder().decode(value).replace(/"managedFields":\[.*?\}\]/, ""))?.[1],
@@ -151,11 +151,11 @@ test("a migration of an unknown resource fails", () =>
 
 test("the CRD of a migration that is deleted is no longer marked as migrating", () =>
   simulate(1, async (sim) => {
-    const { migrate, lead, reach, definition, client, now, clock } = await outdatedBoats(sim);
+    const { migrate, lead, reach, definition, client, complete, clock } = await outdatedBoats(sim);
     lead();
     await migrate();
     await reach("Running");
-    await now(client.delete(storageVersionMigrationKind, { name: "m" }));
+    await complete(client.delete(storageVersionMigrationKind, { name: "m" }));
     await clock.advance(30_000);
     const { storedVersions, conditions } = (await definition()).status;
     expect([storedVersions, conditions?.find(({ type }) => type === "StorageMigrating")?.status]).toEqual([

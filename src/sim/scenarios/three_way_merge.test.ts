@@ -13,9 +13,9 @@ type Values = Readonly<Record<string, string>>;
 
 const values = fc.dictionary(fc.constantFrom("a", "b", "c", "d", "e"), fc.constantFrom("1", "2"));
 
-function modelled(last: Values, now: Values, live: Values): Values {
-  const theirs = Object.entries(live).filter(([key]) => !(key in last) || key in now);
-  return { ...Object.fromEntries(theirs), ...now };
+function modelled(last: Values, next: Values, live: Values): Values {
+  const theirs = Object.entries(live).filter(([key]) => !(key in last) || key in next);
+  return { ...Object.fromEntries(theirs), ...next };
 }
 
 const podOf = (labels: Values, env: Values) => ({
@@ -32,12 +32,12 @@ function valuesOf(pod: unknown): { readonly labels: Values; readonly env: Values
 test("a three-way merge matches the model for maps and keyed lists, and a second apply changes nothing", () => {
   fc.assert(
     fc.property(fc.tuple(values, values, values), fc.tuple(values, values, values), (labels, env) => {
-      const [last, now, live] = [0, 1, 2].map((at) => podOf(labels[at] ?? {}, env[at] ?? {}));
-      if (!last || !now || !live) throw new Error("three states are needed");
-      const patch = threeWayPatch(last, now, live, Pod);
+      const [last, next, live] = [0, 1, 2].map((at) => podOf(labels[at] ?? {}, env[at] ?? {}));
+      if (!last || !next || !live) throw new Error("three states are needed");
+      const patch = threeWayPatch(last, next, live, Pod);
       const merged = patch === undefined ? live : strategicMerge(Pod, live, patch);
       expect(valuesOf(merged)).toEqual({ labels: modelled(...labels), env: modelled(...env) });
-      expect(threeWayPatch(now, now, merged, Pod)).toBeUndefined();
+      expect(threeWayPatch(next, next, merged, Pod)).toBeUndefined();
     }),
   );
 });

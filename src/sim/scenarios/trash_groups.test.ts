@@ -80,11 +80,11 @@ function dockerOf({ engine, files }: SimulatedNode): DockerVolumes {
 
 async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], hasDocker = false } = {}) {
   const { clock } = sim;
-  const now = <T>(work: Promise<T>) => clock.complete(work, 900_000);
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 900_000);
   const nodes = count === 1 ? [new SimulatedNode(sim, { flags })] : await fleet(sim, { flags });
   const start = async (node: SimulatedNode) => {
-    await now(node.start());
-    await now(node.server.ready);
+    await complete(node.start());
+    await complete(node.server.ready);
   };
   for (const node of count === 1 || hasDocker ? nodes : []) {
     if (count > 1) node.cutPower();
@@ -94,7 +94,7 @@ async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], has
   // The workloads start on n1, and the last node is never stopped.
   const admin = nodes.at(-1) as SimulatedNode;
   const attempt = async (line: string, options: { input?: string; killAfterMs?: number } = {}) => {
-    const { code, stdout, stderr } = await now(runWherry(sim, admin, line.split(" "), options));
+    const { code, stdout, stderr } = await complete(runWherry(sim, admin, line.split(" "), options));
     return { code, stdout, text: stdout + stderr };
   };
   const wherry = async (line: string, input = "") => {
@@ -104,7 +104,7 @@ async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], has
   };
   const apply = (...items: object[]) => wherry("apply -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
   const until = async (what: string, condition: () => unknown) => {
-    for (let tries = 0; !(await now(Promise.resolve(condition()))); tries++) {
+    for (let tries = 0; !(await complete(Promise.resolve(condition()))); tries++) {
       if (tries > 600) throw new Error(`timed out waiting for ${what}`);
       await clock.advance(250);
     }
@@ -126,7 +126,7 @@ async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], has
     for (const { node, file } of mounts()) await node.files.writeFile(file, Buffer.from(text), 0o644);
   };
   return {
-    ...{ nodes, clock, now, start, attempt, wherry, apply, until, seen, volumes, write },
+    ...{ nodes, clock, complete, start, attempt, wherry, apply, until, seen, volumes, write },
     /** Waits until the pod runs with this text in every volume. */
     sees: (text: string, nodeName?: string) =>
       until(
@@ -210,11 +210,13 @@ test("one volume of a group is not undeleted next to a newer one without --allow
 
 test("deleted data comes back although a restore has used its volume's name again", () =>
   simulate(1, async (sim) => {
-    const { nodes, wherry, install, remove, apply, sees, volumes, now } = await boot(sim, 1);
+    const { nodes, wherry, install, remove, apply, sees, volumes, complete } = await boot(sim, 1);
     await install("deleted", claim("data"), workload(["data"]));
-    const [{ apiVersion, kind, metadata, spec }] = (await now(volumes())) as [Awaited<ReturnType<typeof volumes>>[0]];
+    const [{ apiVersion, kind, metadata, spec }] = (await complete(volumes())) as [
+      Awaited<ReturnType<typeof volumes>>[0],
+    ];
     await remove();
-    await nodes[0]?.folders.make(spec.local?.path ?? "");
+    await nodes[0]?.storageDirectories.make(spec.local?.path ?? "");
     const { name, annotations, finalizers } = metadata;
     const claimRef = { namespace: "default", name: "data" };
     await apply({ apiVersion, kind, metadata: { name, annotations, finalizers }, spec: { ...spec, claimRef } });
@@ -227,7 +229,7 @@ test("deleted data comes back although a restore has used its volume's name agai
 
 test("an image volume replaces that of the running service, and a restore of a project is undone as a whole", () =>
   simulate(1, async (sim) => {
-    const { wherry, attempt, install, remove, write, sees, volumes, trash, now } = await boot(sim, 1, {
+    const { wherry, attempt, install, remove, write, sees, volumes, trash, complete } = await boot(sim, 1, {
       hasDocker: true,
     });
     await install("old", workload([], { labels: compose }));
@@ -237,7 +239,7 @@ test("an image volume replaces that of the running service, and a restore of a p
     expect((await attempt(`undelete pvc ${deleted?.name}`)).text).toContain("add --replace");
     await wherry(`undelete pvc ${deleted?.name} --replace`);
     await sees("old");
-    expect(await now(volumes())).toHaveLength(1);
+    expect(await complete(volumes())).toHaveLength(1);
     await wherry(`undelete pvc ${(await trash())[0]?.name} --replace`);
     await sees("new");
     await wherry("volume purge --all --yes");
@@ -271,10 +273,8 @@ test("a claim does not come back beside a newer bind mount without --allow-mixed
 
 test("a replicated claim is one entry, and its snapshots come back on a node that was down", () =>
   simulate(1, async (sim) => {
-    const { nodes, wherry, install, remove, apply, sees, trash, protectedOn, start, until, volumes, now } = await boot(
-      sim,
-      3,
-    );
+    const { nodes, wherry, install, remove, apply, sees, trash, protectedOn, start, until, volumes, complete } =
+      await boot(sim, 3);
     const [n1] = nodes as [SimulatedNode];
     await install("one", claim("data", "replicated"), workload(["data"]));
     await wherry("volume snapshot create data early");
@@ -288,7 +288,7 @@ test("a replicated claim is one entry, and its snapshots come back on a node tha
       if (isDown) await start(n1);
       await apply(workload(["data"]));
       await sees("one");
-      const name = (await now(volumes()))[0]?.metadata.name ?? "";
+      const name = (await complete(volumes()))[0]?.metadata.name ?? "";
       await until("the snapshot", async () =>
         (await n1.pool.snapshots(name)).some((each) => each.name === "user-early"),
       );
@@ -316,7 +316,7 @@ test("if the holder is lost, the standby's copy is kept and can be undeleted", (
 test("a move takes local, image and replicated volumes along, or changes nothing", () =>
   simulate(1, async (sim) => {
     const shop = await boot(sim, 3, { hasDocker: true });
-    const { wherry, attempt, install, apply, sees, volumes, protectedOn, now, clock } = shop;
+    const { wherry, attempt, install, apply, sees, volumes, protectedOn, complete, clock } = shop;
     await install("one", claim("data"), claim("wal", "replicated"), workload(["data", "wal"], { labels: compose }));
     await protectedOn("n2");
     await wherry("taint node n3 dedicated=other:NoSchedule");
@@ -338,7 +338,7 @@ test("a move takes local, image and replicated volumes along, or changes nothing
         [here, there] = [there, here];
       }
       await sees("one", here);
-      expect((await now(volumes())).flatMap((volume) => holdOf(volume) ?? [])).toEqual([]);
+      expect((await complete(volumes())).flatMap((volume) => holdOf(volume) ?? [])).toEqual([]);
       await protectedOn(there);
     }
 
@@ -387,14 +387,14 @@ test("the claims of a StatefulSet's removed pod come back together, and so do th
 test("the group of a deleted workload comes back as a whole or not at all, also after a restart", () =>
   simulate(1, async (sim) => {
     const shop = await boot(sim, 1, { hasDocker: true });
-    const { nodes, start, wherry, attempt, install, remove, apply, sees, volumes, trash, now, clock } = shop;
+    const { nodes, start, wherry, attempt, install, remove, apply, sees, volumes, trash, complete, clock } = shop;
     const db = workload(["data", "wal"], { labels: compose });
     await install("old", claim("data"), claim("wal"), db);
     await clock.advance(5000);
     await wherry("delete deployment db");
     await clock.advance(40_000);
     for (const node of nodes) {
-      await now(node.stop());
+      await complete(node.stop());
       await start(node);
     }
     await remove();
@@ -408,7 +408,7 @@ test("the group of a deleted workload comes back as a whole or not at all, also 
     await remove();
     await wherry("volume purge pvc wal --yes");
     expect(await attempt("undelete pvc data")).toMatchObject({ code: 1, text: expect.stringContaining("default/wal") });
-    expect(await now(volumes())).toEqual([]);
+    expect(await complete(volumes())).toEqual([]);
     await wherry("undelete pvc data --allow-mixed");
   }));
 
@@ -423,17 +423,17 @@ test.each([
 ])("a cluster restore waits for the user if %s volume was re-created after the backup", (kind, objects) =>
   simulate(1, async (sim) => {
     const shop = await boot(sim, 1, { hasDocker: kind === "an image" });
-    const { nodes, start, wherry, install, remove, sees, seen, volumes, now, clock } = shop;
+    const { nodes, start, wherry, install, remove, sees, seen, volumes, complete, clock } = shop;
     const [node] = nodes as [SimulatedNode];
     await install("saved", ...objects);
     await clock.advance(5000);
     await wherry("backup now --to /mnt/backups --volumes");
     await remove();
     await install("newer", ...objects);
-    await now(node.stop());
+    await complete(node.stop());
     node.engine.restart();
     for (const name of ["store", "pki", "cluster-uid"])
-      await now(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
+      await complete(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
     // Without a running server no timer is pending, and the clock would skip to its limit while a module is loaded.
     void (async () => {
       while (!sim.signal.aborted) await sleep(clock, 100, sim.signal);
@@ -442,7 +442,7 @@ test.each([
     await start(node);
     await clock.advance(120_000);
     expect(seen()).toEqual([]);
-    const [hold] = (await now(volumes())).map(holdOf);
+    const [hold] = (await complete(volumes())).map(holdOf);
     expect(hold?.reason).toContain("with newer data in");
     await wherry(hold?.finish.replace("wherry ", "") ?? "");
     await sees("saved");
@@ -451,7 +451,7 @@ test.each([
 
 test("retained claims of a deleted workload come back together, and without its pod's ephemeral volume", () =>
   simulate(1, async (sim) => {
-    const { wherry, install, apply, sees, volumes, now, clock } = await boot(sim, 1);
+    const { wherry, install, apply, sees, volumes, complete, clock } = await boot(sim, 1);
     const retained = { ...pool, provisioner: "rancher.io/local-path", reclaimPolicy: "Retain" };
     const names = ["data", "wal"];
     const scratch = { name: "scratch", ephemeral: { volumeClaimTemplate: { spec: claimSpec("local-path") } } };
@@ -462,14 +462,14 @@ test("retained claims of a deleted workload come back together, and without its 
     await wherry("delete deployment/db pvc/data pvc/wal");
     await clock.advance(40_000);
     expect(await wherry("undelete pvc data")).toContain("wal comes back too");
-    expect((await now(volumes())).map(({ spec }) => spec.claimRef?.name).sort()).toEqual(names);
+    expect((await complete(volumes())).map(({ spec }) => spec.claimRef?.name).sort()).toEqual(names);
     await apply(db);
     await sees("old");
   }));
 
 test.each(["configmaps", "persistentvolumes"])("a restored cluster starts before its webhook for %s", (plural) =>
   simulate(1, async (sim) => {
-    const { nodes, start, wherry, install, apply, sees, now, clock } = await boot(sim, 1);
+    const { nodes, start, wherry, install, apply, sees, complete, clock } = await boot(sim, 1);
     const [node] = nodes as [SimulatedNode];
     await install("saved", claim("data"), workload(["data", "srv"], { labels: compose }));
     await clock.advance(5000);
@@ -482,10 +482,10 @@ test.each(["configmaps", "persistentvolumes"])("a restored cluster starts before
     const type = { apiVersion: "admissionregistration.k8s.io/v1", kind: "ValidatingWebhookConfiguration" };
     await apply({ ...type, metadata: { name: "policy" }, webhooks: [webhook] });
     await wherry("backup now --to /mnt/backups --no-volumes");
-    await now(node.stop());
+    await complete(node.stop());
     node.engine.restart();
     for (const name of ["store", "pki", "cluster-uid"])
-      await now(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
+      await complete(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
     // Without a running server no timer is pending, and the clock would skip to its limit while a module is loaded.
     void (async () => {
       while (!sim.signal.aborted) await sleep(clock, 100, sim.signal);

@@ -59,15 +59,15 @@ const statefulSet = (replicas: number, storageClassName = "local-path"): Statefu
 
 async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
   const { clock } = sim;
-  const now = <T>(work: Promise<T>) => clock.complete(work, 300_000);
+  const complete = <T>(work: Promise<T>) => clock.complete(work, 300_000);
   const start = async (each: SimulatedNode) => {
-    await now(each.start());
-    await now(each.server.ready);
+    await complete(each.start());
+    await complete(each.server.ready);
   };
   const sharedNetwork = new SharedNetwork(sim);
   const { first: node, flags: join } = await firstServer(sim, sharedNetwork, { flags });
   const { client } = node;
-  const token = new TextDecoder().decode(await now(node.disk.readFile("/var/lib/wherry/pki/admin.token"))).trim();
+  const token = new TextDecoder().decode(await complete(node.disk.readFile("/var/lib/wherry/pki/admin.token"))).trim();
   const unused = undefined as never;
   const api = httpConnection({
     access: { server: "https://n1:6443", token } as never,
@@ -89,7 +89,7 @@ async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
   const print = async (line: string) => void output.push(line);
   const context = { client, caller, clock, print, warn: print };
   const until = async (what: string, condition: () => Promise<boolean>) => {
-    for (let tries = 0; !(await now(condition().catch(() => false))); tries++) {
+    for (let tries = 0; !(await complete(condition().catch(() => false))); tries++) {
       if (tries > 600) throw new Error(`Timed out waiting for ${what}`);
       await clock.advance(200);
     }
@@ -98,48 +98,51 @@ async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
   const fileOf = async (ordinal: number) => {
     const name = { namespace, name: `db-${ordinal}` };
     await until(`the pod ${name.name}`, async () => (await client.get(podKind, name)).status.phase === "Running");
-    const { metadata, spec } = await now(client.get(podKind, name));
+    const { metadata, spec } = await complete(client.get(podKind, name));
     const { engine, files } = nodes.find((each) => each.name === spec.nodeName) ?? node;
     const container = [...engine.containers.values()].find(({ config }) => config.pod.uid === metadata.uid);
     const path = `${container?.config.mounts.find(({ containerPath }) => containerPath === "/data")?.hostPath}/file`;
     return { text: files.text(path), write: (text: string) => files.writeFile(path, Buffer.from(text), 0o644) };
   };
-  const deletions = async () => (await now(listDeletions(context))).deletions;
+  const deletions = async () => (await complete(listDeletions(context))).deletions;
   return {
-    ...{ node, nodes, client, clock, api, context, output, now, start, until, fileOf, deletions },
+    ...{ node, nodes, client, clock, api, context, output, complete, start, until, fileOf, deletions },
     async install(text: string, set = statefulSet(count)) {
-      await now(client.create(namespaceKind, { metadata: { name: namespace, labels } }));
-      await now(client.create(statefulSetKind, set));
+      await complete(client.create(namespaceKind, { metadata: { name: namespace, labels } }));
+      await complete(client.create(statefulSetKind, set));
       for (let ordinal = 0; ordinal < count; ordinal++) await (await fileOf(ordinal)).write(`${text} ${ordinal}`);
     },
     async deleteNamespace() {
-      await now(client.delete(namespaceKind, shop));
+      await complete(client.delete(namespaceKind, shop));
       await until("the deletion", () => client.get(namespaceKind, shop).then(() => false, isNotFound));
       await clock.advance(3000);
     },
     /** Resolves to whether the undelete was complete, or to the error message. */
-    undelete: (request: UndeleteRequest) => now(undelete(context, request).catch(describeError)),
+    undelete: (request: UndeleteRequest) => complete(undelete(context, request).catch(describeError)),
   };
 }
 
 test("a namespace comes back with its objects and data after a key rotation and a power cut", () =>
   simulate(1, async (sim) => {
-    const { node, client, api, now, start, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
+    const { node, client, api, complete, start, install, fileOf, deleteNamespace, undelete, deletions } =
+      await boot(sim);
     await install("orders");
-    const owner = await now(client.create(configMapKind, { metadata: { namespace, name: "owner" }, data: labels }));
+    const owner = await complete(
+      client.create(configMapKind, { metadata: { namespace, name: "owner" }, data: labels }),
+    );
     const reference = { apiVersion: "v1", kind: "ConfigMap", name: "owner", controller: true };
     const ownerReferences = [{ ...reference, uid: owner.metadata.uid }];
-    await now(client.create(secretKind, { metadata: { namespace, name: "db", ownerReferences }, data: password }));
+    await complete(client.create(secretKind, { metadata: { namespace, name: "db", ownerReferences }, data: password }));
     await deleteNamespace();
     expect(await deletions()).toMatchObject([{ ...shop, entries: [{ nodeName: "n1" }] }]);
-    await now(api.json({ method: "POST", path: "/wherry/v1/encryption-keys" }));
+    await complete(api.json({ method: "POST", path: "/wherry/v1/encryption-keys" }));
     node.cutPower();
     await start(node);
 
     expect(await undelete(shop)).toBe(true);
     expect((await fileOf(0)).text).toBe("orders 0");
-    const { uid } = (await now(client.get(configMapKind, { namespace, name: "owner" }))).metadata;
-    expect(await now(client.get(secretKind, { namespace, name: "db" }))).toMatchObject({
+    const { uid } = (await complete(client.get(configMapKind, { namespace, name: "owner" }))).metadata;
+    expect(await complete(client.get(secretKind, { namespace, name: "db" }))).toMatchObject({
       metadata: { ownerReferences: [{ ...reference, uid }] },
       data: password,
     });
@@ -154,9 +157,9 @@ test("a namespace comes back with its objects and data after a key rotation and 
 
 test("objects that are deleted right after their namespace, as by kubectl delete -f, come back too", () =>
   simulate(1, async (sim) => {
-    const { client, now, install, fileOf, undelete } = await boot(sim);
+    const { client, complete, install, fileOf, undelete } = await boot(sim);
     await install("orders");
-    await now(
+    await complete(
       Promise.all([client.delete(namespaceKind, shop), client.delete(statefulSetKind, { namespace, name: "db" })]),
     );
     expect(await undelete(shop)).toBe(true);
@@ -165,16 +168,16 @@ test("objects that are deleted right after their namespace, as by kubectl delete
 
 test("a claim that its StatefulSet created again is replaced only on request, and can be swapped back", () =>
   simulate(1, async (sim) => {
-    const { client, clock, now, install, fileOf, undelete } = await boot(sim);
+    const { client, clock, complete, install, fileOf, undelete } = await boot(sim);
     await install("old");
-    await now(client.delete(persistentVolumeClaimKind, firstClaim));
-    await now(client.delete(podKind, { namespace, name: "db-0" }));
+    await complete(client.delete(persistentVolumeClaimKind, firstClaim));
+    await complete(client.delete(podKind, { namespace, name: "db-0" }));
     await clock.advance(40_000);
     const empty = await fileOf(0);
     expect(empty.text).toBeUndefined();
     await empty.write("new");
     expect(await undelete(firstClaim)).toContain("add --replace");
-    expect((await now(client.list(persistentVolumeKind))).items).toHaveLength(1);
+    expect((await complete(client.list(persistentVolumeKind))).items).toHaveLength(1);
     for (const text of ["old 0", "new"]) {
       expect(await undelete({ ...firstClaim, replace: true })).toBe(true);
       expect((await fileOf(0)).text).toBe(text);
@@ -183,7 +186,7 @@ test("a claim that its StatefulSet created again is replaced only on request, an
 
 test("one of several deletions must be chosen, and a purged volume is an error, never an empty volume", () =>
   simulate(1, async (sim) => {
-    const { client, clock, context, now, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
+    const { client, clock, context, complete, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
     for (const text of ["first", "second"]) {
       await install(text);
       await deleteNamespace();
@@ -191,24 +194,24 @@ test("one of several deletions must be chosen, and a purged volume is an error, 
     const [second, first] = await deletions();
     if (first === undefined || second === undefined) throw new Error("two deletions were expected");
     expect(await undelete(shop)).toContain(`--id ${first.id}`);
-    await now(purgeDeletion(context, { ...second, kept: undefined }));
+    await complete(purgeDeletion(context, { ...second, kept: undefined }));
     expect(await undelete({ ...shop, id: second.id })).toContain("it expired, was purged");
-    expect(await now(client.get(namespaceKind, shop).catch(isNotFound))).toBe(true);
+    expect(await complete(client.get(namespaceKind, shop).catch(isNotFound))).toBe(true);
 
     expect(await undelete({ ...shop, id: second.id, partial: true })).toBe(false);
     await clock.advance(20_000);
-    expect((await now(client.get(podKind, { namespace, name: "db-0" }))).status.phase).toBe("Pending");
-    expect((await now(client.list(persistentVolumeKind))).items).toEqual([]);
+    expect((await complete(client.get(podKind, { namespace, name: "db-0" }))).status.phase).toBe("Pending");
+    expect((await complete(client.list(persistentVolumeKind))).items).toEqual([]);
 
     expect(await undelete({ ...shop, id: first.id, replace: true })).toBe(true);
     expect((await fileOf(0)).text).toBe("first 0");
-    await now(purgeDeletion(context, second));
-    expect((await now(client.list(secretKind, { labelSelector: "wherry.io/deletion" }))).items).toEqual([]);
+    await complete(purgeDeletion(context, second));
+    expect((await complete(client.list(secretKind, { labelSelector: "wherry.io/deletion" }))).items).toEqual([]);
   }));
 
 test("an undelete that is interrupted at any write is finished by repeating it", () =>
   simulate(1, async (sim) => {
-    const { client, context, now, install, fileOf, deleteNamespace, undelete: finish } = await boot(sim);
+    const { client, context, complete, install, fileOf, deleteNamespace, undelete: finish } = await boot(sim);
     await install("orders");
     for (let allowed = 0, isDone = false; !isDone; allowed++) {
       await deleteNamespace();
@@ -225,7 +228,7 @@ test("an undelete that is interrupted at any write is finished by repeating it",
                 : Reflect.apply(Reflect.get(target, method) as () => unknown, target, args),
         });
       const faulty = { ...context, client: interrupted(client), caller: interrupted(context.caller) };
-      isDone = await now(undelete(faulty, shop).catch(() => false));
+      isDone = await complete(undelete(faulty, shop).catch(() => false));
       if (!isDone) expect(await finish(shop)).toBe(true);
       expect((await fileOf(0)).text).toBe("orders 0");
     }
@@ -233,33 +236,37 @@ test("an undelete that is interrupted at any write is finished by repeating it",
 
 test("if the objects cannot be kept, the deletion continues and the claim can still be undeleted", () =>
   simulate(1, async (sim) => {
-    const { client, clock, now, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
+    const { client, clock, complete, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
     const quota = { metadata: { namespace: "kube-system", name: "none" }, spec: { hard: { secrets: "0" } } };
-    await now(client.create(resourceQuotaKind, quota));
+    await complete(client.create(resourceQuotaKind, quota));
     await install("orders");
     const startMs = clock.monotonicMs();
     await deleteNamespace();
     expect(clock.monotonicMs() - startMs).toBeLessThan(10_000);
     expect(await deletions()).toMatchObject([{ ...firstClaim, kept: undefined }]);
     expect(await undelete(firstClaim)).toContain("the namespace shop does not exist");
-    await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+    await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
     expect(await undelete(firstClaim)).toBe(true);
-    await now(client.create(statefulSetKind, statefulSet(1)));
+    await complete(client.create(statefulSetKind, statefulSet(1)));
     expect((await fileOf(0)).text).toBe("orders 0");
   }));
 
 test("data that a restore replaced can be swapped back in", () =>
   simulate(1, async (sim) => {
-    const { node, client, now, install, fileOf, undelete } = await boot(sim);
+    const { node, client, complete, install, fileOf, undelete } = await boot(sim);
     await install("replaced");
-    const [volume] = (await now(client.list(persistentVolumeKind))).items;
+    const [volume] = (await complete(client.list(persistentVolumeKind))).items;
     if (volume === undefined) throw new Error("a volume was expected");
     const trash = new NodeTrash({
       ...{ clock: sim.clock, random: sim.random, log: sim.log, disk: node.disk, diskStats: node.diskStats },
-      ...{ directories: node.folders, dataDir: node.config.dataDir, baseDirectory: node.config.localStoragePath },
+      ...{
+        directories: node.storageDirectories,
+        dataDir: node.config.dataDir,
+        baseDirectory: node.config.localStoragePath,
+      },
       ...{ retentionMs: 1, thresholds: [] },
     });
-    await now(trash.put({ path: volume.spec.local?.path ?? "", reason: "restored", volume }));
+    await complete(trash.put({ path: volume.spec.local?.path ?? "", reason: "restored", volume }));
     await (await fileOf(0)).write("restored");
     for (const text of ["replaced 0", "restored"]) {
       expect(await undelete({ ...firstClaim, replace: true })).toBe(true);
@@ -269,9 +276,9 @@ test("data that a restore replaced can be swapped back in", () =>
 
 test("a retained volume is bound again", () =>
   simulate(1, async (sim) => {
-    const { client, now, install, fileOf, deleteNamespace, undelete } = await boot(sim);
+    const { client, complete, install, fileOf, deleteNamespace, undelete } = await boot(sim);
     const retain = { metadata: { name: "retain" }, provisioner: "rancher.io/local-path", reclaimPolicy: "Retain" };
-    await now(client.create(storageClassKind, retain));
+    await complete(client.create(storageClassKind, retain));
     await install("orders", statefulSet(1, "retain"));
     await deleteNamespace();
     expect(await undelete(shop)).toBe(true);
@@ -280,9 +287,9 @@ test("a retained volume is bound again", () =>
 
 test("volumes on three nodes come back after the leader was lost, also if one node is down at first", () =>
   simulate(1, async (sim) => {
-    const { node, nodes, client, clock, now, start, install, fileOf, undelete } = await boot(sim, 3);
+    const { node, nodes, client, clock, complete, start, install, fileOf, undelete } = await boot(sim, 3);
     await install("orders");
-    await now(client.delete(namespaceKind, shop));
+    await complete(client.delete(namespaceKind, shop));
     await clock.advance(50);
     node.cutPower();
     await clock.advance(10_000);
@@ -301,55 +308,57 @@ test("volumes on three nodes come back after the leader was lost, also if one no
 
 test("under disk pressure the trash is emptied before a pod is evicted", () =>
   simulate(1, async (sim) => {
-    const { node, client, clock, now, install, deleteNamespace, deletions } = await boot(sim);
+    const { node, client, clock, complete, install, deleteNamespace, deletions } = await boot(sim);
     await install("old");
     await deleteNamespace();
     await install("new");
     const pod = { namespace, name: "db-0" };
-    const { uid } = (await now(client.get(podKind, pod))).metadata;
+    const { uid } = (await complete(client.get(podKind, pod))).metadata;
     const { stats } = node.diskStats;
     node.diskStats.fileSystem = async () =>
       (await node.files.list("/var/lib/wherry/storage/.trash")).length > 0 ? { ...stats, availableBytes: 0 } : stats;
     await clock.advance(30_000);
     expect(await deletions()).toMatchObject([{ entries: [] }]);
-    expect(await now(client.get(podKind, pod))).toMatchObject({ metadata: { uid }, status: { phase: "Running" } });
+    expect(await complete(client.get(podKind, pod))).toMatchObject({ metadata: { uid }, status: { phase: "Running" } });
   }));
 
 test("objects beyond the size limit are named, and kept objects expire", () =>
   simulate(1, async (sim) => {
-    const { client, clock, now, deleteNamespace, undelete, deletions } = await boot(sim, 1, ["--trash-retention=10m"]);
-    await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+    const { client, clock, complete, deleteNamespace, undelete, deletions } = await boot(sim, 1, [
+      "--trash-retention=10m",
+    ]);
+    await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
     const noise = Buffer.from(sim.random.bytes(60_000)).toString("base64");
     for (let index = 0; index < 9; index++) {
       const data = { text: noise.repeat(12) + "x".repeat(index) };
-      await now(client.create(configMapKind, { metadata: { namespace, name: `big-${index}` }, data }));
+      await complete(client.create(configMapKind, { metadata: { namespace, name: `big-${index}` }, data }));
     }
     await deleteNamespace();
     expect((await deletions())[0]?.kept?.parts).toBeGreaterThan(1);
     expect(await undelete(shop)).toContain("not kept: configmaps/big-8 (");
     await clock.advance(21 * 60_000);
-    expect((await now(client.list(secretKind, { labelSelector: "wherry.io/deletion" }))).items).toEqual([]);
+    expect((await complete(client.list(secretKind, { labelSelector: "wherry.io/deletion" }))).items).toEqual([]);
   }));
 
 test("an undelete does not bind a claim to the retained volume of an earlier namespace that it only names", () =>
   simulate(1, async (sim) => {
-    const { client, clock, now, install, deleteNamespace, deletions, undelete } = await boot(sim);
+    const { client, clock, complete, install, deleteNamespace, deletions, undelete } = await boot(sim);
     await install("orders");
-    const { spec } = await now(client.get(persistentVolumeClaimKind, firstClaim));
+    const { spec } = await complete(client.get(persistentVolumeClaimKind, firstClaim));
     const volume = { name: spec.volumeName ?? "" };
     const retain = { spec: { persistentVolumeReclaimPolicy: "Retain" } };
-    const before = await now(client.patch(persistentVolumeKind, volume, "application/merge-patch+json", retain));
+    const before = await complete(client.patch(persistentVolumeKind, volume, "application/merge-patch+json", retain));
     await deleteNamespace();
-    await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+    await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
     const metadata = { namespace, name: firstClaim.name };
     const { accessModes = [], storageClassName = "" } = spec;
     const resources = { requests: { storage: "1Gi" } };
     const pointer = { accessModes: [...accessModes], storageClassName, resources, volumeName: volume.name };
-    await now(client.create(persistentVolumeClaimKind, { metadata, spec: pointer }));
+    await complete(client.create(persistentVolumeClaimKind, { metadata, spec: pointer }));
     await clock.advance(3000);
     await deleteNamespace();
     const [latest] = (await deletions()).toSorted((a, b) => b.deletedAtMs - a.deletedAtMs);
     await undelete({ ...shop, id: latest?.id, partial: true });
     await clock.advance(20_000);
-    expect((await now(client.get(persistentVolumeKind, volume))).spec.claimRef).toEqual(before.spec.claimRef);
+    expect((await complete(client.get(persistentVolumeKind, volume))).spec.claimRef).toEqual(before.spec.claimRef);
   }));

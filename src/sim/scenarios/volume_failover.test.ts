@@ -74,7 +74,7 @@ type Scene = Awaited<ReturnType<typeof protectedLedger>>;
 
 function run(
   parameters: Record<string, string>,
-  story: (scene: Scene) => Promise<void>,
+  scenario: (scene: Scene) => Promise<void>,
   seed = 1,
   flags: string[] = [],
 ) {
@@ -92,7 +92,7 @@ function run(
       await cordon(second, false);
       await ledger.converge();
       await cordon(last, false);
-      await story(await protectedLedger(sim, nodes, ledger, "failoverAfter" in parameters));
+      await scenario(await protectedLedger(sim, nodes, ledger, "failoverAfter" in parameters));
     };
     await sim.clock.complete(Promise.race([work(), ledger.run(sim.signal)]), 3_600_000, "the scenario");
   });

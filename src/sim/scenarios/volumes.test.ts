@@ -11,34 +11,34 @@ import { startControlPlane } from "./control_plane.test_support.ts";
 type VolumeSpec = NonNullable<PersistentVolume["spec"]>;
 type ClaimSpec = NonNullable<PersistentVolumeClaim["spec"]>;
 
-async function sharedNetwork(sim: Simulation) {
+async function startCluster(sim: Simulation) {
   const plane = await startControlPlane(sim);
-  const { client, clock, now } = plane;
+  const { client, clock, complete } = plane;
   const namespace = "default";
-  const claim = async (name: string) => now(client.get(persistentVolumeClaimKind, { namespace, name }));
-  const volume = async (name: string) => now(client.get(persistentVolumeKind, { name }));
+  const claim = async (name: string) => complete(client.get(persistentVolumeClaimKind, { namespace, name }));
+  const volume = async (name: string) => complete(client.get(persistentVolumeKind, { name }));
   return {
     ...plane,
     claim,
     volume,
     createVolume: (name: string, size: string, spec: Partial<VolumeSpec> = {}, labels: Record<string, string> = {}) =>
-      now(
+      complete(
         client.create(persistentVolumeKind, {
           metadata: { name, labels },
           spec: { accessModes: ["ReadWriteOnce"], capacity: { storage: size }, hostPath: { path: "/srv" }, ...spec },
         }),
       ),
     createClaim: (name: string, size: string, spec: Partial<ClaimSpec> = {}) =>
-      now(
+      complete(
         client.create(persistentVolumeClaimKind, {
           metadata: { namespace, name },
           spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: size } }, ...spec },
         }),
       ),
     createClass: (name: string, rest: Partial<StorageClass> = {}) =>
-      now(client.create(storageClassKind, { metadata: { name }, provisioner: "example.com/disks", ...rest })),
+      complete(client.create(storageClassKind, { metadata: { name }, provisioner: "example.com/disks", ...rest })),
     createPod: (name: string, claims: readonly string[]) =>
-      now(
+      complete(
         client.create(podKind, {
           metadata: { namespace, name },
           spec: {
@@ -47,11 +47,11 @@ async function sharedNetwork(sim: Simulation) {
           },
         }),
       ),
-    pod: (name: string) => now(client.get(podKind, { namespace, name })),
+    pod: (name: string) => complete(client.get(podKind, { namespace, name })),
     settle: () => clock.advance(5000),
     /** An object's events, such as "Normal FailedBinding: ...". */
     async events(name: string): Promise<string[]> {
-      const { items } = await now(client.list(eventKind));
+      const { items } = await complete(client.list(eventKind));
       return items
         .filter(({ involvedObject }) => involvedObject.name === name)
         .map(({ type, reason, message }) => `${type} ${reason}: ${message}`);
@@ -70,7 +70,7 @@ const onNode = (name: string): Partial<VolumeSpec> => ({
 describe("a claim", () => {
   test("is bound to the smallest volume that fits, and the volume is retained after the claim is deleted", async () => {
     await simulate(1, async (sim) => {
-      const { createVolume, createClaim, claim, volume, settle, client, now } = await sharedNetwork(sim);
+      const { createVolume, createClaim, claim, volume, settle, client, complete } = await startCluster(sim);
       await createVolume("large", "10Gi");
       await createVolume("small", "1Gi");
       await createVolume("medium", "5Gi");
@@ -89,7 +89,7 @@ describe("a claim", () => {
         status: { phase: "Bound" },
       });
       expect((await volume("large")).status.phase).toBe("Available");
-      await now(client.delete(persistentVolumeClaimKind, { namespace: "default", name: "data" }));
+      await complete(client.delete(persistentVolumeClaimKind, { namespace: "default", name: "data" }));
       await settle();
       expect((await volume("medium")).status.phase).toBe("Released");
       // A released volume is not bound to another claim.
@@ -101,7 +101,7 @@ describe("a claim", () => {
 
   test("selects by class, access modes, volume mode, labels and name, and gets a volume reserved for it", async () => {
     await simulate(1, async (sim) => {
-      const { createVolume, createClaim, claim, settle } = await sharedNetwork(sim);
+      const { createVolume, createClaim, claim, settle } = await startCluster(sim);
       await createVolume("fast", "1Gi", { storageClassName: "fast" });
       await createVolume("shared", "1Gi", { accessModes: ["ReadWriteMany", "ReadWriteOnce"] });
       await createVolume("raw", "1Gi", { volumeMode: "Block" });
@@ -124,7 +124,7 @@ describe("a claim", () => {
 
   test("that cannot be bound reports why, with Kubernetes' messages", async () => {
     await simulate(1, async (sim) => {
-      const { createVolume, createClaim, createClass, claim, events, settle } = await sharedNetwork(sim);
+      const { createVolume, createClaim, createClass, claim, events, settle } = await startCluster(sim);
       await createClass("outside");
       await createClass("none", { provisioner: "kubernetes.io/no-provisioner" });
       await createClass("later", { volumeBindingMode: "WaitForFirstConsumer" });
@@ -162,7 +162,7 @@ describe("a claim", () => {
 
   test("without a class gets the default class as soon as there is one", async () => {
     await simulate(1, async (sim) => {
-      const { createClaim, createClass, claim, settle } = await sharedNetwork(sim);
+      const { createClaim, createClass, claim, settle } = await startCluster(sim);
       await createClaim("data", "1Gi");
       await createClaim("none", "1Gi", { storageClassName: "" });
       await settle();
@@ -177,15 +177,15 @@ describe("a claim", () => {
 
   test("whose volume is deleted becomes Lost, with a warning about its data", async () => {
     await simulate(1, async (sim) => {
-      const { createVolume, createClaim, claim, events, settle, client, now } = await sharedNetwork(sim);
+      const { createVolume, createClaim, claim, events, settle, client, complete } = await startCluster(sim);
       await createVolume("pv", "1Gi");
       await createClaim("data", "1Gi");
       await settle();
-      await now(client.delete(persistentVolumeKind, { name: "pv" }));
+      await complete(client.delete(persistentVolumeKind, { name: "pv" }));
       await settle();
       // A finalizer protects a bound volume, so remove it.
       const merge = "application/merge-patch+json";
-      await now(client.patch(persistentVolumeKind, { name: "pv" }, merge, { metadata: { finalizers: null } }));
+      await complete(client.patch(persistentVolumeKind, { name: "pv" }, merge, { metadata: { finalizers: null } }));
       await settle();
       expect((await claim("data")).status).toEqual({ phase: "Lost" });
       expect(await events("data")).toContain(
@@ -197,14 +197,14 @@ describe("a claim", () => {
 
 test("an expanded claim waits for an external resizer if its class allows expansion", async () => {
   await simulate(1, async (sim) => {
-    const { createVolume, createClaim, createClass, claim, events, settle, client, now } = await sharedNetwork(sim);
+    const { createVolume, createClaim, createClass, claim, events, settle, client, complete } = await startCluster(sim);
     await createClass("grows", { allowVolumeExpansion: true });
     await createVolume("pv", "1Gi", { storageClassName: "grows" });
     await createClaim("data", "1Gi", { storageClassName: "grows" });
     await settle();
     const more = { spec: { resources: { requests: { storage: "2Gi" } } } };
     const name = { namespace: "default", name: "data" };
-    await now(client.patch(persistentVolumeClaimKind, name, "application/merge-patch+json", more));
+    await complete(client.patch(persistentVolumeClaimKind, name, "application/merge-patch+json", more));
     await settle();
     expect((await claim("data")).status.capacity).toEqual({ storage: "1Gi" });
     expect((await events("data")).at(-1)).toBe(
@@ -215,13 +215,14 @@ test("an expanded claim waits for an external resizer if its class allows expans
 
 test("an ephemeral volume gets a claim that its pod owns", async () => {
   await simulate(1, async (sim) => {
-    const { addNode, createVolume, createClaim, claim, pod, events, settle, client, now } = await sharedNetwork(sim);
+    const { addNode, createVolume, createClaim, claim, pod, events, settle, client, complete } =
+      await startCluster(sim);
     await addNode("a");
     await createVolume("pv", "1Gi");
     const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
     const volumeClaimTemplate = { metadata: { labels: { a: "b" } }, spec };
     const create = (name: string) =>
-      now(
+      complete(
         client.create(podKind, {
           metadata: { namespace: "default", name },
           spec: {
@@ -246,7 +247,7 @@ test("an ephemeral volume gets a claim that its pod owns", async () => {
     const why = "PVC default/other-v was not created for pod default/other (pod is not owner)";
     expect((await pod("other")).status.conditions?.[0]?.message).toBe(`0/1 nodes are available: ${why}. not found`);
     expect(await events("other")).toContain(`Warning FailedBinding: ephemeral volume v: ${why}`);
-    await now(client.delete(podKind, { namespace: "default", name: "web" }));
+    await complete(client.delete(podKind, { namespace: "default", name: "web" }));
     await settle();
     await settle();
     const gone = claim("web-v").then(
@@ -260,7 +261,7 @@ test("an ephemeral volume gets a claim that its pod owns", async () => {
 describe("a pod", () => {
   test("is scheduled on the node of its bound volume, or reports why it cannot be", async () => {
     await simulate(1, async (sim) => {
-      const { addNode, createVolume, createClaim, createPod, pod, settle } = await sharedNetwork(sim);
+      const { addNode, createVolume, createClaim, createPod, pod, settle } = await startCluster(sim);
       await addNode("a");
       await addNode("b");
       await createVolume("on-b", "1Gi", onNode("b"));
@@ -292,7 +293,7 @@ describe("a pod", () => {
   test("with WaitForFirstConsumer claims gets volumes that are all on one node", async () => {
     await simulate(1, async (sim) => {
       const { addNode, createClass, createVolume, createClaim, createPod, pod, claim, events, settle } =
-        await sharedNetwork(sim);
+        await startCluster(sim);
       await addNode("a");
       await addNode("b");
       const provisioner = "kubernetes.io/no-provisioner";
@@ -319,7 +320,7 @@ describe("a pod", () => {
 
   test("waits while another pod uses its ReadWriteOncePod claim", async () => {
     await simulate(1, async (sim) => {
-      const { addNode, createVolume, createClaim, createPod, pod, settle, client, now } = await sharedNetwork(sim);
+      const { addNode, createVolume, createClaim, createPod, pod, settle, client, complete } = await startCluster(sim);
       await addNode("a");
       const accessModes = ["ReadWriteOncePod"];
       await createVolume("pv", "1Gi", { accessModes });
@@ -331,7 +332,7 @@ describe("a pod", () => {
       expect((await pod("second")).status.conditions?.[0]?.message).toStartWith(
         "0/1 nodes are available: 1 node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another pod.",
       );
-      await now(client.delete(podKind, { namespace: "default", name: "first" }));
+      await complete(client.delete(podKind, { namespace: "default", name: "first" }));
       await settle();
       expect((await pod("second")).spec.nodeName).toBe("a");
     });

@@ -124,7 +124,7 @@ describe("membership changes", () => {
       const { store } = cluster.leader();
       for (let at = 0; at < 100; at++) await cluster.wait(put(store, `k${at}`, "x".repeat(20_000)));
       const newcomer = await cluster.machine();
-      await cluster.wait(cluster.startAgain(newcomer));
+      await cluster.wait(cluster.restart(newcomer));
       let lackedItself = false;
       await cluster.until(() => {
         expect(newcomer.store.wasRemoved()).toBe(false);
@@ -243,7 +243,7 @@ describe("membership changes", () => {
     expect(await cluster.wait(removal()).catch(String)).toContain(
       "only 1 of the 2 remaining members can be reached, which is not a quorum",
     );
-    silent.goOn();
+    silent.resume();
     await cluster.clock.advance(2000);
     await cluster.wait(removal());
     await cluster.wait(put(silent.store, "a", "1"));

@@ -89,7 +89,7 @@ describe("a store of several members", () => {
   test("a request made just as the leader is lost waits for the next leader", async () => {
     cluster = new StoreCluster({ clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog });
     let lost: (name: string) => void = () => {};
-    await cluster.found(3, (machine) => {
+    await cluster.bootstrap(3, (machine) => {
       machine.wrapLink = (link) => ({
         open: (options, handler) =>
           link.open(options, {
@@ -203,7 +203,7 @@ describe("a store of several members", () => {
       },
     });
     const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
-    cluster = await new StoreCluster({ ...options, store: { segmentBytes: 8192 } }).found(3, (machine) => {
+    cluster = await new StoreCluster({ ...options, store: { segmentBytes: 8192 } }).bootstrap(3, (machine) => {
       machine.wrapLink = holding;
     });
     const leader = cluster.leader();
@@ -246,7 +246,7 @@ describe("a store of several members", () => {
       },
     });
     const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
-    cluster = await new StoreCluster(options).found(3, (machine) => {
+    cluster = await new StoreCluster(options).bootstrap(3, (machine) => {
       machine.wrapLink = losing;
     });
     const [follower] = cluster.followers();
@@ -287,7 +287,7 @@ describe("a store of several members", () => {
       },
     });
     const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
-    cluster = await new StoreCluster(options).found(3, (machine) => {
+    cluster = await new StoreCluster(options).bootstrap(3, (machine) => {
       machine.wrapLink = wrapped;
     });
     const before = cluster.leader();
@@ -348,7 +348,7 @@ describe("a store of several members", () => {
       // This read arrives before any tick, so by its tick count the lease would still be valid.
       const [value, afterMs] = await timedRead();
       expect([value, afterMs]).toEqual(["none", 500]);
-      leader.goOn();
+      leader.resume();
       await clock.advance(5000);
       await cluster.wait(cluster.leader().store.moveLeader(leader.store.status().memberId));
       await clock.advance(2000);
@@ -413,7 +413,7 @@ describe("a store of several members", () => {
     const log: Log = { ...silentLog, error: (message) => errors.push(message), with: () => log };
     const store = { snapshotBytes: 1000, compaction: "off" } as const;
     cluster = new StoreCluster({ clock: new VirtualClock(), random: new SeededRandom(1), log, store });
-    await cluster.found(3);
+    await cluster.bootstrap(3);
     const leader = cluster.leader();
     const [offline] = cluster.followers();
     if (offline === undefined) throw new Error("there are followers");
@@ -502,13 +502,13 @@ describe("a store of several members", () => {
       other.pause();
       await cluster.wait(put(leader.store, "last", "1"));
       old.kill();
-      old.disk.goBackTo(image);
+      old.disk.restoreFrom(image);
       await cluster.wait(old.start());
       await cluster.until(() => old.failure !== undefined);
       expect(old.failure?.message).toMatch("disk has lost writes that it had acknowledged");
       // The old ID must not help to elect a member that lacks the last write.
       leader.kill();
-      other.goOn();
+      other.resume();
       void old.start();
       await cluster.clock.advance(20_000);
       expect([old.isUp, other.store.status().leaderId]).toEqual([false, 0n]);
@@ -653,7 +653,7 @@ describe("a store of several members", () => {
         await cluster.wait(put(leader.store, "a", "2"));
         expect(cluster.clock.monotonicMs() - beganMs).toBeLessThan(limitMs);
       }
-      target.goOn();
+      target.resume();
       await cluster.close();
     }
   });
@@ -723,7 +723,7 @@ describe("a store of several members", () => {
         await cluster.wait(other.store.leaseKeepAlive(id));
         await cluster.clock.advance(2000);
       }
-      leader.goOn();
+      leader.resume();
       expect(await cluster.wait(leader.store.leaseKeepAlive(id))).toEqual({ ttlSeconds: 5 });
       await cluster.close();
     }

@@ -14,7 +14,7 @@ export function membersOf(
   witness?: WitnessRegisters,
 ): Promise<StoreCluster> {
   const options = { clock: new VirtualClock(), random: new SeededRandom(seed), log: silentLog, store, witness };
-  return new StoreCluster(options).found(count);
+  return new StoreCluster(options).bootstrap(count);
 }
 
 export const bytes = (text: string) => new TextEncoder().encode(text);

@@ -35,9 +35,9 @@ describe("rolling back a disk loses no acknowledged write", () => {
     for (let at = 0; at < 5; at++) await cluster.wait(put(old.store, "last", `${at}`));
     const fallen = how === "kill" ? [old] : [old, up];
     for (const machine of fallen) how === "kill" ? machine.kill() : machine.cutPower();
-    old.disk.goBackTo(when === "in its term" ? within : before);
+    old.disk.restoreFrom(when === "in its term" ? within : before);
     // Restart any member that has stopped, as a service manager would.
-    const start = (machine: StoreMachine) => void cluster?.startAgain(machine).catch(() => undefined);
+    const start = (machine: StoreMachine) => void cluster?.restart(machine).catch(() => undefined);
     const order = new SeededRandom(seed).chance(0.5) ? [old, lagging, up] : [lagging, old, up];
     for (const machine of order) if (!machine.isRunning) start(machine);
     const isHealthy = () => machines.every(({ isUp }) => isUp) && up.store.status().leaderId !== 0n;
@@ -69,7 +69,7 @@ describe("rolling back a disk loses no acknowledged write", () => {
     await cluster.wait(put(leader.store, "last", "1"));
     const { memberId } = old.store.status();
     old.kill();
-    old.disk.goBackTo(image);
+    old.disk.restoreFrom(image);
     await cluster.wait(old.start());
     await cluster.until(() => old.failure !== undefined);
     void old.start();
@@ -87,7 +87,7 @@ describe("rolling back a disk loses no acknowledged write", () => {
       if (isLeader) await cluster.wait(other.store.moveLeader(old.store.status().memberId));
       await cluster.wait(put(old.store, "last", "1"));
       old.kill();
-      old.disk.goBackTo(image);
+      old.disk.restoreFrom(image);
       await cluster.wait(old.start());
       for (const { store } of [old, other]) expect(await cluster.wait(get(store, "last"))).toBe("1");
       await cluster.wait(put(old.store, "after", "1"));

@@ -51,7 +51,7 @@ describe("the leader stays the leader", () => {
       return async () => {
         machine.pause();
         await all.clock.advance(forMs);
-        machine.goOn();
+        machine.resume();
         await all.clock.advance(1000);
       };
     };

@@ -41,7 +41,7 @@ describe("a new entry kind", () => {
 
   async function startAs(all: StoreCluster, machine: StoreMachine, versions: EntryVersions | undefined): Promise<void> {
     if (versions === undefined) throw new Error("there are two versions");
-    machine.own = { versions };
+    machine.overrides = { versions };
     await all.wait(machine.start());
     await all.wait(machine.store.ready);
   }
@@ -91,7 +91,7 @@ describe("a new entry kind", () => {
 
 test("a starting member participates even if the others' release ignores its recovery query", async () => {
   const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
-  const cluster = await new StoreCluster(options).found(3, (machine) => {
+  const cluster = await new StoreCluster(options).bootstrap(3, (machine) => {
     const plain = machine.wrapLink;
     machine.wrapLink = (link) => ({
       open: (network, handler) => {

@@ -18,14 +18,14 @@ import { workloadLabel } from "./objects.ts";
 /** How far one kind's watch may lag behind another's. */
 const settleMs = 2000;
 /** A controller may not have seen yet that a pod became unready this recently. */
-const unheardMs = 10_000;
+const cacheLagMs = 10_000;
 
 interface Bound {
   readonly atMs: number;
   /** The desired number of pods. `missing` of them may be unavailable. */
   readonly wanted: number;
   readonly missing: number;
-  readonly atRest: boolean;
+  readonly isSteady: boolean;
 }
 
 /**
@@ -44,7 +44,7 @@ export class FleetChecker {
   /** The availability bounds of each workload, from all of its recent specs. */
   readonly #bounds = new Map<string, Bound[]>();
   /** Recently terminated pods that were ready. */
-  #ended: { readonly workload: string; readonly atMs: number; readonly isEvicted: boolean }[] = [];
+  #terminated: { readonly workload: string; readonly atMs: number; readonly isEvicted: boolean }[] = [];
   /** When each Job index succeeded, by "uid/index". */
   readonly #succeeded = new Map<string, number>();
   /** The UIDs of pods that users have tried to evict. Each disruption budget allows one unavailable pod. */
@@ -71,7 +71,7 @@ export class FleetChecker {
     if (this.#violation) throw this.#violation;
   }
 
-  #found(message: string): void {
+  #report(message: string): void {
     this.#violation ??= new Violation("correctness", message);
   }
 
@@ -94,16 +94,16 @@ export class FleetChecker {
     // A failover starts a pod while its predecessor is frozen. The ledger has its own checks.
     if (config.pod.namespace === ledgerNamespace) return;
     const volumes = volumesOf(config);
-    for (const there of this.#nodes)
-      for (const { config: other, state } of there.engine.containers.values()) {
+    for (const otherNode of this.#nodes)
+      for (const { config: other, state } of otherNode.engine.containers.values()) {
         if (state !== "running") continue;
-        if (other.pod.name === name && (other.pod.uid !== uid || there !== node))
-          this.#found(
-            `Two pods named ${name} are running: ${other.pod.uid} on ${there.name} and ${uid} on ${node.name}`,
+        if (other.pod.name === name && (other.pod.uid !== uid || otherNode !== node))
+          this.#report(
+            `Two pods named ${name} are running: ${other.pod.uid} on ${otherNode.name} and ${uid} on ${node.name}`,
           );
-        for (const volume of there === node ? [] : volumes)
+        for (const volume of otherNode === node ? [] : volumes)
           if (volumesOf(other).includes(volume))
-            this.#found(`The volume ${volume} is used on ${there.name} and ${node.name}`);
+            this.#report(`The volume ${volume} is used on ${otherNode.name} and ${node.name}`);
       }
   }
 
@@ -127,11 +127,11 @@ export class FleetChecker {
    * Bounds from before the last steady state are kept a little longer, because one kind's watch may lag behind
    * another's.
    */
-  #bound(type: string, { name }: { readonly name: string }, wanted: number, missing: number, atRest: boolean): void {
+  #bound(type: string, { name }: { readonly name: string }, wanted: number, missing: number, isSteady: boolean): void {
     const atMs = this.#clock.monotonicMs();
     const history = this.#bounds.get(name) ?? [];
-    const from = history.findLastIndex((entry) => entry.atRest && entry.atMs < atMs - 2 * settleMs);
-    const bound = { atMs, wanted: type === "DELETED" ? 0 : wanted, missing, atRest };
+    const from = history.findLastIndex((entry) => entry.isSteady && entry.atMs < atMs - 2 * settleMs);
+    const bound = { atMs, wanted: type === "DELETED" ? 0 : wanted, missing, isSteady };
     this.#bounds.set(name, [...history.slice(Math.max(0, from)), bound]);
   }
 
@@ -141,33 +141,35 @@ export class FleetChecker {
     if (type === "DELETED") this.#pods.delete(uid);
     else this.#pods.set(uid, pod);
     this.#index(type, pod);
-    const leaves = pod.metadata.deletionTimestamp !== undefined || type === "DELETED";
-    if (!leaves || before === undefined || before.metadata.deletionTimestamp !== undefined) return;
+    const isTerminating = pod.metadata.deletionTimestamp !== undefined || type === "DELETED";
+    if (!isTerminating || before === undefined || before.metadata.deletionTimestamp !== undefined) return;
     const isLost = podCondition(pod, "DisruptionTarget") !== undefined && !this.evicted.has(uid);
-    if (isPodReady(before) && !isPodTerminal(before) && !isLost) this.#leaves(pod);
+    if (isPodReady(before) && !isPodTerminal(before) && !isLost) this.#checkTermination(pod);
   }
 
   /** Called when a ready pod is terminated. Enough other pods must be ready, or have been ready until just now. */
-  #leaves({ metadata }: Observed<Pod>): void {
+  #checkTermination({ metadata }: Observed<Pod>): void {
     const workload = metadata.labels?.[workloadLabel] ?? "";
     const isEvicted = this.evicted.has(metadata.uid);
     const atMs = (timeMs(metadata.deletionTimestamp) ?? 0) - Number(metadata.deletionGracePeriodSeconds ?? 0) * 1000;
-    this.#ended = this.#ended.filter((other) => other.atMs > atMs - unheardMs);
+    this.#terminated = this.#terminated.filter((other) => other.atMs > atMs - cacheLagMs);
     const others = [...this.#pods.values()].filter((other) => {
       if (other.metadata.labels?.[workloadLabel] !== workload || other.metadata.uid === metadata.uid) return false;
       if (other.metadata.deletionTimestamp !== undefined) return false;
       const ready = podCondition(other, "Ready");
-      return ready?.status === "True" || (timeMs(ready?.lastTransitionTime) ?? 0) > atMs - unheardMs;
+      return ready?.status === "True" || (timeMs(ready?.lastTransitionTime) ?? 0) > atMs - cacheLagMs;
     }).length;
     // As in Kubernetes, rollouts and evictions are not coordinated with each other.
-    const unheard = this.#ended.filter((other) => other.workload === workload && other.isEvicted !== isEvicted).length;
-    this.#ended.push({ workload, atMs, isEvicted });
+    const concurrent = this.#terminated.filter(
+      (other) => other.workload === workload && other.isEvicted !== isEvicted,
+    ).length;
+    this.#terminated.push({ workload, atMs, isEvicted });
     this.#clock.schedule(settleMs, () => {
       const bounds = this.#bounds.get(workload) ?? [];
       if (bounds.length === 0) return;
       const fewest = Math.min(...bounds.map(({ wanted, missing }) => wanted - (isEvicted ? 1 : missing)));
-      if (others + unheard < fewest)
-        this.#found(
+      if (others + concurrent < fewest)
+        this.#report(
           `${metadata.name} was terminated while ${others} other pods of ${workload} were available, but ${fewest} are required`,
         );
     });
@@ -181,7 +183,7 @@ export class FleetChecker {
     const nowMs = this.#clock.monotonicMs();
     const succeededMs = this.#succeeded.get(key);
     if (type === "ADDED" && succeededMs !== undefined && succeededMs < nowMs - settleMs)
-      this.#found(`Index ${index} of ${job.name} runs again as ${metadata.name}, although it has succeeded`);
+      this.#report(`Index ${index} of ${job.name} runs again as ${metadata.name}, although it has succeeded`);
     if (status.phase === "Succeeded" && succeededMs === undefined) this.#succeeded.set(key, nowMs);
   }
 }

@@ -16,7 +16,7 @@ import { namespace, workloadLabel } from "./objects.ts";
 export async function fleetDifferences(nodes: readonly SimulatedNode[], via: SimulatedNode): Promise<string[]> {
   if (!via.isUp) return [`${via.name} is not serving`];
   const { client } = via.server;
-  const of = { namespace };
+  const inNamespace = { namespace };
   const found: string[] = [];
   const expect = (what: string, status: object, isDone: boolean) => {
     if (!isDone) found.push(`${what}: ${JSON.stringify(status)}`);
@@ -27,35 +27,35 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], via: Sim
       status,
       status.conditions?.some(({ type, status: value }) => type === "Ready" && value === "True") === true,
     );
-  for (const { metadata, spec, status } of (await client.list(deploymentKind, of)).items) {
+  for (const { metadata, spec, status } of (await client.list(deploymentKind, inNamespace)).items) {
     const { replicas = 0, updatedReplicas = 0, availableReplicas = 0, observedGeneration } = status;
     const isDone = [replicas, updatedReplicas, availableReplicas].every((count) => count === spec.replicas);
     expect(`deployment ${metadata.name}`, status, isDone && observedGeneration === metadata.generation);
   }
-  for (const { metadata, spec, status } of (await client.list(statefulSetKind, of)).items) {
+  for (const { metadata, spec, status } of (await client.list(statefulSetKind, inNamespace)).items) {
     const { replicas, updatedReplicas = 0, availableReplicas = 0, observedGeneration } = status;
     const isDone = [replicas, updatedReplicas, availableReplicas].every((count) => count === spec.replicas);
     const isCurrent = status.currentRevision === status.updateRevision;
     expect(`statefulset ${metadata.name}`, status, isDone && isCurrent && observedGeneration === metadata.generation);
   }
-  for (const { metadata, status } of (await client.list(daemonSetKind, of)).items) {
+  for (const { metadata, status } of (await client.list(daemonSetKind, inNamespace)).items) {
     const { desiredNumberScheduled, updatedNumberScheduled = 0, numberAvailable = 0, observedGeneration } = status;
     const isDone = desiredNumberScheduled === nodes.length && updatedNumberScheduled === desiredNumberScheduled;
-    const isThere = numberAvailable === desiredNumberScheduled && observedGeneration === metadata.generation;
-    expect(`daemonset ${metadata.name}`, status, isDone && isThere);
+    const isAvailable = numberAvailable === desiredNumberScheduled && observedGeneration === metadata.generation;
+    expect(`daemonset ${metadata.name}`, status, isDone && isAvailable);
   }
-  for (const { metadata, spec, status } of (await client.list(replicationControllerKind, of)).items)
+  for (const { metadata, spec, status } of (await client.list(replicationControllerKind, inNamespace)).items)
     expect(
       `replicationcontroller ${metadata.name}`,
       status,
       status.replicas === spec.replicas && (status.availableReplicas ?? 0) === spec.replicas,
     );
-  for (const { metadata, status } of (await client.list(jobKind, of)).items) {
+  for (const { metadata, status } of (await client.list(jobKind, inNamespace)).items) {
     if (metadata.ownerReferences !== undefined) continue;
-    const isOver = status.conditions?.some(({ type }) => type === "Complete" || type === "Failed") === true;
-    expect(`job ${metadata.name}`, status, isOver);
+    const isFinished = status.conditions?.some(({ type }) => type === "Complete" || type === "Failed") === true;
+    expect(`job ${metadata.name}`, status, isFinished);
   }
-  const pods = (await client.list(podKind, of)).items.filter(
+  const pods = (await client.list(podKind, inNamespace)).items.filter(
     ({ metadata }) => !metadata.labels?.[workloadLabel]?.startsWith("cronjob"),
   );
   const known = new Map(pods.map((pod) => [pod.metadata.uid, pod]));

@@ -33,7 +33,7 @@ export class FleetFaults {
       const fault = random.pick(faults);
       trace.note(`fault: ${node.name}: ${fault}`);
       this.counts.set(fault, (this.counts.get(fault) ?? 0) + 1);
-      const lastsMs = Math.min(random.between(500, 90_000), untilMs - clock.monotonicMs());
+      const durationMs = Math.min(random.between(500, 90_000), untilMs - clock.monotonicMs());
       switch (fault) {
         case "process killed":
         case "power lost":
@@ -43,12 +43,12 @@ export class FleetFaults {
             node.engine.restart();
             node.guard.reboot();
           } else node.kill();
-          await sleep(clock, lastsMs);
+          await sleep(clock, durationMs);
           this.#held.delete(node);
           break;
         case "cut off":
           network.partition([node.name], others);
-          await sleep(clock, lastsMs);
+          await sleep(clock, durationMs);
           network.heal();
           break;
         default:
@@ -59,13 +59,13 @@ export class FleetFaults {
 
   async supervise(signal: AbortSignal): Promise<void> {
     const { clock, trace } = this.#sim;
-    const keep = async (node: SimulatedNode) => {
+    const keepRunning = async (node: SimulatedNode) => {
       while (!signal.aborted) {
         if (!node.isRunning && !this.#held.has(node))
           await node.start().catch((error) => trace.note(`supervisor: ${describeError(error)}`));
         await sleep(clock, 200, signal);
       }
     };
-    await Promise.all(this.#nodes.map(keep));
+    await Promise.all(this.#nodes.map(keepRunning));
   }
 }

@@ -86,11 +86,11 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
     }
     return never();
   };
-  const aside = [check(), ledger.run(end.signal).then(never), faults.supervise(end.signal).then(never)];
-  for (const each of checker.checkers) aside.push(each.run(end.signal).then(never));
+  const background = [check(), ledger.run(end.signal).then(never), faults.supervise(end.signal).then(never)];
+  for (const each of checker.checkers) background.push(each.run(end.signal).then(never));
   try {
     const limitMs = options.minutes * 60_000 + convergeLimitMs + 600_000;
-    return await clock.complete(Promise.race([work(), ...aside]), limitMs, "the fleet's workload");
+    return await clock.complete(Promise.race([work(), ...background]), limitMs, "the fleet's workload");
   } finally {
     end.abort();
   }

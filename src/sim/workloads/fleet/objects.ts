@@ -59,7 +59,7 @@ function workloadSpecOf(
   kind: (typeof kinds)[number],
   name: string,
   hasData: boolean,
-  most: number,
+  maxReplicas: number,
 ): WorkloadSpec {
   const labels = { [workloadLabel]: name };
   const volumeMounts = hasData ? { volumeMounts: [{ name: "data", mountPath: "/data" }] } : {};
@@ -74,7 +74,7 @@ function workloadSpecOf(
       ? { spec: { template: { spec: { containers: [container(image())] } } } }
       : { spec: { replicas: random.between(0, 3) } };
   const selector = { matchLabels: labels };
-  const replicas = random.between(1, most);
+  const replicas = random.between(1, maxReplicas);
   switch (kind) {
     case "Deployment": {
       const maxSurge = random.pick([0, 1, "25%"]);
@@ -105,9 +105,9 @@ function workloadSpecOf(
       };
     }
     case "Job":
-      return { kind: jobKind, name, body: { spec: jobSpec(random, labels, most) }, change: () => undefined };
+      return { kind: jobKind, name, body: { spec: jobSpec(random, labels, maxReplicas) }, change: () => undefined };
     case "CronJob": {
-      const jobTemplate = { spec: jobSpec(random, labels, most) };
+      const jobTemplate = { spec: jobSpec(random, labels, maxReplicas) };
       const spec = {
         schedule: "* * * * *",
         concurrencyPolicy: random.pick(["Allow", "Forbid", "Replace"]),
@@ -118,8 +118,8 @@ function workloadSpecOf(
   }
 }
 
-function jobSpec(random: SeededRandom, labels: Readonly<Record<string, string>>, most: number) {
-  const completions = random.between(1, most);
+function jobSpec(random: SeededRandom, labels: Readonly<Record<string, string>>, maxReplicas: number) {
+  const completions = random.between(1, maxReplicas);
   // One in ten never succeeds.
   const command = ["sim", "sleep", String(random.between(100, 20_000)), "exit", random.chance(0.1) ? "1" : "0"];
   return {

@@ -32,14 +32,14 @@ export class FleetUser {
   async run(workloadSpecs: readonly WorkloadSpec[], steps: number, untilMs: number): Promise<void> {
     const thirdMs = (untilMs - this.#sim.clock.monotonicMs()) / 3;
     await Promise.all([
-      this.#bring(workloadSpecs, Math.floor(thirdMs / workloadSpecs.length)),
+      this.#createAll(workloadSpecs, Math.floor(thirdMs / workloadSpecs.length)),
       sleep(this.#sim.clock, thirdMs).then(() =>
-        this.#meddle(workloadSpecs, Math.floor((2 * thirdMs) / steps), untilMs),
+        this.#changeAndEvict(workloadSpecs, Math.floor((2 * thirdMs) / steps), untilMs),
       ),
     ]);
   }
 
-  async #bring(workloadSpecs: readonly WorkloadSpec[], pauseMs: number): Promise<void> {
+  async #createAll(workloadSpecs: readonly WorkloadSpec[], pauseMs: number): Promise<void> {
     const random = this.#sim.random.fork();
     for (const workloadSpec of workloadSpecs) {
       await this.#create(workloadSpec);
@@ -47,7 +47,7 @@ export class FleetUser {
     }
   }
 
-  async #meddle(workloadSpecs: readonly WorkloadSpec[], pauseMs: number, untilMs: number): Promise<void> {
+  async #changeAndEvict(workloadSpecs: readonly WorkloadSpec[], pauseMs: number, untilMs: number): Promise<void> {
     const { clock } = this.#sim;
     const random = this.#sim.random.fork();
     const budgeted = new Set(
@@ -67,7 +67,7 @@ export class FleetUser {
     const body = { apiVersion: kind.apiVersion, kind: kind.kind, metadata: { namespace, name }, ...fields };
     const call = { verb: "create", resource: kind, namespace, body } as const;
     for (let code = 0; code !== 200 && code !== 409; await sleep(this.#sim.clock, code === 200 ? 0 : 1000))
-      code = await this.#ask(({ transport }) => transport.send(call));
+      code = await this.#request(({ transport }) => transport.send(call));
   }
 
   async #change({ kind, name, change }: WorkloadSpec): Promise<void> {
@@ -75,7 +75,7 @@ export class FleetUser {
     if (body === undefined) return;
     const patchType = "application/merge-patch+json";
     const call = { verb: "patch", resource: kind, namespace, name, patchType, body } as const;
-    if ((await this.#ask(({ transport }) => transport.send(call))) === 200) this.changes++;
+    if ((await this.#request(({ transport }) => transport.send(call))) === 200) this.changes++;
   }
 
   async #evict({ name, uid }: { readonly name: string; readonly uid: string }): Promise<void> {
@@ -86,7 +86,7 @@ export class FleetUser {
       ? ({ ...pod, verb: "delete", body: { gracePeriodSeconds: 0 } } as const)
       : ({ ...pod, verb: "create", subresource: "eviction", body } as const);
     this.#checker.evicted.add(uid);
-    const code = await this.#ask(({ transport }) => transport.send(call));
+    const code = await this.#request(({ transport }) => transport.send(call));
     if (code === 200) this.evictions++;
     else if (code < 500) this.#checker.evicted.delete(uid);
   }
@@ -95,11 +95,11 @@ export class FleetUser {
    * Sends a request to a random server and returns its status. 404, 409, 429 and 5xx are expected. Any other error is a
    * bug in the simulation, and is thrown.
    */
-  async #ask(what: (node: SimulatedNode) => Promise<unknown>): Promise<number> {
+  async #request(send: (node: SimulatedNode) => Promise<unknown>): Promise<number> {
     const node = this.#nodes[this.#sim.random.below(this.#nodes.length)];
     if (node === undefined) throw new Error("a fleet has servers");
     try {
-      await what(node);
+      await send(node);
       return 200;
     } catch (error) {
       if (!(error instanceof StatusError) || (error.code < 500 && ![404, 409, 429].includes(error.code))) throw error;

@@ -14,7 +14,7 @@ import { type Mark, type Model, outcomeOf } from "./model.ts";
 export const namespace = "default";
 const markKey = "simulation/mark";
 /** A request that takes longer than this counts as stuck, whatever faults are active. */
-const answerLimitMs = 120_000;
+const responseTimeoutMs = 120_000;
 const names = ["a", "b", "c"] as const;
 
 export interface WorkloadContext {
@@ -190,13 +190,13 @@ export class WorkloadClient {
   async #read<T extends KubeObject>(
     kind: Kind<T>,
     name: string,
-    mustAnswer: boolean,
+    mustRespond: boolean,
   ): Promise<Observed<T> | undefined | "unclear"> {
     const { node, model } = this.#context;
     const key = `${kind.plural}/${name}`;
     this.counts.reads++;
     try {
-      const object = await this.#answer(`get ${key}`, node.client.get(kind, { namespace, name }));
+      const object = await this.#withTimeout(`get ${key}`, node.client.get(kind, { namespace, name }));
       const { annotations, resourceVersion } = metadataOf(object);
       model.read(key, annotations?.[markKey] ?? "unmarked", resourceVersion);
       return object;
@@ -205,7 +205,7 @@ export class WorkloadClient {
         model.read(key, undefined, undefined);
         return undefined;
       }
-      if (error instanceof StatusError && error.code >= 500 && !mustAnswer) return "unclear";
+      if (error instanceof StatusError && error.code >= 500 && !mustRespond) return "unclear";
       throw error;
     }
   }
@@ -218,19 +218,19 @@ export class WorkloadClient {
     });
   }
 
-  /** `refusals` lists the 4xx codes that are expected for this write. */
+  /** `expectedCodes` lists the 4xx codes that are expected for this write. */
   async #write<T extends KubeObject>(
     kind: Kind<T>,
     name: string,
     mark: Mark,
-    refusals: readonly number[],
+    expectedCodes: readonly number[],
     work: () => Promise<Observed<T> | undefined>,
   ): Promise<"acknowledged" | "refused" | "unknown"> {
     const { model } = this.#context;
     const key = `${kind.plural}/${name}`;
     const after = model.newest;
     try {
-      const object = await this.#answer(`write ${key}`, work());
+      const object = await this.#withTimeout(`write ${key}`, work());
       const version = object ? metadataOf(object).resourceVersion : undefined;
       model.acknowledged(key, mark, version, after);
       if (kind.kind === "ConfigMap" && version !== undefined) this.configMapVersions.push(version);
@@ -238,27 +238,27 @@ export class WorkloadClient {
       return "acknowledged";
     } catch (error) {
       if (error instanceof Violation) throw error;
-      if (error instanceof StatusError && error.code < 500 && !refusals.includes(error.code))
+      if (error instanceof StatusError && error.code < 500 && !expectedCodes.includes(error.code))
         broken(`write ${key} (${mark ?? "delete"}) was rejected with ${error.code}: ${error.message}`);
       const outcome = outcomeOf(error);
-      if (outcome === "unknown") model.unanswered(key, mark);
+      if (outcome === "unknown") model.outcomeUnknown(key, mark);
       this.#context.trace.note(`${outcome}: write ${key} (${mark ?? "delete"}): ${String(error)}`);
       this.counts[outcome]++;
       return outcome;
     }
   }
 
-  async #answer<T>(what: string, work: Promise<T>): Promise<T> {
+  async #withTimeout<T>(what: string, work: Promise<T>): Promise<T> {
     const { clock } = this.#context;
-    const answered = new AbortController();
-    const late = sleep(clock, answerLimitMs, answered.signal).then((): never => {
-      throw new Violation("liveness", `${what} got no response within ${answerLimitMs} ms`);
+    const responded = new AbortController();
+    const timeout = sleep(clock, responseTimeoutMs, responded.signal).then((): never => {
+      throw new Violation("liveness", `${what} got no response within ${responseTimeoutMs} ms`);
     });
-    late.catch(() => undefined);
+    timeout.catch(() => undefined);
     try {
-      return await Promise.race([work, late]);
+      return await Promise.race([work, timeout]);
     } finally {
-      answered.abort();
+      responded.abort();
     }
   }
 }

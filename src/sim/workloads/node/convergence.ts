@@ -72,7 +72,7 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
     if (String(offered) !== String(ready))
       found.push(`service ${metadata.name} forwards to ${offered}, but its ready pods are ${ready}`);
     for (const address of offered ?? [])
-      if (!node.answers(address))
+      if (!node.acceptsConnections(address))
         found.push(`service ${metadata.name} forwards to ${address}, where no process listens`);
   }
   const addresses = new Set(services.items.map(({ spec }) => spec.clusterIP));

@@ -10,7 +10,7 @@ interface Fault {
   /** Starts the fault. Returns a function that clears it, or undefined if the fault is instantaneous. */
   begin(random: SeededRandom): (() => void) | undefined;
   /** The range of its duration, in milliseconds. */
-  readonly lasts: readonly [from: number, to: number];
+  readonly durationMs: readonly [from: number, to: number];
 }
 
 /**
@@ -31,7 +31,10 @@ export class Faults {
 
   /** Resolves at the virtual time `untilMs`, with all faults cleared. */
   async run(untilMs: number): Promise<void> {
-    await Promise.all([this.#sequence(untilMs, this.#ofProcess()), this.#sequence(untilMs, this.#ofMachine())]);
+    await Promise.all([
+      this.#sequence(untilMs, this.#processFaults()),
+      this.#sequence(untilMs, this.#environmentFaults()),
+    ]);
   }
 
   async #sequence(untilMs: number, faults: readonly [Fault, ...Fault[]]): Promise<void> {
@@ -45,7 +48,7 @@ export class Faults {
       trace.note(`fault: ${fault.name}`);
       this.counts.set(fault.name, (this.counts.get(fault.name) ?? 0) + 1);
       const end = fault.begin(random);
-      const [from, to] = fault.lasts;
+      const [from, to] = fault.durationMs;
       if (to > 0) await sleep(clock, Math.min(random.between(from, to), left()));
       if (end === undefined) continue;
       end();
@@ -53,13 +56,13 @@ export class Faults {
     }
   }
 
-  #down(name: string, how: () => void, lasts: Fault["lasts"]): Fault {
+  #down(name: string, stop: () => void, durationMs: Fault["durationMs"]): Fault {
     return {
       name,
-      lasts,
+      durationMs,
       begin: () => {
         this.isHeldDown = true;
-        how();
+        stop();
         return () => {
           this.isHeldDown = false;
         };
@@ -67,7 +70,7 @@ export class Faults {
     };
   }
 
-  #ofProcess(): readonly [Fault, ...Fault[]] {
+  #processFaults(): readonly [Fault, ...Fault[]] {
     const node = this.#node;
     const { disk } = node;
     return [
@@ -75,7 +78,7 @@ export class Faults {
       this.#down("power cut", () => node.cutPower(), [0, 60_000]),
       {
         name: "power cut in the middle of a write",
-        lasts: [2000, 10_000],
+        durationMs: [2000, 10_000],
         begin: (random) => {
           disk.cutPowerAt = disk.operations + random.between(1, 30);
           return () => {
@@ -85,7 +88,7 @@ export class Faults {
       },
       {
         name: "sync fails",
-        lasts: [1000, 5000],
+        durationMs: [1000, 5000],
         begin: () => {
           disk.failSyncs(1);
           return () => disk.failSyncs(0);
@@ -93,7 +96,7 @@ export class Faults {
       },
       {
         name: "disk full",
-        lasts: [1000, 60_000],
+        durationMs: [1000, 60_000],
         begin: (random) => {
           disk.capacityBytes = disk.usedBytes() + random.between(0, 100_000);
           return () => {
@@ -103,7 +106,7 @@ export class Faults {
       },
       {
         name: "slow disk",
-        lasts: [1000, 30_000],
+        durationMs: [1000, 30_000],
         begin: (random) => {
           const usual = disk.syncMs;
           disk.syncMs = [10, random.between(20, 1000)];
@@ -115,13 +118,13 @@ export class Faults {
     ];
   }
 
-  #ofMachine(): readonly [Fault, ...Fault[]] {
+  #environmentFaults(): readonly [Fault, ...Fault[]] {
     const { engine, network, proxy } = this.#node;
     const { clock } = this.#sim;
     return [
       {
         name: "engine away",
-        lasts: [500, 60_000],
+        durationMs: [500, 60_000],
         begin: () => {
           engine.becomeUnavailable();
           return () => engine.comeBack();
@@ -129,7 +132,7 @@ export class Faults {
       },
       {
         name: "engine restart",
-        lasts: [0, 0],
+        durationMs: [0, 0],
         begin: () => {
           engine.restart();
           return undefined;
@@ -137,7 +140,7 @@ export class Faults {
       },
       {
         name: "container dies",
-        lasts: [0, 0],
+        durationMs: [0, 0],
         begin: (random) => {
           const running = [...engine.containers.values()].filter(({ state }) => state === "running");
           const victim = running[random.below(running.length)];
@@ -147,7 +150,7 @@ export class Faults {
       },
       {
         name: "sandbox dies",
-        lasts: [0, 0],
+        durationMs: [0, 0],
         begin: (random) => {
           const running = [...engine.sandboxes.values()].filter(({ state }) => state === "running");
           const victim = running[random.below(running.length)];
@@ -157,7 +160,7 @@ export class Faults {
       },
       {
         name: "engine errors",
-        lasts: [1000, 20_000],
+        durationMs: [1000, 20_000],
         begin: (random) => {
           const verb = random.pick<Verb>(["list", "create", "start", "stop", "remove", "image", "version"]);
           engine.fail(
@@ -171,7 +174,7 @@ export class Faults {
       },
       {
         name: "slow engine",
-        lasts: [1000, 30_000],
+        durationMs: [1000, 30_000],
         begin: (random) => {
           engine.slow(random.between(2, 50));
           return () => engine.slow(1);
@@ -179,7 +182,7 @@ export class Faults {
       },
       {
         name: "network errors",
-        lasts: [1000, 5000],
+        durationMs: [1000, 5000],
         begin: (random) => {
           network.failures = random.between(1, 5);
           return () => {
@@ -189,7 +192,7 @@ export class Faults {
       },
       {
         name: "proxy away",
-        lasts: [500, 30_000],
+        durationMs: [500, 30_000],
         begin: () => {
           proxy.isUnreachable = true;
           return () => {
@@ -199,7 +202,7 @@ export class Faults {
       },
       {
         name: "clock jumps",
-        lasts: [0, 0],
+        durationMs: [0, 0],
         begin: (random) => {
           clock.jumpWallClock(random.between(-120_000, 120_000));
           return undefined;

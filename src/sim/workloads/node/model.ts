@@ -38,13 +38,13 @@ export class Model {
     if (seen > this.#newest) this.#newest = seen;
   }
 
-  #of(key: string): Known {
+  #stateOf(key: string): Known {
     return this.#known.get(key) ?? { possible: [undefined], version: 0n };
   }
 
   /** The key's value, if only one is possible. */
   certain(key: string): { readonly mark: Mark } | undefined {
-    const { possible } = this.#of(key);
+    const { possible } = this.#stateOf(key);
     return possible.length === 1 ? { mark: possible[0] } : undefined;
   }
 
@@ -57,18 +57,18 @@ export class Model {
     const given = version === undefined ? undefined : BigInt(version);
     if (given !== undefined && given <= after)
       broken(`${key} was written at version ${given}, although version ${after} was known before the request`);
-    this.#known.set(key, { possible: [mark], version: given ?? this.#of(key).version });
+    this.#known.set(key, { possible: [mark], version: given ?? this.#stateOf(key).version });
     if (version !== undefined) this.saw(version);
   }
 
-  unanswered(key: string, mark: Mark): void {
-    const { possible, version } = this.#of(key);
+  outcomeUnknown(key: string, mark: Mark): void {
+    const { possible, version } = this.#stateOf(key);
     this.#known.set(key, { possible: [...new Set([...possible, mark])], version });
   }
 
   /** Checks that a read returned one of the possible values, which then becomes the only one. */
   read(key: string, mark: Mark, version: string | undefined): void {
-    const { possible, version: written } = this.#of(key);
+    const { possible, version: written } = this.#stateOf(key);
     if (!possible.includes(mark)) {
       const wanted = possible.map((one) => one ?? "absent").join(" or ");
       broken(

@@ -21,7 +21,7 @@ export class PodChecker {
   /** The Deployment and the desired size of each ReplicaSet. */
   readonly #sets = new Map<string, { readonly name: string; readonly deployment: string; readonly replicas: number }>();
   /** The pod limits of each Deployment and ReplicaSet, from every spec since its last steady state. */
-  readonly #limits = new Map<string, { readonly atMs: number; readonly most: number; readonly atRest: boolean }[]>();
+  readonly #limits = new Map<string, { readonly atMs: number; readonly max: number; readonly isSteady: boolean }[]>();
   #violation: Violation | undefined;
 
   constructor(node: SimulatedNode, model: Model, clock: Clock) {
@@ -42,18 +42,18 @@ export class PodChecker {
     if (this.#violation) throw this.#violation;
   }
 
-  #found(message: string): void {
+  #report(message: string): void {
     this.#violation ??= new Violation("correctness", message);
   }
 
   #deployment(type: string, { metadata, spec, status }: Observed<Deployment>): void {
     const replicas = spec.replicas ?? 1;
-    const atRest =
+    const isSteady =
       status.observedGeneration === metadata.generation &&
       status.replicas === replicas &&
       status.updatedReplicas === replicas;
     const now = replicas + surgeOf(spec.strategy?.rollingUpdate?.maxSurge ?? "25%", replicas);
-    this.#limit(metadata.uid, now, atRest || type === "ADDED");
+    this.#limit(metadata.uid, now, isSteady || type === "ADDED");
   }
 
   #replicaSet(type: string, { metadata, spec, status }: Observed<ReplicaSet>): void {
@@ -61,8 +61,8 @@ export class PodChecker {
     if (owner === undefined) return;
     const replicas = spec?.replicas ?? 1;
     const before = this.#sets.get(metadata.uid)?.replicas ?? 0;
-    const atRest = status?.observedGeneration === metadata.generation && status?.replicas === replicas;
-    this.#limit(metadata.uid, replicas, atRest || type === "ADDED");
+    const isSteady = status?.observedGeneration === metadata.generation && status?.replicas === replicas;
+    this.#limit(metadata.uid, replicas, isSteady || type === "ADDED");
     if (type === "DELETED") this.#sets.delete(metadata.uid);
     else this.#sets.set(metadata.uid, { name: metadata.name, deployment: owner.uid, replicas });
     if (type === "DELETED" || replicas <= before) return;
@@ -74,8 +74,8 @@ export class PodChecker {
 
   #pod(type: string, { metadata, status }: Observed<Pod>): void {
     const owner = metadata.ownerReferences?.find(({ controller }) => controller);
-    const isOver = status.phase === "Failed" || status.phase === "Succeeded";
-    if (type === "DELETED" || metadata.deletionTimestamp !== undefined || isOver || owner === undefined) {
+    const isFinished = status.phase === "Failed" || status.phase === "Succeeded";
+    if (type === "DELETED" || metadata.deletionTimestamp !== undefined || isFinished || owner === undefined) {
       this.#active.delete(metadata.uid);
       return;
     }
@@ -88,11 +88,11 @@ export class PodChecker {
   }
 
   /** Older limits are kept a little longer, because after a restart one kind's watch may catch up before another's. */
-  #limit(uid: string, most: number, atRest: boolean): void {
+  #limit(uid: string, max: number, isSteady: boolean): void {
     const atMs = this.#clock.monotonicMs();
     const history = this.#limits.get(uid) ?? [];
-    const from = history.findLastIndex((entry) => entry.atRest && entry.atMs < atMs - 2 * settleMs);
-    this.#limits.set(uid, [...history.slice(Math.max(0, from)), { atMs, most, atRest }]);
+    const from = history.findLastIndex((entry) => entry.isSteady && entry.atMs < atMs - 2 * settleMs);
+    this.#limits.set(uid, [...history.slice(Math.max(0, from)), { atMs, max, isSteady }]);
   }
 
   /** The check is delayed, because the spec change that caused these pods may not have arrived yet. */
@@ -100,8 +100,8 @@ export class PodChecker {
     this.#clock.schedule(settleMs, () => {
       const history = this.#limits.get(uid);
       if (history === undefined) return;
-      const most = Math.max(...history.map((entry) => entry.most));
-      if (count > most) this.#found(`${what} are ${count}, but ${most} are allowed`);
+      const max = Math.max(...history.map((entry) => entry.max));
+      if (count > max) this.#report(`${what} are ${count}, but ${max} are allowed`);
     });
   }
 
@@ -111,7 +111,7 @@ export class PodChecker {
       if (state !== "running") continue;
       const name = `container ${config.name} of pod ${config.pod.name} (${config.pod.uid})`;
       const other = live.get(name);
-      if (other !== undefined) this.#found(`The ${name} runs twice: ${other} and ${id}`);
+      if (other !== undefined) this.#report(`The ${name} runs twice: ${other} and ${id}`);
       live.set(name, id);
     }
   }

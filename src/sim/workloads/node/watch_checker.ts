@@ -24,7 +24,7 @@ export class WatchChecker<T extends KubeObject> {
   /** The versions of all events since the last list. */
   readonly versions = new Set<string>();
   /** The version of the last list. Every later event has been seen. */
-  wholeFrom = 0n;
+  completeFrom = 0n;
 
   constructor(kind: Kind<T>, node: SimulatedNode, model: Model, clock: Clock, seen: Seen<T> = () => undefined) {
     this.#kind = kind;
@@ -77,7 +77,7 @@ export class WatchChecker<T extends KubeObject> {
       this.#seen(known.has(name) ? "MODIFIED" : "ADDED", item);
     }
     this.#last = version;
-    this.wholeFrom = version;
+    this.completeFrom = version;
     this.versions.clear();
   }
 

@@ -108,11 +108,11 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
     await checker.run(end.signal);
     return new Promise<never>(() => undefined);
   };
-  const aside = [supervise().then(() => new Promise<never>(() => undefined)), check()];
-  for (const checker of [configMaps, ...pods.checkers]) aside.push(follow(checker));
+  const background = [supervise().then(() => new Promise<never>(() => undefined)), check()];
+  for (const checker of [configMaps, ...pods.checkers]) background.push(follow(checker));
   try {
     const limitMs = minutes * 60_000 + convergeLimitMs + 600_000;
-    return await clock.complete(Promise.race([work(), ...aside]), limitMs, "the workload");
+    return await clock.complete(Promise.race([work(), ...background]), limitMs, "the workload");
   } finally {
     end.abort();
   }
@@ -150,6 +150,6 @@ async function compare(
   const watched = text(checker.state);
   if (listed !== watched) broken(`ConfigMaps by list and by watch differ: ${listed} and ${watched}`);
   for (const version of clients.flatMap(({ configMapVersions }) => configMapVersions))
-    if (BigInt(version) > checker.wholeFrom && !checker.versions.has(version))
+    if (BigInt(version) > checker.completeFrom && !checker.versions.has(version))
       broken(`No watch delivered the ConfigMap's write at version ${version}`);
 }

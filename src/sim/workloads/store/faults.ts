@@ -14,7 +14,7 @@ interface Fault {
   /** Starts the fault. Returns a function that clears it, or undefined if it is instantaneous or not possible now. */
   begin(random: SeededRandom): (() => void) | undefined;
   /** The range of its duration, in milliseconds. */
-  readonly lasts: readonly [from: number, to: number];
+  readonly durationMs: readonly [from: number, to: number];
 }
 
 /** Prevents faults from which no store could recover in its current state. */
@@ -26,7 +26,7 @@ export interface FaultLimits {
 }
 
 /** An upper bound on writes in flight, because each client waits for its response. */
-const mostUnderWay = 10;
+const maxInFlight = 10;
 
 interface OldDisk {
   readonly machine: StoreMachine;
@@ -53,20 +53,20 @@ export class StoreFaults {
 
   /** Resolves after the virtual time `untilMs`, with all faults cleared. */
   async run(untilMs: number): Promise<void> {
-    const sequences = [this.#ofMachines(), this.#ofMachines(), this.#ofNetwork()];
+    const sequences = [this.#hostFaults(), this.#hostFaults(), this.#networkFaults()];
     if (this.#cluster.options.reads === "lease") sequences.push(this.#leaderIsUnreachable());
     if (this.#cluster.hasWitness) sequences.push([this.#oneAfterTheOther()]);
     const ends = sequences.map((faults) => this.#sequence(untilMs, faults));
     const random = this.#sim.random.fork();
-    const old = this.#keepImage(untilMs, random);
+    const old = this.#captureImage(untilMs, random);
     await Promise.all(ends);
     this.#cluster.network.heal();
-    this.#cluster.network.hostile = { drop: 0, double: 0, reorder: 0 };
-    await this.#goBack(await old, random);
+    this.#cluster.network.hostile = { drop: 0, duplicate: 0, reorder: 0 };
+    await this.#restoreImage(await old, random);
   }
 
   /** Captures a random member's disk at a random time, like a VM snapshot. */
-  async #keepImage(untilMs: number, random: SeededRandom): Promise<OldDisk | undefined> {
+  async #captureImage(untilMs: number, random: SeededRandom): Promise<OldDisk | undefined> {
     const { clock } = this.#sim;
     await sleep(clock, random.fraction() * Math.max(0, untilMs - clock.monotonicMs()));
     const machine = random.pick([undefined, ...this.#cluster.machines]);
@@ -81,39 +81,39 @@ export class StoreFaults {
    * must not accept it as the same member. Another member may be stopped first, so that only one disk has the newest
    * entries.
    */
-  async #goBack(old: OldDisk | undefined, random: SeededRandom): Promise<void> {
+  async #restoreImage(old: OldDisk | undefined, random: SeededRandom): Promise<void> {
     if (old === undefined) return;
     const { machine, image, appliedIndex } = old;
-    if (!(await this.#comesTrue(this.#limits.mayRot))) return;
+    if (!(await this.#waitFor(this.#limits.mayRot))) return;
     // Wait until the member has acknowledged an entry to the current leader.
     const { memberId, appliedIndex: before, term } = machine.store.status();
-    if (!(await this.#comesTrue(() => machine.isUp && machine.store.status().appliedIndex > before))) return;
+    if (!(await this.#waitFor(() => machine.isUp && machine.store.status().appliedIndex > before))) return;
     if (!this.#limits.mayRot()) return;
     const name = "a disk goes back in time";
     this.#sim.trace.note(`fault: ${name}: ${machine.name} to entry ${appliedIndex}`);
     this.counts.set(name, 1);
     const lagging = this.#cluster.hasWitness ? undefined : random.pick([undefined, ...this.#cluster.machines]);
-    if (lagging !== undefined && lagging !== machine) await this.#missSomething(lagging, random);
+    if (lagging !== undefined && lagging !== machine) await this.#stopForAWhile(lagging, random);
     // The image may include writes that were in flight when it was taken.
-    const lacksSomething = machine.isUp && machine.store.status().appliedIndex > appliedIndex + mostUnderWay;
+    const lacksSomething = machine.isUp && machine.store.status().appliedIndex > appliedIndex + maxInFlight;
     machine.kill();
-    machine.disk.goBackTo(image);
+    machine.disk.restoreFrom(image);
     this.heldDown.clear();
     const isAnother = () => machine.isUp && machine.store.status().memberId !== memberId;
-    if ((await this.#comesTrue(isAnother)) || !lacksSomething) return;
+    if ((await this.#waitFor(isAnother)) || !lacksSomething) return;
     const leader = this.#cluster.machines.find(({ isUp, store }) => isUp && store.status().isLeader);
     if (leader?.store.status().term === term)
       broken(`${machine.name} has forgotten what it acknowledged, and is still member ${memberId}`);
   }
 
-  async #missSomething(machine: StoreMachine, random: SeededRandom): Promise<void> {
+  async #stopForAWhile(machine: StoreMachine, random: SeededRandom): Promise<void> {
     this.heldDown.add(machine);
     machine.kill();
     await sleep(this.#sim.clock, random.between(500, 4000));
   }
 
   /** Waits for the condition for up to 15 s, which is long enough for a healthy cluster. */
-  async #comesTrue(condition: () => boolean): Promise<boolean> {
+  async #waitFor(condition: () => boolean): Promise<boolean> {
     const { clock } = this.#sim;
     for (const endMs = clock.monotonicMs() + 15_000; clock.monotonicMs() < endMs; await sleep(clock, 100))
       if (condition()) return true;
@@ -132,43 +132,47 @@ export class StoreFaults {
       const end = fault.begin(random);
       this.counts.set(fault.name, (this.counts.get(fault.name) ?? 0) + 1);
       if (end === undefined) continue;
-      await sleep(clock, Math.min(random.between(...fault.lasts), left()));
+      await sleep(clock, Math.min(random.between(...fault.durationMs), left()));
       end();
       trace.note(`fault is over: ${fault.name}`);
     }
   }
 
-  #down(name: string, how: (machine: Machine) => void, lasts: Fault["lasts"]): Fault {
+  #down(name: string, apply: (machine: Machine) => void, durationMs: Fault["durationMs"]): Fault {
     return {
       name,
-      lasts,
+      durationMs,
       begin: (random) => {
-        const machine = this.#one(random);
+        const machine = this.#randomMember(random);
         if (this.heldDown.has(machine)) return undefined;
         this.heldDown.add(machine);
-        how(machine);
+        apply(machine);
         return () => this.heldDown.delete(machine);
       },
     };
   }
 
-  #one(random: SeededRandom): Machine {
+  #randomMember(random: SeededRandom): Machine {
     const [first, ...rest] = this.#cluster.all;
     if (first === undefined) throw new Error("There are no machines");
     return random.pick([first, ...rest]);
   }
 
-  #onDisk(name: string, lasts: Fault["lasts"], begin: (machine: Machine, random: SeededRandom) => () => void): Fault {
-    return { name, lasts, begin: (random) => begin(this.#one(random), random) };
+  #onDisk(
+    name: string,
+    durationMs: Fault["durationMs"],
+    begin: (machine: Machine, random: SeededRandom) => () => void,
+  ): Fault {
+    return { name, durationMs, begin: (random) => begin(this.#randomMember(random), random) };
   }
 
-  #ofMachines(): readonly [Fault, ...Fault[]] {
+  #hostFaults(): readonly [Fault, ...Fault[]] {
     return [
       this.#down("kill", (machine) => machine.kill(), [0, 4000]),
       this.#down("power cut", (machine) => machine.cutPower(), [0, 8000]),
       {
         name: "power cut everywhere",
-        lasts: [0, 2000],
+        durationMs: [0, 2000],
         begin: () => {
           for (const machine of this.#cluster.all) machine.cutPower();
           return () => undefined;
@@ -199,9 +203,9 @@ export class StoreFaults {
       }),
       {
         name: "bit rot",
-        lasts: [0, 1000],
+        durationMs: [0, 1000],
         begin: (random) => {
-          const machine = this.#one(random);
+          const machine = this.#randomMember(random);
           if (!this.#limits.mayRot() || this.heldDown.has(machine)) return undefined;
           this.heldDown.add(machine);
           machine.kill();
@@ -212,29 +216,29 @@ export class StoreFaults {
       },
       {
         name: "pause",
-        lasts: [100, 6000],
+        durationMs: [100, 6000],
         begin: (random) => {
-          const machine = this.#one(random);
+          const machine = this.#randomMember(random);
           if (!machine.isUp) return undefined;
           machine.pause();
-          return () => machine.goOn();
+          return () => machine.resume();
         },
       },
       {
         name: "suspend",
-        lasts: [100, 6000],
+        durationMs: [100, 6000],
         begin: (random) => {
-          const machine = this.#one(random);
+          const machine = this.#randomMember(random);
           if (!machine.isUp) return undefined;
           machine.suspend();
-          return () => machine.goOn();
+          return () => machine.resume();
         },
       },
       {
         name: "wrong clock",
-        lasts: [1000, 20_000],
+        durationMs: [1000, 20_000],
         begin: (random) => {
-          const { clock } = this.#one(random);
+          const { clock } = this.#randomMember(random);
           // Leases have a safety margin of a third of the election timeout.
           clock.rate = 0.9 + 0.2 * random.fraction();
           return undefined;
@@ -242,17 +246,19 @@ export class StoreFaults {
       },
       {
         name: "clock jumps",
-        lasts: [0, 0],
+        durationMs: [0, 0],
         begin: (random) => {
-          this.#one(random).clock.jump(random.pick([1000, 60_000, 40 * 365 * 86_400_000]) * random.pick([-1, 1]));
+          this.#randomMember(random).clock.jump(
+            random.pick([1000, 60_000, 40 * 365 * 86_400_000]) * random.pick([-1, 1]),
+          );
           return undefined;
         },
       },
       {
         name: "another address",
-        lasts: [0, 4000],
+        durationMs: [0, 4000],
         begin: (random) => {
-          const machine = this.#one(random);
+          const machine = this.#randomMember(random);
           if (this.heldDown.has(machine) || !this.#limits.mayMove()) return undefined;
           this.heldDown.add(machine);
           machine.kill();
@@ -262,12 +268,12 @@ export class StoreFaults {
       },
       {
         name: "leadership transfer",
-        lasts: [0, 0],
+        durationMs: [0, 0],
         begin: (random) => {
-          const asked = this.#one(random);
-          const to = this.#one(random);
-          if (!(asked instanceof StoreMachine && to instanceof StoreMachine)) return undefined;
-          if (asked.isUp && to.isUp) asked.store.moveLeader(to.store.status().memberId).catch(() => undefined);
+          const via = this.#randomMember(random);
+          const to = this.#randomMember(random);
+          if (!(via instanceof StoreMachine && to instanceof StoreMachine)) return undefined;
+          if (via.isUp && to.isUp) via.store.moveLeader(to.store.status().memberId).catch(() => undefined);
           return undefined;
         },
       },
@@ -278,18 +284,22 @@ export class StoreFaults {
   #leaderIsUnreachable(): readonly [Fault, ...Fault[]] {
     const { network, machines, all } = this.#cluster;
     const leader = () => machines.find((machine) => machine.isUp && machine.store.status().isLeader);
-    const away = (how: (machine: StoreMachine) => void) => () => {
+    const onLeader = (apply: (machine: StoreMachine) => void) => () => {
       const machine = leader();
       if (machine === undefined) return undefined;
-      how(machine);
-      return () => machine.goOn();
+      apply(machine);
+      return () => machine.resume();
     };
     return [
-      { name: "the leader stalls", lasts: [1500, 6000], begin: away((machine) => machine.pause()) },
-      { name: "the leader's machine sleeps", lasts: [1500, 6000], begin: away((machine) => machine.suspend()) },
+      { name: "the leader stalls", durationMs: [1500, 6000], begin: onLeader((machine) => machine.pause()) },
+      {
+        name: "the leader's machine sleeps",
+        durationMs: [1500, 6000],
+        begin: onLeader((machine) => machine.suspend()),
+      },
       {
         name: "the leader is cut off, after its connections are reset",
-        lasts: [1000, 4000],
+        durationMs: [1000, 4000],
         begin: () => {
           const alone = leader()?.name;
           if (alone === undefined) return undefined;
@@ -319,7 +329,7 @@ export class StoreFaults {
     const { witness } = this.#cluster;
     return {
       name: "one after the other",
-      lasts: [3000, 9000],
+      durationMs: [3000, 9000],
       begin: (random) => {
         const { machines } = this.#cluster;
         const at = random.below(machines.length);
@@ -354,24 +364,24 @@ export class StoreFaults {
       for (const at of copies) disk.flipBit(witnessFilePath("/witness"), at + random.below(60), random.below(8));
       return;
     }
-    const folder = random.chance(0.7) ? "/store/wal" : "/store";
-    const files = (await disk.list(folder).catch(() => [])).filter((name) => /\.wal$|^snapshot$/.test(name));
+    const directory = random.chance(0.7) ? "/store/wal" : "/store";
+    const files = (await disk.list(directory).catch(() => [])).filter((name) => /\.wal$|^snapshot$/.test(name));
     const name = files[random.below(Math.max(1, files.length))];
     if (name === undefined) return;
-    const { length } = await disk.readFile(`${folder}/${name}`);
+    const { length } = await disk.readFile(`${directory}/${name}`);
     for (let bits = 0; bits < 3; bits++)
-      disk.flipBit(`${folder}/${name}`, random.below(Math.min(length, 8192)), random.below(8));
+      disk.flipBit(`${directory}/${name}`, random.below(Math.min(length, 8192)), random.below(8));
   }
 
-  #ofNetwork(): readonly [Fault, ...Fault[]] {
+  #networkFaults(): readonly [Fault, ...Fault[]] {
     const { network, all, registers } = this.#cluster;
     const names = () => all.map(({ name }) => name);
     return [
       {
         name: "partition",
-        lasts: [500, 10_000],
+        durationMs: [500, 10_000],
         begin: (random) => {
-          const alone = this.#one(random).name;
+          const alone = this.#randomMember(random).name;
           network.partition(
             [alone],
             names().filter((name) => name !== alone),
@@ -381,16 +391,16 @@ export class StoreFaults {
       },
       {
         name: "partition, one way",
-        lasts: [500, 10_000],
+        durationMs: [500, 10_000],
         begin: (random) => {
-          network.cut(this.#one(random).name, this.#one(random).name);
+          network.cut(this.#randomMember(random).name, this.#randomMember(random).name);
           return () => network.heal();
         },
       },
       {
         // Has an effect only if the witness is stored in the register.
         name: "the register fails",
-        lasts: [500, 10_000],
+        durationMs: [500, 10_000],
         begin: (random) => {
           registers.lost = random.pick([0.1, 0.5, 1]);
           registers.latencyMs = [1, random.between(20, 2000)];
@@ -402,23 +412,23 @@ export class StoreFaults {
       },
       {
         name: "slow link",
-        lasts: [500, 10_000],
+        durationMs: [500, 10_000],
         begin: (random) => {
-          network.slow(this.#one(random).name, this.#one(random).name, [1, random.between(10, 800)]);
+          network.slow(this.#randomMember(random).name, this.#randomMember(random).name, [1, random.between(10, 800)]);
           return () => network.heal();
         },
       },
       {
         name: "hostile link",
-        lasts: [500, 10_000],
+        durationMs: [500, 10_000],
         begin: (random) => {
           network.hostile = {
             drop: 0.1 * random.fraction(),
-            double: 0.1 * random.fraction(),
+            duplicate: 0.1 * random.fraction(),
             reorder: 0.1 * random.fraction(),
           };
           return () => {
-            network.hostile = { drop: 0, double: 0, reorder: 0 };
+            network.hostile = { drop: 0, duplicate: 0, reorder: 0 };
           };
         },
       },

@@ -66,15 +66,15 @@ test("each kind of inconsistency is detected", () => {
 });
 
 test("a watch must deliver every change once and in order, but may end early", () => {
-  const told = (...revisions: number[]): Watched[] => [
+  const watcherThatSaw = (...revisions: number[]): Watched[] => [
     {
       watcher: "w",
       from: 2,
       events: revisions.map((revision) => ({ revision, changes: history[revision - 2]?.changes ?? [] })),
     },
   ];
-  expect(verdict(good, told(2, 3))).toBe("it holds");
-  expect(verdict(good, told(2, 4))).toContain("where 3 belongs");
-  expect(verdict(good, told(2, 2))).toContain("where 3 belongs");
+  expect(verdict(good, watcherThatSaw(2, 3))).toBe("it holds");
+  expect(verdict(good, watcherThatSaw(2, 4))).toContain("where 3 belongs");
+  expect(verdict(good, watcherThatSaw(2, 2))).toContain("where 3 belongs");
   expect(verdict(good, [{ watcher: "w", from: 2, events: [{ revision: 2, changes: [] }] }])).toContain("was told that");
 });

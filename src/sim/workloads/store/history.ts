@@ -74,7 +74,7 @@ export function checkHistory(
   });
   checkOrigins(history, operations, leased);
   checkTime(operations);
-  checkAnswers(history, operations);
+  checkResponses(history, operations);
   for (const each of watched) checkWatch(history, each);
 }
 
@@ -110,12 +110,12 @@ function checkOrigins(history: History, operations: readonly Operation[], leased
     }
   for (const { action, outcome } of operations) {
     if (outcome?.type !== "done" || action.type === "read" || outcome.succeeded === false) continue;
-    const made = history[outcome.revision - 2];
+    const entry = history[outcome.revision - 2];
     for (const { key, value } of action.changes) {
-      const found = made?.changes.some((change) => change.key === key && change.value === value);
+      const found = entry?.changes.some((change) => change.key === key && change.value === value);
       // Deleting an absent key changes nothing.
       if (found !== true && value !== undefined)
-        broken(`${key}=${value} was acknowledged at revision ${outcome.revision}, which has ${show(made?.changes)}`);
+        broken(`${key}=${value} was acknowledged at revision ${outcome.revision}, which has ${show(entry?.changes)}`);
     }
   }
 }
@@ -144,7 +144,7 @@ function checkTime(operations: readonly Operation[]): void {
 }
 
 /** Checks that each response matches the state at its revision. */
-function checkAnswers(history: History, operations: readonly Operation[]): void {
+function checkResponses(history: History, operations: readonly Operation[]): void {
   const byRevision = operations
     .filter(({ outcome }) => outcome?.type === "done")
     .sort((a, b) => revisionOf(a) - revisionOf(b));
@@ -175,9 +175,9 @@ function checkAnswers(history: History, operations: readonly Operation[]): void 
     }
     advance(outcome.revision);
     for (const key of action.type === "read" ? action.keys : []) {
-      const [told, is] = [outcome.seen?.get(key), state.get(key)];
-      if (told?.value !== is?.value || told?.modRevision !== is?.modRevision)
-        broken(`a read at revision ${outcome.revision} saw ${key} as ${show(told)}, it was ${show(is)}`);
+      const [returned, actual] = [outcome.seen?.get(key), state.get(key)];
+      if (returned?.value !== actual?.value || returned?.modRevision !== actual?.modRevision)
+        broken(`a read at revision ${outcome.revision} saw ${key} as ${show(returned)}, it was ${show(actual)}`);
     }
   }
 }

@@ -143,11 +143,11 @@ describe("an injected bug is caught", () => {
 
   test("the leader commits without a quorum", async () => {
     const { advance } = Raft.prototype;
-    const hasty: typeof advance = function (this: Raft) {
+    const withoutQuorum: typeof advance = function (this: Raft) {
       advance.call(this);
       if (this.role === "leader") this.log.commit = Math.max(this.log.commit, this.log.stable);
     };
-    expect(await patched(Raft.prototype, { advance: hasty }, () => caught(seenWrong, options))).toBe("caught");
+    expect(await patched(Raft.prototype, { advance: withoutQuorum }, () => caught(seenWrong, options))).toBe("caught");
   });
 
   test("a member votes twice in a term", async () => {
@@ -179,14 +179,14 @@ describe("an injected bug is caught", () => {
         held = entry;
         return apply.call(this, empty);
       }
-      const answer = apply.call(this, entry);
+      const response = apply.call(this, entry);
       if (held !== undefined && held.index === entry.index - 1) {
         const late = held;
         held = undefined;
         this.appliedIndex--;
         apply.call(this, { ...late, index: entry.index });
       }
-      return answer;
+      return response;
     };
     const wrong = /has the alarm CORRUPT|disagree on the state/;
     expect(await patched(StateMachine.prototype, { apply: outOfOrder }, () => caught(wrong, options))).toBe("caught");
@@ -214,19 +214,19 @@ describe("an injected bug is caught", () => {
   });
 
   test("a bit flips in one member's memory", async () => {
-    const turned: Promise<void>[] = [];
-    const turnBit = async ({ store }: StoreMachine) => {
+    const flipped: Promise<void>[] = [];
+    const flipBit = async ({ store }: StoreMachine) => {
       const { kvs } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0), serializable: true });
       // The range returns the stored buffers, not copies.
       for (const { value } of kvs) value.set([(value[0] ?? 0) ^ 1]);
     };
     const prepare = (machine: StoreMachine | WitnessMachine) => {
       if (machine instanceof StoreMachine && machine.name === "n2")
-        machine.clock.schedule(5000, () => machine.isUp && turned.push(turnBit(machine)));
+        machine.clock.schedule(5000, () => machine.isUp && flipped.push(flipBit(machine)));
     };
     const wrong = /has the alarm CORRUPT about member [1-9]/;
     expect(await caught(wrong, { ...options, faults: false, prepare })).toBe("caught");
-    expect(turned.length).toBeGreaterThan(0);
+    expect(flipped.length).toBeGreaterThan(0);
   });
 
   test("the leader reads with a lease that expired while it was suspended", async () => {
@@ -237,11 +237,11 @@ describe("an injected bug is caught", () => {
 
   test("followers ignore the leader's lease after its connection closes", async () => {
     const { step } = Raft.prototype;
-    const deaf: typeof step = function (this: Raft, message) {
+    const ignoringLease: typeof step = function (this: Raft, message) {
       step.call(this, message.type === "heartbeat" ? { ...message, lease: false } : message);
     };
     const stale = () => caught(seenWrong, { ...options, reads: "lease" }, 200);
-    expect(await patched(Raft.prototype, { step: deaf }, stale)).toBe("caught");
+    expect(await patched(Raft.prototype, { step: ignoringLease }, stale)).toBe("caught");
   });
 
   const withWitness = { members: 2, witness: true, seconds: 20 };
@@ -275,8 +275,8 @@ describe("an injected bug is caught", () => {
       const { term, from, to, type } = message;
       if (type === "requestVote" && !votes.has(term)) votes.set(term, from);
       if (type === "requestVote" && votes.get(term) !== from) return [];
-      const answer = { from: to, to: from, term, reject: false, commit: 0, commitTerm: 0 };
-      return [{ ...answer, type: type === "requestVote" ? "requestVoteResponse" : "requestPreVoteResponse" }];
+      const response = { from: to, to: from, term, reject: false, commit: 0, commitTerm: 0 };
+      return [{ ...response, type: type === "requestVote" ? "requestVoteResponse" : "requestPreVoteResponse" }];
     });
     const prepare = (machine: StoreMachine | WitnessMachine) => {
       if (machine instanceof StoreMachine) votes.clear();
@@ -289,9 +289,9 @@ describe("an injected bug is caught", () => {
 
   test("followers serve reads without contacting the leader", async () => {
     // Skip the first requests, which joining members need in order to learn the membership.
-    let asked = 0;
-    const impatient = forging((message, direction) =>
-      direction === "sent" && message.type === "readIndex" && ++asked > 20
+    let readRequests = 0;
+    const forgeReadIndex = forging((message, direction) =>
+      direction === "sent" && message.type === "readIndex" && ++readRequests > 20
         ? [
             {
               type: "readIndexResponse",
@@ -305,8 +305,8 @@ describe("an injected bug is caught", () => {
         : [],
     );
     const prepare = (machine: StoreMachine | WitnessMachine) => {
-      if (machine.name === "n1") asked = 0;
-      impatient(machine);
+      if (machine.name === "n1") readRequests = 0;
+      forgeReadIndex(machine);
     };
     expect(await caught(seenWrong, { ...options, faults: false, prepare })).toBe("caught");
   });

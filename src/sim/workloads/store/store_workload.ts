@@ -54,11 +54,11 @@ export interface StoreWorkloadResult {
 }
 
 /** The TTL of the lease that a client keeps alive. It is longer than a leader election. */
-const keptSeconds = 5;
+const leaseTtlSeconds = 5;
 /** A client gives up after this time, although its request may still be applied. */
 const clientTimeoutMs = 8000;
 /** Somewhat more than the election timeout, during which the leader still considers a dead member healthy. */
-const takenForWellMs = 2000;
+const failureDetectionMs = 2000;
 /** The members must converge within this time after the faults end. */
 const convergeMs = 120_000;
 
@@ -79,7 +79,7 @@ class StoreWorkload {
   /** The highest revision to which a compaction has been requested. */
   #compacted = 0;
   readonly #leaders = new Map<number, string>();
-  readonly #brokenPromises: string[] = [];
+  readonly #violations: string[] = [];
   /** Members whose removal was requested. It may take effect at any time. */
   readonly #leaving = new Set<StoreMachine>();
   #nextValue = 1;
@@ -104,24 +104,24 @@ class StoreWorkload {
     });
     this.#faults = new StoreFaults(sim, this.#cluster, {
       mayRot: () => this.#mayRot(),
-      mayMove: () => this.#areAllWell() && this.#areAllFound(),
+      mayMove: () => this.#areAllHealthy() && this.#areAddressesKnown(),
     });
   }
 
   async run(): Promise<StoreWorkloadResult> {
     const { clock, random, signal } = this.#sim;
     const { members, seconds, faults = true, prepare } = this.#options;
-    await this.#cluster.found(members, prepare);
+    await this.#cluster.bootstrap(members, prepare);
     if (this.#options.witness === true) await this.#cluster.addWitness(prepare);
     if (this.#options.witness === "register") await this.#cluster.addRegister();
     for (const machine of this.#cluster.all) machine.disk.syncMs = [0.1, 1];
     for (const machine of this.#cluster.all) {
-      void this.#guard(machine, random.fork());
-      this.#attend(machine);
+      void this.#supervise(machine, random.fork());
+      this.#observe(machine);
     }
     const clients = Array.from({ length: 4 }, (_, at) => this.#client(`client ${at + 1}`, random.fork()));
-    clients.push(this.#keeper(random.fork()));
-    if (this.#options.compacts) clients.push(this.#compactor(random.fork()), this.#historian(random.fork()));
+    clients.push(this.#leaseKeeper(random.fork()));
+    if (this.#options.compacts) clients.push(this.#compactor(random.fork()), this.#historicalReader(random.fork()));
     const untilMs = clock.monotonicMs() + seconds * 1000;
     if (this.#options.changes) void this.#removeMembers(random.fork(), untilMs);
     let done = false;
@@ -131,7 +131,7 @@ class StoreWorkload {
     // Awaited below, after the clock has advanced.
     load.catch(() => undefined);
     const isOver = () => {
-      for (const text of this.#brokenPromises) broken(text);
+      for (const text of this.#violations) broken(text);
       return done;
     };
     await clock.runUntil(isOver, seconds * 1000 + 60_000, "the end of the faults");
@@ -149,7 +149,7 @@ class StoreWorkload {
     });
     this.#isOver = true;
     await clock.complete(Promise.all(clients), clientTimeoutMs + 10_000, "the clients' last requests");
-    const revision = await this.#agree();
+    const revision = await this.#checkAgreement();
     const faultCounts = Object.fromEntries([...this.#faults.counts].sort());
     return {
       operations: this.#operations.length,
@@ -167,18 +167,23 @@ class StoreWorkload {
    * applied much later.
    */
   #mayRot(): boolean {
-    return this.#cluster.all.length > 2 && this.#leaving.size === 0 && this.#areAllWell() && this.#isEveryWordTwice();
+    return (
+      this.#cluster.all.length > 2 &&
+      this.#leaving.size === 0 &&
+      this.#areAllHealthy() &&
+      this.#isEveryEntryOnTwoDisks()
+    );
   }
 
   /** Whether every member knows every other member's current address. */
-  #areAllFound(): boolean {
+  #areAddressesKnown(): boolean {
     const { machines, all } = this.#cluster;
     return all.every(({ peerAddress }) =>
       machines.every(({ store }) => store.members().some((member) => member.peerAddresses.includes(peerAddress))),
     );
   }
 
-  #areAllWell(): boolean {
+  #areAllHealthy(): boolean {
     const { machines, witness, all } = this.#cluster;
     const isIn = (id: bigint) => machines[0]?.store.members().some((member) => member.id === id) === true;
     return (
@@ -196,18 +201,18 @@ class StoreWorkload {
    * Whether every committed entry is on two disks. That is not so while a member that the witness replaced in the
    * quorum is catching up, and losing the only copy would then be a second failure.
    */
-  #isEveryWordTwice(): boolean {
+  #isEveryEntryOnTwoDisks(): boolean {
     const { machines, witness, registers } = this.#cluster;
     if (!this.#cluster.hasWitness) return true;
     const states = machines.map(({ store }) => store.status());
     const id = machines[0]?.store.members().find(({ role }) => role === "witness")?.id ?? 0n;
     const record = witness?.witness.record ?? registers.recordOf(id);
-    const told = Math.max(record.lastIndex, ...states.map(({ commitIndex }) => commitIndex));
-    return states.every(({ appliedIndex }) => appliedIndex >= told);
+    const committed = Math.max(record.lastIndex, ...states.map(({ commitIndex }) => commitIndex));
+    return states.every(({ appliedIndex }) => appliedIndex >= committed);
   }
 
   /** Supervises a member: restarts its process, and promotes it if it rejoined as a learner after losing its data. */
-  async #guard(machine: StoreMachine | WitnessMachine, random: SeededRandom): Promise<void> {
+  async #supervise(machine: StoreMachine | WitnessMachine, random: SeededRandom): Promise<void> {
     const { clock, signal } = this.#sim;
     let isStarting = false;
     while (!signal.aborted) {
@@ -223,8 +228,8 @@ class StoreWorkload {
         // A start that is killed never settles.
         if (isStarting) continue;
         isStarting = true;
-        const start = this.#cluster.startAgain(machine).then(
-          () => this.#attend(machine),
+        const start = this.#cluster.restart(machine).then(
+          () => this.#observe(machine),
           (error: unknown) => this.#sim.trace.note(`${machine.name} cannot start: ${String(error)}`),
         );
         void Promise.race([start, sleep(clock, clientTimeoutMs)]).then(() => {
@@ -251,7 +256,7 @@ class StoreWorkload {
       const up = this.#cluster.machines.filter(({ isUp }) => isUp);
       const [via, machine] = [up[random.below(up.length)], up[random.below(up.length)]];
       if (via === undefined || machine === undefined || this.#leaving.size > 0) continue;
-      if (clock.monotonicMs() - this.#faults.rottedMs < takenForWellMs) continue;
+      if (clock.monotonicMs() - this.#faults.rottedMs < failureDetectionMs) continue;
       this.#leaving.add(machine);
       const removal = via.store.memberRemove(machine.store.status().memberId).then(
         () => "done",
@@ -260,8 +265,8 @@ class StoreWorkload {
           return String(error);
         },
       );
-      const late = sleep(clock, clientTimeoutMs).then(() => "no answer");
-      trace.note(`${machine.name} is being removed through ${via.name}: ${await Promise.race([removal, late])}`);
+      const timeout = sleep(clock, clientTimeoutMs).then(() => "no answer");
+      trace.note(`${machine.name} is being removed through ${via.name}: ${await Promise.race([removal, timeout])}`);
     }
   }
 
@@ -271,15 +276,15 @@ class StoreWorkload {
     const via = this.#cluster.machines.find((other) => other !== machine && other.isUp);
     if (via === undefined) return false;
     const { store } = via;
-    const asked = store.range({ key: new Uint8Array([1]) }).then(
+    const pending = store.range({ key: new Uint8Array([1]) }).then(
       () => store.members().every(({ publicKey }) => publicKey !== machine.identity.publicKeySha256),
       () => false,
     );
-    return Promise.race([asked, sleep(this.#sim.clock, clientTimeoutMs).then(() => false)]);
+    return Promise.race([pending, sleep(this.#sim.clock, clientTimeoutMs).then(() => false)]);
   }
 
   /** Starts a watcher from the first revision on a member's new process, and records the terms in which it leads. */
-  #attend(machine: StoreMachine | WitnessMachine): void {
+  #observe(machine: StoreMachine | WitnessMachine): void {
     if (!machine.isUp || !(machine instanceof StoreMachine)) return;
     const { store } = machine;
     this.#watch(machine.name, store, 2);
@@ -310,7 +315,7 @@ class StoreWorkload {
           const next = from + watched.events.length;
           const { compactRevision = 0 } = reason;
           if (compactRevision <= next || compactRevision > this.#compacted)
-            this.#brokenPromises.push(
+            this.#violations.push(
               `${watched.watcher} wanted revision ${next} and was told that ${compactRevision} is the oldest; the highest requested compaction is ${this.#compacted}`,
             );
           else this.#watch(name, store, compactRevision);
@@ -320,7 +325,7 @@ class StoreWorkload {
   }
 
   /** A random running member. */
-  #anyone(random: SeededRandom): StoreMachine | undefined {
+  #randomRunningMember(random: SeededRandom): StoreMachine | undefined {
     const up = this.#cluster.machines.filter(({ isUp }) => isUp);
     return up[random.below(Math.max(1, up.length))];
   }
@@ -330,7 +335,7 @@ class StoreWorkload {
     const { clock, trace } = this.#sim;
     while (!this.#isOver) {
       await sleep(clock, random.between(100, 3000));
-      const machine = this.#anyone(random);
+      const machine = this.#randomRunningMember(random);
       const revision = this.#known.newest - (random.chance(0.3) ? 0 : random.below(80));
       if (machine === undefined || revision < 2) continue;
       this.#compacted = Math.max(this.#compacted, revision);
@@ -341,39 +346,39 @@ class StoreWorkload {
           return error.message;
         },
       );
-      const late = sleep(clock, clientTimeoutMs).then(() => "no answer");
-      trace.note(`compaction to ${revision} at ${machine.name}: ${await Promise.race([done, late])}`);
+      const timeout = sleep(clock, clientTimeoutMs).then(() => "no answer");
+      trace.note(`compaction to ${revision} at ${machine.name}: ${await Promise.race([done, timeout])}`);
     }
   }
 
   /** Reads at old revisions. Each read must return the data of that revision, or report that it was compacted. */
-  async #historian(random: SeededRandom): Promise<void> {
+  async #historicalReader(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
     while (!this.#isOver) {
       await sleep(clock, random.between(0, 300));
-      const machine = this.#anyone(random);
+      const machine = this.#randomRunningMember(random);
       if (machine === undefined) continue;
       const request = chooseHistoricalRead(random, this.#known.newest);
-      const answer = machine.store.range(request).then(
+      const response = machine.store.range(request).then(
         ({ kvs }) => kvs.map(lineOfKey).join("; "),
         (error: unknown) => {
           checkRejectedRead(error, request, this.#compacted);
           return undefined;
         },
       );
-      const late = sleep(clock, clientTimeoutMs).then(() => undefined);
+      const timeout = sleep(clock, clientTimeoutMs).then(() => undefined);
       try {
-        const told = await Promise.race([answer, late]);
-        if (told === undefined) continue;
+        const returned = await Promise.race([response, timeout]);
+        if (returned === undefined) continue;
         const expected = expectedHistoricalRead(this.#known, request).join("; ");
-        if (told !== expected)
+        if (returned !== expected)
           broken(
-            `${machine.name} was asked for ${JSON.stringify(request.sort)} at revision ${request.revision}: ${told}; it was ${expected}`,
+            `${machine.name} was asked for ${JSON.stringify(request.sort)} at revision ${request.revision}: ${returned}; it was ${expected}`,
           );
       } catch (error) {
         if (!(error instanceof Violation)) throw error;
         trace.note(error.message);
-        this.#brokenPromises.push(error.message);
+        this.#violations.push(error.message);
       }
     }
   }
@@ -384,38 +389,38 @@ class StoreWorkload {
     const known = new Map<string, number>();
     while (!this.#isOver) {
       await sleep(clock, random.between(0, 150));
-      const machine = this.#anyone(random);
+      const machine = this.#randomRunningMember(random);
       if (machine === undefined) continue;
       const action = chooseAction(random, known, () => this.#fresh());
       const operation: Operation = { client: name, action, invokedMs: clock.monotonicMs(), outcome: undefined };
       this.#operations.push(operation);
-      const answer = executeAction(machine.store, action, this.#answering(random));
-      const late = sleep(clock, clientTimeoutMs).then(() => undefined);
-      operation.outcome = await Promise.race([answer, late]);
+      const response = executeAction(machine.store, action, this.#executeOptions(random));
+      const timeout = sleep(clock, clientTimeoutMs).then(() => undefined);
+      operation.outcome = await Promise.race([response, timeout]);
       learn(known, operation);
       trace.note(`${name} at ${machine.name}: ${JSON.stringify(action)} ${operation.outcome?.type ?? "unknown"}`);
     }
   }
 
   /** Keeps a lease alive, and checks that it never expires before the time that a member has confirmed. */
-  async #keeper(random: SeededRandom): Promise<void> {
+  async #leaseKeeper(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
     let held: { readonly id: bigint; untilMs: number } | undefined;
     while (!this.#isOver) {
       await sleep(clock, random.between(100, 1500));
-      const machine = this.#anyone(random);
+      const machine = this.#randomRunningMember(random);
       if (machine === undefined) continue;
       const sentMs = clock.monotonicMs();
-      const late = sleep(clock, clientTimeoutMs).then(() => undefined);
+      const timeout = sleep(clock, clientTimeoutMs).then(() => undefined);
       try {
         // Allow for clocks that run up to 10 % fast.
-        const untilMs = sentMs + keptSeconds * 850;
+        const untilMs = sentMs + leaseTtlSeconds * 850;
         if (held === undefined) {
-          const granted = await Promise.race([machine.store.leaseGrant(keptSeconds), late]);
+          const granted = await Promise.race([machine.store.leaseGrant(leaseTtlSeconds), timeout]);
           if (granted === undefined) continue;
           held = { id: granted.id, untilMs };
           trace.note(`the keeper at ${machine.name}: lease ${held.id} is granted`);
-        } else if ((await Promise.race([machine.store.leaseKeepAlive(held.id), late])) !== undefined) {
+        } else if ((await Promise.race([machine.store.leaseKeepAlive(held.id), timeout])) !== undefined) {
           held.untilMs = Math.max(held.untilMs, untilMs);
           trace.note(`the keeper at ${machine.name}: lease ${held.id} lives`);
         }
@@ -424,7 +429,7 @@ class StoreWorkload {
         if (error.code !== "LeaseNotFound" || held === undefined) continue;
         const atMs = clock.monotonicMs();
         if (atMs <= held.untilMs)
-          this.#brokenPromises.push(`lease ${held.id} is gone at ${atMs} ms, but was valid until ${held.untilMs} ms`);
+          this.#violations.push(`lease ${held.id} is gone at ${atMs} ms, but was valid until ${held.untilMs} ms`);
         held = undefined;
       }
     }
@@ -434,7 +439,7 @@ class StoreWorkload {
     return `v${this.#nextValue++}`;
   }
 
-  #answering(random: SeededRandom): ExecuteOptions {
+  #executeOptions(random: SeededRandom): ExecuteOptions {
     return { nowMs: () => this.#sim.clock.monotonicMs(), leaseSeconds: () => random.between(2, 10) };
   }
 
@@ -449,12 +454,12 @@ class StoreWorkload {
   async #converge(): Promise<number> {
     const { clock } = this.#sim;
     const from = clock.monotonicMs();
-    for (const machine of this.#cluster.all) machine.goOn();
+    for (const machine of this.#cluster.all) machine.resume();
     this.#faults.heldDown.clear();
     try {
-      await clock.runUntil(() => this.#areAllWell(), convergeMs, "all members to run and to vote");
-      this.#checkPromises();
-      for (const machine of this.#cluster.machines) await this.#lastWord(machine);
+      await clock.runUntil(() => this.#areAllHealthy(), convergeMs, "all members to run and to vote");
+      this.#checkViolations();
+      for (const machine of this.#cluster.machines) await this.#finalWrite(machine);
     } catch (error) {
       if (error instanceof Violation) throw error;
       throw new Violation("liveness", `${String(error)}; ${this.#describe()}`);
@@ -466,15 +471,15 @@ class StoreWorkload {
    * Throws if a lease, a watch or a historical read violated an invariant, or if a member has an alarm. Members compare
    * their states even under faults, and must never find a difference.
    */
-  #checkPromises(): void {
-    for (const text of this.#brokenPromises) broken(text);
+  #checkViolations(): void {
+    for (const text of this.#violations) broken(text);
     for (const machine of this.#cluster.machines)
       for (const { alarm, member } of machine.isUp ? machine.store.alarms() : [])
         broken(`${machine.name} has the alarm ${alarm} about member ${member || "(unknown)"}`);
   }
 
   /** Retries, because the first attempts may still hit a snapshot transfer or a leader change. */
-  async #lastWord(machine: StoreMachine): Promise<void> {
+  async #finalWrite(machine: StoreMachine): Promise<void> {
     const { clock, random } = this.#sim;
     for (
       const endMs = clock.monotonicMs() + 3 * clientTimeoutMs;
@@ -486,9 +491,9 @@ class StoreWorkload {
       const invokedMs = clock.monotonicMs();
       const operation: Operation = { client: "the last one", action, invokedMs, outcome: undefined };
       this.#operations.push(operation);
-      const late = sleep(clock, clientTimeoutMs).then(() => undefined);
+      const timeout = sleep(clock, clientTimeoutMs).then(() => undefined);
       operation.outcome = await clock.complete(
-        Promise.race([executeAction(machine.store, action, this.#answering(random)), late]),
+        Promise.race([executeAction(machine.store, action, this.#executeOptions(random)), timeout]),
         convergeMs,
       );
       if (operation.outcome?.type === "done") return;
@@ -514,16 +519,16 @@ class StoreWorkload {
   }
 
   /** Lets the remaining leases expire, then checks that all members have the same state and history. */
-  async #agree(): Promise<number> {
+  async #checkAgreement(): Promise<number> {
     const { clock } = this.#sim;
     const { machines } = this.#cluster;
     await clock.advance(15_000);
-    this.#checkPromises();
+    this.#checkViolations();
     const revisions = () => machines.map(({ store }) => store.status().revision);
     await clock.runUntil(() => new Set(revisions()).size === 1, convergeMs, "equal revisions");
     const [revision = 0] = revisions();
-    const asked = Promise.all(machines.map(({ store }) => store.hashKv(revision)));
-    const hashes = await clock.complete(asked, 10_000, "the hashes of the states");
+    const pending = Promise.all(machines.map(({ store }) => store.hashKv(revision)));
+    const hashes = await clock.complete(pending, 10_000, "the hashes of the states");
     if (new Set(hashes.map(({ hash }) => hash)).size > 1)
       broken(`members disagree on the state at revision ${revision}: ${hashes.map(({ hash }) => hash).join(", ")}`);
     const history = this.#known.revisions;
@@ -533,9 +538,9 @@ class StoreWorkload {
     // The last watcher on each member must have seen every revision.
     for (const { name } of machines) {
       const newest = this.#watched.filter(({ watcher }) => watcher.endsWith(name)).at(-1);
-      const told = newest === undefined ? 0 : newest.from + newest.events.length - 1;
-      if (told !== revision)
-        broken(`the watcher at ${name} was told of revisions up to ${told}, there are ${revision}`);
+      const lastSeen = newest === undefined ? 0 : newest.from + newest.events.length - 1;
+      if (lastSeen !== revision)
+        broken(`the watcher at ${name} was told of revisions up to ${lastSeen}, there are ${revision}`);
     }
     return revision;
   }

@@ -74,7 +74,7 @@ export class User {
 
   /** Splits `line` into arguments at spaces, except inside single quotes. */
   async run(line: string, options: RunOptions = {}): Promise<CommandResult> {
-    const argv = [...line.matchAll(/'([^']*)'|\S+/g)].map(([word, quoted]) => quoted ?? word);
+    const argv = [...line.matchAll(/'([^']*)'|\S+/g)].map(([arg, quoted]) => quoted ?? arg);
     const result = await this.#cluster.wherry(argv, { ...options, killAfterMs: options.killAfterMs ?? commandLimitMs });
     if (result.code === 137 && options.killAfterMs === undefined)
       this.#violations.report("command-hangs", `wherry ${line}: ${outputOf(result)}`);

@@ -6,11 +6,11 @@ import { templateKinds, templateOf } from "./templates.ts";
 
 test("the API accepts every template as it is", async () => {
   await simulate(1, async (sim) => {
-    const { core, kinds, now } = await startControlPlane(sim, { onlyApi: true });
+    const { core, kinds, complete } = await startControlPlane(sim, { onlyApi: true });
     for (const [group = "", kind = ""] of templateKinds.map((key) => key.split(" "))) {
       const resource = kinds.byKind(group, kind);
       if (resource === undefined) throw new Error(`${kind} is not served`);
-      const { object } = await now(
+      const { object } = await complete(
         core.call({
           identity: { name: "test", groups: ["system:masters"] },
           verb: "create",
