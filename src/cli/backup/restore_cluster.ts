@@ -5,6 +5,7 @@ import { BackupError } from "../../backup/backup_error.ts";
 import { namesIn, objectsOf } from "../../backup/objects.ts";
 import { restoreBackup } from "../../backup/restore.ts";
 import { restoredSettingsFile } from "../../backup/restored_settings.ts";
+import { protectExistingEntries } from "../../installation/data_directory.ts";
 import { findLocalNode } from "../../installation/local_node.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
@@ -83,6 +84,8 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     [restoredSettingsFile]: new TextEncoder().encode(`${JSON.stringify(Object.fromEntries(settings))}\n`),
   };
 
+  const warning = await protectExistingEntries(env.disk, dataDir);
+  if (warning !== undefined) await cli.warn(`Warning: ${warning}`);
   const restored = await restoreBackup(backup, { dataDir, revision, files }, env);
   await cli.print(
     `Restored the backup of ${manifest.created} into ${dataDir} (revision ${restored.revision}, ${restored.keys} keys)`,

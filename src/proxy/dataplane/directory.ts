@@ -186,8 +186,12 @@ export class ProxyDirectory {
   }
 
   remove(): void {
-    this.#keys().remove();
+    this.removeKeys();
     rmSync(this.path, { recursive: true, force: true });
+  }
+
+  removeKeys(): void {
+    this.#keys().remove();
   }
 
   /** Atomic for readers and for a crash of this process; not synced: after a power cut the control plane says it anew. */

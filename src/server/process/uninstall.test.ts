@@ -14,8 +14,13 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { realDisk } from "../../env/real/fs/disk.ts";
+import { protectExistingEntries } from "../../installation/data_directory.ts";
 import { diskWith, unit, unitPath } from "../../installation/disk.test_support.ts";
 import { directoriesOf, removeEmpty, removeNode, surveyNode, unmountBelow } from "./uninstall.ts";
+
+const recordRole = (dataDir: string, role: string) =>
+  writeFileSync(join(dataDir, "installation.json"), JSON.stringify({ role }));
 
 test("a data directory on a disk of its own stays after uninstall, without an error (needs root)", async () => {
   const directory = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
@@ -34,6 +39,7 @@ test("a volume that is still in use is unmounted before files are removed, and k
   const [storage, volume] = [join(dataDir, "storage"), join(dataDir, "kubelet")];
   for (const folder of [storage, volume]) mkdirSync(folder);
   writeFileSync(join(storage, "file"), "kept");
+  recordRole(dataDir, "server");
   expect(spawnSync("mount", ["--bind", storage, volume]).status).toBe(0);
   const user = openSync(join(volume, "file"), "r");
   try {
@@ -56,8 +62,9 @@ test("an empty data directory is removed", async () => {
 test("of a witness its directory is removed, and nothing that a node beside it may use", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   for (const entry of ["pki", "witness"]) mkdirSync(join(dataDir, entry));
+  writeFileSync(join(dataDir, "pki/peer.key"), "");
   const node = { dataDir, dockerHost: undefined };
-  expect(await surveyNode(node)).toEqual([`${dataDir} (pki, witness), including the witness's voting state`]);
+  expect(await surveyNode(node)).toEqual([`${dataDir} (witness, pki), including the witness's voting state`]);
   const said: string[] = [];
   await removeNode(node, async (line) => void said.push(line));
   expect(said).toEqual([`Removed ${dataDir}.`]);
@@ -68,6 +75,7 @@ test("the folder of volumes goes when it is empty, and stays with a word when it
   const uninstalled = async (...volumes: string[]) => {
     const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
     for (const entry of ["witness", "storage", ...volumes]) mkdirSync(join(dataDir, entry));
+    recordRole(dataDir, "witness");
     const said: string[] = [];
     await removeNode({ dataDir, dockerHost: undefined }, async (line) => void said.push(line.replace(dataDir, "DIR")));
     const left = existsSync(dataDir) ? readdirSync(dataDir, { recursive: true }) : undefined;
@@ -90,6 +98,7 @@ test("uninstall keeps mounted volumes and storage disks when the data directory 
   const [disk, mounted] = [join(top, "data/storage/disk"), join(top, "data/kubelet/pods/1/volume")];
   for (const path of [disk, mounted, join(top, "data/witness")]) mkdirSync(path, { recursive: true });
   symlinkSync(join(top, "data"), dataDir);
+  recordRole(dataDir, "witness");
   expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", disk]).status).toBe(0);
   writeFileSync(join(disk, "file"), "kept");
   expect(spawnSync("mount", ["--bind", disk, mounted]).status).toBe(0);
@@ -115,6 +124,7 @@ test("the backups of upgrades and the copies of the store are removed, because t
     mkdirSync(join(dataDir, entry), { recursive: true });
   for (const file of ["upgrade/backups/passphrase", "minimum-version.json", "majority-recovered", "api-address"])
     writeFileSync(join(dataDir, file), "");
+  recordRole(dataDir, "witness");
   try {
     await removeNode({ dataDir, dockerHost: undefined }, async () => {});
     expect(readdirSync(dataDir)).toEqual(["store.mine"]);
@@ -134,6 +144,7 @@ test("the containers and the network of another node on the host are kept", asyn
   const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   const create = (name: string, entry: string, clusterUid?: string) => {
     mkdirSync(join(top, name, entry), { recursive: true });
+    recordRole(join(top, name), "server");
     if (clusterUid !== undefined) writeFileSync(join(top, name, "cluster-uid"), clusterUid);
     return join(top, name);
   };
@@ -151,9 +162,37 @@ test("the containers and the network of another node on the host are kept", asyn
   try {
     const restored = create("restored", "kubelet", "uid");
     await expect(uninstall(create("original", "kubelet", "uid"), restored)).rejects.toThrow("the same cluster");
-    expect(readdirSync(join(top, "original")).sort()).toEqual(["cluster-uid", "kubelet"]);
+    expect(readdirSync(join(top, "original")).sort()).toEqual(["cluster-uid", "installation.json", "kubelet"]);
     expect(await uninstall(create("no-kubelet", "store", "uid"), restored)).toContain("The pod network was kept");
     expect(await uninstall(create("failed-join", "pki"))).not.toContain("network");
+  } finally {
+    rmSync(top, { recursive: true });
+  }
+});
+
+test("entries that the directory had before the node are kept, also by a second uninstall", async () => {
+  const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+  const dataDir = join(top, "srv");
+  const entries = ["history", "proxy", "upgrade"];
+  for (const entry of entries) {
+    mkdirSync(join(dataDir, entry), { recursive: true });
+    writeFileSync(join(dataDir, entry, "notes"), "");
+  }
+  try {
+    for (let round = 0; round < 2; round++) {
+      expect(await surveyNode({ dataDir })).toEqual([]);
+      await protectExistingEntries(realDisk, dataDir);
+      recordRole(dataDir, "server");
+      mkdirSync(join(dataDir, "store"));
+      // With another node running, so that this host's network is not touched.
+      await removeNode(
+        { dataDir, dockerHost: undefined },
+        async () => {},
+        async () => top,
+      );
+      expect(readdirSync(dataDir).sort()).toEqual([".wherry-keep", ...entries]);
+      for (const entry of entries) expect(readdirSync(join(dataDir, entry))).toEqual(["notes"]);
+    }
   } finally {
     rmSync(top, { recursive: true });
   }

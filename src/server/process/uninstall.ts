@@ -13,9 +13,9 @@ import { realPodFiles } from "../../env/real/fs/pod_files.ts";
 import { installedFiles, isPackaged, removeInstallation, stopService } from "../../env/real/host/installation.ts";
 import { logindSettings, oldLogindSettings } from "../../env/real/host/shutdown_inhibitor.ts";
 import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
+import { keepFile, keptEntriesIn, ownEntriesIn } from "../../installation/data_directory.ts";
 import type { DiskReader } from "../../installation/files.ts";
 import { findLocalNode } from "../../installation/local_node.ts";
-import { recordFile } from "../../installation/record.ts";
 import { witnessService } from "../../installation/service.ts";
 import { agentStateFile } from "../../kinds/core/agent_state.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
@@ -36,37 +36,6 @@ import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory, runningNode } from "./host.ts";
 import { releaseService, servicesOf } from "./uninstall_services.ts";
 
-/** What a node makes in its data directory. Anything else there is somebody else's, and stays. */
-const ownEntries = [
-  agentStateFile,
-  "api-address",
-  "cluster-uid",
-  "history",
-  recordFile,
-  "kubeconfig.yaml",
-  "kubelet",
-  "lock",
-  "majority-recovered",
-  "minimum-version.json",
-  "pki",
-  "pods",
-  "proxy",
-  "public-images.json",
-  "pulled-images.json",
-  "docker-store.json",
-  "restore-plan.json",
-  "restore-under-way",
-  "restored-settings.json",
-  "store",
-  trashIndexName,
-  "upgrade",
-  "wireguard.key",
-  "restic-cache",
-  "frozen-containers.json",
-  "witness",
-];
-/** Copies of the store that a restore or a recovery leaves. They contain the cluster's objects too. */
-const storeCopy = /^store\.(restoring|recovering|damaged-\d+)$/;
 const containerGraceSeconds = 2;
 
 /** The data directories to remove: the node's, and the host's witness's if the executable is removed too. */
@@ -110,7 +79,7 @@ export async function cleanHost(node: LocalNode, say: (line: string) => Promise<
 
 /** Empty: there is no node. */
 export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promise<string[]> {
-  const present = ownEntriesIn(dataDir);
+  const present = await ownEntriesIn(realDisk, dataDir);
   if (present.length === 0) return [];
   if (isOfWitness(dataDir)) return [`${dataDir} (${present.join(", ")}), including the witness's voting state`];
   return [
@@ -138,7 +107,7 @@ export async function removeNode(
     const keptImage = await releasePool(dataDir);
     if (keptImage !== undefined)
       await say(`Replicated volumes were kept in ${keptImage}. Delete that file if you no longer need them.`);
-    for (const entry of ownEntriesIn(dataDir).filter((name) => name !== "lock"))
+    for (const entry of (await ownEntriesIn(realDisk, dataDir)).filter((name) => name !== "lock"))
       await removeUnlessMounted(join(dataDir, entry));
   } finally {
     await unlock();
@@ -153,9 +122,13 @@ export async function removeNode(
   const storage = join(dataDir, "storage");
   const volumes = existsSync(storage) ? readdirSync(storage).length : undefined;
   if (volumes === 0) await removeEmpty(storage);
-  const others = readdirSync(dataDir).filter((name) => name !== "storage" && name !== poolImageName);
+  const others = readdirSync(dataDir).filter((name) => !["storage", poolImageName, keepFile].includes(name));
   if (volumes && readdirSync(storage).some((name) => name !== trashDirectoryName))
     await say(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
+  const kept = (await keptEntriesIn(realDisk, dataDir)).filter((name) => others.includes(name));
+  if (kept.length > 0)
+    await say(`These entries existed before the node, but may also contain its files and keys: ${kept.join(", ")}.`);
+  else await rm(join(dataDir, keepFile), { force: true });
   if (others.length > 0)
     await say(
       `Removed the node's data; ${dataDir} was kept because it contains files that Wherry did not create: ${others.join(", ")}.`,
@@ -185,9 +158,13 @@ async function removeFromHost(
       `${dataDir} was not removed, because the running node in ${otherNode} belongs to the same cluster, and its pods may use files there. ` +
         "Stop that node, repeat this command, and start the node again. Its pods are restarted",
     );
+  // A witness whose join failed has not changed the network. A node may have lost its cluster-uid to a restore.
+  const hasRun = clusterUid !== undefined || ["kubelet", "proxy"].some((entry) => existsSync(join(dataDir, entry)));
   // Docker cannot stop a container that is frozen.
   await removeGuard(dataDir, clock, log);
-  if (clusterUid === undefined || sharesContainers) await say("The node never started a container.");
+  if (clusterUid === undefined && hasRun)
+    await say(`No containers were removed, because ${clusterUidPath(dataDir)} is missing. Check "docker ps --all".`);
+  else if (clusterUid === undefined || sharesContainers) await say("The node never started a container.");
   else {
     const host = dockerHost ?? process.env.DOCKER_HOST ?? "unix:///var/run/docker.sock";
     const runtime = createDockerRuntime({ dockerHost: host, clusterUid, dataDir, clock, log });
@@ -196,10 +173,10 @@ async function removeFromHost(
     await removeBrokenLogLinks(realPodFiles);
     await say(`Removed ${count} containers.`);
   }
-  await stopProxy(join(dataDir, "proxy"), { clock, log, keepsRules: otherNode !== undefined });
+  const keepsDirectory = (await keptEntriesIn(realDisk, dataDir)).includes("proxy");
+  await stopProxy(join(dataDir, "proxy"), { clock, log, keepsRules: otherNode !== undefined, keepsDirectory });
   if (otherNode !== undefined) await say(`The pod network was kept, because the node in ${otherNode} uses it.`);
-  // A node without a cluster, such as a witness whose join failed, has not changed the network.
-  else if (clusterUid !== undefined) await removeNetwork(dataDir, log, say);
+  else if (hasRun) await removeNetwork(dataDir, log, say);
   await unmountBelow(dataDir);
   await rm(offlineCacheDirectory(dataDir), { recursive: true, force: true });
 }
@@ -241,11 +218,6 @@ function trashDirectoriesOf(dataDir: string): string[] {
   return [...bases].map((base) => join(base, trashDirectoryName));
 }
 
-function ownEntriesIn(dataDir: string): string[] {
-  if (!existsSync(dataDir)) return [];
-  return readdirSync(dataDir).filter((name) => ownEntries.includes(name) || storeCopy.test(name));
-}
-
 /** The uid that the node's containers carry; undefined when the node never came so far as to have one. */
 function clusterUidOf(dataDir: string): string | undefined {
   const path = clusterUidPath(dataDir);
@@ -274,5 +246,5 @@ async function removeContainers(runtime: ContainerRuntime): Promise<number> {
  * such as disks for local volumes, stay. Rejects if a mount cannot be detached.
  */
 export async function unmountBelow(dataDir: string): Promise<void> {
-  for (const entry of ownEntriesIn(dataDir)) await unmountAll(join(dataDir, entry), true);
+  for (const entry of await ownEntriesIn(realDisk, dataDir)) await unmountAll(join(dataDir, entry), true);
 }

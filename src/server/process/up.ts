@@ -28,6 +28,7 @@ import { NetnsDialer } from "../../env/real/net/netns_dialer.ts";
 import { createPluginSockets } from "../../env/real/net/plugin_sockets.ts";
 import { realDialer } from "../../env/real/net/pod_dialer.ts";
 import { publicAddressesOf } from "../../env/real/net/public_addresses.ts";
+import { protectExistingEntries, UnusableDirectory } from "../../installation/data_directory.ts";
 import { nodeService } from "../../installation/service.ts";
 import { DockerConnection } from "../../node/docker/real/connection.ts";
 import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
@@ -92,8 +93,10 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     setup = await readNodeSetup({ ...host, kind: nodeService, command: upCommand, sources: ownSources });
     sources = { ...ownSources, inherited: setup.inherited };
     config = await waitForAddress(() => readConfig(sources), realClock, say);
+    const warning = await protectExistingEntries(realDisk, config.dataDir);
+    if (warning !== undefined) say(`warning: ${warning}`);
   } catch (error) {
-    if (!(error instanceof ConfigError)) throw error;
+    if (!(error instanceof ConfigError || error instanceof UnusableDirectory)) throw error;
     say(`error: ${error.message}`);
     return 2;
   }

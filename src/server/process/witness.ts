@@ -10,6 +10,7 @@ import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
+import { protectExistingEntries, UnusableDirectory } from "../../installation/data_directory.ts";
 import { type Settings, witnessService } from "../../installation/service.ts";
 import type { MemberSlot } from "../../store/cluster.ts";
 import { containsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
@@ -53,9 +54,10 @@ export async function witness(argv: readonly string[], version: string): Promise
     await rejectAgentDirectory(realDisk, config.dataDir, "witness");
     const isMember = await containsWitness(realDisk, `${config.dataDir}/witness`);
     const warning = isMember ? await checkLaterStart(config, realDisk) : undefined;
-    if (warning !== undefined) say(`warning: ${warning}`);
+    for (const line of [warning, await protectExistingEntries(realDisk, config.dataDir)])
+      if (line !== undefined) say(`warning: ${line}`);
   } catch (error) {
-    if (!(error instanceof ConfigError)) throw error;
+    if (!(error instanceof ConfigError || error instanceof UnusableDirectory)) throw error;
     say(`error: ${error.message}`);
     return 2;
   }

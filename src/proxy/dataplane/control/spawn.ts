@@ -272,6 +272,8 @@ export interface StopProxyOptions {
   readonly drainMs?: number;
   /** Leave the table, route and address, because another node's proxy uses them. */
   readonly keepsRules?: boolean;
+  /** Leave the directory, because it also contains files that the proxy did not create. */
+  readonly keepsDirectory?: boolean;
 }
 
 /** For uninstall: ends the proxy of this folder, and removes its table, route and address, and the folder. */
@@ -297,7 +299,8 @@ export async function stopProxy(path: string, options: StopProxyOptions): Promis
   const holder = directory.holder();
   if (holder !== undefined) process.kill(holder, "SIGKILL");
   if (last !== undefined && !removed && !keepsRules) await removeFromHost(last.serviceCidr, defaultPrivateAddress);
-  directory.remove();
+  if (options.keepsDirectory) directory.removeKeys();
+  else directory.remove();
 }
 
 /** Why a process ended, in its own words, if its log is still there. */

@@ -1,0 +1,45 @@
+import { expect, test } from "bun:test";
+import { trashIndexName } from "../volumes/trash/node_trash.ts";
+import { ownEntriesIn, protectExistingEntries } from "./data_directory.ts";
+import { diskWith } from "./disk.test_support.ts";
+
+const diskOf = (paths: string, dataDir = "/srv/d") =>
+  diskWith(Object.fromEntries(paths.split(" ").map((path) => [`${dataDir}/${path}`, "{}"])));
+
+test.each([
+  "store/index.ts proxy/nginx.conf witness/main.go lock",
+  "pki/tls/cert.pem",
+  "pki/ca.crt pki/ca.key kubeconfig.yaml",
+  "pki/kubelet.key pods/1/volume",
+  "installation.json agent.json history/log upgrade/run.sh",
+])("a directory with only %s has no node", async (paths) => {
+  expect(await ownEntriesIn(await diskOf(paths), "/srv/d")).toEqual([]);
+});
+
+test.each([
+  ["cluster-uid pki/ca.key store/snapshot notes", "store pki cluster-uid"],
+  ["store/wal/1 pki/peer.key", "store pki"],
+  ["witness/record pki/peer.key", "witness pki"],
+  ["pki/node.key", "pki"],
+  ["kubelet/pods/1 proxy/ports.json proxy/state.json", "kubelet proxy"],
+])("an earlier release's directory with %s is recognized, and its signature is removed last", async (paths, order) => {
+  const disk = await diskOf(paths);
+  expect(await protectExistingEntries(disk, "/srv/d")).toBeUndefined();
+  expect((await ownEntriesIn(disk, "/srv/d")).join(" ")).toBe(order);
+});
+
+test("leftovers in the default directory are Wherry's", async () => {
+  const disk = await diskOf(`upgrade/backups/passphrase ${trashIndexName}`, "/var/lib/wherry");
+  expect(await ownEntriesIn(disk, "/var/lib/wherry")).toEqual([trashIndexName, "upgrade"]);
+});
+
+test("a provided CA and an empty disk become the node's, and other entries do not", async () => {
+  const disk = await diskOf("pki/ca.crt pki/ca.key store/lost+found/1 history/log");
+  expect(await protectExistingEntries(disk, "/srv/d")).toContain("already contains history.");
+  await disk.writeFileAtomic("/srv/d/cluster-uid", new Uint8Array());
+  expect(await ownEntriesIn(disk, "/srv/d")).toEqual(["store", "pki", "cluster-uid"]);
+});
+
+test("a node does not start where it would take over another program's pods directory", async () => {
+  await expect(protectExistingEntries(await diskOf("pods/web.yaml"), "/srv/d")).rejects.toThrow('"pods"');
+});
