@@ -20,3 +20,10 @@ test("a host counts as HTTPS however its Ingress gets the certificate", () => {
   expect([...withTls].sort()).toEqual(https);
   expect(all.sort()).toEqual([...https, "plain.test", "solver.a.test"].sort());
 });
+
+test("a host that only the default backend serves counts as HTTPS", () => {
+  const base = ingressOf("web", { otherwise: "web", tls: [{ secretName: "tls" }] });
+  const ingress = { ...base, spec: { ...base.spec, rules: [{ host: "shop.test" }] } };
+  const objects = clusterOf([ingress], { secrets: [certificateSecret("tls", "other.test")] });
+  expect([...ingressHostsOf(ingressRoutes(objects, Date.now())).withTls]).toEqual(["shop.test"]);
+});

@@ -22,8 +22,9 @@ export function ingressHostsOf({ served, owners, reservedHosts, certificates }: 
     for (const { host = "", http } of ingress.spec.rules ?? []) {
       // An HTTP-01 solver needs only port 80, and must not interrupt the passthrough whose certificate it renews.
       const hasPaths = http?.paths.some(({ path = "" }) => !isChallengePath(path)) === true;
+      const isServed = hasPaths || ingress.spec.defaultBackend !== undefined;
       const hasCertificate = certified.has(host) || certified.has(host.replace(/^[^.]+/, "*"));
-      add(host, hasPaths && (tls.length > 0 || hasCertificate));
+      add(host, isServed && (tls.length > 0 || hasCertificate));
     }
   }
   return { all: [...all], withTls };

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { gatewayServiceName } from "../../ingress/gateway/gateway_service.ts";
 import { ObservedRoutes } from "../../ingress/observed_routes.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -7,6 +8,7 @@ import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import { gatewayKind } from "../../kinds/gateway/gateway.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
+import { controllerReference } from "../ownership.ts";
 import { runIngressController } from "./ingress_controller.ts";
 
 const merge = "application/merge-patch+json";
@@ -48,4 +50,32 @@ test("with a pool, each Gateway gets a dedicated address that is forwarded to a 
     expect(addresses).toEqual([{ type: "IPAddress", value: "192.0.2.100" }]);
     expect(slices.list()[0]).toMatchObject({ ports: [{ port: 30_080 }], endpoints: [{ addresses: ["192.0.2.1"] }] });
     expect(routes.current().http.listeners).toMatchObject([{ port: 30_080, publicPort: 80 }]);
+  }));
+
+test("without a pool, the Services that Gateways had with a pool are deleted, and no others", () =>
+  simulate(1, async (sim) => {
+    const cluster = testCluster(sim);
+    const { client, clock, informers } = cluster;
+    await client.create(namespaceKind, { metadata: { name: "kube-system" } });
+    const services = informers.of(serviceKind);
+    const gatewayOf = (name: string, gatewayClassName = "wherry") =>
+      client.create(gatewayKind, {
+        metadata: { namespace: "default", name },
+        spec: { gatewayClassName, listeners: [{ name: "http", port: 80, protocol: "HTTP" }] },
+      });
+    const [own, foreign] = [await gatewayOf("own"), await gatewayOf("foreign", "other")];
+    const usersName = gatewayServiceName(await gatewayOf("unowned"));
+    for (const metadata of [
+      { name: gatewayServiceName(own), ownerReferences: [controllerReference(own)] },
+      { name: gatewayServiceName(foreign), ownerReferences: [controllerReference(foreign)] },
+      { name: usersName },
+    ])
+      await client.create(serviceKind, {
+        metadata: { namespace: "default", ...metadata },
+        spec: { type: "LoadBalancer", ports: [{ port: 80 }] },
+      });
+    cluster.run(runIngressController);
+    await clock.advance(2000);
+    const names = services.list().map(({ metadata }) => metadata.name);
+    expect(names.sort()).toEqual([gatewayServiceName(foreign), usersName]);
   }));

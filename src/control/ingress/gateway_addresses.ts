@@ -158,6 +158,25 @@ export function unusedPortServices(
   );
 }
 
+/**
+ * The Services that `gateways` got while there was an address pool. Without a pool, they would get the nodes' addresses,
+ * which exposes a private Gateway and gives a shared port to one Gateway alone.
+ */
+export function poolServices(
+  services: readonly Observed<Service>[],
+  gateways: readonly GatewayReport[],
+): Observed<Service>[] {
+  const uids = new Map(
+    gateways.map(({ gateway }) => [
+      `${gateway.metadata.namespace}/${gatewayServiceName(gateway)}`,
+      gateway.metadata.uid,
+    ]),
+  );
+  return services.filter(({ metadata: { namespace, name, ownerReferences } }) =>
+    ownerReferences?.some(({ uid, controller }) => controller && uid === uids.get(`${namespace}/${name}`)),
+  );
+}
+
 /** Labels and annotations that others have added are kept. */
 function ensureService(client: Client, wanted: Service): Promise<Observed<Service>> {
   return ensureObject(client, serviceKind, wanted, (present) => {

@@ -17,7 +17,12 @@ import type { ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
 import { hostPortsOf } from "../services/load_balancer_plan.ts";
 import { ensureClasses } from "./built_in_classes.ts";
-import { reconcileGatewayService, reconcilePortService, unusedPortServices } from "./gateway_addresses.ts";
+import {
+  poolServices,
+  reconcileGatewayService,
+  reconcilePortService,
+  unusedPortServices,
+} from "./gateway_addresses.ts";
 import { GatewayPorts, needsAddressPool, serviceKeyOf } from "./gateway_ports.ts";
 import { writeGatewayStatuses } from "./gateway_status_writer.ts";
 import { HostReleases, writeHostRecords } from "./host_records.ts";
@@ -98,7 +103,8 @@ export async function runIngressController(context: IngressContext, signal: Abor
     const forwarded = hasAddressPool
       ? []
       : gateways.flatMap((one) => one.ports).filter((port) => port.nodePort === undefined && !needsAddressPool(port));
-    for (const { metadata } of unusedPortServices(services.list(), forwarded))
+    const ofFormerPool = hasAddressPool ? [] : poolServices(services.list(), gateways);
+    for (const { metadata } of [...ofFormerPool, ...unusedPortServices(services.list(), forwarded)])
       await failures.attempt(() => client.delete(serviceKind, metadata));
     for (const port of forwarded) await write(port, () => reconcilePortService(client, port));
     for (const report of hasAddressPool ? gateways : [])

@@ -307,3 +307,34 @@ test.each([
   expect(routeFor(found.listeners[0]?.hosts ?? [], "x", "/")?.retryPolicy?.attempts).toBe(applied);
   expect(found.routes[0]?.parents[0]?.findings[0]).toMatchObject({ status: "True", message });
 });
+
+test.each([
+  ["ca", 443, ["", ""]],
+  ["other", 8443, ["", ""]],
+  ["other", 443, ["", "ClientCertificateConflict"]],
+])("a later Gateway with the client CA %p on port %d leaves a host's CA alone", (name, port, expected) => {
+  const otherPem = atob(certificateSecret("other", "other.test").data?.["tls.crt"] ?? "");
+  const other = stored<ConfigMap>({ metadata: { name: "other" }, data: { "ca.crt": otherPem } });
+  const tlsOf = (ref: string) => ({
+    tls: { frontend: { default: { validation: { caCertificateRefs: caRef(ref) } } } },
+  });
+  const pathRoute = (namespace: string, value: string) =>
+    stored<HTTPRoute>({
+      metadata: { namespace, name: "route" },
+      spec: {
+        parentRefs: [{ name: "edge" }],
+        rules: [{ matches: [{ path: { type: "PathPrefix", value } }], backendRefs: [{ name: "web", port: 80 }] }],
+      },
+    });
+  const found = read({
+    gateways: [gatewayOf("shop", [https], tlsOf("ca")), gatewayOf("team", [{ ...https, port }], tlsOf(name))],
+    httpRoutes: [pathRoute("shop", "/a"), pathRoute("team", "/longer")],
+    configMap: (_namespace, ref) => (ref === "ca" ? ca : other),
+  });
+  expect(routeFailures(found)).toEqual(expected);
+  const hosts = found.listeners.find((one) => one.port === 443)?.hosts ?? [];
+  const filters = hosts.flatMap(({ routes }) => routes.flatMap((route) => route.filters ?? []));
+  expect(new Set(filters.flatMap((one) => (one.type === "clientCertificate" ? one.ca : []))).size).toBe(1);
+  if (expected[1] !== "")
+    expect(routeFor(hosts, "x", "/longer")).toMatchObject({ filters: [{ status: 503 }], backends: [] });
+});
