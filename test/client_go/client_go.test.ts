@@ -60,7 +60,9 @@ describe.skipIf(findGo() === undefined)("with k8s.io/api and client-go (needs Go
   let directory = "";
   beforeAll(() => {
     directory = mkdtempSync(join(tmpdir(), "wherry-client-go-"));
-    runGo(["build", "-o", join(directory, "client_go"), "."], import.meta.dirname);
+    // The program runs for seconds, so optimisation and debug information would only lengthen a cold build.
+    const fastBuild = ["-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w"];
+    runGo(["build", ...fastBuild, "-o", join(directory, "client_go"), "."], import.meta.dirname);
   }, 1_200_000);
   afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
