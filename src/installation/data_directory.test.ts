@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { trashIndexName } from "../volumes/trash/node_trash.ts";
-import { ownEntriesIn, protectExistingEntries } from "./data_directory.ts";
+import { describeUnrecognizedEntries, ownEntriesIn, protectExistingEntries } from "./data_directory.ts";
 import { diskWith } from "./disk.test_support.ts";
 
 const diskOf = (paths: string, dataDir = "/srv/d") =>
@@ -21,6 +21,12 @@ test.each([
   ["store/wal/1 pki/peer.key", "store pki"],
   ["witness/record pki/peer.key", "witness pki"],
   ["pki/node.key", "pki"],
+  ["agent.json pki/node.key pki/ca.crt", "agent.json pki"],
+  ["pki/peer.key pki/encryption.keys pki/ca.key", "pki"],
+  ["store/wal/000000000002.wal store/snapshot kubeconfig.yaml", "kubeconfig.yaml store"],
+  ["store.damaged-1/wal/000000000001.wal store.damaged-1/snapshot", "store.damaged-1"],
+  ["upgrade/backups/passphrase", "upgrade"],
+  ["kubelet/pods/1 pulled-images.json", "kubelet pulled-images.json"],
   ["kubelet/pods/1 proxy/ports.json proxy/state.json", "kubelet proxy"],
 ])("an earlier release's directory with %s is recognized, and its signature is removed last", async (paths, order) => {
   const disk = await diskOf(paths);
@@ -42,4 +48,34 @@ test("a provided CA and an empty disk become the node's, and other entries do no
 
 test("a node does not start where it would take over another program's pods directory", async () => {
   await expect(protectExistingEntries(await diskOf("pods/web.yaml"), "/srv/d")).rejects.toThrow('"pods"');
+});
+
+async function write(disk: Awaited<ReturnType<typeof diskOf>>, paths: string): Promise<void> {
+  for (const path of paths.split(" ")) await disk.writeFileAtomic(`/srv/d/${path}`, new Uint8Array());
+}
+
+test("the node's keys and objects are removed from directories that existed before it", async () => {
+  const disk = await diskOf("pki/ca.crt pki/ca.key pki/ca.srl store/.keep");
+  await protectExistingEntries(disk, "/srv/d");
+  await write(disk, "cluster-uid pki/admin.token pki/peer.key pki/later.key store/snapshot store/notes");
+  await protectExistingEntries(disk, "/srv/d");
+  expect((await ownEntriesIn(disk, "/srv/d")).join(" ")).toBe(
+    "store/snapshot pki/admin.token pki/peer.key cluster-uid",
+  );
+});
+
+test("an entry that was moved away is the node's once the node creates it", async () => {
+  const disk = await diskOf("wireguard.key history/log");
+  await protectExistingEntries(disk, "/srv/d");
+  await write(disk, "cluster-uid");
+  await disk.remove("/srv/d/wireguard.key");
+  await protectExistingEntries(disk, "/srv/d");
+  await write(disk, "wireguard.key");
+  expect(await ownEntriesIn(disk, "/srv/d")).toEqual(["wireguard.key", "cluster-uid"]);
+});
+
+test("entries that may be an earlier node's are reported", async () => {
+  const describe = async (paths: string) => describeUnrecognizedEntries(await diskOf(paths), "/srv/d");
+  expect(await describe("kubeconfig.yaml lock notes")).toContain("are kept: kubeconfig.yaml.");
+  expect(await describe("kubeconfig.yaml cluster-uid")).toBeUndefined();
 });

@@ -38,7 +38,16 @@ const ownNames = [
 /** Copies of the store that a restore or a recovery leaves. They contain the cluster's objects too. */
 const storeCopy = /^store\.(restoring|recovering|damaged-\d+)$/;
 
-/** Lists the entries that had one of these names before the node's first start. It outlives the node. */
+/** The node's keys, objects and Secrets. They are removed even from a directory that existed before the node. */
+const ownChildren: Readonly<Record<string, RegExp>> = {
+  kubelet: /^(pods|memory)$/,
+  pki: /^((ca|apiserver|peer|node|front-proxy-client)\.(crt|key)|ca\.sha256|apiserver\.names|admin\.token|encryption\.keys|added-names|token-warning|etcd)$/,
+  store: /^(wal|incoming-.+|snapshot(\..+)?|members\.json|place-lost)$/,
+  upgrade: /^backups$/,
+  witness: /^(record|members\.json|place-lost)$/,
+};
+
+/** Lists the paths that had one of these names before the node's first start. It outlives the node. */
 export const keepFile = ".wherry-keep";
 
 /** Names such as `store` and `pki` are common. Only a node leaves all the paths of one of these groups. */
@@ -47,6 +56,10 @@ const signatures = [
   ["restore-under-way"],
   ["store/wal", "pki/peer.key"],
   ["witness", "pki/peer.key"],
+  ["pki/peer.key", "pki/encryption.keys"],
+  [agentStateFile, "pki/node.key"],
+  ["kubelet", "pulled-images.json"],
+  ["upgrade/backups/passphrase"],
   ["proxy/ports.json", "proxy/state.json", "kubelet"],
 ];
 const joinFile = /^(peer\.(key|crt)|node\.key|ca\.sha256)$/;
@@ -64,6 +77,11 @@ async function isDataDirectory(disk: DiskReader, dataDir: string, entries: reado
   if ((await readRecord(disk, dataDir).catch(() => undefined))?.role !== undefined) return true;
   const exists = (path: string) => disk.exists(`${dataDir}/${path}`).catch(() => false);
   for (const paths of signatures) if ((await Promise.all(paths.map(exists))).every(Boolean)) return true;
+  // An earlier release's uninstall leaves the copies of the store, and the store itself if it is interrupted.
+  for (const store of entries.filter((name) => name === "store" || storeCopy.test(name))) {
+    const segments = await disk.list(`${dataDir}/${store}/wal`).catch(() => []);
+    if (segments.some((name) => /^\d{12}\.wal$/.test(name)) && (await exists(`${store}/snapshot`))) return true;
+  }
   // An earlier release leaves only its key after a failed join.
   const keys = await disk.list(`${dataDir}/pki`).catch(() => []);
   return (
@@ -77,17 +95,57 @@ async function entriesWithOwnNames(disk: DiskReader, dataDir: string): Promise<s
   return (await disk.exists(dataDir)) ? (await disk.list(dataDir)).filter(isOwnName).sort() : [];
 }
 
-/** The entries that the directory had before the node, and that the node may have written to. */
-export async function keptEntriesIn(disk: DiskReader, dataDir: string): Promise<string[]> {
-  return ((await readText(disk, `${dataDir}/${keepFile}`)) ?? "").split(/\s+/).filter(isOwnName);
+async function childrenWithOwnNames(disk: DiskReader, dataDir: string, entry: string): Promise<string[]> {
+  const pattern = ownChildren[entry];
+  if (pattern === undefined) return [];
+  const names = await disk.list(`${dataDir}/${entry}`).catch(() => []);
+  return names
+    .filter((name) => pattern.test(name))
+    .map((name) => `${entry}/${name}`)
+    .sort();
 }
 
-/** The entries that uninstall removes, in order. Empty if the directory has never had a node. */
+async function keptPathsIn(disk: DiskReader, dataDir: string): Promise<string[]> {
+  return ((await readText(disk, `${dataDir}/${keepFile}`)) ?? "").split(/\s+/).filter((path) => path !== "");
+}
+
+async function saveKeptPaths(disk: Disk, dataDir: string, paths: readonly string[]): Promise<void> {
+  if (paths.length === 0) await disk.remove(`${dataDir}/${keepFile}`);
+  else await disk.writeFileAtomic(`${dataDir}/${keepFile}`, new TextEncoder().encode(`${paths.join("\n")}\n`));
+}
+
+/** If a listed path has been moved away, the path that the node creates in its place is the node's. */
+async function forgetMissingPaths(disk: Disk, dataDir: string): Promise<void> {
+  const listed = await keptPathsIn(disk, dataDir);
+  const present: string[] = [];
+  for (const path of listed) if (await disk.exists(`${dataDir}/${path}`)) present.push(path);
+  if (present.length < listed.length) await saveKeptPaths(disk, dataDir, present);
+}
+
+/** The entries that the directory had before the node, and that the node may have written to. */
+export async function keptEntriesIn(disk: DiskReader, dataDir: string): Promise<string[]> {
+  return (await keptPathsIn(disk, dataDir)).filter(isOwnName);
+}
+
+/** The relative paths that uninstall removes, in order. Empty if the directory has never had a node. */
 export async function ownEntriesIn(disk: DiskReader, dataDir: string): Promise<string[]> {
   const entries = await entriesWithOwnNames(disk, dataDir);
   if (entries.length === 0 || !(await isDataDirectory(disk, dataDir, entries))) return [];
+  const kept = await keptPathsIn(disk, dataDir);
+  const paths: string[] = [];
+  for (const entry of entries.sort((a, b) => removedLast.indexOf(a) - removedLast.indexOf(b)))
+    paths.push(...(kept.includes(entry) ? await childrenWithOwnNames(disk, dataDir, entry) : [entry]));
+  return paths.filter((path) => !kept.includes(path));
+}
+
+/** A warning about entries that uninstall leaves because it cannot tell whether a node created them. */
+export async function describeUnrecognizedEntries(disk: DiskReader, dataDir: string): Promise<string | undefined> {
+  const entries = await entriesWithOwnNames(disk, dataDir).catch(() => []);
+  if (entries.length === 0 || (await isDataDirectory(disk, dataDir, entries))) return undefined;
   const kept = await keptEntriesIn(disk, dataDir);
-  return entries.filter((name) => !kept.includes(name)).sort((a, b) => removedLast.indexOf(a) - removedLast.indexOf(b));
+  const unknown = entries.filter((name) => name !== "lock" && !kept.includes(name));
+  if (unknown.length === 0) return undefined;
+  return `${dataDir} is not recognized as a data directory, so these entries are kept: ${unknown.join(", ")}. If an earlier node left them, delete them, because they may contain its keys`;
 }
 
 /**
@@ -96,6 +154,7 @@ export async function ownEntriesIn(disk: DiskReader, dataDir: string): Promise<s
  */
 export async function protectExistingEntries(disk: Disk, dataDir: string): Promise<string | undefined> {
   // The caller reports a directory that it cannot use.
+  await forgetMissingPaths(disk, dataDir).catch(() => undefined);
   const entries = await entriesWithOwnNames(disk, dataDir).catch(() => []);
   if (entries.length === 0 || (await isDataDirectory(disk, dataDir, entries))) return undefined;
   const existing: string[] = [];
@@ -112,6 +171,7 @@ export async function protectExistingEntries(disk: Disk, dataDir: string): Promi
     throw new UnusableDirectory(
       `cannot use the data directory ${dataDir}: Wherry did not create its entry "pods", and a node would take it over. Move that entry, or choose an empty directory with --data-dir`,
     );
-  await disk.writeFileAtomic(`${dataDir}/${keepFile}`, new TextEncoder().encode(`${existing.join("\n")}\n`));
+  const children = await Promise.all(existing.map((entry) => childrenWithOwnNames(disk, dataDir, entry)));
+  await saveKeptPaths(disk, dataDir, [...existing, ...children.flat()]);
   return `${dataDir} already contains ${existing.join(", ")}. The node may write there, and uninstall will keep these entries. Prefer an empty directory for --data-dir`;
 }

@@ -197,3 +197,19 @@ test("entries that the directory had before the node are kept, also by a second 
     rmSync(top, { recursive: true });
   }
 });
+
+test("the target of a symbolic link is kept and reported", async () => {
+  const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+  const [dataDir, target] = [join(top, "data"), join(top, "keys")];
+  for (const path of [join(dataDir, "witness"), target]) mkdirSync(path, { recursive: true });
+  writeFileSync(join(target, "peer.key"), "");
+  symlinkSync(target, join(dataDir, "pki"));
+  const lines: string[] = [];
+  try {
+    await removeNode({ dataDir, dockerHost: undefined }, async (line) => void lines.push(line));
+    expect(lines.join("\n")).toContain(`${target} was kept`);
+    expect(readdirSync(target)).toEqual(["peer.key"]);
+  } finally {
+    rmSync(top, { recursive: true });
+  }
+});

@@ -1,6 +1,6 @@
 /** `wherry uninstall`: removes what a node put on the host. Like up.ts, it wires up real I/O. */
 
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, lstatSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { rm, rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { LocalNode } from "../../cli/cli.ts";
@@ -108,7 +108,7 @@ export async function removeNode(
     if (keptImage !== undefined)
       await say(`Replicated volumes were kept in ${keptImage}. Delete that file if you no longer need them.`);
     for (const entry of (await ownEntriesIn(realDisk, dataDir)).filter((name) => name !== "lock"))
-      await removeUnlessMounted(join(dataDir, entry));
+      await removeEntry(join(dataDir, entry), say);
   } finally {
     await unlock();
   }
@@ -127,7 +127,9 @@ export async function removeNode(
     await say(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
   const kept = (await keptEntriesIn(realDisk, dataDir)).filter((name) => others.includes(name));
   if (kept.length > 0)
-    await say(`These entries existed before the node, but may also contain its files and keys: ${kept.join(", ")}.`);
+    await say(
+      `These entries existed before the node, and were kept. They may still contain some of its files: ${kept.join(", ")}.`,
+    );
   else await rm(join(dataDir, keepFile), { force: true });
   if (others.length > 0)
     await say(
@@ -179,6 +181,14 @@ async function removeFromHost(
   else if (hasRun) await removeNetwork(dataDir, log, say);
   await unmountBelow(dataDir);
   await rm(offlineCacheDirectory(dataDir), { recursive: true, force: true });
+}
+
+/** A symbolic link is not followed, because its target may also contain other files. */
+async function removeEntry(path: string, say: (line: string) => Promise<void>): Promise<void> {
+  const target = existsSync(path) && lstatSync(path).isSymbolicLink() ? realpathSync(path) : undefined;
+  await removeUnlessMounted(path);
+  if (target !== undefined)
+    await say(`${path} was a symbolic link, so ${target} was kept. Delete the node's data and keys there yourself.`);
 }
 
 /** Removes what the host has only once, whichever node created it. */

@@ -1,5 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { readLines } from "../../../client/rest/watch.ts";
+import { describeUnrecognizedEntries } from "../../../installation/data_directory.ts";
 import { findLocalNode } from "../../../installation/local_node.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -35,6 +36,8 @@ export function define(cli: Cli) {
       if (named === "") throw new UsageError("--data-dir is empty: specify the node's data directory");
       const directory = local.dataDir;
       const node = { dataDir: directory, dockerHost: local.dockerHost, program: !keepProgram && named === undefined };
+      const warning = await describeUnrecognizedEntries(disk, directory);
+      if (warning !== undefined) await cli.warn(`Warning: ${warning}`);
       const found = await uninstall.survey(node);
       if (found.length === 0) return cli.print(`There is no node in ${directory}: nothing to remove.`);
       if (yes !== true) {
