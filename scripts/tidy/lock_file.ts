@@ -14,13 +14,13 @@ interface LockedPackage {
  * an unused package, and bootstrap.sh would then reinstall on every run.
  */
 export function checkLock(
-  manifest: Pick<LockedPackage, "dependencies" | "devDependencies" | "optionalDependencies">,
+  manifest: Pick<LockedPackage, "dependencies" | "devDependencies">,
   lock: { readonly packages: Readonly<Record<string, LockedPackage>> },
 ): Violation[] {
   const violations: Violation[] = [];
   const report = (file: string, rule: string) => violations.push({ file, line: 1, rule });
   const root = lock.packages[""];
-  for (const field of ["dependencies", "devDependencies", "optionalDependencies"] as const) {
+  for (const field of ["dependencies", "devDependencies"] as const) {
     const wanted = manifest[field] ?? {};
     const locked = root?.[field] ?? {};
     for (const [name, version] of Object.entries(wanted)) {
@@ -52,7 +52,7 @@ export function checkLock(
     const names = { ...of.dependencies, ...of.optionalDependencies, ...of.peerDependencies };
     for (const name of Object.keys(names)) need(path, name);
   };
-  needs("", { ...manifest, dependencies: { ...manifest.dependencies, ...manifest.devDependencies } });
+  needs("", { dependencies: { ...manifest.dependencies, ...manifest.devDependencies } });
   for (const path of Object.keys(lock.packages))
     if (path !== "" && !needed.has(path)) report("package-lock.json", `${path} is locked but unused`);
   return violations;

@@ -33,7 +33,10 @@ afterAll(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-/** `deno task start`, until the line that says that its API answers. */
+/**
+ * Runs `deno task start` until it prints the ready line. The tasks start Deno through `env`, because `deno task` would
+ * otherwise run the native executable in node_modules/.bin as JavaScript.
+ */
 async function start(): Promise<void> {
   written = "";
   const flags = ["--data-dir", join(directory, "data"), "--https-listen-port", String(port), "--node-name", "boat"];
