@@ -1,11 +1,13 @@
 /** Tests backups and restores through the command line, on a simulated server with the simulated restic. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { runWherry } from "../command_line.ts";
+import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
 import { simulate } from "../simulation.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
+await loadLazyModules();
 
 const manifest = `
 kind: PersistentVolumeClaim

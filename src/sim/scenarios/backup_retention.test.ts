@@ -1,11 +1,13 @@
 /** Tests a schedule's retention and its check of the destination, through the command line on a simulated server. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { runWherry } from "../command_line.ts";
+import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
+await loadLazyModules();
 
 const manifest = `
 kind: PersistentVolumeClaim
@@ -125,8 +127,6 @@ test("an unmounted destination fails, whatever happens to the schedule, and reco
   simulate(1, async (sim) => {
     const { node, run, wherry, schedule, files, archives } = await startShop(sim);
     await schedule("@yearly --to /mnt/backups");
-    // The route loads this module on its first request, which takes real time.
-    await import("../../server/data/data_service.ts");
     const overview = async () => JSON.parse(await wherry("get --raw /wherry/v1/data/backups"));
     expect(await overview()).toMatchObject({ problems: [], hasVanished: false });
     node.backups.state = "unmounted";

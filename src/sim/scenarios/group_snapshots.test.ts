@@ -2,11 +2,13 @@
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { PoolError } from "../../volumes/pool/pool.ts";
 import { runWherry } from "../command_line.ts";
+import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
+await loadLazyModules();
 
 const claim = (name: string, storageClassName: string) =>
   `{kind: PersistentVolumeClaim, apiVersion: v1, metadata: {name: ${name}}, spec: {storageClassName: ${storageClassName}, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`;

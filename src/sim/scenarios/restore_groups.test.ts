@@ -1,11 +1,13 @@
 /** Tests restores into a running cluster through the command line: groups, other clusters, copies and exclusions. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { runWherry } from "../command_line.ts";
+import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode, type SimulatedNodeOptions } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
+await loadLazyModules();
 
 const accessModes = ["ReadWriteOnce"];
 const claim = (name: string, annotations = {}) => ({

@@ -4,11 +4,13 @@ import { parseBackupName } from "../../backup/names.ts";
 import { sleep } from "../../env/clock.ts";
 import { runWherry } from "../command_line.ts";
 import { agentOf, firstServer } from "../fleet.ts";
+import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SharedNetwork, SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
+await loadLazyModules();
 
 const dataDir = "/var/lib/wherry";
 const onAgent = { nodeSelector: { "kubernetes.io/hostname": "a1" } };

@@ -2,11 +2,13 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../../env/clock.ts";
 import { runWherry } from "../command_line.ts";
+import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
+await loadLazyModules();
 
 const bind = "/srv/shop/pgdata";
 const planFile = "/var/lib/wherry/restore-plan.json";

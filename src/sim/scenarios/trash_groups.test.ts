@@ -7,11 +7,13 @@ import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import { runWherry } from "../command_line.ts";
 import { fleet } from "../fleet.ts";
+import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
+await loadLazyModules();
 
 const claimSpec = (storageClassName: string) => ({
   storageClassName,
