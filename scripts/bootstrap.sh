@@ -17,7 +17,8 @@ node -e '
   process.exit(packages("package-lock.json").every(same) ? 0 : 1);
 ' 2>/dev/null || {
   echo "installing npm packages (npm ci)" >&2
-  npm ci --no-audit --no-fund --loglevel=error >&2
+  # The only native addons are the optional ones of ssh2, which Wherry does not use. Without a compiler, npm skips them.
+  CC=false CXX=false npm ci --no-audit --no-fund --loglevel=error >&2
 }
 PATH="$PWD/node_modules/.bin:$PATH"
 export PATH

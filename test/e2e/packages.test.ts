@@ -27,7 +27,9 @@ const told = (path: string, ...args: string[]) =>
 async function installed(source: string): Promise<string> {
   const place = await mkdtemp(join(folder, "npm-"));
   const quiet = ["--no-audit", "--no-fund", "--loglevel=error"];
-  await must("npm", ["install", "--prefix", place, ...quiet, source], { cwd: place, timeoutMs });
+  // As on a server without a compiler. This also saves building the optional addons of ssh2.
+  const env = { CXX: "false", CC: "false" };
+  await must("npm", ["install", "--prefix", place, ...quiet, source], { cwd: place, env, timeoutMs });
   return join(place, "node_modules", ".bin", "wherry");
 }
 
