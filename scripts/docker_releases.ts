@@ -24,13 +24,13 @@ export const DockerRelease = z.enum(["newest", "installed"], {
 export type DockerRelease = z.infer<typeof DockerRelease>;
 
 export const cacheDirectory = process.env.WHERRY_CACHE ?? join(homedir(), ".cache", "wherry");
+export const isDebian = existsSync("/etc/os-release") && /^ID=debian$/m.test(readFileSync("/etc/os-release", "utf8"));
 const keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
 const newestSuite = "forky";
 const programs = ["dockerd", "docker-proxy", "containerd", "containerd-shim-runc-v2"];
 
 /** The newest release is the default on Debian. Other distributions have no source for its packages. */
 export function selectedRelease(): DockerRelease {
-  const isDebian = existsSync("/etc/os-release") && /^ID=debian$/m.test(readFileSync("/etc/os-release", "utf8"));
   return DockerRelease.parse(process.env.WHERRY_TEST_DOCKER ?? (isDebian ? "newest" : "installed"));
 }
 

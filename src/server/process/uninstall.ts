@@ -15,7 +15,7 @@ import { logindSettings, oldLogindSettings } from "../../env/real/host/shutdown_
 import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import { keepFile, keptEntriesIn, ownEntriesIn } from "../../installation/data_directory.ts";
 import type { DiskReader } from "../../installation/files.ts";
-import { findLocalNode } from "../../installation/local_node.ts";
+import { defaultDockerHost, findLocalNode } from "../../installation/local_node.ts";
 import { witnessService } from "../../installation/service.ts";
 import { agentStateFile } from "../../kinds/core/agent_state.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
@@ -168,7 +168,7 @@ async function removeFromHost(
     await say(`No containers were removed, because ${clusterUidPath(dataDir)} is missing. Check "docker ps --all".`);
   else if (clusterUid === undefined || sharesContainers) await say("The node never started a container.");
   else {
-    const host = dockerHost ?? process.env.DOCKER_HOST ?? "unix:///var/run/docker.sock";
+    const host = dockerHost ?? process.env.DOCKER_HOST ?? defaultDockerHost;
     const runtime = createDockerRuntime({ dockerHost: host, clusterUid, dataDir, clock, log });
     const count = await removeContainers(runtime);
     await rm(markerDirectory(dataDir), { recursive: true, force: true });

@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { installMissing } from "../../../scripts/docker.ts";
-import { cacheDirectory } from "../../../scripts/docker_releases.ts";
+import { cacheDirectory, isDebian } from "../../../scripts/docker_releases.ts";
 import { type CommandResult, capture, eventually, must } from "./command.ts";
 import type { TestNetwork } from "./docker_in_namespace.ts";
 import { processesInNamespace, procFile } from "./host_processes.ts";
@@ -27,7 +27,6 @@ ExecStartPre=/bin/sh -c 'for path in $(findmnt -nl -t cgroup -o TARGET); do moun
 async function buildBaseRoot(): Promise<void> {
   const building = `${baseRoot}.${process.pid}`;
   // Use this host's Debian mirror, if it has one.
-  const isDebian = /^ID=debian$/m.test(readFileSync("/etc/os-release", "utf8"));
   const uri = isDebian ? await must("apt-get", ["download", "--print-uris", "mmdebstrap"]) : "";
   const mirror = /^'(.*?)\/pool\//.exec(uri)?.slice(1) ?? [];
   const options = ["--variant=essential", "--dpkgopt=force-unsafe-io", `--include=${packages}`];
