@@ -105,7 +105,7 @@ function memberFindings({ servers }: ClusterSnapshot): Finding[] {
         finding: `${lost.join(" and ")} ${lost.length === 1 ? "is" : "are"} unreachable`,
         risk: servers.hasQuorum
           ? "if another server fails, the cluster may lose quorum"
-          : "quorum is lost: writes are rejected until another server is back; running pods are not affected",
+          : "quorum is lost: writes are rejected until another server is back; pods keep running, but freeze if their volumes have automatic failover",
         command: `wherry member list   # start ${lost[0]}; if it is permanently lost: wherry member remove ${lost[0]}`,
         autoFixable: false,
       },

@@ -36,10 +36,10 @@ export function faultToleranceText({ members, tolerates, hasQuorum }: Members): 
   if (!hasQuorum) return `${servers}: no quorum; the API rejects writes until a majority is back`;
   const writable = voting.filter((member) => member.connected && member.fullDisk === undefined).length;
   const counted = writable === connected ? servers : `${servers}, ${writable} can write`;
-  if (writable <= voting.length / 2) return `${counted}: too few to accept writes; running pods are not affected`;
+  if (writable <= voting.length / 2) return `${counted}: too few to accept writes; failed pods cannot be replaced`;
   if (voting.length === 1) return "single server: no failover";
   return tolerates === 0
-    ? `${counted}: the next failure blocks writes; running pods would not be affected`
+    ? `${counted}: the next failure blocks writes, and freezes any pods whose volumes have automatic failover`
     : `${counted}: tolerates the loss of ${tolerates} more`;
 }
 

@@ -149,7 +149,7 @@ function unreachable(why: string, machine: HostDiagnostics | undefined): Finding
     id: "ApiAway",
     severity: "high",
     finding: `the API server is not responding: ${why.replace(/^error: /, "")}`,
-    risk: "the cluster cannot be changed and cannot replace failed pods; running pods are not affected",
+    risk: "the cluster cannot be changed and cannot replace failed pods; pods keep running, but may freeze if their volumes have automatic failover",
     command: machine?.units === undefined ? "wherry up" : "journalctl -u wherry -n 30; systemctl restart wherry",
     autoFixable: false,
   };

@@ -114,7 +114,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         report.volumeProblems = frozen;
         lines.push(
           frozen.length === 0
-            ? "Impact:\trunning pods are not affected, but failed pods cannot be replaced"
+            ? "Impact:\tpods keep running unless their volumes have automatic failover, but failed pods cannot be replaced"
             : `Impact:\tthe pods that use ${frozen.map(({ about }) => about).join(", ")} are frozen (automatic failover);\n\tother pods keep running, but failed pods cannot be replaced`,
         );
         lines.push(
