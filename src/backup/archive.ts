@@ -12,19 +12,19 @@ import { readTar, type TarHeader, TruncatedArchive, tarEnd, tarHeader, tarPaddin
 import { type LoadedSnapshot, SnapshotDecoder, type SnapshotState } from "../store/snapshot/format.ts";
 import { BackupError } from "./backup_error.ts";
 
-/** Grows when an older program could no longer restore what is written. Every version that ever was is read. */
+/** Incremented if older releases could not restore the new format. All earlier versions must stay readable. */
 const formatVersion = 1;
 
 export const Manifest = z.object({
   version: z.int().min(1),
   /** RFC 3339. */
   created: z.string(),
-  /** Of the namespace kube-system: what clients know the cluster by. */
+  /** The UID of the kube-system namespace, which clients use as the cluster's identity. */
   clusterUid: z.string(),
-  /** The state as of any revision from `oldestRevision` to `revision` is in it. */
+  /** The backup can restore any revision from `oldestRevision` to `revision`. */
   revision: z.int(),
   oldestRevision: z.int(),
-  /** Which Wherry wrote it: "0.1.0". */
+  /** The Wherry version that wrote the backup, such as "0.1.0". */
   wherry: z.string(),
   /** Flags of `wherry up` that a restored server must have too, and their values. */
   settings: z.record(z.string(), z.string()),
@@ -36,7 +36,7 @@ export const Manifest = z.object({
 });
 export type Manifest = z.infer<typeof Manifest>;
 
-/** Without them nobody trusts the restored cluster, and its Secrets cannot be read. */
+/** Without these files, clients would not trust the restored cluster, and its Secrets could not be decrypted. */
 export const credentialFiles = ["ca.key", "ca.crt", "admin.token", "encryption.keys"] as const;
 export type CredentialFile = (typeof credentialFiles)[number];
 export type Credentials = Readonly<Record<CredentialFile, Uint8Array>>;
@@ -56,7 +56,7 @@ const encoder = new TextEncoder();
 const sumsPath = "SHA256SUMS";
 const isCredential = (name: string): name is CredentialFile => credentialFiles.some((known) => known === name);
 
-/** Checks the snapshot on its way: rejects with StoreError Corrupt where it is not whole. */
+/** Verifies the snapshot while streaming it. Rejects with StoreError Corrupt if it is damaged or incomplete. */
 export async function* writeArchive(
   info: BackupInfo,
   credentials: Credentials,
@@ -106,8 +106,9 @@ export async function* writeArchive(
 }
 
 /**
- * Reads a backup and checks all of it. `name` is for what is said of it. `versions: "check"` keeps nothing of the state but what its
- * first frame says. Rejects with BackupError when it is none, damaged or of a later version.
+ * Reads and verifies a backup. `name` is used in error messages. With `versions: "check"`, the state is verified but
+ * only its first frame is retained. Rejects with BackupError if the input is not a backup, is damaged, or has a newer
+ * format.
  */
 export async function readArchive(
   name: string,

@@ -25,7 +25,7 @@ const credentials: Credentials = {
   "encryption.keys": bytes("the keys"),
 };
 const passphrase = "correct horse";
-/** Of scrypt: little work, for tests. */
+/** A low scrypt work factor keeps the tests fast. */
 const encryption = { passphrase, workFactor: 4 };
 const atMs = Date.parse(info.created);
 
@@ -36,7 +36,7 @@ const envOf = (disk: SimulatedDisk, seed = 1) => {
 const openStore = (disk: SimulatedDisk, directory: string) =>
   openEmbeddedStore({ ...envOf(disk), directory, segmentBytes: 8192, compaction: "off" });
 
-/** A store with a history: revision 2 puts boat=1, 3 boat=2, 4 node n1, 5 deletes boat. */
+/** Archives a store in which revision 2 puts boat=1, 3 puts boat=2, 4 puts node n1, and 5 deletes boat. */
 async function archive(): Promise<Uint8Array[]> {
   const store = await openStore(new SimulatedDisk({ random: new SeededRandom(2) }), "/a/store");
   const put = (key: string, value: string) => ({ type: "put" as const, key: bytes(key), value: bytes(value) });

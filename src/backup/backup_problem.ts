@@ -1,6 +1,6 @@
 /** The result of the last backups, as recorded in the schedule's ConfigMap. */
 export interface BackupView {
-  /** RFC 3339: when the next one is to be there. */
+  /** RFC 3339: when the next backup is due. */
   readonly due: string;
   /** RFC 3339: a backup was in progress at this time. */
   readonly active?: string | undefined;
@@ -9,10 +9,10 @@ export interface BackupView {
   readonly to: string;
 }
 
-/** So late a backup may be before somebody should look: the lead may have moved, or the first try may have failed. */
+/** How late a backup may be before it is reported as missed. This allows for a leader change or a failed attempt. */
 const graceMs = 30 * 60_000;
 
-/** What is wrong with the backups, if anything is. */
+/** Describes a failed or missed backup. Returns undefined if there is no problem. */
 export function backupProblem({ due, active = due, last, problem, to }: BackupView, nowMs: number): string | undefined {
   const since = last === undefined ? "no backup has succeeded yet" : `the last backup was at ${last}`;
   if (problem !== undefined) return `FAILED, ${since}: ${problem}`;
@@ -21,5 +21,5 @@ export function backupProblem({ due, active = due, last, problem, to }: BackupVi
   return undefined;
 }
 
-/** Starts the error for a destination that has lost its backups. The console recognises it, and offers the way on. */
+/** Starts the error for a destination that has lost its backups. The console matches it to offer a recovery action. */
 export const vanishedPhrase = "earlier backups have vanished from";

@@ -21,7 +21,7 @@ export interface SeenRequest {
 export const s3Failure = (status: number, code: string, message = code, headers: Record<string, string> = {}) =>
   new Response(`<Error><Code>${code}</Code><Message>${message}</Message></Error>`, { status, headers });
 
-/** As Go's encoder escapes text. */
+/** Escapes text like Go's XML encoder. */
 const escaped = (text: string) => text.replace(/[&'"<>]/g, (character) => `&#${character.charCodeAt(0)};`);
 
 export class TestBucket {
@@ -102,7 +102,7 @@ export class TestBucket {
     return new Response("");
   }
 
-  /** Two keys a page. */
+  /** Lists two keys per page, to exercise pagination. */
   #list(query: URLSearchParams): Response {
     const prefix = query.get("prefix") ?? "";
     if (query.has("versions")) {

@@ -1,16 +1,14 @@
 /** A destination where backups are stored. */
 export interface Destination {
-  /** For what is said of it: "/mnt/backups", "s3://bucket/harbour". */
+  /** Used in messages: "/mnt/backups", "s3://bucket/harbour". */
   readonly name: string;
-  /** Names of files, sorted. */
+  /** Lists the files, sorted by name. */
   list(): Promise<readonly StoredFile[]>;
   /** Whether a file exists. `path` may name a file in a subdirectory. */
   contains(path: string): Promise<boolean>;
-  /**
-   * Keeps `content` under a new name. What lies there is read again and given to `check` before it counts: when that rejects, nothing is left.
-   */
+  /** Writes a new file, then reads it back and passes it to `check`. If `check` rejects, the file is removed. */
   write(file: string, content: AsyncIterable<Uint8Array>, check: VerifyContent): Promise<void>;
-  /** Rejects with BackupError when there is none. */
+  /** Rejects with BackupError if the file does not exist. */
   read(file: string): AsyncIterable<Uint8Array>;
   remove(file: string): Promise<void>;
   /** Deletes what interrupted writes left behind, for the file names that `isOwn` accepts. */

@@ -4,10 +4,10 @@ import { BackupError } from "./backup_error.ts";
 import type { Destination } from "./destination.ts";
 
 const readBytes = 256 * 1024;
-/** Not whole yet, or never to become so. */
+/** The suffix of a file that is still being written, or whose write was interrupted. */
 const unfinished = ".part";
 
-/** The folder must be there: one that is not may be a disk that is not mounted, and the backups would fill another one. */
+/** The directory must exist. If it is missing, its disk may be unmounted, and backups would fill the wrong disk. */
 export function directoryDestination(disk: Disk, path: string): Destination {
   const inside = (file: string) => `${path}/${file}`;
   const checkThere = async () => {
@@ -29,7 +29,7 @@ export function directoryDestination(disk: Disk, path: string): Destination {
 
     contains: (file) =>
       disk.exists(inside(file)).catch((error: unknown) => {
-        // Only root may look into a repository. For other users, its directory has to do.
+        // Only root can read a restic repository. For other users, check only that its directory exists.
         if (error instanceof DiskError && error.code === "EACCES") return disk.exists(inside(file.replace(/\/.*/, "")));
         throw error;
       }),
@@ -88,13 +88,13 @@ async function sizeOf(disk: Disk, path: string): Promise<number> {
       await file.close();
     }
   } catch (error) {
-    // A folder, or one that nobody may read: it is no backup.
+    // A directory or an unreadable file is not a backup.
     if (error instanceof DiskError) return 0;
     throw error;
   }
 }
 
-/** A file's bytes. Rejects with BackupError when it cannot be read. */
+/** Streams a file's content. Rejects with BackupError if the file cannot be read. */
 export async function* readFile(disk: Disk, path: string): AsyncGenerator<Uint8Array> {
   try {
     const file = await disk.open(path, { readOnly: true });

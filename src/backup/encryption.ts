@@ -5,20 +5,20 @@
 import { describeError } from "../env/log.ts";
 import { BackupError } from "./backup_error.ts";
 
-/** Whom a backup is sealed for. */
+/** The passphrase or the public keys to encrypt a backup with. */
 export type Encryption =
   | {
       readonly passphrase: string;
-      /** Of scrypt, as a power of two: 18 takes a second and 256 MiB of memory, each less half of that. Default 18. */
+      /** The scrypt cost (log2). The default, 18, takes a second and 256 MiB. Each step down halves both. */
       readonly workFactor?: number;
     }
-  /** "age1...": who has the key of one of them opens it. */
+  /** age public keys ("age1..."). The secret key of any one recipient decrypts the backup. */
   | { readonly recipients: readonly string[] };
 
 /** For servers, which have other work to do, and for small hosts: scrypt takes a tenth of a second and 32 MiB. */
 export const lightWorkFactor = 15;
 
-/** What opens it again. */
+/** The passphrase or the secret keys to decrypt a backup with. */
 export type Decryption = { readonly passphrase: string } | { readonly identities: readonly string[] };
 
 /** The passphrase or key is not the one that the backup was encrypted with, or is malformed. */
@@ -30,7 +30,7 @@ export function identitiesIn(text: string): string[] {
   return lines.filter((line) => line !== "" && !line.startsWith("#"));
 }
 
-/** Throws BackupError for what cannot be sealed for. */
+/** Throws BackupError if a recipient is invalid. */
 export async function encryptBackup(
   plain: AsyncIterable<Uint8Array>,
   encryption: Encryption,
@@ -53,7 +53,10 @@ export async function encryptBackup(
   return chunks(await encrypter.encrypt(streamOf(plain).pipeThrough(new CompressionStream("gzip"))));
 }
 
-/** Rejects with BackupError when it is not sealed, was sealed for others, or is damaged; the latter may come while it is read. */
+/**
+ * Rejects with BackupError if the input is not an age file, the key is wrong, or the content is damaged. Damage may be
+ * detected only while the returned stream is read.
+ */
 export async function decryptBackup(
   name: string,
   content: AsyncIterable<Uint8Array>,
@@ -67,7 +70,7 @@ export async function decryptBackup(
       try {
         decrypter.addIdentity(identity);
       } catch (cause) {
-        // Not with what it says: it is secret.
+        // The message omits the identity, because it is secret.
         throw new WrongKeyError(
           "the identity is not an age secret key: use the file that age-keygen writes, in which the key starts with AGE-SECRET-KEY-",
           {

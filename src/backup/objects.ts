@@ -9,9 +9,9 @@ import type { Backup } from "./archive.ts";
 import { BackupError } from "./backup_error.ts";
 
 export interface BackedUpObject {
-  /** "deployments" */
+  /** The resource name, such as "deployments". */
   readonly plural: string;
-  /** As it was stored: of the version that it was stored in. */
+  /** The object in its storage version. */
   readonly object: Readonly<Record<string, unknown>>;
 }
 

@@ -17,13 +17,13 @@ export interface Retention {
 
 export interface PrunePlan {
   readonly remove: readonly string[];
-  /** How many scheduled backups of this cluster are left alone because an earlier schedule or incarnation wrote them. */
+  /** The number of this cluster's backups that are kept because an earlier schedule or incarnation wrote them. */
   readonly unadopted: number;
 }
 
 /** Whether the schedule wrote or adopted the backup with this name. */
 export function isManaged(name: string, { schedule, owner, incarnation }: Retention): boolean {
-  // An adoption travels inside backups. It must not apply to a cluster that was restored from one.
+  // Backups contain the adoption record. It must not apply to a cluster that was restored from such a backup.
   const adopted = schedule.adopted?.incarnation === incarnation ? schedule.adopted : undefined;
   const backup = parseBackupName(name);
   if (backup === undefined) return false;

@@ -19,7 +19,7 @@ export interface RestoreEnv {
 
 export interface RestoreOptions {
   readonly dataDir: string;
-  /** Undefined: the newest. */
+  /** Default: the newest revision in the backup. */
   readonly revision?: number | undefined;
   /** More files for the data directory, by name. They are durable before the store is. */
   readonly files?: Readonly<Record<string, Uint8Array>>;
@@ -32,13 +32,13 @@ export interface Restored {
   readonly nodes: readonly string[];
 }
 
-/** What is there once a data directory is, or was, a cluster's. */
+/** Paths whose presence shows that a data directory belongs, or belonged, to a cluster. */
 const signs = ["store", "store.recovering", "cluster-uid", "pki/ca.key", "pki/ca.crt"];
-/** While this file is there and the store is not, a restore was interrupted, and may be begun again. */
+/** If this file exists and the store does not, a restore was interrupted and may be retried. */
 const markOf = (dataDir: string) => `${dataDir}/restore-under-way`;
 const nodePrefix = "/registry/core/nodes/";
 
-/** Rejects with BackupError, before anything is written, when the directory holds a cluster already. */
+/** Rejects with BackupError if the directory already contains a cluster. Writes nothing. */
 export async function checkEmpty(disk: Disk, dataDir: string): Promise<void> {
   const wasInterrupted = await disk.exists(markOf(dataDir));
   for (const sign of wasInterrupted ? signs.slice(0, 1) : signs)
@@ -49,8 +49,8 @@ export async function checkEmpty(disk: Disk, dataDir: string): Promise<void> {
 }
 
 /**
- * Interrupted at any moment it leaves a directory that `wherry up` refuses to found a new cluster in, and that a second restore takes: the store
- * gets its name when all the rest is durable.
+ * The store is renamed into place only after everything else is durable. If the restore is interrupted before that,
+ * `wherry up` does not create a new cluster in the directory, and a second restore accepts the directory.
  */
 export async function restoreBackup(backup: Backup, options: RestoreOptions, env: RestoreEnv): Promise<Restored> {
   const { disk } = env;
@@ -72,7 +72,7 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
       await disk.writeFileAtomic(`${dataDir}/pki/${file}`, credentials[file], { mode: 0o600 });
     for (const [name, content] of Object.entries(options.files ?? {}))
       await disk.writeFileAtomic(`${dataDir}/${name}`, content, { mode: 0o600 });
-    // Who this server is to others: a new one, for the old one may still be somewhere.
+    // Use a new peer identity, because the original server may still be running.
     const identity = await loadPeerIdentity(env.pki, "restored", { ...env, dataDir });
     const [making, directory] = [`${dataDir}/store.restoring`, `${dataDir}/store`];
     for (const folder of [making, `${making}/wal`])
@@ -100,5 +100,5 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
   return { revision, keys: heads.length, nodes };
 }
 
-/** A store that is made says nothing that its maker does not see. */
+/** Discards the new store's log messages, because the caller reports the result. */
 const silence: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silence };

@@ -25,7 +25,7 @@ const last = ["pods", "limitranges", "resourcequotas"];
 const jobLabels = ["controller-uid", "job-name", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name"];
 const claimAnnotations = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;
 
-/** An owner would generate new passwords and keys, which do not open the restored data. */
+/** These are restored even if they have an owner, which would generate new passwords that do not fit the old data. */
 export const hasGeneratedData = (plural: string): boolean => plural === "secrets" || plural === "configmaps";
 
 /** Returns the objects to restore, in creation order. */
@@ -45,7 +45,7 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
     .filter(({ plural, object }) => {
       const metadata = record(object.metadata);
       const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(record) : [];
-      // Its owner re-creates it. A claim would then get an empty volume, which is right only for a pod's ephemeral one.
+      // Its controller re-creates it. A re-created claim would be empty, so only a pod's ephemeral claim is skipped.
       const isMade =
         !hasGeneratedData(plural) &&
         owners.some(
@@ -83,7 +83,7 @@ function targetKey({ apiVersion, kind, name }: AnyRecord): string {
   return `${group}/${kind}/${name}`;
 }
 
-/** A new autoscaler has no status, so it would take zero replicas for a user's pause and never scale up. */
+/** A new autoscaler has no status, so it would treat zero replicas as paused by the user and never scale up. */
 const withOneReplica = (object: AnyRecord): AnyRecord => ({ ...object, spec: { ...record(object.spec), replicas: 1 } });
 
 /** A finished workload is skipped, because it would run again if it were re-created. */
@@ -120,7 +120,7 @@ function renewed(plural: string, object: AnyRecord): AnyRecord {
     }
     case "secrets": {
       if (object.type !== "kubernetes.io/service-account-token") return whole;
-      // Of an account that has another uid now: the cluster fills it again.
+      // The restored ServiceAccount has a new UID. The token controller fills in the Secret again.
       const about = { ...metadata, annotations: without(annotations, "kubernetes.io/service-account.uid") };
       return { ...without(whole, "data"), metadata: about };
     }

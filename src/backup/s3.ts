@@ -107,7 +107,7 @@ async function uploadParts(
       }
     const body = `<CompleteMultipartUpload>${uploaded.join("")}</CompleteMultipartUpload>`;
     await client.send({ method: "POST", key, query: { uploadId }, body }).catch((error: unknown) => {
-      // A retry after a lost response finds the upload completed. Reading the object back decides.
+      // If the response was lost, the retry finds the upload already completed. The read-back check verifies it.
       if (!(error instanceof S3Error && error.code === "NoSuchUpload")) throw error;
     });
   } catch (error) {
@@ -136,7 +136,7 @@ async function remove(client: S3Client, key: string): Promise<void> {
     );
 }
 
-/** Version IDs of one key. Empty if the bucket is not versioned, or if the store or the credentials cannot list them. */
+/** The version IDs of one key. Empty if the bucket is not versioned, or if versions cannot be listed. */
 async function versionsOf(client: S3Client, key: string): Promise<string[]> {
   try {
     const { text } = await client.send({ method: "GET", query: { versions: "", prefix: key } });

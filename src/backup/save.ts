@@ -20,7 +20,7 @@ export async function listBackups(destination: Destination): Promise<StoredBacku
 }
 
 export interface SaveOptions {
-  /** backup/archive.ts */
+  /** The unencrypted tar stream (archive.ts). */
   readonly archive: AsyncIterable<Uint8Array>;
   readonly encryption: Encryption;
   readonly destination: Destination;
@@ -32,7 +32,7 @@ export interface SaveOptions {
 }
 
 export interface SavedBackup extends StoredFile {
-  /** Of the sealed file, hexadecimal. */
+  /** The hexadecimal digest of the encrypted file. */
   readonly sha256: string;
 }
 

@@ -11,14 +11,14 @@ import { directoryDestination } from "./directory.ts";
 import { s3Destination } from "./s3.ts";
 
 export const scheduleObject = { namespace: "kube-system", name: "wherry-backup" };
-/** Of the Secret's data. */
+/** The key in the Secret's data that holds the schedule. */
 export const scheduleKey = "schedule.json";
 
 export const VolumeSettings = z.object({
   memoryLimitBytes: z.int().positive().optional(),
   /** Whether Compose's bind mounts are saved. Absent in a schedule of an earlier release, which saves none. */
   bindMounts: z.boolean().optional(),
-  /** The longest that a pod's backup command may run, and the largest dump, whatever the pod asks for. */
+  /** Upper limits for the duration of a pod's backup command and the size of its dump. Pods cannot raise them. */
   commandLimitMs: z.int().positive().optional(),
   dumpLimitBytes: z.int().positive().optional(),
 });
@@ -26,14 +26,14 @@ export type VolumeSettings = z.infer<typeof VolumeSettings>;
 
 export const BackupSchedule = z.object({
   version: z.literal(1),
-  /** RFC 3339: a schedule that is set anew begins with a backup. */
+  /** RFC 3339: when the schedule was last set. Setting it triggers an immediate backup. */
   set: z.string(),
   /** Stays the same when the schedule is changed. If absent, `set` identifies the schedule. */
   id: z.string().optional(),
-  /** As a CronJob's. */
+  /** A cron expression, as in a CronJob. */
   schedule: z.string(),
   to: z.string(),
-  /** How many are kept. */
+  /** The number of backups to retain. */
   keep: z.int().min(1),
   /** Replaces `keep` (retention.ts). */
   retention: z
@@ -76,17 +76,17 @@ export const isSameDestination = (a: string, b: string): boolean => a.replace(/\
 
 /** The ConfigMap's data. */
 export const BackupState = z.object({
-  /** `BackupSchedule.set` of the schedule that it is about. */
+  /** `BackupSchedule.set` of the schedule that this state belongs to. */
   set: z.string(),
   to: z.string(),
-  /** When the next one is to be made, or was. */
+  /** When the next backup is due. It may be in the past. */
   due: z.string(),
-  /** The last one that counts. */
+  /** The time and the file name of the last successful backup. */
   last: z.string().optional(),
   file: z.string().optional(),
   /** Set if the cluster was restored from that backup. The next one is then due at once. */
   restored: z.literal("true").optional(),
-  /** Why the last attempt failed, and when it was. */
+  /** The error and the time of the last attempt, if it failed. */
   problem: z.string().optional(),
   tried: z.string().optional(),
   /** Why old backups could not be deleted after the last backup. */
@@ -140,7 +140,7 @@ export function readSchedule(data: Readonly<Record<string, string>> | undefined)
   try {
     return BackupSchedule.parse(JSON.parse(text));
   } catch {
-    // Not with what is in it: it is secret.
+    // The error omits the content, because it is secret.
     throw new BackupError(
       `the Secret ${scheduleObject.namespace}/${scheduleObject.name} does not contain a schedule that this release can read: set it again with wherry backup schedule`,
     );

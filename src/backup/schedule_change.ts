@@ -62,7 +62,7 @@ function volumesAfter(
       : before.volumes || before.pausedVolumes;
   if (volumes ?? (before === undefined || Boolean(before.volumes)))
     return { volumes: overlay(settings ?? {}, volumeSettings) };
-  // A flag that only turns bind mounts off contradicts nothing.
+  // Turning bind mounts off is consistent with saving no volumes, so it is accepted.
   const { bindMounts, ...limits } = volumeSettings ?? {};
   if (bindMounts === true || Object.values(limits).some((value) => value !== undefined))
     throw new BackupError("bind mounts and limits have no effect on a schedule that saves no volumes: add --volumes");

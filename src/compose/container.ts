@@ -61,8 +61,8 @@ const signalName = (signal: string) => (/^\d+$/.test(signal) ? signal : signal.t
 const isNumber = (text: string | undefined): text is string => text !== undefined && /^\d+$/.test(text);
 
 /**
- * What the node has to do for the container, besides its volumes and its restart policy. `isAlone`: the pod has no other
- * service.
+ * The container's settings that the node applies, except for volumes and the restart policy. `isAlone` is true if the
+ * pod has no other service.
  */
 export function settingsOf(service: string, spec: ServiceSpec, isAlone: boolean): ContainerSettings {
   const { user = "", group_add: added = [], healthcheck } = spec;

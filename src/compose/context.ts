@@ -15,7 +15,7 @@ export interface ComposedObject {
 }
 
 export interface LocalFile {
-  /** Below what was asked for; "" where that is a file itself. */
+  /** Relative to the requested directory. Empty if the requested path is a file. */
   readonly path: string;
   readonly mode: number;
   readonly bytes: Uint8Array;
@@ -23,11 +23,11 @@ export interface LocalFile {
 
 /** Reads files on the host where the command runs. */
 export interface LocalDirectories {
-  /** undefined: there is nothing. "large": more than an object can carry. */
+  /** Returns undefined if the path does not exist. `files` is "large" if they do not fit in a ConfigMap or Secret. */
   read(
     path: string,
   ): Promise<{ readonly kind: "file" | "directory"; readonly files: readonly LocalFile[] | "large" } | undefined>;
-  /** The node that this machine is; undefined: none, as a laptop. Asked only where the file has folders of it. */
+  /** This host's node name, or undefined if it is not a node. Called only if the project mounts local paths. */
   node(): Promise<string | undefined>;
 }
 
@@ -37,9 +37,9 @@ export interface Context {
   readonly directories: LocalDirectories;
   readonly specs: ReadonlyMap<string, ServiceSpec>;
   readonly names: ReadonlyMap<string, string>;
-  /** On all that is made: by it, it is found again. */
+  /** The labels on every generated object, which identify the project. */
   readonly labels: Readonly<Record<string, string>>;
-  /** Objects beside the workload. One of the same name is the same one. */
+  /** Adds a supporting object, such as a Secret. It replaces an earlier object of the same kind and name. */
   readonly add: (object: ComposedObject) => void;
   /** What each claim, Secret and ConfigMap was named after, by "KIND/NAME". */
   readonly origins: Map<string, string>;

@@ -31,7 +31,7 @@ export function generatorOf(variable: string): Generator | undefined {
 const domainName = /^SERVICE_(FQDN|URL)_([\w-]+?)(?:_([1-9]\d{1,4}))?$/;
 const namesIn = (text: string) => text.match(/\bSERVICE_\w+/g) ?? [];
 
-/** SERVICE_FQDN_APP, SERVICE_URL_APP and SERVICE_URL_APP_3000 are forms of the domain APP. Other names are returned. */
+/** Maps SERVICE_FQDN_APP, SERVICE_URL_APP and SERVICE_URL_APP_3000 to one ID. Other names are returned unchanged. */
 export const domainId = (variable: string) => variable.replace(domainName, "domain $2");
 
 /** Whether the text has a generated secret, or an entry of `environment` that is only a domain variable. */
@@ -56,7 +56,7 @@ export interface Domain {
   readonly hosts: readonly string[];
   /** Empty, or without a trailing slash. */
   readonly path: string;
-  /** It is served over HTTP. */
+  /** True if the domain is served over plain HTTP. */
   readonly isPlain: boolean;
 }
 

@@ -5,9 +5,9 @@ import type { Context, LocalFile } from "./context.ts";
 export interface FileVolume {
   /** The entry for the pod's `volumes`. */
   readonly volume: Readonly<Record<string, unknown>>;
-  /** In a mount of a single file. */
+  /** Set if the mount is a single file. */
   readonly subPath: string | undefined;
-  /** Another one when a byte of them is another. */
+  /** Changes whenever a file's path, content or executable bits change. */
   readonly digest: string;
 }
 
@@ -26,7 +26,7 @@ interface FileTarget {
   readonly name: string;
   readonly volumeName: string;
   readonly isSecret: boolean;
-  /** Otherwise all users may read the files, because the copies are owned by root. */
+  /** Preserves the files' modes. By default all users may read the files, because the copies are owned by root. */
   readonly keepsMode?: boolean;
 }
 
@@ -68,7 +68,7 @@ export function filesToKind(
   };
 }
 
-/** Letters, digits, "-", "_" and "." are all that a key may have. */
+/** A ConfigMap or Secret key may contain only letters, digits, "-", "_" and ".". */
 function keyOf(path: string, at: number): string {
   if (path === "") return "content";
   const key = path.replaceAll(/[^\w.-]+/g, "_");

@@ -34,7 +34,7 @@ export const lookUp = (values: Variables["values"], name: string) =>
 
 const name = /^[A-Za-z_][A-Za-z0-9_]*/;
 
-/** "$NAME", "${NAME}", "${NAME:-default}", "${NAME:?message}", "${NAME:+instead}", also without the colon; "$$" is "$". */
+/** Expands $NAME, ${NAME}, ${NAME:-default}, ${NAME:?message} and ${NAME:+other} (":" is optional). "$$" is "$". */
 export function interpolate(text: string, variables: Variables, where: string): string {
   let out = "";
   for (let at = 0; at < text.length; ) {
@@ -55,7 +55,7 @@ export function interpolate(text: string, variables: Variables, where: string): 
       out += braced(text.slice(dollar + 2, end), variables, where);
       at = end + 1;
     } else {
-      // A sign that begins no variable is one, as in a password or at the end of a pattern.
+      // A "$" that does not start a variable is literal, as in a password or at the end of a regular expression.
       out += "$";
       at = dollar + 1;
     }

@@ -4,7 +4,7 @@ import type { Tree } from "./short_syntax.ts";
 /** Lists that a later file replaces instead of extending. */
 const replaced = new Set(["command", "entrypoint", "test"]);
 
-/** By what two entries of a list are the same one; others are put one after the other. */
+/** The merge key of each list. Entries with the same key are merged, and other entries are appended. */
 const identity: Readonly<Record<string, (entry: Tree) => string>> = {
   ports: ({ host_ip, target, published, protocol }) => [host_ip, target, published, protocol ?? "tcp"].join(" "),
   volumes: ({ target }) => String(target),

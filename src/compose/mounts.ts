@@ -1,4 +1,4 @@
-/** What a service mounts, as the conversion reports it and a deployment's record stores it. */
+/** A service's mounts, in the form that the conversion reports and a deployment's record stores. */
 import * as z from "zod/mini";
 
 /** Data, as Docker identifies it. It does not depend on generated names, or on the host where a command runs. */
@@ -39,7 +39,7 @@ export const Mount = z.object({
 });
 export type Mount = z.infer<typeof Mount>;
 
-/** What the objects of a converted project do not reveal about one of its services. */
+/** Information about a service that cannot be derived from the converted objects. */
 export interface ServiceInfo {
   /** The name of its container. */
   readonly name: string;

@@ -14,7 +14,7 @@ const ownPrefix = "network.compose.wherry.io/";
 const sharedPrefix = "shared-network.compose.wherry.io/";
 
 interface Network {
-  /** Docker's name for it, as the name of a label. */
+  /** Docker's name for the network, converted to a valid label name. */
   readonly name: string;
   readonly isShared: boolean;
   readonly isInternal: boolean;

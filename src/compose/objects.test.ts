@@ -12,7 +12,7 @@ interface Given {
   readonly mode?: number;
 }
 
-/** What a compose file in the folder /app becomes. Of `files` those below a folder's name are in it. */
+/** Converts a Compose file in /app. `files` maps absolute paths to their content, and implies their directories. */
 async function composed(text: string, { files = {}, node, mode = 0o644 }: Given = {}) {
   const reader = { readText: async (path: string) => files[path] };
   const project = await readProject([{ path: "/app/compose.yaml", text }], {
@@ -84,7 +84,7 @@ services:
     image: "shop:1",
     imagePullPolicy: "IfNotPresent",
     command: ["/bin/shop"],
-    // Else Kubernetes would look for a variable of that name.
+    // Escaped, because Kubernetes would otherwise expand $(date) as a variable.
     args: ["serve", "$$(date)"],
     env: [
       { name: "PORT", value: "80" },
@@ -389,7 +389,7 @@ services:
 `,
     { files: { "/app/raw.env": '# as it is\r\nRAW="$A" # b\r\n' } },
   );
-  // As the kubelet reads them.
+  // Unescape "$$", as the kubelet does.
   const { env, command, args } = container("web") as { env: { name: string; value: string }[] } & Tree;
   expect(Object.fromEntries(env.slice(1).map(({ name, value }) => [name, value.replaceAll("$$", () => "$")]))).toEqual({
     HASH: "$2a$14$1x",

@@ -16,7 +16,7 @@ import { type Workload, workloadOf } from "./workload.ts";
 
 export interface Composed {
   readonly project: string;
-  /** The namespace that the project gets if it has one of its own. The objects do not name a namespace. */
+  /** The project's dedicated namespace, if it uses one. The objects themselves do not specify a namespace. */
   readonly ownNamespace: string;
   /** In the order in which to apply them: a service's dependencies come before it. */
   readonly objects: readonly ComposedObject[];
@@ -98,7 +98,7 @@ async function withLabelFiles(files: ProjectFiles, spec: ServiceSpec): Promise<S
   return { ...spec, labels: { ...labels, ...spec.labels } };
 }
 
-/** What is so with many services is said once. */
+/** Merges identical notes about several services into one note. */
 function grouped(notes: readonly string[]): string[] {
   const counts = new Map<string, { readonly first: string; count: number }>();
   for (const note of notes) {
@@ -112,12 +112,12 @@ function grouped(notes: readonly string[]): string[] {
   );
 }
 
-/** Files that are carried along name other services too, as a proxy's does. */
+/** Returns the text of a ConfigMap, because copied files such as a proxy's configuration can refer to services. */
 function textIn(object: ComposedObject): string {
   return isRecord(object.data) && object.kind === "ConfigMap" ? Object.values(object.data).join("\n") : "";
 }
 
-/** The services that have a pod, each after those that it needs. Throws ComposeError for a dependency cycle. */
+/** The services that have a pod, in dependency order. Throws ComposeError for a dependency cycle. */
 function inOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, ServiceSpec][] {
   const done = new Map<string, ServiceSpec>();
   const visit = (name: string, path: readonly string[]) => {
@@ -128,7 +128,7 @@ function inOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, ServiceSpec]
     done.set(name, spec);
   };
   for (const name of specs.keys()) visit(name, []);
-  // A pod takes the place of the last of its services.
+  // A pod is ordered by the last of its services.
   const owners = [...done.keys()].map((service) => ownerOf(specs, service));
   return [...done]
     .filter(([service]) => owners.includes(service))

@@ -77,7 +77,7 @@ export function podSettings(
   return { fields, hosts };
 }
 
-/** In Docker, the names of a single container are its own address, and servers such as Kafka bind to them. */
+/** In Docker, a single container's names resolve to its own address, and servers such as Kafka bind to them. */
 function ownHostsOf(context: Context, service: string, spec: ServiceSpec): string[] {
   const { deploy, scale, network_mode: mode } = spec;
   if (mode === "host" || mode === "none" || deploy?.mode === "global" || (deploy?.replicas ?? scale ?? 1) > 1)

@@ -5,7 +5,7 @@ import { interpolate } from "./interpolation.ts";
 import { readProject } from "./project.ts";
 import { shellSplit } from "./shell_split.ts";
 
-/** Files of a folder /app; those whose names begin with "compose" are read over each other. */
+/** Reads a project from files in /app. Files whose names start with "compose" are merged in order. */
 async function project(
   files: Readonly<Record<string, string>>,
   environment: Readonly<Record<string, string>> = {},

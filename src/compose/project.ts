@@ -9,12 +9,12 @@ import { type YamlNumber, yamlNumber } from "./yaml_scalars.ts";
 
 /** The interface for reading the files that a Compose file refers to. */
 export interface ProjectFiles {
-  /** undefined: there is none. Paths are absolute. */
+  /** `path` is absolute. Returns undefined if the file does not exist. */
   readText(path: string): Promise<string | undefined>;
 }
 
 export interface Source {
-  /** Absolute; for standard input one that stands for it in the folder at hand. */
+  /** An absolute path. For standard input, it is a placeholder in the current directory. */
   readonly path: string;
   readonly text: string;
 }
@@ -34,7 +34,7 @@ export interface Project {
   readonly name: string;
   /** The file's `name`, if COMPOSE_PROJECT_NAME in .env overrides it. Earlier releases used this name. */
   readonly formerName?: string | undefined;
-  /** The folder of the first file. */
+  /** The project directory (default: the directory of the first file). */
   readonly directory: string;
   readonly services: Readonly<Record<string, Tree>>;
   /** The names of all services, in the order of the files. */
@@ -45,9 +45,9 @@ export interface Project {
   readonly configs: Readonly<Record<string, Tree>>;
   readonly secrets: Readonly<Record<string, Tree>>;
   readonly networks: Readonly<Record<string, Tree>>;
-  /** What else stands at the top of the files, extensions aside. */
+  /** The other top-level keys of the files, except for `x-` extensions. */
   readonly otherKeys: readonly string[];
-  /** Shell, and .env. */
+  /** The variables from the shell and from .env. */
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** The strings of the files that contain the value of a variable. */
   readonly substituted?: ReadonlySet<string>;
@@ -132,7 +132,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   };
 }
 
-/** Known before the rest is read, which may use it as a variable. The last file that says one counts. */
+/** The `name` of the last file that sets one. It is read first, because the files can use it as a variable. */
 async function nameIn(sources: readonly Source[], variables: Variables): Promise<string | undefined> {
   for (const { path, text } of sources.toReversed()) {
     const { value } = await parse(path, text);
@@ -158,7 +158,7 @@ function section(whole: Tree, part: string): Readonly<Record<string, Tree>> {
   );
 }
 
-/** Those without a profile, and those of one that is asked for. */
+/** The services that have no profile, or an enabled profile. */
 function active(services: Readonly<Record<string, Tree>>, profiles: readonly string[]): Readonly<Record<string, Tree>> {
   const isActive = ({ profiles: own }: Tree) =>
     !Array.isArray(own) ||
@@ -220,7 +220,7 @@ interface Findings {
   readonly relativePaths: Set<string>;
 }
 
-/** Reads files with those that they include and extend. */
+/** Reads Compose files, and resolves `include` and `extends`. */
 class Reader {
   readonly #files: ProjectFiles;
   readonly #variables: Variables;
@@ -313,7 +313,10 @@ class Reader {
     return { path, text };
   }
 
-  /** A project of its own: paths go by the folder of its first file, and its .env says what the including one leaves open. */
+  /**
+   * Reads an included project. Its paths are relative to the directory of its first file, and its .env supplies the
+   * variables that the including project does not set.
+   */
   async #included(entry: unknown, directory: string): Promise<Tree> {
     const { path, project_directory: other, env_file: envFiles }: Tree = isRecord(entry) ? entry : { path: entry };
     const resolve = (one: unknown) => resolvePath(directory, String(one), this.#home);
@@ -338,7 +341,7 @@ class Reader {
     return tree;
   }
 
-  /** What a service takes over from another one lies below what it says itself. */
+  /** Resolves `extends`. The service's own settings override the inherited ones. */
   async #extended(service: Tree, name: string, file: Tree, directory: string, uses: Uses): Promise<Tree> {
     const { extends: from, ...own } = service;
     if (from === undefined) return service;
@@ -360,7 +363,7 @@ class Reader {
   }
 }
 
-/** Files share settings by aliases, some of them everywhere; one that is made to fill the memory is refused. */
+/** High enough for files that use YAML aliases heavily, but rejects a "billion laughs" file. */
 const mostAliased = 1_000_000;
 
 async function parse(path: string, text: string): Promise<{ value: unknown; directives: Directive[] }> {

@@ -22,7 +22,7 @@ const isHost = (host: string) =>
   /^(\*\.)?[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(host) && !/^[\d.]+$/.test(host);
 const listOf = (text = "") => text.split(/[\s,]+/).filter((word) => word !== "");
 
-/** Traefik reads its keys in any case. */
+/** Converts keys to lower case, because Traefik's labels are case-insensitive. */
 function labelsOf({ labels, deploy }: ServiceSpec): Labels {
   return new Map(
     Object.entries({ ...deploy?.labels, ...labels }).map(([key, value]) => [key.toLowerCase(), value ?? ""]),
@@ -157,7 +157,7 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
 /** The Service for routes without a port. Its port 80 is forwarded to the port of the image. */
 export const imagePortService = (backend: string) => `${backend.slice(0, 52).replace(/-+$/, "")}-image-port`;
 
-/** One Ingress for each TLS mode. A host that also has a route with TLS is redirected to that. */
+/** One Ingress for each TLS mode. If any route of a host uses TLS, all routes of that host do. */
 export function ingressesOf(
   { labels }: Context,
   service: string,

@@ -1,4 +1,4 @@
-/** Keeps a service that mounts a volume with bind options where and as it runs. The planner applies it. */
+/** Avoids moving or restarting a running service that mounts a volume with bind options. The planner calls this. */
 import { goJson } from "../lib/json/go_json.ts";
 import { isRecord } from "../lib/record.ts";
 import type { Mount } from "./mounts.ts";
@@ -13,7 +13,7 @@ interface Template {
 
 const hostname = "kubernetes.io/hostname";
 
-/** A copy, which the caller may change. */
+/** Returns a copy of the workload's pod template, which the caller may modify. */
 function templateOf(workload: unknown): Template | undefined {
   const template = isRecord(workload) && isRecord(workload.spec) ? workload.spec.template : undefined;
   return isRecord(template) && isRecord(template.spec) ? (structuredClone(template) as unknown as Template) : undefined;

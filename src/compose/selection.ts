@@ -3,7 +3,7 @@ import { isRecord } from "../lib/record.ts";
 import { objectName } from "./names.ts";
 import type { Project } from "./project.ts";
 
-/** `wanted` and every service that they need, each after those that it needs. */
+/** Returns `wanted` and their transitive dependencies, with dependencies first. */
 export function withDependencies({ services }: Pick<Project, "services">, wanted: readonly string[]): string[] {
   const [seen, ordered] = [new Set<string>(), new Set<string>()];
   const visit = (name: string) => {
@@ -20,7 +20,7 @@ export function withDependencies({ services }: Pick<Project, "services">, wanted
   return [...ordered];
 }
 
-/** The services of inactive profiles that would run in the pod of another service. */
+/** The guests of inactive profiles. A guest is a service that runs in another service's pod. */
 export function inactiveGuests({ inactive = {} }: Project): string[] {
   return Object.keys(inactive).filter((name) => String(inactive[name]?.network_mode).startsWith("service:"));
 }

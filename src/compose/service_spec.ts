@@ -3,7 +3,7 @@ import { ComposeError } from "./compose_error.ts";
 import type { Tree } from "./short_syntax.ts";
 import { ignoredKeyNotes, unsupportedKeys } from "./unsupported.ts";
 
-/** YAML and interpolation may give a number or a boolean either as such or as a string. */
+/** After YAML parsing and interpolation, a number or a boolean may also be a string. */
 const text = z.union([z.string(), z.number(), z.boolean()]).transform(String);
 const number = z.union([z.number(), z.string().regex(/^-?\d+(\.\d+)?$/)]).transform(Number);
 const truth = z.union([z.boolean(), z.enum(["true", "false"]).transform((word) => word === "true")]);
@@ -81,14 +81,14 @@ const HealthCheck = z.object({
   interval: text.optional(),
   timeout: text.optional(),
   retries: number.optional(),
-  // Until it has passed once no failure counts here, however long that takes.
+  // Accepted but unused: failures are ignored until the check first passes, however long that takes.
   start_period: text.optional(),
   start_interval: text.optional(),
   disable: truth.optional(),
 });
 export type HealthCheck = z.infer<typeof HealthCheck>;
 
-/** The keys of a service that mean something here, in long form. */
+/** The supported keys of a service, in the long syntax. */
 const fields = {
   annotations: map.optional(),
   build: z

@@ -34,8 +34,9 @@ interface ExposedPort {
 }
 
 /**
- * The Services, the NetworkPolicy and the Ingresses of one pod. As in a Compose network, all ports are reachable. The
- * known ports are listed too, for Ingresses and `port-forward`: those that the file declares or refers to in `words`.
+ * The Services, the NetworkPolicy and the Ingresses of one pod. As in a Compose network, all ports are reachable. Known
+ * ports are also listed, for Ingresses and `port-forward`. A port is known if the file declares it or `configText`
+ * refers to it.
  */
 export function networkObjectsOf(
   context: Context,
@@ -132,7 +133,7 @@ function noteNameDifferences(context: Context, service: string, spec: ServiceSpe
     }
 }
 
-/** The names of the service's ClusterIP Services. An alias gets one unless it is invalid or another service has it too. */
+/** The names of the service's ClusterIP Services. Each valid alias gets one, unless another service shares it. */
 export function serviceNamesOf(context: Context, service: string, spec: ServiceSpec): string[] {
   const { specs, names } = context;
   if (spec.network_mode === "none" || ownerOf(specs, service) !== service) return [];
@@ -145,7 +146,7 @@ export function serviceNamesOf(context: Context, service: string, spec: ServiceS
   return [...new Set([names.get(service) ?? service, ...own.filter((alias) => !taken.has(alias))])];
 }
 
-/** All names under which Docker's DNS server would know the service. */
+/** All names that Docker's DNS server would resolve to the service. */
 export function knownNames(context: Context, service: string, spec: ServiceSpec): string[] {
   const { hostname, domainname, container_name: containerName } = spec;
   return [
@@ -161,7 +162,7 @@ function portOf({ port, protocol }: ExposedPort, targetPort: number) {
   return { name: `${protocol}-${port}`, port, targetPort, protocol: protocol.toUpperCase() };
 }
 
-/** Other names by which the services know this one. */
+/** The service's network aliases, link aliases and container name. */
 function aliasesOf({ specs }: Context, service: string, spec: ServiceSpec): string[] {
   const own = Object.values(spec.networks ?? {}).flatMap(({ aliases = [] }) => aliases);
   const linked = [...specs.values()].flatMap(({ links = [] }) =>

@@ -6,7 +6,7 @@ import { shellSplit } from "./shell_split.ts";
 
 export type Tree = Readonly<Record<string, unknown>>;
 
-/** `where` is for messages: "services.web". `resolve` makes paths of the file absolute. */
+/** `where` is the location for messages, such as "services.web". `resolve` makes a relative path absolute. */
 export function longForm(service: Tree, where: string, resolve: (path: string) => string): Tree {
   const out: Record<string, unknown> = { ...service };
   const change = (key: string, to: (value: unknown, at: string) => unknown) => {
@@ -47,7 +47,7 @@ function list(value: unknown, where: string): readonly unknown[] {
   throw new ComposeError(`${where} must be a list`);
 }
 
-/** ["A=b", "C"] is { A: "b", C: null }. */
+/** Converts ["A=b", "C"] to { A: "b", C: null }. */
 const pairs =
   (sign: string) =>
   (value: unknown, where: string): Tree => {
@@ -61,7 +61,7 @@ const pairs =
     );
   };
 
-/** "name:1.2.3.4" and "name=1.2.3.4"; an address of IPv6 may stand in brackets. */
+/** Parses "name:1.2.3.4" and "name=1.2.3.4". An IPv6 address may be in brackets. */
 function hosts(value: unknown, where: string): Tree {
   if (isRecord(value)) return value;
   return Object.fromEntries(
@@ -81,17 +81,17 @@ function device(value: unknown): unknown {
   return { source, target: rest[0] ?? source, ...(permissions === undefined ? {} : { permissions }) };
 }
 
-/** ["a"] is { a: {} }. */
+/** Converts ["a"] to { a: {} }. */
 function names(value: unknown, where: string): Tree {
   if (isRecord(value)) return Object.fromEntries(Object.entries(value).map(([name, entry]) => [name, entry ?? {}]));
   return Object.fromEntries(list(value, where).map((name) => [String(name), {}]));
 }
 
-/** "127.0.0.1:8080-8081:80-81/udp", one entry a port. */
+/** Expands a mapping such as "127.0.0.1:8080-8081:80-81/udp" to one entry per port. */
 function port(value: unknown, where: string): Tree[] {
   if (isRecord(value)) {
     if (value.published === undefined) return [value];
-    // Of a range Docker takes one that is free.
+    // Docker picks a free port from a range. Use the first port.
     return [{ ...value, published: value.published === "" ? undefined : range(String(value.published), where)[0] }];
   }
   const text = String(value);

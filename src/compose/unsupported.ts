@@ -40,7 +40,7 @@ export const unsupportedKeys: Readonly<Record<string, string>> = {
 
 const oneNetwork = "all pods use the cluster network and get their IP addresses from it";
 
-/** Keys further down, by their path without the names and numbers of entries. The first that fits counts. */
+/** Advice for nested keys, matched by their path without entry names and indexes. The first match applies. */
 const below: readonly (readonly [RegExp, string])[] = [
   [
     /^build\./,
@@ -92,7 +92,7 @@ const sections = {
   networks: [["name", "internal", "external"], oneNetwork],
 } as const;
 
-/** The same beside the services. */
+/** Notes for ignored keys outside `services`. */
 export function ignoredProjectKeyNotes(project: Project): string[] {
   const isUsual = (key: string, value: unknown) =>
     key === "driver" && ["local", "default", "bridge", "overlay"].includes(String(value));

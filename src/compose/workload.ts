@@ -23,7 +23,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 export interface Workload {
   readonly object: ComposedObject;
-  /** The text in which its services may refer to the ports of others. */
+  /** The environment values and commands of its services, which may refer to other services' ports. */
   readonly words: string;
   readonly services: readonly ServiceInfo[];
 }
@@ -102,7 +102,7 @@ export async function workloadOf(
     metadata: { labels: { ...labels, ...networkLabels(context, service, spec) }, annotations },
     spec: {
       ...(isJob ? { restartPolicy: spec.restart?.startsWith("on-failure") ? "OnFailure" : "Never" } : {}),
-      // Otherwise a service "db" gives every container DB_PORT=tcp://..., which programs take for their own setting.
+      // Otherwise a service "db" gives every container DB_PORT=tcp://..., which applications misread as a setting.
       enableServiceLinks: false,
       // It would be mounted in /run/secrets, where the file's secrets are.
       automountServiceAccountToken: false,
@@ -137,7 +137,7 @@ export async function workloadOf(
   return workload("apps/v1", "Deployment", { replicas, selector, ...strategy });
 }
 
-/** The conditions of other workloads, by their names. */
+/** Maps each workload that this one depends on to its `depends_on` condition. */
 function dependenciesOf(context: Context, owner: string, members: readonly [string, ServiceSpec][]) {
   const { specs, names, reject, note } = context;
   const needs = new Map<string | undefined, string>();
@@ -190,7 +190,7 @@ function exitPolicy(context: Context, service: string, spec: ServiceSpec): Pick<
   return { staysExited: "on-success" };
 }
 
-/** Docker's labels may have any name; those that an annotation cannot have are nobody's here. */
+/** Converts Docker labels to annotations. Labels whose names are not valid annotation keys are dropped. */
 function textsOf(labels: Readonly<Record<string, string | null>> | undefined): Record<string, string> {
   const known = /^(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?\/)?[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?$/;
   return Object.fromEntries(
@@ -213,7 +213,7 @@ function placement({ note }: Context, service: string, { deploy }: ServiceSpec):
     const [, key = "", value = ""] = /^node\.(hostname|labels\.[^\s=]+)\s*==\s*(.+)$/.exec(constraint) ?? [];
     if (key === "hostname") selector["kubernetes.io/hostname"] = value;
     else if (key !== "") selector[key.slice("labels.".length)] = value;
-    // Every server runs pods here, and may be of the control plane.
+    // Role constraints are ignored without a note, because control plane nodes also run pods.
     else if (!/^node\.role\s*==/.test(constraint))
       note(
         `services.${service}.deploy.placement: "${constraint}" is not supported and is ignored: set affinity in the Deployment`,

@@ -156,5 +156,5 @@ export const allKinds: readonly AnyKind[] = [
   storageVersionMigrationKind,
 ];
 
-/** Served besides, while no other server does. */
+/** Kinds that are served only while no extension API server provides their group. */
 export const fallbackKinds: readonly AnyKind[] = [podMetricsKind, nodeMetricsKind];

@@ -9,7 +9,7 @@ import { validateMetadata } from "./meta/metadata_validation.ts";
 const identity = { uid: "u", resourceVersion: "1", creationTimestamp: "2026-11-23T21:44:00Z" };
 const nowMs = Date.parse("2026-11-23T22:00:00Z");
 
-/** All that is ever done to an object of the kind. Nothing of it may throw, whatever the object says. */
+/** Runs every hook of the kind on the object. No hook may throw, whatever the object contains. */
 function live(kind: AnyKind, body: unknown): void {
   const { object } = checkObject(kind, body);
   const draft: KubeObject = structuredClone(object);
@@ -25,7 +25,7 @@ function live(kind: AnyKind, body: unknown): void {
   validateMetadata(kind, draft.metadata);
   kind.validate?.(draft, { nowMs });
   kind.warnings?.(draft);
-  // The API puts in what Observed adds: identity, and a status where there is none.
+  // Add the spec and status that the API server guarantees for an Observed object.
   const observed = { spec: {}, status: {}, ...draft } as Observed<KubeObject>;
   for (const column of kind.columns)
     expect(["string", "number", "boolean"]).toContain(typeof column.cell(observed, nowMs));
@@ -40,10 +40,10 @@ function live(kind: AnyKind, body: unknown): void {
   for (const other of allKinds) {
     if (kind.versions === undefined || other.versions !== kind.versions) continue;
     const converted = kind.versions.convert([draft], other.apiVersion);
-    // Built-in kinds convert at once.
+    // Built-in kinds convert synchronously.
     expect(checkObject(other, Array.isArray(converted) ? converted[0] : undefined).problems).toEqual([]);
   }
-  // What was checked and filled in once is right.
+  // The object must still pass the check after defaulting.
   expect(checkObject(kind, draft).problems).toEqual([]);
 }
 

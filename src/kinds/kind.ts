@@ -14,8 +14,8 @@ export interface KubeObject {
 type Present<T, Key extends string> = Key extends keyof T ? { [K in Key]: NonNullable<T[Key]> } : unknown;
 
 /**
- * An object as the API server returns it: identity filled in, and `spec` and `status` present (at least as {}) where the
- * kind has them. `creationTimestamp` is RFC 3339.
+ * An object as the API server returns it: its identifying metadata is set, and `spec` and `status` are present (at
+ * least as {}) if the kind has them. `creationTimestamp` is RFC 3339.
  */
 export type Live<T> = Omit<T, "metadata" | "spec" | "status" | "apiVersion" | "kind"> & {
   apiVersion: string;
@@ -24,19 +24,19 @@ export type Live<T> = Omit<T, "metadata" | "spec" | "status" | "apiVersion" | "k
 } & Present<T, "spec"> &
   Present<T, "status">;
 
-/** A live object that is shared with others (out of a cache, or in-process from the API): read it, never change it. */
+/** A live object that is shared, because it comes from a cache or the in-process API. It must not be modified. */
 export type Observed<T> = DeepReadonly<Live<T>>;
 
-/** The opposite of DeepReadonly: `Editable<Observed<Pod>>` may be changed, and handed in wherever a Pod is wanted. */
+/** The inverse of DeepReadonly: an `Editable<Observed<Pod>>` is mutable, and assignable to Pod. */
 export type Editable<T> = T extends readonly (infer Item)[]
   ? Editable<Item>[]
   : T extends object
     ? { -readonly [K in keyof T]: Editable<T[K]> }
     : T;
 
-/** A copy that may be changed, of an object that may not. */
+/** Returns a mutable deep copy. */
 export function editable<T>(object: T): Editable<T> {
-  // Sound: the copy is nobody else's.
+  // The cast is safe: the copy is not shared.
   return copyJson(object) as Editable<T>;
 }
 
@@ -45,19 +45,19 @@ export interface Column<T> {
   /** As kubectl shows it before upper-casing: "Ready", "Cluster-IP". */
   readonly name: string;
   readonly type: "string" | "integer" | "number" | "boolean" | "date";
-  /** "name", or one of OpenAPI's. */
+  /** "name", or an OpenAPI format. */
   readonly format?: string;
-  /** 1 and more: only with -o wide. */
+  /** Columns with a priority of 1 or more are shown only with -o wide. */
   readonly priority?: number;
   readonly description: string;
   /** `nowMs` (milliseconds since the epoch) for ages. `rows` are all objects of the table. */
   cell(object: Observed<T>, nowMs: number, rows?: readonly Observed<T>[]): string | number | bigint | boolean | null;
 }
 
-/** A subresource that has a life of its own; status and scale are declared by `status` and `scale`. */
+/** An additional subresource, such as exec. The status and scale subresources are declared by `status` and `scale`. */
 export interface Subresource {
   readonly name: string;
-  /** GVK of what is sent or returned. */
+  /** The group, version and kind of the request or response body. */
   readonly group: string;
   readonly version: string;
   readonly kind: string;
@@ -67,13 +67,13 @@ export interface Subresource {
 export interface ValidationContext<T> {
   /** Absent on create. */
   readonly old?: Observed<T>;
-  /** Through which the object is changed, where it has rules of its own: "resize". */
+  /** The subresource of the request, if it has separate validation rules, such as "resize". */
   readonly subresource?: string | undefined;
   /** Milliseconds since the epoch. */
   readonly nowMs: number;
 }
 
-/** What was read of untyped JSON; see check.ts. */
+/** The result of checking untyped JSON against a schema (machinery/check.ts). */
 export interface Checked<T> {
   readonly object: T;
   /** `unknown field "spec.foo"`, for strict decoding and for warnings; at most 100, each once. */
@@ -83,50 +83,53 @@ export interface Checked<T> {
 }
 
 export interface CheckOptions {
-  /** false: absent required fields stay absent (an apply configuration says only what it owns). Default true. */
+  /** If false, absent required fields stay absent, as an apply configuration needs (default: true). */
   readonly fillRequired?: boolean;
-  /** Quantities in one form, "1" for "+1": for who compares objects. Default false: as they were written, where Kubernetes keeps that. */
+  /**
+   * Canonicalizes every quantity ("+1" becomes "1"), for comparing objects. By default, a quantity keeps its spelling
+   * wherever Kubernetes keeps it.
+   */
   readonly onlyCanonicalQuantities?: boolean;
   /** Keeps fields whose feature gate is off, for tests of the codecs. Default false. */
   readonly keepDisabled?: boolean;
 }
 
 /**
- * What is different about a custom resource. Behind its objects stands no Go struct: nothing is filled in that nobody wrote, its status is absent
- * until somebody sets it, and strategic merge patches are refused.
+ * The properties that only a custom resource has. It has no Go struct, so no zero values are filled in, its status is
+ * absent until it is set, and strategic merge patches are rejected.
  */
 export interface CustomResource {
   /** The CustomResourceDefinition's name. */
   readonly definition: string;
-  /** That one is not in the store but Wherry's own, as long as nobody else makes one of its name. Called before objects are written. */
+  /** Set for a built-in CRD, which is served until a user creates one with its name. Call it before each write. */
   readonly builtIn?: { prepareToCheck(): Promise<void> };
-  /** The schema of an object in a version of OpenAPI; `objectFields` are the schemas of apiVersion, kind and metadata. */
+  /** The object's schema in OpenAPI v2 or v3. `objectFields` are the schemas of apiVersion, kind and metadata. */
   openApi(objectFields: Readonly<Record<string, unknown>>, version: 2 | 3): Readonly<Record<string, unknown>>;
 }
 
 /**
- * The versions, of one group or of several, in which one resource is served. Each is a Kind with its own schema, defaults,
- * rules, columns and selectable fields, and all of them carry the same `Versions`. Behind them is one object: uid and
- * resourceVersion are the same through each, and a watch through any of them sees every change.
+ * The versions in which one resource is served, possibly in several groups. Each version is a Kind with its own schema,
+ * defaults, validation, columns and selectable fields, and all of them share one `Versions`. They serve the same stored
+ * object: uid and resourceVersion are equal in all versions, and a watch in any version sees every change.
  *
- * A request is carried out in the version that it names: what is stored is converted to it, then patched, given defaults,
- * admitted and validated there, and converted once more to be written. managedFields pass as they are; each entry says the
- * apiVersion that its fields are of. `converted` (api/registry/versions.ts) is how the registry calls this.
+ * A request is processed in the version that it names. The stored object is converted to that version, then patched,
+ * defaulted, admitted and validated, and converted back for storage. managedFields are not converted, because each
+ * entry records its own apiVersion. The registry calls `convert` through api/registry/versions.ts.
  */
 export interface Versions {
-  /** Where the objects lie in the store, and how errors call them, whatever the version of the request. */
+  /** The group and plural used in store keys and error messages, whichever version the request names. */
   readonly group: string;
   readonly plural: string;
-  /** The apiVersion in which objects are written. What lies in the store may still be of one that was written before. */
+  /** The apiVersion in which objects are written. Stored objects may still be in an earlier storage version. */
   readonly storedVersion: string;
-  /** Through which version controllers look at the objects, where the stored one is not served. */
+  /** The version that controllers use if the storage version is not served. */
   readonly lookVersion?: string;
   /**
-   * The same objects in `apiVersion`, in the same order. Each says its own apiVersion; one that is of `apiVersion` already is handed in
-   * too, and may come back as it is. Asynchronous where somebody else converts (a webhook); a StatusError reaches the client.
+   * Converts the objects to `apiVersion`, keeping their order. Objects that already have that version are passed in
+   * too, and may be returned unchanged. It is asynchronous if it calls a webhook. A StatusError reaches the client.
    *
-   * The input is shared and never changed, and the result may share parts of it. Of metadata only labels and annotations may
-   * come out different. The result is kept as long as the object that it was made of, so it must not depend on anything else.
+   * The input is shared and must not be modified, and the result may share parts of it. In the metadata, only labels
+   * and annotations may change. The result is cached with the input object, so it must not depend on anything else.
    */
   convert(objects: readonly DeepReadonly<KubeObject>[], apiVersion: string): Converted | Promise<Converted>;
 }
@@ -134,11 +137,11 @@ export interface Versions {
 export type Converted = readonly DeepReadonly<KubeObject>[];
 
 /**
- * Everything about one kind, in one place. From it come routes, discovery, OpenAPI v3, type checks, defaults, Table
- * columns, protobuf decoding, patches, selectors and the names that clients and the command line use.
+ * The complete definition of a kind. Routes, discovery, OpenAPI v3, type checks, defaults, Table columns, protobuf
+ * decoding, patches, selectors and the CLI's resource names are all derived from it.
  *
- * Callbacks are written as methods, so that a `Kind<Pod>` is also an `AnyKind`: registries hold kinds whose object type
- * is forgotten. That is sound because an object reaches a callback only after it was checked against `schema`.
+ * Callbacks are declared as methods, so that a `Kind<Pod>` is assignable to `AnyKind` and a registry can hold kinds of
+ * any object type. That is safe because an object reaches a callback only after it was checked against `schema`.
  */
 export interface KindDefinition<T extends KubeObject> {
   /** "" is the core group. */
@@ -155,56 +158,59 @@ export interface KindDefinition<T extends KubeObject> {
   /** Default: the kind's name and "List". */
   readonly listKind?: string;
   readonly custom?: CustomResource;
-  /** Only where the resource has more than this version. */
+  /** Set only if the resource has several versions. */
   readonly versions?: Versions;
-  /** Said to whoever asks for it, in whatever way: "v1 X is deprecated in v1.33+; use Y". */
+  /** A warning that is returned with every request: "v1 X is deprecated in v1.33+; use Y". */
   readonly deprecation?: string;
   /** Has a status subresource: writes to the main resource ignore status, writes to /status ignore all else. */
   readonly status?: boolean;
-  /** metadata.generation: 1 at creation, one more with each change of spec. */
+  /** Whether metadata.generation is maintained: it starts at 1, and is incremented whenever the spec changes. */
   readonly generation?: boolean;
   readonly scale?: ScaleAccess<T>;
   readonly subresources?: readonly Subresource[];
-  /** What the published API offers, where it is not all: a Binding can only be created. */
+  /** The supported verbs (default: all). For example, a Binding can only be created. */
   readonly verbs?: readonly string[];
-  /** Where metadata.name is checked: default "subdomain" (RFC 1123). */
+  /** The validation rule for metadata.name (default: "subdomain", RFC 1123). */
   readonly nameRule?: NameRule;
-  /** Served here only while no other server does: an APIService with a Service of its version takes the place of all its kinds. */
+  /** A fallback kind is served only while no APIService delegates its group version to an extension API server. */
   readonly standsIn?: boolean;
-  /** Objects vanish this long after their last write (events). Seconds. */
+  /** Objects expire this long after their last write. Events use this. */
   readonly timeToLiveSeconds?: number;
   readonly columns: readonly Column<T>[];
   /** Field selectors beyond metadata.name and metadata.namespace. */
   readonly selectableFields?: Readonly<Record<string, FieldGetter<T>>>;
-  /** In place of the check against `schema`, where that cannot say all. Throws TypeMismatch. */
+  /** Replaces the check against `schema`, for kinds that need more than descriptors. Throws TypeMismatch. */
   check?(value: unknown, options?: CheckOptions): Checked<T>;
-  /** Seconds that DELETE gives when the caller does not say; 0 or absent: at once. */
+  /** The grace period of a DELETE request that specifies none. If 0 or absent, the object is deleted immediately. */
   gracePeriodSeconds?(object: Observed<T>): number;
   /**
-   * Fills absent fields in place, as Kubernetes does; called on create, update and patch, after decoding. Here and below `metadata` stays the
-   * object that it is: the registry goes on filling it in.
+   * Applies Kubernetes' defaults in place, after decoding a create, update or patch. This hook and those below must not
+   * replace the `metadata` object, because the registry holds a reference to it.
    */
   defaults?(object: T): void;
-  /** Called before validation, in place: clears what users may not set, keeps what they may not change. */
+  /**
+   * Modifies the object before validation: resets fields that users may not set, and restores those they may not
+   * change.
+   */
   prepareForCreate?(object: T): void;
   prepareForUpdate?(object: T, old: Observed<T>, nowMs?: number): void;
-  /** In place: what a DELETE writes into an object that may have to wait for its end. */
+  /** Modifies an object that a DELETE request marks for deletion. */
   prepareForDelete?(object: T, nowMs: number): void;
-  /** The same for writes to /status, which has no say in the rest of the object. */
+  /** Like `prepareForUpdate`, for writes to /status, which must not change the rest of the object. */
   prepareForStatusUpdate?(object: T, old: Observed<T>, nowMs: number): void;
-  /** Beyond types and metadata, which are checked for every kind. On update `context.old` is set. */
+  /** Kind-specific validation, after the type and metadata checks. On update, `context.old` is set. */
   validate?(object: T, context: ValidationContext<T>): FieldError[];
   /** For /status writes. */
   validateStatus?(object: T, context: ValidationContext<T>): FieldError[];
-  /** What is allowed and yet unwise, for Warning headers. `old` is absent on create. */
+  /** Warning headers for values that are valid but discouraged. `old` is absent on create. */
   warnings?(object: T, old?: Observed<T>): string[];
-  /** An update is warned of only when it makes a new generation: a label or a finalizer is no reason to hear of a pod template again. */
+  /** Returns warnings on an update only if the generation changes, so that metadata changes do not repeat them. */
   readonly warnsOfNewGenerationsOnly?: boolean;
-  /** A DELETE that ends an object of this kind is answered with what it was; without this, with a Status. */
+  /** If set, a completed DELETE returns the deleted object instead of a Status. */
   readonly deleteShowsObject?: true;
-  /** A DELETE that does not say what becomes of the object's dependents leaves them behind. The text is its warning; "": none. */
+  /** If set, a DELETE without a propagation policy orphans the dependents. The value is the warning, or "" for none. */
   readonly leavesDependents?: string;
-  /** Why this object may not be deleted, as it follows `is forbidden: `; undefined: it may. */
+  /** Returns the reason why the object may not be deleted (the text after `is forbidden: `), or undefined if it may. */
   keptBecause?(object: Observed<T>): string | undefined;
 }
 
@@ -228,7 +234,9 @@ export interface Kind<T extends KubeObject = KubeObject> extends KindDefinition<
 
 export type AnyKind = Kind<KubeObject>;
 
-/** Of the versions of a resource, the one in which it is stored: who looks at every object once looks through this. */
+/**
+ * True for exactly one served version of each resource, normally the storage version. Use it to visit each object once.
+ */
 export function isStoredVersion({ apiVersion, versions }: AnyKind): boolean {
   return versions === undefined || (versions.lookVersion ?? versions.storedVersion) === apiVersion;
 }

@@ -9,7 +9,7 @@ export class KindRegistry {
   readonly #builtIn: readonly AnyKind[];
   readonly #listeners = new Set<() => void>();
   #custom: readonly AnyKind[] = [];
-  /** What other servers serve in place of kinds that stand in. */
+  /** The API versions that extension API servers serve instead of the fallback kinds. */
   #replaced: ReadonlySet<string> = new Set();
   #kinds: readonly AnyKind[] = [];
   #generation = 0;
@@ -22,23 +22,23 @@ export class KindRegistry {
     this.setCustom([]);
   }
 
-  /** A new list each time that something changes. */
+  /** Each change creates a new array. */
   get kinds(): readonly AnyKind[] {
     return this.#kinds;
   }
 
-  /** Goes up with each change: what was derived from the kinds before is old. */
+  /** Incremented on each change, so that callers can invalidate data that they derived from the kinds. */
   get generation(): number {
     return this.#generation;
   }
 
-  /** Puts these in the place of all custom kinds. None may have the place of a built-in resource, in whatever version. */
+  /** Replaces all custom kinds. Kinds that collide with a built-in resource, in any version, are ignored. */
   setCustom(custom: readonly AnyKind[]): void {
     this.#custom = custom;
     this.#arrange();
   }
 
-  /** `apiVersions` are served elsewhere: of them, kinds that only stand in are not found any more, but by `ownResource`. */
+  /** Sets the API versions that other servers serve. Only `ownResource` still finds their fallback kinds. */
   setReplaced(apiVersions: ReadonlySet<string>): void {
     const present = this.#replaced;
     if (apiVersions.size === present.size && apiVersions.isSubsetOf(present)) return;
@@ -78,39 +78,42 @@ export class KindRegistry {
     return true;
   }
 
-  /** Where two kinds answer to one word, the first wins: core before groups, as kubectl does. */
+  /** If two kinds have the same name, the first one wins. As in kubectl, the core group comes first. */
   #say(word: string, kind: AnyKind): void {
     if (!this.#byWord.has(word)) this.#byWord.set(word, kind);
   }
 
-  /** By what stands in a URL: ("apps", "v1", "deployments"). */
+  /** Looks up a kind by the parts of its URL: ("apps", "v1", "deployments"). */
   byResource(group: string, version: string, plural: string): AnyKind | undefined {
     return this.#byResource.get(`${group === "" ? version : `${group}/${version}`}/${plural}`);
   }
 
-  /** The same, also of a kind that stands in while another server has its place: for who is in this process, and asks no other. */
+  /**
+   * Like `byResource`, but also finds a replaced fallback kind. In-process clients use it, because they are not
+   * proxied.
+   */
   ownResource(group: string, version: string, plural: string): AnyKind | undefined {
     const standsIn = (kind: AnyKind) =>
       kind.standsIn === true && kind.group === group && kind.version === version && kind.plural === plural;
     return this.byResource(group, version, plural) ?? this.#builtIn.find(standsIn);
   }
 
-  /** By what stands in an object: ("apps/v1", "Deployment"). */
+  /** Looks up a kind by an object's apiVersion and kind: ("apps/v1", "Deployment"). */
   byKind(apiVersion: string, kind: string): AnyKind | undefined {
     return this.#byKind.get(`${apiVersion}/${kind}`);
   }
 
-  /** By any word of a command line, in any case: "deploy", "Deployments", "deployment.apps", "deployments.v1.apps". */
+  /** Looks up a kind by a case-insensitive name: "deploy", "Deployments", "deployment.apps", "deployments.v1.apps". */
   byWord(word: string): AnyKind | undefined {
     return this.#byWord.get(word.toLowerCase());
   }
 
-  /** The kinds of a category: "all"; of each resource one version. */
+  /** The kinds in a category such as "all", with one version of each resource. */
   inCategory(category: string): AnyKind[] {
     return this.kinds.filter((kind) => kind.categories?.includes(category) === true && isStoredVersion(kind));
   }
 
-  /** Every word that byWord knows, for completion and for the nearest word to a typo. */
+  /** Every name that `byName` accepts, for completion and typo suggestions. */
   words(): string[] {
     return [...this.#byWord.keys()];
   }

@@ -42,7 +42,7 @@ export interface Message<Fields extends FieldMap = FieldMap> {
   /** The published definition's name, for example "io.k8s.api.core.v1.Container". */
   readonly name: string;
   readonly fields: Fields;
-  /** Absent fields that a typed client may write under another spelling are not accepted: Kubernetes is case-sensitive. */
+  /** If "atomic", server-side apply treats the whole message as one field. */
   readonly mapType?: "atomic";
 }
 export type Type = Scalar | ListType | MapType | Message;
@@ -52,21 +52,21 @@ export interface FieldOptions {
   /** Strategic merge: lists of this field are merged by this key of their items. "" merges a list of scalars as a set. */
   readonly patchMergeKey?: string;
   readonly patchStrategy?: "merge" | "replace" | "retainKeys" | "merge,retainKeys";
-  /** Server-side apply: items are owned by these keys ("map"), by value ("set"), or the list is owned whole ("atomic"). */
+  /** Server-side apply tracks ownership by these keys ("map"), by value ("set"), or for the whole list ("atomic"). */
   readonly listType?: "map" | "set" | "atomic";
   readonly listMapKeys?: readonly string[];
   readonly mapType?: "atomic" | "granular";
-  /** The published default, only where the definitions name one. */
+  /** The default in the published OpenAPI definition, if it has one. */
   readonly default?: unknown;
   /** The field's feature gate, if it is off by default. The field is then decoded and dropped, as in Kubernetes. */
   readonly disabledGate?: string;
 }
 
 export interface Field<T extends Type = Type, Required extends boolean = boolean> {
-  /** A thunk where a type refers to itself. */
+  /** A thunk if the type is recursive. */
   readonly of: T | (() => T);
   readonly required: Required;
-  /** Protobuf field numbers from the enclosing message down; more than one where Go inlines a struct. */
+  /** The path of protobuf field numbers from the enclosing message. It has several if Go inlines a struct. */
   readonly number: readonly number[];
   readonly options: FieldOptions;
 }
@@ -104,7 +104,7 @@ export function message<Fields extends FieldMap>(
 
 const none: FieldOptions = {};
 
-/** A field that gets its zero value if it is absent, as in Go. `number`: protobuf, a path where Go inlines a struct. */
+/** A field that gets its zero value if it is absent, as in Go. See `Field.number` for `number`. */
 export function required<T extends Type>(
   number: number | readonly number[],
   of: T | (() => T),
@@ -163,7 +163,7 @@ export type Infer<T> =
           ? ScalarTypes[Name]
           : never;
 
-/** An object out of a cache: shared, therefore not to be changed (frozen in tests). */
+/** The type of shared objects, such as those in a cache, which must not be modified. Tests freeze them. */
 export type DeepReadonly<T> = T extends (infer Item)[]
   ? readonly DeepReadonly<Item>[]
   : T extends object

@@ -11,7 +11,7 @@ import type { Collected, Fields } from "./collected.ts";
 import { claimOf } from "./docker_volumes.ts";
 import { anonymous, nameFor, pathIdentity, type ServiceNames } from "./identity.ts";
 
-/** Parts of the machine itself, which are the same on each. */
+/** System paths, which are the same on every host. */
 const hostPaths =
   /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
 
@@ -55,7 +55,7 @@ export async function bind(
   if (node !== undefined && mustStay) {
     found.pod.node = node;
     found.pod.isSingle ||= readOnly !== true;
-    // An editor replaces the file, and the container would go on seeing the old one. A writable file changes by itself.
+    // Editors replace files, so a change must restart the pod. A writable file is exempt: the container changes it.
     const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
     if (content !== undefined) found.pod.digests.push(await slowDigest(content, target));
     const type = isSpecial ? {} : { type: isFile ? "File" : "DirectoryOrCreate" };
@@ -119,7 +119,7 @@ function claimForSource(context: Context, { service }: ServiceNames, { source = 
   return { name, isSeparate };
 }
 
-/** After where it lies in the project: services that have the same files share one object. */
+/** Names the object after the path in the project, so that services that mount the same files share one object. */
 function copiedName({ project: { name, directory } }: Context, path: string): string {
   const own = path.startsWith(`${directory}/`) ? path.slice(directory.length + 1) : path;
   const digest = bytesToHex(sha256(new TextEncoder().encode(own))).slice(0, 6);

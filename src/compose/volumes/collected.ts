@@ -13,7 +13,7 @@ export class PodVolumes {
   readonly digests: string[] = [];
   /** The node whose files the pod mounts. The pod must run there. */
   node: string | undefined;
-  /** Only one pod at a time may use them. */
+  /** True if only one pod at a time may use the volumes. */
   isSingle = false;
 }
 
@@ -25,9 +25,9 @@ export class Collected {
   readonly fill: string[] = [];
   readonly tmpfs: Record<string, string[]> = {};
   readonly devices: Record<string, string> = {};
-  /** The service is meant to run on more than one node, so a mere file must not tie it to this one. */
+  /** True if the service may run on several nodes, so mounting a single file must not pin it to this node. */
   isMobile = false;
-  /** The file chooses its nodes. */
+  /** True if the Compose file sets the placement, with `deploy.placement` or global mode. */
   isPlaced = false;
 
   constructor(pod: PodVolumes) {

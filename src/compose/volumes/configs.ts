@@ -9,7 +9,7 @@ import { bind } from "./binds.ts";
 import type { Collected } from "./collected.ts";
 import { givenName, isExternal, nameFor, pathIdentity } from "./identity.ts";
 
-/** A config or secret of the file, at its place in the container. */
+/** Mounts a config or a secret at its target path in the container. */
 export async function mountFile(
   context: Context,
   found: Collected,
@@ -24,7 +24,7 @@ export async function mountFile(
   const mountPath = path.startsWith("/") ? path : isSecret ? `/run/secrets/${path}` : `/${path}`;
   const name = nameFor(context, kind.slice(0, -1), givenName(described, source));
   if (isExternal(described)) {
-    // Its only key, or one that is called as it is.
+    // The external object must have a key with the same name as the source.
     const volume = isSecret ? { secret: { secretName: name } } : { configMap: { name } };
     return found.add(volume, { mountPath, subPath: source, readOnly: true });
   }

@@ -1,4 +1,4 @@
-/** Everything that one container mounts: it sends each entry of the service to the file for its type. */
+/** Collects all mounts of one container, by dispatching each entry to the module for its type. */
 import type { ContainerSettings } from "../../kinds/core/pod/compose_settings.ts";
 import { isRecord } from "../../lib/record.ts";
 import { ComposeError } from "../compose_error.ts";

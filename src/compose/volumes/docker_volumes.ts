@@ -1,4 +1,4 @@
-/** Named and anonymous volumes: claims, or what the options of Docker's local driver describe. */
+/** Named and anonymous volumes. They become claims, unless the driver options specify an NFS share or a directory. */
 import { isRecord } from "../../lib/record.ts";
 import { ComposeError } from "../compose_error.ts";
 import type { Context } from "../context.ts";
@@ -10,7 +10,7 @@ import { bytes } from "../units.ts";
 import type { Collected, Fields } from "./collected.ts";
 import { anonymous, cleanPath, givenName, isExternal, nameFor, type ServiceNames } from "./identity.ts";
 
-/** Claims of folders take what they need; another storage class wants a size. */
+/** A claim must request a size. Local volumes use only the space that they need, but other classes allocate it. */
 const claimSize = "10Gi";
 
 export async function mountVolume(
@@ -25,7 +25,7 @@ export async function mountVolume(
   if (inner?.nocopy !== true && inner?.subpath === undefined) found.fill.push(target);
   const subPath = inner?.subpath === undefined ? {} : { subPath: inner.subpath };
   if (source === undefined) {
-    // Without a name it still outlives its container.
+    // An anonymous volume also outlives its container, so it gets a claim.
     const claim = nameFor(context, "volume", `${serviceNames.name}${target}`, `${target} of ${service}`);
     claimOf(context, claim);
     const { deploy, scale } = context.specs.get(service) ?? {};
@@ -45,7 +45,7 @@ export async function mountVolume(
   const identity = { type: "volume", name: dockerName } as const;
   const direct = await ofDriver(context, found, source, options);
   if (direct !== undefined) {
-    // Replicas on several nodes are what an NFS share is for.
+    // An NFS share is meant to be used by replicas on several nodes.
     found.pod.isSingle ||= readOnly !== true && (direct.backing.type === "hostPath" || !found.isMobile);
     found.report(volume, identity, direct.backing);
     return found.add(direct.source, { ...mountOf, ...subPath });

@@ -1,4 +1,4 @@
-/** Mounts in memory. */
+/** tmpfs mounts. */
 import { tmpfsOption } from "../../kinds/core/pod/compose_settings.ts";
 import type { Context } from "../context.ts";
 import { bytes } from "../units.ts";

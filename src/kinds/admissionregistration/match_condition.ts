@@ -11,7 +11,7 @@ export type MatchCondition = Infer<typeof MatchCondition>;
 
 const mostConditions = 64;
 
-/** All but the expressions themselves. */
+/** Validates the list and its names. The expressions are compiled during admission. */
 export function validateMatchConditions(conditions: readonly DeepReadonly<MatchCondition>[], path: string): Errors {
   const errors: Errors = [];
   if (conditions.length > mostConditions) errors.push(tooMany(path, conditions.length, mostConditions));

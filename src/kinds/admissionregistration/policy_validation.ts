@@ -117,7 +117,7 @@ function validateNamedRule(rule: DeepReadonly<NamedRuleWithOperations>, path: st
   return [...errors, ...validateRule(rule, path)];
 }
 
-/** The cells of policies and bindings. */
+/** Formats the ParamKind column. */
 export function paramKindText(kind: DeepReadonly<ParamKind> | undefined): string {
   return kind === undefined ? "<unset>" : `${kind.apiVersion ?? ""}/${kind.kind ?? ""}`;
 }

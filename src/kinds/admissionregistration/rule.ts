@@ -40,7 +40,9 @@ function checkList(values: readonly string[], path: string, what: string): Error
   return [invalidValue(path, values, `if '*' is present, must not specify other ${what}`)];
 }
 
-/** "pods", "pods/status", "pods/*", "*\/scale", "*", "*\/*"; a wildcard and what it covers must not stand side by side. */
+/**
+ * Entries look like "pods", "pods/status", "pods/*" or "*". A wildcard may not be listed with a name that it covers.
+ */
 function checkResources(resources: readonly string[], path: string): Errors {
   if (resources.length === 0) return [requiredValue(path)];
   const errors: Errors = [];

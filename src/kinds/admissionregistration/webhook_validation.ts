@@ -69,7 +69,7 @@ function checkReviewVersions(versions: readonly string[], path: string): Errors 
   return errors;
 }
 
-/** Where a webhook of any sort (admission, conversion) answers. */
+/** Validates the URL or Service of an admission or conversion webhook. */
 export function validateClientConfig({ url, service }: DeepReadonly<WebhookClientConfig>, path: string): Errors {
   if ((url === undefined) === (service === undefined))
     return [requiredValue(path, "exactly one of url or service is required")];
@@ -80,7 +80,7 @@ export function validateClientConfig({ url, service }: DeepReadonly<WebhookClien
 function validateUrl(text: string, path: string): Errors {
   const form = "; desired format: https://host[/path]";
   const url = URL.parse(text);
-  // What names no scheme is a relative URL to Go, and no URL to JavaScript.
+  // Go parses a URL without a scheme as relative, and JavaScript rejects it. Both cases get the scheme error.
   if (url === null || url.protocol !== "https:") {
     const scheme = url?.protocol.slice(0, -1) ?? "";
     return [invalidValue(path, scheme, `'https' is the only allowed URL scheme${form}`)];

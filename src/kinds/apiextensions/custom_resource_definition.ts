@@ -12,7 +12,7 @@ export const cleanupFinalizer = "customresourcecleanup.apiextensions.k8s.io";
 type Version = Observed<CustomResourceDefinition>["spec"]["versions"][number];
 
 export function schemaOf(version: Version): JsonSchema | undefined {
-  // Sound: the descriptor JsonSchemaProps, against which it was checked, says what JsonSchema says.
+  // The cast is safe: the value was checked against JsonSchemaProps, which JsonSchema mirrors.
   return version.schema?.openAPIV3Schema as JsonSchema | undefined;
 }
 
@@ -20,7 +20,7 @@ export function isConditionTrue({ status }: Observed<CustomResourceDefinition>, 
   return status.conditions?.some((condition) => condition.type === type && condition.status === "True") === true;
 }
 
-/** In place. The time is that of the last change of `status`. */
+/** Modifies `definition`. `lastTransitionTime` changes only if the condition's status changes. */
 export function setCondition(
   definition: CustomResourceDefinition,
   condition: Omit<CustomResourceDefinitionCondition, "lastTransitionTime">,
@@ -37,7 +37,7 @@ export function setCondition(
   else conditions[at] = next;
 }
 
-/** Every version that objects may have been stored in; the server adds, only a person or a migration takes away. */
+/** Adds the storage version to `storedVersions`. Only a user or a storage migration removes versions. */
 function noteStoredVersion({ spec, status }: CustomResourceDefinition): void {
   const storage = spec.versions.find((version) => version.storage)?.name;
   if (storage === undefined || status === undefined) return;
@@ -71,7 +71,7 @@ export const customResourceDefinitionKind = defineKind<typeof CustomResourceDefi
     const versions = object.spec?.versions?.map((version) => {
       const before = version.schema?.openAPIV3Schema;
       const after = checkNested(before);
-      // Sound: it was checked against the same descriptor again.
+      // The cast is safe: `checkNested` checked the value against the same descriptor.
       return after === before ? version : { ...version, schema: { openAPIV3Schema: after as typeof before } };
     });
     return { object: versions ? { ...object, spec: { ...object.spec, versions } } : object, problems };
@@ -85,7 +85,7 @@ export const customResourceDefinitionKind = defineKind<typeof CustomResourceDefi
     spec.conversion ??= { strategy: "None" };
     const service = spec.conversion.webhook?.clientConfig?.service;
     if (service) service.port ??= 443;
-    // The only value that a new definition may have, and the one that is left out.
+    // False is the only value allowed for a new CRD, and Kubernetes omits it.
     if (spec.preserveUnknownFields === false) delete spec.preserveUnknownFields;
   },
   prepareForCreate(definition) {

@@ -25,7 +25,7 @@ type Version = Definition["spec"]["versions"][number];
 /**
  * Validates a CRD with Kubernetes' rules and messages. If all versions are equal, or there is only one, errors use the
  * field paths of Kubernetes' internal type: "spec.validation.openAPIV3Schema", "spec.subresources". `old` is absent on
- * create. With `engine`, patterns and CEL rules are validated too.
+ * create. With `compiler`, patterns and CEL rules are validated too.
  */
 export function validateDefinition(
   definition: Definition,
@@ -88,7 +88,7 @@ function validateVersions(
   engine: SchemaEngine | undefined,
 ): FieldError[] {
   const errors: FieldError[] = [];
-  /** The path of a part of a version. */
+  /** Returns the error path of a per-version field, by version index. */
   const versionPath = (part: "schema" | "subresources" | "additionalPrinterColumns" | "selectableFields") => {
     const same = versions.every(
       (version) => version[part] !== undefined && sameValue(version[part], versions[0]?.[part]),
@@ -113,12 +113,12 @@ function validateVersions(
     if (problems.length > 0) errors.push(invalidValue(`${at}.name`, version.name, problems.join(",")));
     for (const problem of deprecationProblems(version))
       errors.push(invalidValue(`${at}.deprecationWarning`, version.deprecationWarning, problem));
-    // Sound: the descriptor JsonSchemaProps, against which it was checked, says what JsonSchema says.
+    // The cast is safe: the value was checked against JsonSchemaProps, which JsonSchema mirrors.
     const schema = version.schema?.openAPIV3Schema as JsonSchema | undefined;
     const status = version.subresources?.status !== undefined;
     const before = old.find(({ name }) => name === version.name)?.schema;
     if (schema === undefined) errors.push(requiredValue(`${at}.schema.openAPIV3Schema`, "schemas are required"));
-    // What was let in before is not refused by a server that has become stricter, or whose cost estimates changed.
+    // An unchanged schema is not validated again, because the rules or cost estimates may have become stricter.
     else if (before === undefined || !sameValue(before, version.schema))
       once(`${versionPaths.schema(index)}.openAPIV3Schema`, () =>
         schemaProblems(schema, `${versionPaths.schema(index)}.openAPIV3Schema`, { status, engine }),
@@ -238,7 +238,7 @@ function validateSelectable(version: Version, schema: JsonSchema | undefined, pa
   return distinct > selectableLimit ? [...errors, tooMany(path, distinct, selectableLimit)] : errors;
 }
 
-/** The schema of a field; a text says why there is none. */
+/** Returns the schema of the field at `jsonPath`, or an error message. */
 function schemaAt(schema: JsonSchema | undefined, jsonPath: string): JsonSchema | string {
   if (!/^(\.[A-Za-z_][\w-]*)+$/.test(jsonPath)) return "expected a path of field names, such as .spec.color";
   let found = schema;
@@ -279,7 +279,7 @@ function validateConversion(conversion: DeepReadonly<CustomResourceConversion> |
   return errors;
 }
 
-/** Installers fill in the authorities after they have made the definition; once it serves, they are not replaced by nonsense. */
+/** Once a CRD is established, its CA bundle may not become invalid. Before that, installers may use a placeholder. */
 function validateCaBundle(
   conversion: DeepReadonly<CustomResourceConversion> | undefined,
   old: DeepReadonly<CustomResourceConversion> | undefined,
@@ -295,7 +295,7 @@ function holdsCertificate(base64: string): boolean {
   return atob(base64).includes("-----BEGIN CERTIFICATE-----");
 }
 
-/** acceptedNames, and that every version in which objects may lie in the store is still there to read them. */
+/** Validates acceptedNames, and that every stored version is still in the spec, so that its objects stay readable. */
 export function validateStatus({ spec, status }: Definition): FieldError[] {
   const errors = validateNames(status?.acceptedNames ?? { kind: "", plural: "" }, "status.acceptedNames");
   const path = "status.storedVersions";

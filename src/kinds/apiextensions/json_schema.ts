@@ -85,7 +85,7 @@ export const JsonSchemaProps: Message = message(`${published}.JSONSchemaProps`, 
   }),
 });
 
-/** What `JsonSchemaProps` describes, written out: the compiler infers no type that holds itself. */
+/** The type of `JsonSchemaProps`, written by hand because TypeScript cannot infer a recursive type. */
 export interface JsonSchema {
   readonly $ref?: string;
   readonly $schema?: string;
@@ -134,8 +134,8 @@ export interface JsonSchema {
 }
 
 /**
- * Checks the schemas that stand where descriptors see any JSON. Unknown fields in there are left out without a word, as Kubernetes does. Returns
- * the schema itself where nothing had to be changed. Throws TypeMismatch.
+ * Checks the nested schemas in fields that the descriptor declares as `json`. Their unknown fields are dropped
+ * silently, as in Kubernetes. Returns the same object if nothing changed. Throws TypeMismatch.
  */
 export function checkNested(schema: unknown): unknown {
   if (!isRecord(schema)) return schema;

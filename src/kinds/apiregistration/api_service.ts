@@ -93,7 +93,7 @@ export const apiServiceKind = defineKind<typeof APIService>({
     if (metadata.name !== name)
       errors.push(invalidValue("metadata.name", metadata.name, `must be \`spec.version+"."+spec.group\`: "${name}"`));
     if (group !== "") errors.push(...checkDnsSubdomain(group, "spec.group"));
-    // Ever since 1.7 the core group's name may be absent in none but v1.
+    // Only the core API, v1, may have an empty group.
     else if (version !== "v1")
       errors.push(requiredValue("spec.group", "only v1 may have an empty group and it better be legacy kube"));
     if (version === "") errors.push(requiredValue("spec.version"));

@@ -171,7 +171,7 @@ export const deploymentKind = defineKind<typeof Deployment>({
     },
     {
       name: "Up-to-date",
-      // Numbers, but Kubernetes calls this column and the next one so.
+      // Kubernetes declares this column and the next one as strings, although they contain numbers.
       type: "string",
       description: "The number of pods with the latest template.",
       cell: ({ status }) => status.updatedReplicas ?? 0,

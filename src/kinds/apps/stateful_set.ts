@@ -106,7 +106,7 @@ function defaultStatefulSet({ spec }: StatefulSet): void {
   spec.podManagementPolicy ||= "OrderedReady";
   spec.revisionHistoryLimit ??= 10;
   spec.updateStrategy ??= {};
-  // Who names the type and no more gets no partition.
+  // As in Kubernetes, an explicit type without `rollingUpdate` gets no default partition.
   if (!spec.updateStrategy.type) {
     spec.updateStrategy.type = "RollingUpdate";
     spec.updateStrategy.rollingUpdate ??= {};
@@ -146,7 +146,7 @@ function validateStatefulSetSpec(spec: StatefulSetSpec): Errors {
     ...checkNotNegative(spec.minReadySeconds, "spec.minReadySeconds"),
     ...checkNotNegative(spec.ordinals?.start, "spec.ordinals.start"),
     ...validateWorkloadSelector(spec.selector, spec.template, "statefulset"),
-    // Volumes are not looked at: those of the claims are added to each pod.
+    // The pod spec is not validated, because it may mount volumes that come from volumeClaimTemplates.
     ...validateLabels(spec.template.metadata?.labels, "spec.template.labels"),
     ...validateAnnotations(spec.template.metadata?.annotations, "spec.template.annotations"),
     ...validateAlwaysRunning(template, "StatefulSet"),
@@ -171,7 +171,7 @@ function validateUpdateStrategy({ type, rollingUpdate }: StatefulSetUpdateStrate
 function validateStatefulSetUpdate(spec: StatefulSetSpec, old: Observed<StatefulSet>["spec"]): Errors {
   const fields = ["selector", "volumeClaimTemplates", "serviceName", "podManagementPolicy"] as const;
   const errors = fields.flatMap((field) => checkImmutable(spec[field], old[field], `spec.${field}`));
-  // Kubernetes 1.37 names only the fields. Tools match the earlier message to decide that they must re-create the object.
+  // Kubernetes 1.37 names only the fields. Tools match the earlier message to decide to re-create the object.
   const earlier =
     "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden";
   return errors.length === 0 ? [] : [...errors, forbiddenValue("spec", earlier)];
@@ -203,7 +203,7 @@ export const statefulSetKind = defineKind<typeof StatefulSet>({
   categories: ["all"],
   namespaced: true,
   schema: StatefulSet,
-  // Its pods are named after it, and a pod's name is a host name.
+  // Pod names are derived from this name, and are used as hostnames.
   nameRule: "label",
   status: true,
   generation: true,

@@ -20,7 +20,7 @@ export function validateSelectorAndTemplate(
   ];
 }
 
-/** `workload`: what the error calls the object, "deployment" also for a ReplicaSet. */
+/** `workload` is the kind's name in error messages. Kubernetes also uses "deployment" for a ReplicaSet. */
 export function validateWorkloadSelector(
   selector: DeepReadonly<LabelSelector> | undefined,
   template: DeepReadonly<PodTemplateSpec>,
@@ -45,7 +45,7 @@ export function validateWorkloadSelector(
   return errors;
 }
 
-/** Pods that are replaced when they end must not be meant to. */
+/** The pods of these workloads must run indefinitely, so they must always restart and have no deadline. */
 export function validateAlwaysRunning(spec: DeepReadonly<PodTemplateSpec>["spec"], kind: string): Errors {
   const errors: Errors = [];
   const path = "spec.template.spec";
@@ -64,17 +64,17 @@ export function templateWarnings(template: PodTemplateSpec | undefined, path: st
   return template === undefined ? [] : podTemplateWarnings(template, `${path}.`);
 }
 
-/** How often a name was taken: a controller only ever counts it up. */
+/** The count of name hash collisions may only increase. */
 export function checkCollisionCount(count: number | undefined, old: number | undefined): Errors {
   return (count ?? 0) < (old ?? 0) ? [invalidValue("status.collisionCount", count ?? 0, "cannot be decremented")] : [];
 }
 
-/** "25%" or 3, not negative. */
+/** Accepts a percentage such as "25%", or a non-negative number. */
 export function checkNumberOrPercent(value: number | string, path: string): Errors {
   return typeof value === "string" ? checkName(percentProblems, value, path) : checkNotNegative(value, path);
 }
 
-/** 25 of "25%", undefined for a plain number. */
+/** Returns 25 for "25%", and undefined for a plain number. */
 export function percentOf(value: number | string): number | undefined {
   return typeof value === "string" && percentProblems(value).length === 0 ? Number(value.slice(0, -1)) : undefined;
 }

@@ -2,7 +2,7 @@ import { checkMessage, TypeMismatch } from "../machinery/check.ts";
 import type { DeepReadonly, Infer, Message } from "../schema.ts";
 import type { MetricSpec, MetricStatus, ResourceMetricSource, ResourceMetricStatus } from "./autoscaler.ts";
 
-// The forms of autoscaling/v1 Go types that only ever travel in annotations, from and to those of v2.
+// Converts between autoscaling/v2 metrics and the autoscaling/v1 Go types that appear only in annotations.
 
 type Loose = Readonly<Record<string, unknown>>;
 
@@ -160,7 +160,7 @@ export function renamed(value: unknown, rename: (key: string) => string): unknow
 export const capitalize = (key: string) => key.charAt(0).toUpperCase() + key.slice(1);
 export const uncapitalize = (key: string) => key.charAt(0).toLowerCase() + key.slice(1);
 
-/** undefined unless it is JSON that fits: anybody may write an annotation. */
+/** Returns undefined if the annotation is not JSON that matches the schema. Users can write any value. */
 export function parseAnnotation<M extends Message>(
   schema: M,
   annotation: string | undefined,

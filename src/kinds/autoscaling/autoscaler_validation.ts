@@ -93,7 +93,7 @@ function validateRules(rules: DeepReadonly<HPAScalingRules>, path: string): Erro
   return errors;
 }
 
-/** Which field goes with which type. */
+/** The field that each metric type requires. */
 const sources = {
   ContainerResource: "containerResource",
   External: "external",
@@ -150,7 +150,7 @@ function validateMetric(metric: DeepReadonly<MetricSpec>, path: string): Errors 
   return errors;
 }
 
-/** A metric that somebody names. `missing`: what is said when no target is set. */
+/** Validates a Pods, Object or External metric. `missing` is the error message if no target is set. */
 function validateIdentified(
   { metric, target }: { readonly metric: DeepReadonly<MetricIdentifier>; readonly target: DeepReadonly<MetricTarget> },
   missing: string,

@@ -59,7 +59,7 @@ export const HorizontalPodAutoscalerV1 = message("io.k8s.api.autoscaling.v1.Hori
 });
 export type HorizontalPodAutoscalerV1 = Infer<typeof HorizontalPodAutoscalerV1>;
 
-/** Fields that v1 lacks are carried in these annotations, as JSON in the format of v1's Go types. */
+/** Fields that v1 lacks are stored in these annotations, as JSON in the format of v1's Go types. */
 const carried = {
   metrics: "autoscaling.alpha.kubernetes.io/metrics",
   behavior: "autoscaling.alpha.kubernetes.io/behavior",

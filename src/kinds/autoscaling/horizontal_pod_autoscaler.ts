@@ -18,7 +18,7 @@ import {
 import { validateAutoscaler } from "./autoscaler_validation.ts";
 import { autoscalerConversion, autoscalerVersions, HorizontalPodAutoscalerV1 } from "./autoscaler_versions.ts";
 
-/** "cpu: 12%/80%, 3/10 (avg)": the first two. */
+/** Formats the first two metrics: "cpu: 12%/80%, 3/10 (avg)". */
 function targetsText({ spec, status }: Observed<HorizontalPodAutoscaler>): string {
   const { metrics = [] } = spec;
   if (metrics.length === 0) return "<none>";
@@ -168,7 +168,7 @@ export const horizontalPodAutoscalerKind = defineKind<typeof HorizontalPodAutosc
   validateStatus: ({ status }) => validateAutoscalerStatus(status),
 });
 
-/** The older version, which knows no metric but the processor's load. Rules are those of the newer one. */
+/** autoscaling/v1, which has fields only for CPU utilization. It is validated with the rules of v2. */
 export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAutoscalerV1>({
   ...names,
   version: "v1",
@@ -183,7 +183,7 @@ export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAuto
     );
     if (autoscaler.metadata) autoscaler.metadata.generation = 1;
   },
-  // Both parts lie in annotations too, which is why neither write may take them as they come.
+  // Annotations hold parts of both spec and status, so each kind of update must restore the part it may not change.
   prepareForUpdate(autoscaler, old) {
     const before = editable(autoscalerConversion.toStored(old));
     changeAsStored(autoscalerConversion, autoscaler, (stored) => {

@@ -127,7 +127,7 @@ describe("a Job", () => {
       "status.conditions: Invalid value: cannot disable the terminal Complete=True condition",
       "status.conditions: Invalid value: cannot disable the SuccessCriteriaMet=True condition",
     ]);
-    // What was wrong before is not this write's fault.
+    // A violation that the old status already had is not reported.
     expect(to({ ready: 2 }, { ready: 2, startTime })).toEqual([]);
     const suspended = (status: string) => [{ type: "Suspended", status }];
     const later = "2026-11-23T22:00:00Z";
@@ -161,7 +161,7 @@ describe("a schedule", () => {
     test(`may be ${schedule}`, () => expect(scheduleProblem(schedule)).toBeUndefined());
   const wrong: [string, string][] = [
     ["* * * *", "expected exactly 5 fields, found 4: [* * * *]"],
-    // A word that every JavaScript object knows.
+    // A property of Object.prototype must not be mistaken for a descriptor.
     ["toString", "expected exactly 5 fields, found 1: [toString]"],
     ["60 * * * *", "end of range (60) above maximum (59): 60"],
     ["* * 0 * *", "beginning of range (0) below minimum (1): 0"],

@@ -29,29 +29,29 @@ export interface CalendarSchedule {
   readonly minutes: ReadonlySet<number>;
   readonly hours: ReadonlySet<number>;
   readonly days: ReadonlySet<number>;
-  /** From 1. */
+  /** January is 1. */
   readonly months: ReadonlySet<number>;
-  /** From Sunday, 0. */
+  /** Sunday is 0. */
   readonly weekdays: ReadonlySet<number>;
-  /** One of days and weekdays is "*", and the other one counts alone. Else a day that suits either of them is one. */
+  /** True if `days` or `weekdays` is "*", so only the other one applies. Otherwise a day may match either of them. */
   readonly anyDay: boolean;
 }
 
 export interface Schedule {
-  /** Of the schedule itself ("TZ=Europe/Berlin 0 2 * * *"), as old CronJobs have it. */
+  /** The zone in the schedule string ("TZ=Europe/Berlin 0 2 * * *"), which old CronJobs use. */
   readonly timeZone?: string;
   readonly times: CalendarSchedule | { readonly everyMs: number };
 }
 
-/** What is wrong with a schedule, if anything is. */
+/** Returns the parse error, or undefined if the schedule is valid. */
 export function scheduleProblem(schedule: string): string | undefined {
   const parsed = parseSchedule(schedule);
   return typeof parsed === "string" ? parsed : undefined;
 }
 
 /**
- * Reads five fields (minute, hour, day of the month, month, day of the week), "@daily" and the like, or "@every 1h30m". A string is
- * what is wrong with them. Rules and words are those of the library that Kubernetes uses (robfig/cron).
+ * Parses five fields (minute, hour, day of the month, month, day of the week), a descriptor such as "@daily", or
+ * "@every 1h30m". Returns a string on error. The syntax and the messages match robfig/cron, which Kubernetes uses.
  */
 export function parseSchedule(schedule: string): Schedule | string {
   let text = schedule;
@@ -127,7 +127,7 @@ function parseRange(
   return every === 0 ? `step of range should be a positive number: ${range}` : { start, end, step: every };
 }
 
-/** A string is what is wrong with it. */
+/** Returns a string on error. */
 function numberOf(text: string): number | string {
   const failed = (why: string) =>
     `failed to parse int from ${text}: strconv.Atoi: parsing ${JSON.stringify(text)}: ${why}`;
@@ -136,10 +136,10 @@ function numberOf(text: string): number | string {
   return Number(text) < 0 ? `negative number (${Number(text)}) not allowed: ${text}` : Number(text);
 }
 
-/** Whether it is a name of the time zone database, written as there: "Europe/Berlin". */
+/** Whether `zone` is an IANA time zone name with the correct case, such as "Europe/Berlin". */
 export function isTimeZone(zone: string): boolean {
   if (zone === "" || zone === "UTC") return true;
-  // The platform also knows "+01:00", and "europe/berlin".
+  // Intl also accepts "+01:00" and "europe/berlin", which Kubernetes rejects.
   if (!/^[A-Z]/.test(zone)) return false;
   try {
     const { timeZone } = new Intl.DateTimeFormat("en", { timeZone: zone }).resolvedOptions();

@@ -30,7 +30,7 @@ function defaultJob(job: Job): void {
     spec.completions ??= 1;
     spec.parallelism = 1;
   }
-  // With a limit for each index there is none for all.
+  // With a per-index limit, the overall limit defaults to the maximum.
   spec.backoffLimit ??= spec.backoffLimitPerIndex === undefined ? 6 : 2 ** 31 - 1;
   spec.completionMode ??= "NonIndexed";
   spec.suspend ??= false;
@@ -52,7 +52,7 @@ function takeTemplateLabels(job: Job): void {
   job.metadata.labels = labels;
 }
 
-/** Labels that no other Job's pods have, unless the user says that he sees to that himself. */
+/** Generates a unique selector and pod labels, unless `manualSelector` is set. */
 function generateSelector(job: Job): void {
   const { spec, metadata } = job;
   if (spec === undefined || spec.manualSelector === true) return;
@@ -86,7 +86,7 @@ function completionsOf({ spec: { completions, parallelism = 0 }, status: { succe
   return parallelism > 1 ? `${succeeded}/1 of ${parallelism}` : `${succeeded}/1`;
 }
 
-/** Every pod of an indexed Job has its index in its host name. */
+/** The hostname of an indexed Job's pod includes its index, and must be a valid DNS label. */
 function checkIndexedName(name: string, { completionMode, completions = 0 }: JobSpec): Errors {
   if (completionMode !== "Indexed" || completions <= 0) return [];
   const longest = `${name}-${completions - 1}`;
@@ -144,7 +144,7 @@ export const jobKind = defineKind<typeof Job>({
     const shown = job.metadata?.labels;
     const own = job.spec?.template.metadata?.labels;
     generateSelector(job);
-    // Labels that came from the template by default come with what was generated for it.
+    // If the Job inherited its labels from the template, it also inherits the generated labels.
     if (shown !== own) return;
     job.metadata ??= {};
     job.metadata.labels = { ...job.spec?.template.metadata?.labels };

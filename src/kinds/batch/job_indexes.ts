@@ -1,4 +1,4 @@
-/** Parses the "1,3-5,7" of an indexed Job to the number of indexes, or to Kubernetes' error message. */
+/** A parsed index list such as "1,3-5,7", or Kubernetes' error message for it. */
 export type Indexes =
   | { readonly total: number; readonly intervals: readonly (readonly [first: number, last: number])[] }
   | { readonly problem: string };

@@ -97,7 +97,7 @@ function problemsOf({ spec, status }: JobLike): Errors {
   conflict(failed && !target, "cannot set Failed=True condition without the FailureTarget=true condition");
   conflict(complete && !met, "cannot set Complete=True condition without the SuccessCriteriaMet=true condition");
   refuse(active > 0 && finished, "active", "active>0 is invalid for finished job");
-  // A suspended Job that has nothing to do ends without a start.
+  // A suspended Job with zero completions finishes without starting.
   if (startTime === undefined && finished && !(spec.suspend === true && spec.completions === 0))
     errors.push(requiredValue("status.startTime", "startTime is required for finished job"));
   refuse(finished && seen.size > 0, "uncountedTerminatedPods", "must be empty for finished job");
@@ -148,7 +148,7 @@ function validateIndexes(spec: DeepReadonly<JobSpec>, status: DeepReadonly<JobSt
   return errors;
 }
 
-/** What ended has ended, and counters only grow. */
+/** Terminal conditions cannot be removed, and counters cannot decrease. */
 function validateTransition({ spec, status }: JobLike, { status: old }: JobLike): Errors {
   const errors: Errors = [];
   for (const type of ["Failed", "Complete", "FailureTarget"])
@@ -156,13 +156,13 @@ function validateTransition({ spec, status }: JobLike, { status: old }: JobLike)
       errors.push(invalidField("status.conditions", `cannot disable the terminal ${type}=True condition`));
   if ((status.failed ?? 0) < (old.failed ?? 0))
     errors.push(invalidValue("status.failed", status.failed ?? 0, "cannot decrease the failed counter"));
-  // An indexed Job may be made smaller.
+  // An elastic indexed Job can be scaled down, which may lower the succeeded count.
   const shrinks = spec.completionMode === "Indexed" && spec.completions === spec.parallelism;
   if (!shrinks && (status.succeeded ?? 0) < (old.succeeded ?? 0))
     errors.push(invalidValue("status.succeeded", status.succeeded ?? 0, "cannot decrease the succeeded counter"));
   if (status.completionTime && old.completionTime && status.completionTime !== old.completionTime)
     errors.push(invalidValue("status.completionTime", status.completionTime, "field is immutable"));
-  // The clock of a Job that goes on starts anew.
+  // Resuming a Job resets its start time.
   const resumes =
     holds(old, "Suspended") && status.conditions?.some((each) => each.type === "Suspended" && each.status === "False");
   if (old.startTime !== undefined && status.startTime !== old.startTime && spec.suspend !== true && !resumes)

@@ -62,7 +62,7 @@ export function validateJobTemplate(spec: DeepReadonly<JobSpec>, path: string): 
   errors.push(...validatePodTemplate(spec.template, `${path}.template`));
   const { restartPolicy } = spec.template.spec ?? {};
   const at = `${path}.template.spec.restartPolicy`;
-  // "Always" is also what defaults make of no policy at all.
+  // An absent policy has already been defaulted to "Always", so both get the "Required value" error.
   if (restartPolicy === undefined || restartPolicy === "" || restartPolicy === "Always")
     errors.push(requiredValue(at, 'valid values: "OnFailure", "Never"'));
   else if (restartPolicy !== "OnFailure" && restartPolicy !== "Never")
@@ -223,7 +223,7 @@ function validateExitCodes(
   return errors;
 }
 
-/** The selector and labels that were generated, unless the user has his own. */
+/** Validates the generated selector and labels, unless `manualSelector` is set. */
 export function validateGenerated(
   job: { readonly metadata?: DeepReadonly<ObjectMeta> | undefined },
   spec: DeepReadonly<JobSpec>,
@@ -242,7 +242,7 @@ export function validateGenerated(
   return errors;
 }
 
-/** What a running Job may still change is how many pods it uses at once, and little besides. */
+/** Most of a Job's spec is immutable. Parts of the template may change while the Job is idle. */
 export function validateJobUpdate(spec: DeepReadonly<JobSpec>, old: DeepReadonly<JobSpec>, isIdle: boolean): Errors {
   const errors: Errors = [];
   const { completions } = spec;

@@ -145,7 +145,7 @@ function textOf(base64: string): string {
 
 type Status = DeepReadonly<CertificateSigningRequestStatus>;
 
-/** What was said about a request is not taken back, and a certificate stays the one that was issued. */
+/** Approved, Denied and Failed conditions cannot be removed, and an issued certificate cannot change. */
 function validateStatusChange({ conditions = [], certificate }: Status, old: Status): Errors {
   const errors: Errors = [];
   const path = "status.conditions";

@@ -8,19 +8,19 @@ import type { Observed } from "../kind.ts";
 import type { Lease } from "./lease.ts";
 
 export const addressLeaseNamespace = "kube-system";
-/** On each of those Leases; its value is the address. */
+/** Marks such a Lease. Its value is the address. */
 export const addressLabel = "wherry.io/load-balancer-address";
 const standbyAnnotation = "wherry.io/standby";
 
 export interface AddressLease {
   readonly address: string;
-  /** A node's name. */
+  /** The name of the node that announces the address. */
   readonly holder: string;
-  /** Another node's; undefined: there is none that could. */
+  /** The name of the standby node. Undefined if no other node is eligible. */
   readonly standby?: string | undefined;
 }
 
-/** Undefined: the Lease is none of these, or somebody has emptied it. */
+/** Returns undefined if the Lease is not an address Lease, or has no holder. */
 export function addressLeaseOf({ metadata, spec }: Observed<Lease>): AddressLease | undefined {
   const address = metadata.labels?.[addressLabel] ?? "";
   const { holderIdentity: holder } = spec;
@@ -28,7 +28,7 @@ export function addressLeaseOf({ metadata, spec }: Observed<Lease>): AddressLeas
   return { address, holder, standby: metadata.annotations?.[standbyAnnotation] || undefined };
 }
 
-/** Writes the post into a Lease. */
+/** Writes the address, the holder and the standby into `lease`. */
 export function setAddressLease(lease: Lease, { address, holder, standby }: AddressLease): void {
   lease.metadata = {
     ...lease.metadata,

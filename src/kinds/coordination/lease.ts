@@ -26,7 +26,7 @@ export type Lease = Infer<typeof Lease>;
 
 /** The strategy for choosing the holder must be Kubernetes' built-in one, or have a domain prefix. */
 function checkStrategy(strategy: string): Errors {
-  // Twice "strategy" is Kubernetes' own.
+  // Kubernetes repeats "strategy" in this path.
   const at = "spec.strategy.strategy";
   return strategy.includes("/")
     ? checkQualifiedName(strategy, at)

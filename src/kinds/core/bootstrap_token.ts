@@ -14,13 +14,13 @@ const namePrefix = "bootstrap-token-";
 const joinUsage = "usage-bootstrap-wherry-join";
 export const joinRoles = ["server", "witness", "agent"] as const;
 export type JoinRole = (typeof joinRoles)[number];
-/** A bound token lacks `joinUsage`, so a server of an earlier release rejects it rather than ignores its role. */
+/** A token for one role lacks `joinUsage`, so an older server rejects it instead of ignoring the role. */
 const usageOf = (role: JoinRole | undefined) => (role === undefined ? joinUsage : `${joinUsage}-${role}`);
-/** "w1", hash of the authority, id, secret. */
+/** The format is w1.CA_HASH.ID.SECRET. */
 const tokenText = /^w1\.([0-9a-f]{64})\.([a-z0-9]{6})\.([a-z0-9]{16})$/;
 
 export interface JoinToken {
-  /** SHA-256 of the authority's certificate, PEM as the server has it, hexadecimal. */
+  /** The hexadecimal SHA-256 of the cluster CA's PEM certificate. */
   readonly caSha256: string;
   /** Six characters, public. */
   readonly id: string;
@@ -41,7 +41,7 @@ export function isJoinToken(text: string): boolean {
   return /w1\.[0-9a-f]{13}/.test(text);
 }
 
-/** undefined: it is no join token. */
+/** Returns undefined if the text is not a valid join token. */
 export function parseJoinToken(text: string): JoinToken | undefined {
   const [, caSha256, id, secret] = tokenText.exec(text.trim()) ?? [];
   if (caSha256 === undefined || id === undefined || secret === undefined) return undefined;
@@ -50,10 +50,10 @@ export function parseJoinToken(text: string): JoinToken | undefined {
 
 const alphabet = "abcdefghijklmnopqrstuvwxyz0123456789";
 
-/** `length` characters out of as many random bytes, each of the alphabet equally often. */
+/** Generates `length` random characters, uniformly distributed over the alphabet. */
 export function tokenCharacters(length: number, random: (count: number) => Uint8Array): string {
   let text = "";
-  // 252 is the largest multiple of 36 that a byte reaches.
+  // Bytes from 252 (7 * 36) up are discarded, to avoid modulo bias.
   while (text.length < length) for (const byte of random(length)) if (byte < 252) text += alphabet[byte % 36] ?? "";
   return text.slice(0, length);
 }
@@ -93,7 +93,7 @@ export function joinRolesOf(stored: DeepReadonly<Secret> | undefined): JoinRole[
   return joinRoles.filter((role) => [joinUsage, usageOf(role)].some((usage) => tokenField(stored, usage) === "true"));
 }
 
-/** undefined: the token lets its bearer join; else why not. */
+/** Returns the reason why the token is rejected, or undefined if it is valid. */
 export function joinTokenProblem(
   stored: DeepReadonly<Secret> | undefined,
   presented: string,

@@ -16,7 +16,7 @@ export function checkKeys(data: Texts, field: string): Errors {
   return Object.keys(data).flatMap((key) => checkName(configKeyProblems, key, `${field}[${key}]`));
 }
 
-/** `texts` are counted as UTF-8, `bytes` as what their base64 stands for. The path is Kubernetes' own. */
+/** `texts` count as UTF-8, and `bytes` as their decoded size. The error path "[]" matches Kubernetes. */
 export function checkSize(texts: Texts, bytes: Texts): Errors {
   let size = 0;
   for (const value of Object.values(texts)) size += byteLength(value);
@@ -28,7 +28,7 @@ interface Sealable {
   readonly immutable?: boolean | undefined;
 }
 
-/** Once immutable, always immutable; `fields` may not change. */
+/** Once `immutable` is true, neither it nor `fields` may change. */
 export function checkImmutableData<T extends Sealable>(
   object: T,
   old: T,

@@ -12,7 +12,7 @@ import { podKind } from "./pod.ts";
 import { secretKind } from "./secret.ts";
 import { serviceKind } from "./service.ts";
 
-/** As the API does it: checked, copied, defaults filled in. */
+/** Checks, copies and defaults an object, as the API server does. */
 function filled<T extends KubeObject>(kind: Kind<T>, body: unknown, create = true): T {
   const object = structuredClone(checkObject(kind, body).object);
   kind.defaults?.(object);

@@ -25,7 +25,7 @@ export function validateEvent(event: DeepReadonly<Event>, reporter: string): Err
   const namespace = event.metadata.namespace ?? "";
   const involved = event.involvedObject.namespace ?? "";
   const newer = event.eventTime !== undefined;
-  // What belongs to no namespace is told of in the default one, or in that of the system.
+  // An Event about a cluster-scoped object belongs in `default`, or in the newer format also in `kube-system`.
   const homes = newer ? ["default", "kube-system"] : ["", "default"];
   if (involved === "" ? !homes.includes(namespace) : !newer && involved !== namespace)
     errors.push(invalidValue("involvedObject.namespace", involved, "does not match event.namespace"));
@@ -111,7 +111,7 @@ export const eventKind = defineKind<typeof Event>({
     "involvedObject.fieldPath": (event) => event.involvedObject.fieldPath ?? "",
     reason: (event) => event.reason ?? "",
     reportingComponent: (event) => event.reportingComponent ?? "",
-    // Older clients ask for the component by this name.
+    // Older clients select the component by this field name.
     source: (event) => event.source?.component || event.reportingComponent || "",
     type: (event) => event.type ?? "",
   },

@@ -3,14 +3,14 @@
  * describe terminated containers.
  */
 
-/** GET, with `namespace` (absent: every one) and `since` (RFC 3339). */
+/** Accepts GET with the parameters `namespace` (default: all) and `since` (RFC 3339). */
 export const historyPath = "/wherry/v1/history";
 
-/** Of an Event about a container that ended badly. */
+/** The reason of an Event about a container that crashed. */
 export const crashReason = "ContainerCrashed";
 
-/** There: what the container wrote last. Only who may read its log is given it. */
+/** The last log lines of the crashed container. It is included only for users who may read the pod's logs. */
 export const lastLinesAnnotation = "wherry.io/last-lines";
 
-/** Of an Event that says who changed which fields of a workload. */
+/** The reason of an Event that records which user changed which fields of a workload. */
 export const changeReason = "Changed";

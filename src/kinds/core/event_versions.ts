@@ -96,7 +96,7 @@ export const eventConversion: Conversion<EventsEvent, Event> = {
     return {
       ...same,
       apiVersion: "events.k8s.io/v1",
-      // Times that are required may yet be absent, as in Go the zero time is: events of the older form have none.
+      // These times are required but may be absent, like Go's zero time. Events in the older format have none.
       eventTime: object.eventTime as string,
       series: series && { count: series.count ?? 0, lastObservedTime: series.lastObservedTime as string },
       regarding: involvedObject,
@@ -110,7 +110,7 @@ export const eventConversion: Conversion<EventsEvent, Event> = {
   },
 };
 
-/** One store, two faces: what a controller reports through one group is seen through the other. */
+/** Both API groups serve the same stored Events. */
 export const eventVersions = versionsOf(
   { group: "", plural: "events", storedVersion: "v1" },
   { "events.k8s.io/v1": eventConversion },

@@ -6,9 +6,9 @@ import type { Observed } from "../kind.ts";
 import type { Node } from "./node.ts";
 
 export interface HostReport {
-  /** Where programs of the machine listen, at the node's address: "22/TCP". */
+  /** The ports on which host processes listen at the node's address, such as "22/TCP". */
   readonly ports: readonly string[];
-  /** Those that the machine is on: "192.0.2.0/24". */
+  /** The subnets that the host is attached to, such as "192.0.2.0/24". */
   readonly networks: readonly string[];
   /** The host's IPv4 addresses besides the node's IP. Undefined if it has none, or runs an earlier release. */
   readonly otherAddresses?: readonly string[];
@@ -20,7 +20,7 @@ const addressesAnnotation = "wherry.io/other-addresses";
 
 const listed = (text: string) => text.split(",").filter((part) => part !== "");
 
-/** Undefined: it has not said yet. */
+/** Returns undefined if the node has not reported yet. */
 export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>): HostReport | undefined {
   const [ports, networks] = [annotations[portsAnnotation], annotations[networksAnnotation]];
   const otherAddresses = listed(annotations[addressesAnnotation] ?? "");

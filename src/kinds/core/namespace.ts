@@ -80,7 +80,7 @@ export const namespaceKind = defineKind<typeof Namespace>({
     if (!namespace.spec.finalizers.includes("kubernetes")) namespace.spec.finalizers.push("kubernetes");
   },
   prepareForUpdate(namespace, old) {
-    // Only the finalize subresource takes finalizers of spec away.
+    // Only the finalize subresource can change spec.finalizers.
     namespace.spec = { finalizers: [...(old.spec.finalizers ?? [])] };
   },
   validate({ spec }) {

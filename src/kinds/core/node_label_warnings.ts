@@ -13,7 +13,7 @@ const deprecated: Readonly<Record<string, string>> = {
   "node-role.kubernetes.io/master": 'use "node-role.kubernetes.io/control-plane" instead',
 };
 
-/** One warning at most. `named`: whether it repeats the key, because the path does not say it. */
+/** Returns at most one warning. With `named`, the warning includes the key, for paths that do not show it. */
 export function nodeLabelWarnings(key: string, path: string, named = false): string[] {
   const text = Object.hasOwn(deprecated, key) ? deprecated[key] : undefined;
   return text === undefined ? [] : [named ? `${path}: ${key} is ${text}` : `${path}: ${text}`];

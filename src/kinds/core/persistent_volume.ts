@@ -30,7 +30,7 @@ export type PersistentVolume = Infer<typeof PersistentVolume>;
 
 function validateVolumeUpdate(spec: PersistentVolumeSpec, old: Observed<PersistentVolume>["spec"]): Errors {
   const errors: Errors = [];
-  // The secret for growing may be named later.
+  // controllerExpandSecretRef may be set after creation, if it was unset.
   const secret = old.csi !== undefined && old.csi.controllerExpandSecretRef === undefined;
   const source = volumeSourceOf(
     secret && spec.csi ? { ...spec, csi: { ...spec.csi, controllerExpandSecretRef: undefined } } : spec,
@@ -148,7 +148,7 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
   prepareForStatusUpdate({ status }, old, nowMs) {
     if (status === undefined || status.phase === old.status.phase) return;
     const { lastPhaseTransitionTime } = old.status;
-    // Who says when it was, knows better.
+    // A transition time that the client sets takes precedence.
     if (status.lastPhaseTransitionTime === undefined || status.lastPhaseTransitionTime === lastPhaseTransitionTime)
       status.lastPhaseTransitionTime = formatTime(nowMs);
   },

@@ -102,7 +102,7 @@ export function defaultPersistentVolumeClaim(claim: PersistentVolumeClaim): void
   if (claim.spec !== undefined) claim.spec.volumeMode ??= "Filesystem";
 }
 
-/** What is to be copied may be named in an older field and in a newer one; each is filled in from the other. */
+/** Fills in `dataSource` from `dataSourceRef`, or the reverse, if only one is set. */
 function alignDataSources(spec: PersistentVolumeClaimSpec): void {
   if (spec.dataSourceRef?.namespace) return;
   if (spec.dataSource !== undefined) spec.dataSourceRef ??= { ...spec.dataSource };
@@ -152,15 +152,15 @@ export function validateClaimSpec(spec: DeepReadonly<PersistentVolumeClaimSpec>,
   return errors;
 }
 
-/** A claim stays what it was; a bound one may ask for more, or for another class of attributes. */
+/** A claim's spec is immutable, except that a bound claim may change its size and its VolumeAttributesClass. */
 function validateClaimUpdate(claim: PersistentVolumeClaim, old: Observed<PersistentVolumeClaim>): Errors {
   const spec = claim.spec ?? {};
   const bound = claim.status?.phase === "Bound";
   const fixed = (of: DeepReadonly<PersistentVolumeClaimSpec>) => ({
     ...of,
-    // It is filled in once, by whoever finds the volume.
+    // The volume name may be set once, when the claim is bound.
     volumeName: old.spec.volumeName ? of.volumeName : undefined,
-    // So is the class, by a default that came later.
+    // The class may also be set once, when a default class is assigned retroactively.
     storageClassName: old.spec.storageClassName === undefined ? undefined : of.storageClassName,
     volumeAttributesClassName: bound ? undefined : of.volumeAttributesClassName,
     resources: { ...of.resources, requests: { ...of.resources?.requests, ...(bound ? { storage: undefined } : {}) } },
@@ -176,7 +176,7 @@ function validateClaimUpdate(claim: PersistentVolumeClaim, old: Observed<Persist
     );
   const sizeOf = (text: string | undefined) => parseQuantity(text ?? "0");
   const size = sizeOf(spec.resources?.requests?.storage);
-  // Less is asked for only to take back a growth that failed: never less than there is.
+  // The request may shrink only to recover from a failed expansion, so it must stay above the actual capacity.
   if (
     compareQuantities(size, sizeOf(old.spec.resources?.requests?.storage)) < 0 &&
     compareQuantities(size, sizeOf(old.status.capacity?.storage)) <= 0

@@ -206,7 +206,7 @@ export function volumeSourceOf(spec: DeepReadonly<PersistentVolumeSpec>): Record
   );
 }
 
-/** What the definitions call required must be said. */
+/** Reports the source's required fields that are empty. */
 function checkSource(field: string, source: unknown, path: string): Errors {
   const descriptor = Object.hasOwn(PersistentVolumeSpec.fields, field)
     ? PersistentVolumeSpec.fields[field as keyof typeof PersistentVolumeSpec.fields]

@@ -63,11 +63,11 @@ export const podKind = defineKind<typeof Pod>({
     "status.podIP": (pod) => pod.status.podIP ?? "",
   },
   gracePeriodSeconds(pod) {
-    // Nothing runs: a pod that has no node, or that has ended, goes at once.
+    // A pod that is unscheduled or has terminated has no containers to stop, so it is deleted immediately.
     if ((pod.spec.nodeName ?? "") === "" || pod.status.phase === "Succeeded" || pod.status.phase === "Failed") return 0;
     const seconds = Number(pod.spec.terminationGracePeriodSeconds ?? 30);
-    // Of a StatefulSet's pod only its node says that it has ended: without grace the next one could start beside it. (Kubernetes leaves that to
-    // who writes 0 there.)
+    // A StatefulSet's pod gets at least one second, so that its node confirms termination before the replacement
+    // starts. Kubernetes allows 0 here and leaves that risk to the user.
     const isNumbered = pod.metadata.ownerReferences?.some(
       ({ kind, controller }) => controller && kind === "StatefulSet",
     );
@@ -75,7 +75,7 @@ export const podKind = defineKind<typeof Pod>({
   },
   defaults(pod) {
     defaultPod(pod);
-    // A status that leaves it out keeps it: it follows from the spec, and never changes.
+    // The QoS class is derived from the spec and never changes, so it is filled in if a status omits it.
     if (pod.status !== undefined && pod.spec !== undefined) pod.status.qosClass ||= qosClass(pod.spec);
   },
   prepareForCreate: preparePod,

@@ -59,7 +59,7 @@ function defaultReplicationController(controller: ReplicationController): void {
   spec.replicas ??= 1;
   if (spec.template === undefined) return;
   defaultPodTemplate(spec.template);
-  // Who names no selector means the template's labels.
+  // The selector defaults to the template's labels.
   const labels = spec.template.metadata?.labels;
   if (labels === undefined) return;
   if (Object.keys(spec.selector ?? {}).length === 0) spec.selector = { ...labels };

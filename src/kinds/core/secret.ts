@@ -34,7 +34,7 @@ function base64OfText(text: string): string {
 
 type Content = DeepReadonly<Pick<Secret, "immutable" | "data">>;
 
-/** What a secret of a well-known type must hold. */
+/** Validates the keys that each built-in Secret type requires. */
 function validateType({ type, data = {}, metadata }: Secret): Errors {
   const need = (...keys: string[]) =>
     keys.filter((key) => !Object.hasOwn(data, key)).map((key) => requiredValue(`data[${key}]`));
@@ -65,7 +65,7 @@ function validateJson(data: Readonly<Record<string, string>>, key: string): Erro
     JSON.parse(new TextDecoder().decode(Uint8Array.from(atob(text), (char) => char.charCodeAt(0))));
     return [];
   } catch (error) {
-    // The secret's own text must not get into a message.
+    // The parser's message is not used, because it may quote the Secret's content.
     const detail = error instanceof SyntaxError ? "must be valid JSON" : String(error);
     return [invalidValue(`data[${key}]`, "<secret contents redacted>", detail)];
   }

@@ -8,6 +8,6 @@ export const tlsSanConfigMap = { namespace: "kube-system", name: "wherry-tls-san
 /** Whether the text is an IP address, a lower-case DNS name or a wildcard such as *.example.com. */
 export function isCertificateName(text: string): boolean {
   if (ipFamily(text) !== undefined) return true;
-  // Digits and dots alone are a mistyped IP address.
+  // A name with only digits and dots is a mistyped IP address.
   return !/^[\d.]+$/.test(text) && dnsSubdomainProblems(text.replace(/^\*\./, "")).length === 0;
 }

@@ -14,15 +14,16 @@ export interface VersionsOptions {
   readonly plural: string;
   readonly storedVersion: string;
   readonly lookVersion?: string;
-  /** By apiVersion; of every version that the definition has, served or not. */
+  /** The schemas of all versions, served or not, by apiVersion. */
   readonly schemas: ReadonlyMap<string, JsonSchema>;
-  /** Absent: strategy None, where only the apiVersion changes. */
+  /** Undefined for the strategy None, which changes only the apiVersion. */
   readonly converter: Converter | undefined;
 }
 
 /**
- * What happens to an object between the store and a client, either way: the defaults of the version that it is in, conversion, and pruning by the
- * schema of the version that it is to be in. So what a schema has gained since the object was written is there, and what it has lost is not.
+ * Converts objects between the store and a client, in either direction. Each object is defaulted with the schema of its
+ * current version, converted, and pruned with the schema of the target version. Stored objects therefore reflect later
+ * changes to the schema.
  */
 export function customVersions({ schemas, converter, ...resource }: VersionsOptions): Versions {
   return {
@@ -44,7 +45,7 @@ export function customVersions({ schemas, converter, ...resource }: VersionsOpti
   };
 }
 
-/** The object itself where nothing is missing. */
+/** Returns the same object if no default applies. */
 function withDefaults(schema: JsonSchema | undefined, object: Shared): Shared {
   if (!hasDefaults(schema)) return object;
   const copy = structuredClone(object);
@@ -52,6 +53,6 @@ function withDefaults(schema: JsonSchema | undefined, object: Shared): Shared {
 }
 
 function pruned(schema: JsonSchema | undefined, object: Shared): Shared {
-  // Only takes fields away; metadata was checked when it was written.
+  // The cast is safe: pruning only removes fields, and the metadata was checked on write.
   return schema === undefined ? object : (prune(schema, object, { fillRequired: false }).object as Shared);
 }

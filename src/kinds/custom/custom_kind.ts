@@ -50,13 +50,13 @@ export function customKinds(definition: Definition, serving: ServingOptions = {}
     .map((version) => kindOf(definition, version, versions, serving));
 }
 
-/** What only a server has. */
+/** Dependencies that only the API server provides. */
 export interface ServingOptions {
-  /** Absent, objects are not checked for patterns and rules. */
+  /** If absent, patterns and CEL rules are not checked. */
   readonly engine?: SchemaEngine | undefined;
-  /** Absent, versions differ in their name only. */
+  /** If absent, conversion changes only the apiVersion. */
   readonly converter?: Converter | undefined;
-  /** For a definition that is Wherry's own: in place of `engine`, which is loaded with the first object that somebody writes. */
+  /** Replaces `compiler` for Wherry's built-in CRDs, so that the compiler is loaded only on the first write. */
   readonly loadEngine?: (() => Promise<SchemaEngine>) | undefined;
 }
 
@@ -75,7 +75,7 @@ function kindOf(
   const { subresources } = version;
   const schema = schemaOf(version) ?? anything;
   const apiVersion = apiVersionOf(group, version.name);
-  // Compiled with the first write.
+  // Compiled on the first write.
   let compiled: ObjectCheck | undefined;
   const check = () => {
     compiled ??= { schema, engine, rules: engine?.rules(schema) };
@@ -117,7 +117,7 @@ function kindOf(
         throw new TypeMismatch(`json: cannot unmarshal ${found} into Go value of type map[string]interface {}`);
       }
       const { object, problems } = prune(schema, value, options);
-      // Metadata was checked, and more a KubeObject does not promise; apiVersion and kind are compared by the caller.
+      // The cast is safe: KubeObject requires only metadata, which was checked. The caller checks apiVersion and kind.
       return { object: object as KubeObject, problems };
     },
     defaults: (object) => void setDefaults(schema, object),
@@ -138,7 +138,7 @@ function selectableFields({ selectableFields = [] }: Version): Readonly<Record<s
   );
 }
 
-/** Of a path that names no number nothing is said here: the schema does. */
+/** Validates the range of replica counts. Values that are not numbers are left to schema validation. */
 function validateScale({ specReplicasPath, statusReplicasPath }: ScalePaths, object: KubeObject): FieldError[] {
   return [specReplicasPath, statusReplicasPath].flatMap((path) => {
     const replicas = fieldAt(object, path);

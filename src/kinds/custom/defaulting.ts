@@ -24,7 +24,7 @@ export function setDefaults(schema: JsonSchema | undefined, value: unknown): boo
   if (!isRecord(value)) return false;
   for (const [name, property] of Object.entries(schema.properties ?? {}))
     changed = settle(value, name, property) || changed;
-  // Of the values of `additionalProperties: true` nothing is known, not even that they may not be null.
+  // `additionalProperties: true` has no schema for its values, so nulls are kept.
   const values = schema.additionalProperties === true ? undefined : valuesOf(schema);
   if (values === undefined) return changed;
   for (const name of Object.keys(value)) {
@@ -50,7 +50,7 @@ function mayNotBeNull(schema: JsonSchema): boolean {
 
 const known = new WeakMap<JsonSchema, boolean>();
 
-/** Whether there is anything to fill in: most schemas have no defaults, and then reading costs nothing. */
+/** Whether the schema has any defaults. Most do not, so reads can skip copying the object. */
 export function hasDefaults(schema: JsonSchema | undefined): boolean {
   if (schema === undefined) return false;
   let found = known.get(schema);

@@ -65,7 +65,7 @@ function typeOf(name: string, schema: JsonSchema): Type {
       if (schema["x-kubernetes-map-type"] === "atomic") return json;
       const values = valuesOf(schema);
       if (values !== undefined && schema.additionalProperties !== true) return map(typeOf(`${name}.values`, values));
-      // Of `any` objects are owned by field, everything else whole; `json` is always owned whole.
+      // With `any`, objects are owned field by field and other values atomically. `json` is always atomic.
       return schema.properties === undefined ? any : message(name, fieldsOf(name, schema));
     }
   }

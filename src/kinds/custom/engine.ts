@@ -6,16 +6,16 @@ import type { FieldError } from "../meta/status_error.ts";
  * injects this (api/schema_compiler.ts loads it with the first schema that uses either). Clients work without it.
  */
 export interface SchemaEngine {
-  /** Throws an Error that says what is wrong with the pattern. */
+  /** Compiles a pattern. Throws if the pattern is invalid. */
   pattern(text: string): Pattern;
-  /** undefined: the schema has no rules. */
+  /** Compiles the schema's CEL rules. Returns undefined if it has none. */
   rules(schema: JsonSchema): ObjectRules | undefined;
-  /** What is wrong with the rules of a schema; `path` is the schema's. */
+  /** Validates the schema's CEL rules. `path` is the schema's field path. */
   ruleProblems(schema: JsonSchema, path: string): readonly FieldError[];
 }
 
 export interface Pattern {
-  /** Instructions: matching takes time in proportion to them and to the text. */
+  /** The number of instructions. Matching time is proportional to this size times the length of the text. */
   readonly size: number;
   /** Whether it matches anywhere in the text. */
   test(text: string): boolean;
@@ -29,7 +29,7 @@ export interface ObjectRules {
   ): { readonly errors: readonly FieldError[]; readonly warnings: readonly string[] };
 }
 
-/** Whether a schema has anything that needs the engine. */
+/** Whether a schema contains patterns or CEL rules. */
 export function needsEngine(schema: unknown): boolean {
   if (Array.isArray(schema)) return schema.some(needsEngine);
   if (typeof schema !== "object" || schema === null) return false;

@@ -8,7 +8,7 @@ export function fieldAt(object: unknown, path: string): unknown {
   return value;
 }
 
-/** In place; objects on the way are made where they are missing. */
+/** Modifies `object`, and creates missing intermediate objects. */
 export function setFieldAt(object: object, path: string, value: unknown): void {
   const steps = stepsOf(path);
   const last = steps.pop();

@@ -12,7 +12,7 @@ import { schemaProblems } from "./schema_validation.ts";
 
 const engine = await loadSchemaCompiler();
 
-/** Few names and values, so that schemas and objects meet each other. */
+/** Few distinct names and values, so that generated objects often match generated schemas. */
 const name = fc.constantFrom("a", "b", "metadata", "kind", "__proto__", "constructor");
 const { value } = fc.letrec<{ value: unknown }>((tie) => ({
   value: fc.oneof(
@@ -37,7 +37,7 @@ const { schema } = fc.letrec<{ schema: JsonSchema; some: readonly JsonSchema[] }
         anyOf: tie("some"),
         oneOf: tie("some"),
         not: tie("schema"),
-        // null is dropped when a definition is read, as everywhere.
+        // A null default is dropped when a CRD is decoded, like any other null.
         default: value.filter((preset) => preset !== null),
         enum: fc.array(value, { maxLength: 2 }),
         nullable: fc.boolean(),
@@ -68,7 +68,7 @@ test("whatever a schema and an object say, nothing throws, and doing it again ch
       try {
         pruned = prune(anySchema, anyValue).object;
       } catch (error) {
-        // Metadata of a wrong type is refused there.
+        // Pruning rejects metadata of the wrong type.
         if (error instanceof TypeMismatch) return;
         throw error;
       }

@@ -5,7 +5,7 @@ export function own<T>(object: Readonly<Record<string, T>> | undefined, name: st
   return object !== undefined && Object.hasOwn(object, name) ? object[name] : undefined;
 }
 
-/** Assignment that holds for "__proto__" too. */
+/** Sets an own property, even if the name is "__proto__". */
 export function put(object: JsonObject, name: string, value: unknown): void {
   if (name === "__proto__")
     Object.defineProperty(object, name, { value, enumerable: true, writable: true, configurable: true });

@@ -25,7 +25,7 @@ export interface ObjectCheck {
   readonly rules: ObjectRules | undefined;
 }
 
-/** A whole custom resource, after defaulting; metadata of its own is checked elsewhere. `old` is absent on create. */
+/** Validates a defaulted custom resource, except for its top-level metadata. `old` is absent on create. */
 export function validateObject(check: ObjectCheck, object: unknown, old?: unknown): FieldError[] {
   const { schema, engine } = check;
   return withRules(check, object, old, [
@@ -35,7 +35,7 @@ export function validateObject(check: ObjectCheck, object: unknown, old?: unknow
   ]);
 }
 
-/** A write to /status: only what it may change. */
+/** Validates a write to /status. The schema is applied only to `status`. */
 export function validateStatusPart(check: ObjectCheck, object: JsonObject, old: JsonObject): FieldError[] {
   const schema = own(check.schema.properties, "status");
   if (schema === undefined || object.status === undefined) return withRules(check, object, old, []);
@@ -56,13 +56,13 @@ function withRules({ rules }: ObjectCheck, object: unknown, old: unknown, errors
   return [...errors, invalidValue("<nil>", "null", unchecked)];
 }
 
-/** A list that was wrong before does not hold up other changes. */
+/** If the old object already had duplicate list entries, the check is skipped so that it does not block updates. */
 function listErrors(schema: JsonSchema, value: unknown, old: unknown, path = ""): FieldError[] {
   if (old !== undefined && fieldErrors(() => validateListTypes(schema, old)).length > 0) return [];
   return validateListTypes(schema, value, path);
 }
 
-/** Objects within the object (x-kubernetes-embedded-resource) have a kind, a version, and metadata as every object has. */
+/** Validates the apiVersion, kind and metadata of embedded resources (x-kubernetes-embedded-resource). */
 export function validateEmbedded(schema: JsonSchema | undefined, value: unknown, path: string): FieldError[] {
   if (schema === undefined) return [];
   if (Array.isArray(value)) {
@@ -107,7 +107,7 @@ function metadataErrors(metadata: unknown, path: string): FieldError[] {
   try {
     const { object } = checkMessage(ObjectMeta, metadata);
     const namespaced = (object.namespace ?? "") !== "";
-    // It need not have a name.
+    // An embedded resource does not need a name.
     const errors = validateMetadata({ namespaced, nameRule: "path" }, { ...object, name: object.name || "fakename" });
     return errors.map((error) => ({ ...error, field: `${path}.${error.field}` }));
   } catch (error) {

@@ -35,14 +35,14 @@ function columnOf(definition: DeepReadonly<CustomResourceColumnDefinition>): Col
         const [value] = find(object);
         return value === undefined ? null : cellOf(type, value, nowMs);
       } catch {
-        // An index beyond a list, or a path that is none: the cell stays empty.
+        // The index is out of range or the path is invalid, so the cell stays empty.
         return null;
       }
     },
   };
 }
 
-/** null: the value is not of the column's type, and nothing is shown. */
+/** Returns null, an empty cell, if the value does not have the column's type. */
 function cellOf(type: string, value: unknown, nowMs: number): ReturnType<Column<KubeObject>["cell"]> {
   if (typeof value === "bigint" && (type === "integer" || type === "number")) return value;
   switch (type) {

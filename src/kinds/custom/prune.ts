@@ -10,8 +10,9 @@ const problemLimit = 100;
 const typeFields: readonly string[] = ["apiVersion", "kind"];
 
 /**
- * Leaves out what a structural schema does not know, and names it. Metadata, also that of embedded resources, is checked like that of every
- * object. The input is never changed; what needs no change is shared with the result. Throws TypeMismatch for metadata of a wrong type.
+ * Removes and reports the fields that a structural schema does not declare. Metadata is checked as for any object, also
+ * in embedded resources. The input is not modified, and unchanged parts are shared with the result. Throws TypeMismatch
+ * for metadata of the wrong type.
  */
 export function prune(
   schema: JsonSchema,
@@ -32,7 +33,7 @@ class Pruning {
     this.#options = options;
   }
 
-  /** `resource`: the value is an object with metadata of its own. A schema that is absent knows nothing. */
+  /** `resource` is true for the root object and embedded resources. Without a schema, all fields are unknown. */
   value(value: unknown, schema: JsonSchema | undefined, resource: boolean): unknown {
     if (Array.isArray(value)) {
       const item = itemsOf(schema);
@@ -99,11 +100,11 @@ class Pruning {
 
 export function itemsOf(schema: JsonSchema | undefined): JsonSchema | undefined {
   const items = schema?.items;
-  // A list of schemas is refused in a definition.
+  // CRD validation rejects a list of schemas.
   return items === undefined || Array.isArray(items) ? undefined : (items as JsonSchema);
 }
 
-/** The schema of a map's values. `true` stands for values of which nothing is known. */
+/** The schema of a map's values. `additionalProperties: true` gives the empty schema. */
 export function valuesOf(schema: JsonSchema | undefined): JsonSchema | undefined {
   const values = schema?.additionalProperties;
   if (values === undefined || values === false) return undefined;

@@ -15,7 +15,7 @@ export function publishedSchema(
 ): Json {
   const fields = selectableFields.map(({ jsonPath }) => ({ fieldPath: jsonPath.replace(/^\./, "") }));
   const selectable = fields.length > 0 ? { "x-kubernetes-selectable-fields": fields } : {};
-  // To readers of version 2 a field that is not named is unknown, whatever else the schema says.
+  // OpenAPI v2 clients reject fields that are not listed, so an open schema is published without properties.
   if (version === 2 && isOpen(schema)) return { type: "object", ...selectable };
   const { properties, ...rest } = withEmbedded(version === 2 ? withoutNews(schema) : schema, objectFields, version);
   return { ...rest, type: "object", ...selectable, properties: { ...properties, ...objectFields } };
@@ -23,7 +23,7 @@ export function publishedSchema(
 
 const isOpen = (schema: JsonSchema) => schema["x-kubernetes-preserve-unknown-fields"] === true;
 
-/** Objects within the object have what every object has. The schema itself where there are none. */
+/** Adds `objectFields` to embedded resources. Returns the same schema if it has none. */
 function withEmbedded(schema: JsonSchema, objectFields: Json, version: 2 | 3): JsonSchema {
   const inner = (part: JsonSchema) => withEmbedded(part, objectFields, version);
   const { properties = {}, additionalProperties: values } = schema;
@@ -42,13 +42,15 @@ function withEmbedded(schema: JsonSchema, objectFields: Json, version: 2 | 3): J
   return Object.keys(changed).length === 0 ? schema : { ...schema, ...changed };
 }
 
-/** Without what came with version 3. A value that may be null, or have fields that nobody names, may be anything. */
+/**
+ * Removes the keywords that OpenAPI v2 lacks. A nullable or open schema loses its type, so that it accepts any value.
+ */
 function withoutNews(schema: JsonSchema): JsonSchema {
   const { allOf: _all, anyOf: _any, oneOf: _one, not: _not, nullable, ...rest } = schema;
   const { properties, items: _items, additionalProperties, type, required, ...plain } = rest;
   const item = itemsOf(schema);
   if (nullable === true || isOpen(schema)) return plain;
-  // A reader takes null for absent.
+  // Clients treat null as absent, so a nullable field cannot be required.
   const needed = required?.filter((name) => properties?.[name]?.nullable !== true) ?? [];
   return {
     ...plain,

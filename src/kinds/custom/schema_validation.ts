@@ -27,7 +27,7 @@ const allowedAtRoot = new Set([
   "x-kubernetes-validations",
 ]);
 
-/** Everything that Kubernetes refuses in the schema of a version. Without `engine` patterns and rules are not looked at. */
+/** Validates the schema of one CRD version, as Kubernetes does. Without `compiler`, patterns and rules are skipped. */
 export function schemaProblems(
   schema: JsonSchema,
   path: string,
@@ -59,7 +59,7 @@ export function schemaProblems(
   if (structural.length === 0 && patterns.length === 0)
     errors.push(...defaultProblems(schema, path, { root: true, inMetadata: false, engine }));
   errors.push(...keywordProblems(schema, path, { root: true, inMetadata: false }));
-  // Rules are compiled only where the schema around them is sound.
+  // Rules are compiled only if the rest of the schema is valid.
   return engine === undefined || errors.length > 0 ? errors : [...engine.ruleProblems(schema, path)];
 }
 
@@ -67,13 +67,13 @@ interface SchemaContext {
   readonly root: boolean;
   /** Within apiVersion, kind or metadata of an object. */
   readonly inMetadata: boolean;
-  /** Why no default may stand here. */
+  /** Set if defaults are forbidden here. It completes the message "must not be set ...". */
   readonly noDefault?: string;
 }
 
 const unsupported = ["id", "additionalItems", "patternProperties", "definitions", "dependencies", "$ref"] as const;
 
-/** Keywords that custom resources do not have, and what the others say together. */
+/** Reports unsupported keywords, and invalid combinations of keywords. */
 function keywordProblems(schema: JsonSchema, path: string, context: SchemaContext): FieldError[] {
   const errors: FieldError[] = [];
   const { type = "", additionalProperties, properties = {} } = schema;
@@ -139,7 +139,7 @@ function junctors({ allOf = [], anyOf = [], oneOf = [], not }: JsonSchema): [Jso
   ];
 }
 
-/** x-kubernetes-map-type, -list-type and -list-map-keys: how server-side apply merges. */
+/** Validates x-kubernetes-map-type, -list-type and -list-map-keys, which control server-side apply. */
 function mergeProblems(schema: JsonSchema, path: string): FieldError[] {
   const errors: FieldError[] = [];
   const { type = "" } = schema;
@@ -230,7 +230,7 @@ interface DefaultContext {
   readonly engine: SchemaEngine | undefined;
 }
 
-/** A default is a value like any other: of its schema's type, with no unknown fields. */
+/** Each default must be valid for its schema, and have no unknown fields. */
 function defaultProblems(schema: JsonSchema, path: string, context: DefaultContext): FieldError[] {
   const errors: FieldError[] = [];
   const { engine } = context;

@@ -83,7 +83,7 @@ function typeErrors(type: string, { level, path, embedded, untyped }: SchemaCont
   return level === "root" && type !== "object" ? [invalidValue(at, type, "must be object at the root")] : [];
 }
 
-/** kind, apiVersion and metadata of an object have their types, and at the root metadata may only restrict names. */
+/** Checks the types of kind, apiVersion and metadata. The root's metadata may restrict only name and generateName. */
 function resourceErrors(properties: Readonly<Record<string, JsonSchema>>, level: Level, path: string): FieldError[] {
   const errors: FieldError[] = [];
   for (const [name, type] of [
@@ -108,7 +108,7 @@ function resourceErrors(properties: Readonly<Record<string, JsonSchema>>, level:
   return errors;
 }
 
-/** What anyOf and its like say may only judge values; the one exception is how int-or-string is usually written. */
+/** allOf, anyOf, oneOf and not may contain only value validations, except for the standard int-or-string pattern. */
 function judgements(schema: JsonSchema, level: Level, path: string): FieldError[] {
   const { allOf = [], anyOf = [], oneOf = [], not } = schema;
   const spelled = sameValue(anyOf, intOrString);
@@ -158,7 +158,9 @@ function judgement(schema: JsonSchema, level: Level, path: string): FieldError[]
   return errors;
 }
 
-/** Whatever the root's anyOf and its like speak of must be described outside of them. Kubernetes asks that of the root only. */
+/**
+ * A field in the root's allOf, anyOf, oneOf or not must also be declared outside them. Kubernetes checks only the root.
+ */
 function completeness(judge: JsonSchema, schema: JsonSchema, at: string, judgePath: string): FieldError[] {
   const { allOf = [], anyOf = [], oneOf = [], not } = judge;
   return [

@@ -15,17 +15,17 @@ const errorLimit = 100;
 const usualWorkLimit = 1_000_000;
 
 export interface ValueCheck {
-  /** What stood there before, on an update: what did not change is not complained about (KEP-4008). */
+  /** The previous value, on an update. Unchanged values are not validated (ratcheting, KEP-4008). */
   readonly old?: unknown;
-  /** Absent, patterns are not looked at. */
+  /** If absent, patterns are not checked. */
   readonly engine?: SchemaEngine | undefined;
-  /** Values looked at, in all alternatives, before it is given up. */
+  /** The maximum number of values to visit, across all alternatives, before validation fails. */
   readonly workLimit?: number;
 }
 
 /**
- * A value against every keyword of OpenAPI v3 that a structural schema may have. Texts are those of Kubernetes, which has them from
- * go-openapi: "spec.replicas in body must be of type integer". At most 100 errors.
+ * Validates a value against all OpenAPI v3 keywords of a structural schema, and returns at most 100 errors. Messages
+ * match Kubernetes and go-openapi: "spec.replicas in body must be of type integer".
  */
 export function validateValue(
   schema: JsonSchema,
@@ -51,7 +51,7 @@ class ValueRun {
     this.#workLeft = workLimit;
   }
 
-  /** Looks at the value, unless it is as it was. */
+  /** Validates the value, unless it equals `old`. */
   value(schema: JsonSchema, value: unknown, old: unknown, path: string): void {
     try {
       this.#value(schema, value, old, path);
@@ -82,7 +82,7 @@ class ValueRun {
     this.#enum(schema, value, path);
   }
 
-  /** false: the value is of another type, and no other keyword means anything. */
+  /** Returns false if the value has the wrong type, in which case no other keyword applies. */
   #type(schema: JsonSchema, value: unknown, path: string): boolean {
     const wanted = schema.type ?? (schema["x-kubernetes-int-or-string"] === true ? "integer,string" : undefined);
     if (wanted === undefined || (value === null && schema.nullable === true)) return true;
@@ -112,7 +112,7 @@ class ValueRun {
   #string(schema: JsonSchema, value: string, path: string): void {
     const { minLength = 0, maxLength, pattern, format } = schema;
     if (minLength > 0 || maxLength !== undefined) {
-      // As Go counts: characters, not UTF-16's halves of them.
+      // Count code points as Go does, not UTF-16 code units.
       const length = value.length > 2 * Math.max(minLength, maxLength ?? 0) ? value.length / 2 : [...value].length;
       if (maxLength !== undefined && length > maxLength) this.#add(tooLongValue(path, maxLength));
       if (length < minLength) this.#invalid(path, value, `should be at least ${minLength} chars long`);
@@ -129,7 +129,7 @@ class ValueRun {
     try {
       compiled = engine.pattern(pattern);
     } catch {
-      // Definitions with such a pattern are refused; one that came around that lets nothing through.
+      // CRD validation rejects an invalid pattern. If one is stored anyway, it matches nothing.
       return false;
     }
     this.#spend(1 + (value.length * compiled.size) / 64);
@@ -211,7 +211,7 @@ class ValueRun {
       this.#composite(`${quoted} must not validate the schema (not)`, []);
   }
 
-  /** The errors of each schema that the value does not fit. */
+  /** Returns the errors for each schema that the value does not match. */
   #alternatives(schemas: readonly JsonSchema[], value: unknown, path: string): FieldError[][] {
     const outer = this.errors;
     const failures: FieldError[][] = [];
@@ -253,7 +253,7 @@ function fewest(failures: readonly FieldError[][]): readonly FieldError[] {
   return failures.reduce((best, errors) => (errors.length < best.length ? errors : best), failures[0] ?? []);
 }
 
-/** 0.3 is a multiple of 0.1, though not to the processor. */
+/** Tolerates floating-point error, so that 0.3 is a multiple of 0.1. */
 function isMultiple(value: number, factor: number): boolean {
   if (factor <= 0) return true;
   const quotient = value / factor;
@@ -264,7 +264,7 @@ function keyOf(item: unknown, keys: readonly string[]): string {
   return stringifyJson(keys.map((key) => (isRecord(item) ? own(item, key) : undefined) ?? null));
 }
 
-/** Where a value stands for the second time; a third is not mentioned. */
+/** The index of each value's second occurrence. Further occurrences are not reported. */
 function repeated(values: readonly unknown[]): number[] {
   const seen = new Map<string, number>();
   return values.flatMap((value, index) => {
@@ -275,7 +275,7 @@ function repeated(values: readonly unknown[]): number[] {
   });
 }
 
-/** That lists which are sets or maps hold each value or key once. */
+/** Reports duplicate values in lists of type set, and duplicate keys in lists of type map. */
 export function validateListTypes(schema: JsonSchema | undefined, value: unknown, path = ""): FieldError[] {
   if (schema === undefined) return [];
   if (Array.isArray(value)) {

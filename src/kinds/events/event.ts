@@ -53,7 +53,7 @@ function validateSeries({ series }: DeepReadonly<EventsEvent>): Errors {
   return errors;
 }
 
-/** Events as client-go's newer recorder writes them: the objects of core/v1's `eventKind`, under this group's names. */
+/** events.k8s.io/v1, which client-go's newer recorder writes. It serves core/v1's Events with other field names. */
 export const eventsEventKind = defineKind<typeof EventsEvent>({
   group: "events.k8s.io",
   version: "v1",

@@ -7,7 +7,7 @@ import type { PriorityLevelConfiguration } from "./priority_level_configuration.
 
 const annotations = { "apf.kubernetes.io/autoupdate-spec": "true" };
 
-/** [shares, lendable percent, queues, hand size]; each queue takes 50. */
+/** [shares, lendable percent, queues, hand size]. Each queue holds up to 50 requests. */
 const limited: Readonly<Record<string, readonly [number, number, number, number]>> = {
   system: [30, 33, 64, 6],
   "node-high": [40, 25, 64, 6],

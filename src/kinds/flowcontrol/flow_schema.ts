@@ -194,7 +194,7 @@ function validateRule(rule: PolicyRulesWithSubjects, at: string): FieldError[] {
   return errors;
 }
 
-/** A subject says who it is in the field of its kind, and in no other. */
+/** A subject must set the field that matches its kind, and no other. */
 function validateSubject(subject: Subject, at: string): FieldError[] {
   const fields = { Group: "group", ServiceAccount: "serviceAccount", User: "user" } as const;
   const errors = checkOneOf(subject.kind, Object.keys(fields), `${at}.kind`, "required");

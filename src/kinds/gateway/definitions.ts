@@ -12,7 +12,7 @@ type Definition = Observed<CustomResourceDefinition>;
  */
 export async function loadGatewayDefinitions(): Promise<readonly Definition[]> {
   const { default: packed } = await import("./definitions.json", { with: { type: "json" } });
-  // Sound: written by the script from the published definitions.
+  // The cast is safe: the script generates this data from the published CRDs.
   const published = JSON.parse(
     new TextDecoder().decode(brotliDecompressSync(Buffer.from(packed.brotli, "base64"))),
   ) as readonly Pick<Definition, "metadata" | "spec">[];

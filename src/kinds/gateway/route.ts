@@ -1,7 +1,7 @@
 import type { KubeObject } from "../kind.ts";
 import type { Condition, ObjectRef } from "./gateway_kind.ts";
 
-/** What all routes of the Gateway API share. */
+/** Types that all Gateway API routes share. */
 export interface ParentRef extends ObjectRef {
   sectionName?: string | undefined;
   port?: number | undefined;

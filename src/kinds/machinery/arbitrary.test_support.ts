@@ -1,7 +1,9 @@
 import fc from "fast-check";
 import { fieldType, type Message, type Type } from "../schema.ts";
 
-/** Values of a descriptor's type: ordinary ones, odd ones, and few, so that they meet each other. */
+/**
+ * Generates values of a descriptor's type. They come from small sets of typical and edge cases, so that they collide.
+ */
 export function valuesOf(type: Type, depth: number): fc.Arbitrary<unknown> {
   switch (type.type) {
     case "message":
@@ -35,7 +37,7 @@ export function valuesOf(type: Type, depth: number): fc.Arbitrary<unknown> {
     case "json":
       return fc.constantFrom({}, { type: "string" }, { properties: { a: { items: { nullable: true } } } });
     case "any":
-      // As it comes from JSON, which has no -0.
+      // Round-trip through JSON, which has no -0.
       return fc.jsonValue().map((value) => JSON.parse(JSON.stringify(value)));
     case "string":
       return fc.constantFrom(
@@ -57,14 +59,14 @@ export function valuesOf(type: Type, depth: number): fc.Arbitrary<unknown> {
 
 const messages = new Map<string, fc.Arbitrary<unknown>>();
 
-/** A few fields at a time, each chosen before it is made: whole pods would take seconds. */
+/** Picks a few fields first and generates only those, because generating complete pods would take seconds. */
 function messagesOf(message: Message, depth: number): fc.Arbitrary<unknown> {
   const key = `${message.name} ${depth}`;
   const known = messages.get(key);
   if (known !== undefined) return known;
   const fields = Object.entries(message.fields).filter(([, field]) => {
     const { type } = fieldType(field);
-    // Deep down only leaves, or the objects would grow without end.
+    // At the depth limit, generate only scalars, so that the recursion ends.
     return depth > 0 || (type !== "message" && type !== "list" && type !== "map");
   });
   const made = fc

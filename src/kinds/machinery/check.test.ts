@@ -17,7 +17,7 @@ const pod = () => ({
   spec: { containers: [{ name: "web", image: "nginx", resources: { limits: { cpu: "500m", memory: "1Gi" } } }] },
 });
 
-/** Changes nothing that is frozen, or throws. */
+/** Deep-freezes the value, so that any attempt to modify it throws. */
 function frozen<T>(value: T): T {
   if (typeof value === "object" && value !== null) {
     for (const part of Object.values(value)) frozen(part);
@@ -67,7 +67,7 @@ describe("checking a right object", () => {
       const { spec } = checkObject(podKind, pod(seconds)).object;
       expect(stringifyJson(spec?.terminationGracePeriodSeconds)).toBe(seconds);
     }
-    // Typed clients could read no list with it.
+    // Typed clients could not decode any list that contained this object.
     expect(() => checkObject(podKind, pod("9223372036854775808"))).toThrow("of type int64");
   });
 

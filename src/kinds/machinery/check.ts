@@ -14,17 +14,16 @@ export class TypeMismatch extends Error {
 }
 
 /**
- * Untyped JSON against a descriptor. What Kubernetes' decoder does, this does:
- * - a value of the wrong type is refused, in the words of Go's decoder;
- * - an unknown field is reported and left out;
- * - a field whose feature gate is off is reported and left out;
- * - null means absent (inside a list or map: the zero value);
- * - 0, false, "" and empty lists and maps are left out where a Go client would leave them out: they say nothing;
- * - quantities and times come out in their canonical form, a number for a quantity becomes a string;
- * - an absent required field becomes its zero value, so that the result really has the descriptor's type; an absent spec
- *   becomes an empty one.
+ * Checks untyped JSON against a descriptor, with the same behaviour as Kubernetes' decoder:
+ * - a value of the wrong type is rejected with Go's error message;
+ * - an unknown field is reported and dropped;
+ * - a field whose feature gate is off is reported and dropped;
+ * - null means absent, or the zero value inside a list or map;
+ * - 0, false, "" and empty lists and maps are dropped wherever Go's `omitempty` would omit them;
+ * - quantities and times are canonicalized, and a numeric quantity becomes a string;
+ * - an absent required field gets its zero value, so that the result has the descriptor's type.
  *
- * The input is never changed. What needs no change is shared with the result, so a body that is right costs no copy.
+ * The input is never modified. Unchanged parts are shared with the result, so a valid body is not copied.
  *
  * Throws TypeMismatch.
  */
@@ -32,8 +31,8 @@ export function checkMessage<M extends Message>(schema: M, value: unknown, optio
   const run = new Run(options?.fillRequired ?? true, options?.onlyCanonicalQuantities ?? false);
   run.keepDisabled = options?.keepDisabled ?? false;
   const object = planOf(schema).check(value, run, goType(schema));
-  // Sound because each field of the result was compared with the same descriptor that Infer turns into the type, and the
-  // absent required ones were filled in (with fillRequired false the caller asked for less than the type).
+  // The cast is safe: each field was checked against the descriptor from which Infer derives the type, and absent
+  // required fields were filled in. With `fillRequired: false`, the caller accepts a partial object.
   return { object: object as Infer<M>, problems: run.problems, ...(run.dropped && { dropped: run.dropped }) };
 }
 
@@ -51,7 +50,7 @@ export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown,
     if (error instanceof TypeMismatch) throw cannot(error.message);
     throw error;
   }
-  // Sound for the reason given in checkMessage: `T` is what Infer makes of `kind.schema` (defineKind ties them).
+  // The cast is safe as in checkMessage, because defineKind ensures that `T` is inferred from `kind.schema`.
   let object = checked.object as T;
   const { apiVersion, kind: said } = object;
   if (apiVersion !== undefined && apiVersion !== "" && apiVersion !== kind.apiVersion)
@@ -65,17 +64,17 @@ export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown,
   return { ...checked, object };
 }
 
-/** A spec is a struct in Go: always there, and defaults may count on it. */
+/** Adds an empty spec if there is none. In Go a spec is a struct and always present, and defaults rely on that. */
 function withSpec(kind: Pick<AnyKind, "schema" | "custom">, value: unknown): unknown {
   const missing = isRecord(value) && (value.spec === undefined || value.spec === null);
   return missing && kind.custom === undefined && kind.schema.fields.spec !== undefined ? { ...value, spec: {} } : value;
 }
 
 const problemLimit = 100;
-/** Of a path in a message: where a key of a map stands on the way, it may be as long as the body. */
+/** The limit for a field path in a message. A path can contain a map key, which may be as long as the request body. */
 export const maxPathLength = 2048;
 
-/** Where the check is: field names, list indexes, and map keys (marked, because Go leaves them out of type errors). */
+/** The state of one check. Map keys in `path` are wrapped, because Go omits them from type errors. */
 class Run {
   readonly problems: string[] = [];
   readonly path: (string | number | { readonly key: string })[] = [];
@@ -120,7 +119,7 @@ class Run {
   }
 }
 
-/** For messages: what somebody sent is not sent back whole. */
+/** Truncates client input before it is quoted in a message. */
 export function truncated(text: string, longest: number): string {
   return text.length > longest ? `${text.slice(0, longest)}...` : text;
 }
@@ -132,7 +131,7 @@ function jsonTypeOf(value: unknown): string {
   return typeof value;
 }
 
-/** Returns what the value becomes: itself, or a changed copy. `goType` names the expected type in errors. */
+/** Returns the value itself, or a modified copy. `goType` names the expected type in errors. */
 type Check = (value: unknown, run: Run, goType: string) => unknown;
 
 interface FieldPlan {
@@ -145,7 +144,7 @@ interface Plan {
   readonly check: Check;
 }
 
-/** Checks are made once per message, when the first object of its kind comes. */
+/** Each message's checks are built on first use, and cached. */
 const plans = new WeakMap<Message, Plan>();
 
 function planOf(message: Message): Plan {
@@ -155,7 +154,7 @@ function planOf(message: Message): Plan {
   const required: { readonly name: string; readonly zero: () => unknown; readonly plan: FieldPlan }[] = [];
   const struct = shortName(message);
   const plan: Plan = { check: (value, run, goType) => checkFields(value, run, goType, struct, fields, required) };
-  // Before the fields, because a message may hold itself.
+  // Cache the plan before building its fields, because a message may be recursive.
   plans.set(message, plan);
   for (const [name, field] of Object.entries(message.fields)) {
     const type = fieldType(field);
@@ -232,7 +231,7 @@ function checkOf(type: Type): Check {
   }
 }
 
-/** What null becomes inside a list or a map, where it cannot be left out. */
+/** The replacement for null in a list or a map, where it cannot be omitted. */
 function zeroOf(type: Type): unknown {
   switch (type.type) {
     case "message":
@@ -288,7 +287,7 @@ function checkMap(valueType: Type): Check {
     for (const key of Object.keys(value)) {
       const before = value[key];
       if ((before === null || before === undefined) && (valueType.type === "time" || valueType.type === "microTime")) {
-        // No time at all has no text.
+        // The zero time has no string form, so the entry is dropped.
         copy ??= { ...value };
         Reflect.deleteProperty(copy, key);
         continue;
@@ -298,7 +297,7 @@ function checkMap(valueType: Type): Check {
       run.path.pop();
       if (after !== before) {
         copy ??= { ...value };
-        // Not an assignment: a key may be "__proto__".
+        // A plain assignment would not work for the key "__proto__".
         Object.defineProperty(copy, key, { value: after, enumerable: true, configurable: true, writable: true });
       }
     }
@@ -319,12 +318,12 @@ function checkInteger(minimum: number, maximum: number): Check {
 }
 
 const checkInt32 = checkInteger(-(2 ** 31), 2 ** 31 - 1);
-/** The largest number below 2 ** 63. What Go's int64 holds beyond 2 ** 53 came as a bigint. */
+/** The maximum is the largest double below 2 ** 63. Valid integers beyond 2 ** 53 are parsed as bigints. */
 const checkExactInt64 = checkInteger(-(2 ** 63), 2 ** 63 - 2 ** 10);
 const checkInt64: Check = (value, run, goType) =>
   typeof value === "bigint" ? value : checkExactInt64(value, run, goType);
 
-/** `canonical` throws its own kind of error, whose text is the whole of Kubernetes' answer. */
+/** If `canonical` throws a TimeError or QuantityError, its message is used unchanged, as in Kubernetes. */
 function checkText(canonical: (text: string) => string): Check {
   return (value, run, goType) => {
     if (typeof value !== "string") throw run.mismatch(value, goType);
@@ -361,7 +360,7 @@ const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "
     return canonicalBase64(value);
   },
   quantity(value, run, goType) {
-    // Go's decoder reads the raw text of whatever stands there.
+    // Go's decoder parses the raw JSON text, whatever its type.
     const text = typeof value === "string" ? value : stringifyJson(value);
     return run.onlyCanonicalQuantities ? checkOnlyCanonical(text, run, goType) : checkQuantityText(text, run, goType);
   },
@@ -385,7 +384,7 @@ const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "
 
 const base64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
-/** Line ends are allowed and left out, as Go's decoder does. */
+/** Line breaks are allowed and removed, as in Go's decoder. */
 function canonicalBase64(value: string): string {
   const text = value.includes("\n") || value.includes("\r") ? value.replace(/[\r\n]/g, "") : value;
   if (text.length % 4 === 0 && base64.test(text)) return text;

@@ -20,7 +20,7 @@ function rowOf(word: string, body: Record<string, unknown>): unknown[] {
   if (kind === undefined) throw new Error(`Cannot find a kind called ${word}`);
   const own = typeof body.metadata === "object" ? body.metadata : {};
   const checked = checkObject(kind, { status: {}, ...body, metadata: { ...metadata, ...own } }).object;
-  // What the API returns has the identity that `metadata` above gives it.
+  // The cast is safe: `metadata` above has the fields that Observed requires.
   const object = checked as Observed<KubeObject>;
   return kind.columns.map((column) => column.cell(object, now));
 }

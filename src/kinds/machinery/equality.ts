@@ -15,7 +15,7 @@ function isNothing(value: unknown): boolean {
     : isRecord(value) && Object.values(value).every((member) => member === undefined);
 }
 
-/** The path of the first difference, below `path`; undefined where there is none. */
+/** Returns the path of the first difference, prefixed with `path`, or undefined if the values are equal. */
 export function firstDifference(a: unknown, b: unknown, path: string): string | undefined {
   if (a === b || (isNothing(a) && isNothing(b))) return undefined;
   if (Array.isArray(a) && Array.isArray(b)) {

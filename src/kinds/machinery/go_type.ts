@@ -89,12 +89,12 @@ const scalars: Readonly<Record<string, string>> = {
   json: "v1.JSON",
 };
 
-/** "Container" of "io.k8s.api.core.v1.Container". */
+/** Returns "Container" for "io.k8s.api.core.v1.Container". */
 export function shortName(message: Message): string {
   return message.name.slice(message.name.lastIndexOf(".") + 1);
 }
 
-/** "v2" of "io.k8s.api.autoscaling.v2.MetricSpec". */
+/** Returns "v2" for "io.k8s.api.autoscaling.v2.MetricSpec". */
 function versionOf({ name }: Message): string {
   return name.split(".").at(-2) ?? "v1";
 }
@@ -117,8 +117,8 @@ export function goFieldType(owner: Message, name: string, type: Type): string {
 }
 
 /**
- * Required in the definitions, and yet a pointer in Go: its absence is an answer of its own ("Required value"), which an
- * empty object is not.
+ * Required fields that are pointers in Go. They stay absent, so that validation reports "Required value" instead of an
+ * error about an empty object.
  */
 const pointers: ReadonlySet<string> = new Set([
   "DeploymentSpec.selector",
@@ -130,7 +130,7 @@ const pointers: ReadonlySet<string> = new Set([
   "ScaleIOVolumeSource.secretRef",
 ]);
 
-/** The zero value that Go gives an absent required field; undefined where it gives none. */
+/** Returns a factory for the Go zero value of a required field, or undefined if the field stays absent. */
 export function zeroValue(owner: Message, name: string, field: Field, type: Type): (() => unknown) | undefined {
   if (!field.required || pointers.has(`${shortName(owner)}.${name}`)) return undefined;
   switch (type.type) {

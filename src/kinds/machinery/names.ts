@@ -8,7 +8,7 @@ export type NameCheck = (value: string) => string[];
 
 const encoder = new TextEncoder();
 
-/** Go's len(): bytes. */
+/** The length in UTF-8 bytes, like Go's len(). */
 export function byteLength(text: string): number {
   for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) > 127) return encoder.encode(text).length;
   return text.length;
@@ -72,7 +72,7 @@ export const dnsSubdomainProblems: NameCheck = (value) => {
   return problems;
 };
 
-/** What hosts of an Ingress may say besides names: "*." before a subdomain. */
+/** A wildcard host of an Ingress: "*." followed by a subdomain. */
 export const wildcardSubdomainProblems: NameCheck = (value) => {
   const problems: string[] = [];
   if (byteLength(value) > 253) problems.push(tooManyCharacters(253));
@@ -103,7 +103,7 @@ export const dns1035LabelProblems: NameCheck = (value) => {
   return problems;
 };
 
-/** A name that can stand in a URL's path, and no more is asked of it. */
+/** Any name that is a valid URL path segment. */
 export const pathSegmentProblems: NameCheck = (value) => {
   if (value === "." || value === "..") return [`may not be '${value}'`];
   const problems: string[] = [];
@@ -160,7 +160,7 @@ export const labelValueProblems: NameCheck = (value) => {
   return problems;
 };
 
-/** An IANA service name: the name of a container's port, and what a probe or targetPort may say. */
+/** An IANA service name, used for container ports and for references to them in probes and targetPort. */
 export const portNameProblems: NameCheck = (value) => {
   const problems: string[] = [];
   if (byteLength(value) > 15) problems.push(tooManyCharacters(15));
@@ -241,9 +241,9 @@ const rules: Readonly<Record<NameRule, NameCheck>> = {
   ip: strictIpProblems,
 };
 
-/** `prefix`: the value is a generateName, to which a random tail is added, so it may end in "-" or ".". */
+/** With `prefix`, the value is a generateName, which gets a random suffix and so may end in "-" or ".". */
 export function nameProblems(rule: NameRule, value: string, prefix = false): string[] {
-  // Kubernetes puts a letter in the place of the tail.
+  // Like Kubernetes, replace the trailing character with a letter.
   return rules[rule](
     prefix && /[-.]$/.test(value) && rule !== "path" && rule !== "ip" ? `${value.slice(0, -1)}a` : value,
   );

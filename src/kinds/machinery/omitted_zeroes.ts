@@ -4,7 +4,7 @@
  * `scripts/api_gaps.ts` compares these tables with k8s.io/api.
  */
 
-/** Optional numbers and booleans that are no pointers. */
+/** Optional numbers and booleans that are not pointers. */
 const plain: Readonly<Record<string, string>> = {
   "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyStatus": "observedGeneration",
   "io.k8s.api.admissionregistration.v1beta1.ValidatingAdmissionPolicyStatus": "observedGeneration",
@@ -88,7 +88,7 @@ const plain: Readonly<Record<string, string>> = {
   "io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIServiceSpec": "insecureSkipTLSVerify",
 };
 
-/** Optional strings that are pointers, or that JSON always has. */
+/** Optional strings that are pointers, or that are always serialized. */
 const pointers: Readonly<Record<string, string>> = {
   "io.k8s.api.admissionregistration.v1.MatchResources": "matchPolicy",
   "io.k8s.api.admissionregistration.v1.MutatingAdmissionPolicySpec": "failurePolicy",
@@ -196,7 +196,7 @@ const pointers: Readonly<Record<string, string>> = {
   "io.k8s.apimachinery.pkg.apis.meta.v1.Preconditions": "resourceVersion uid",
 };
 
-/** Optional lists that JSON always has, also empty ones; and managedFields, for a client resets them by an empty list. */
+/** Optional lists that are serialized even if empty, plus managedFields, which a client resets with an empty list. */
 const keptLists: Readonly<Record<string, string>> = {
   "io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerStatus": "currentMetrics",
   "io.k8s.api.core.v1.ContainerImage": "names",
@@ -214,8 +214,8 @@ const keptLists: Readonly<Record<string, string>> = {
 };
 
 /**
- * Whether 0, false, "", an empty list or an empty map in this optional field of the message means that nothing was said. An empty message
- * always says something: `emptyDir: {}`.
+ * Whether a zero value (0, false, "", an empty list or map) in this optional field means "not set". An empty message is
+ * never omitted, because it is meaningful: `emptyDir: {}`.
  */
 export function omitsZero(message: string, field: string, type: string): boolean {
   const names = (table: Readonly<Record<string, string>>) => table[message]?.split(" ").includes(field) === true;

@@ -1,11 +1,11 @@
 import { addQuantities, compareQuantities, parseQuantity, type Quantity, subtractQuantities } from "./quantity.ts";
 
-/** Amounts by resource name: what Kubernetes calls a ResourceList. */
+/** Quantities by resource name: Kubernetes' ResourceList. */
 export type Quantities = ReadonlyMap<string, Quantity>;
 
 export const zero: Quantity = { nanos: 0n, format: "DecimalSI" };
 
-/** Throws QuantityError; what a kind's schema was checked for never does. */
+/** Throws QuantityError, but never for values that passed a kind's schema check. */
 export function quantitiesOf(texts: Readonly<Record<string, string>> | undefined): Map<string, Quantity> {
   return new Map(Object.entries(texts ?? {}).map(([name, text]) => [name, parseQuantity(text)]));
 }
@@ -16,14 +16,14 @@ export function addAll(a: Quantities, b: Quantities): Map<string, Quantity> {
   return sum;
 }
 
-/** What is in `a` only stays; what is in `b` only becomes negative. */
+/** A resource that is only in `a` is unchanged. A resource that is only in `b` becomes negative. */
 export function subtractAll(a: Quantities, b: Quantities): Map<string, Quantity> {
   const rest = new Map(a);
   for (const [name, quantity] of b) rest.set(name, subtractQuantities(rest.get(name) ?? zero, quantity));
   return rest;
 }
 
-/** The greater of each. */
+/** The maximum of each resource. */
 export function atLeast(a: Quantities, b: Quantities): Map<string, Quantity> {
   const most = new Map(a);
   for (const [name, quantity] of b) {

@@ -1,6 +1,6 @@
 /**
- * resource.Quantity: an exact fixed-point number with the suffix its author chose. Nothing smaller than 1n exists (it is
- * rounded away from zero), and all arithmetic is on whole nano units, so nothing is lost.
+ * resource.Quantity: an exact fixed-point number that remembers its suffix format. Values are rounded away from zero to
+ * whole nano units, so arithmetic is exact.
  */
 export type QuantityFormat = "DecimalSI" | "BinarySI" | "DecimalExponent";
 
@@ -10,7 +10,7 @@ export interface Quantity {
   readonly format: QuantityFormat;
 }
 
-/** The text is Kubernetes' own and reaches clients. */
+/** The message matches Kubernetes, and is returned to clients. */
 export class QuantityError extends Error {
   override readonly name = "QuantityError";
 }
@@ -20,7 +20,7 @@ const wrongNumber = "unable to parse numeric part of quantity";
 const wrongSuffix = "unable to parse quantity's suffix";
 
 const billion = 1_000_000_000n;
-/** What a binary quantity is capped at: 2^63-1. */
+/** The cap for binary quantities: 2^63-1. */
 const maxBinary = (2n ** 63n - 1n) * billion;
 const decimalExponents: ReadonlyMap<string, number> = new Map([
   ["n", -9],
@@ -36,7 +36,7 @@ const decimalExponents: ReadonlyMap<string, number> = new Map([
 ]);
 const decimalSuffixes: ReadonlyMap<number, string> = new Map([...decimalExponents].map(([s, e]) => [e, s]));
 const binarySuffixes = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
-/** Exponents beyond this would only make huge numbers, never a quantity of something; so would texts beyond this. */
+/** Limits on the exponent and on the length of the text. No real quantity exceeds them. */
 const maxExponent = 1000;
 const longestText = 2 * maxExponent;
 
@@ -63,7 +63,7 @@ function powerOfTen(exponent: number, format: QuantityFormat): Scale {
   return exponent < 0 ? { numerator: 1n, denominator: power, format } : { numerator: power, denominator: 1n, format };
 }
 
-/** Parsed texts, because a cluster says the same few quantities over and over. Emptied when full. */
+/** A cache of parsed quantities, because a cluster uses the same few repeatedly. It is cleared when full. */
 const parsed = new Map<string, Quantity>();
 const parsedLimit = 2048;
 
@@ -78,9 +78,9 @@ export function parseQuantity(text: string): Quantity {
 }
 
 function parseFresh(text: string): Quantity {
-  // Huge numbers cost more than their length, and what was parsed is remembered.
+  // Parsing a huge number takes superlinear time, and the result would stay in the cache.
   if (text.length > longestText) throw new QuantityError(wrongNumber);
-  // Digits belong to the number unless letters or a sign stand before them: each text is read in one way only.
+  // Suffix digits must follow a letter or a sign. This keeps the pattern unambiguous, so it does not backtrack.
   const match = /^([+-]?)([0-9.]*)((?:[eEinumkKMGTP]+[-+]?|[-+])[0-9]*)?$/.exec(text);
   if (match === null || text === "") throw new QuantityError(wrongForm);
   const [, sign = "", digits = "", suffix = ""] = match;
@@ -102,7 +102,7 @@ function parseFresh(text: string): Quantity {
   return { nanos: sign === "-" ? -nanos : nanos, format };
 }
 
-/** undefined where the text is no quantity. */
+/** Returns undefined if the text is not a quantity. */
 export function tryParseQuantity(text: string): Quantity | undefined {
   try {
     return parseQuantity(text);
@@ -140,7 +140,7 @@ export function formatQuantity({ nanos, format }: Quantity): string {
 
 const surelyCanonical = /^(0|[1-9]\d{0,2}(n|u|m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi)?)$/;
 
-/** Throws QuantityError. Returns the same string where Kubernetes takes it for canonical. */
+/** Throws QuantityError. Returns the same string if Kubernetes treats it as canonical. */
 export function canonicalQuantity(text: string): string {
   if (surelyCanonical.test(text)) return text;
   const quantity = parseQuantity(text);
@@ -148,8 +148,8 @@ export function canonicalQuantity(text: string): string {
 }
 
 /**
- * Kubernetes keeps the text of a number whose digits are those of its canonical form, whatever else is written: "+1", "5.", "1E3", "0100m".
- * Clients compare what they sent with what they get.
+ * Kubernetes keeps the original spelling if its digits match the canonical form: "+1", "5.", "1E3", "0100m". This
+ * matters because clients compare what they sent with what they read back.
  */
 function staysAsWritten(text: string): boolean {
   const [, whole = "", fraction = "", suffix = ""] = /^[+-]?0*(\d*)\.?(\d*)(.*)$/.exec(text) ?? [];
@@ -169,7 +169,7 @@ export function compareQuantities(a: Quantity, b: Quantity): number {
   return a.nanos < b.nanos ? -1 : a.nanos > b.nanos ? 1 : 0;
 }
 
-/** The format is the first one's, as in Kubernetes, unless that one is zero. */
+/** As in Kubernetes, the result has the format of `a`, unless `a` is zero. */
 export function addQuantities(a: Quantity, b: Quantity): Quantity {
   return { nanos: a.nanos + b.nanos, format: a.nanos === 0n ? b.format : a.format };
 }
@@ -182,7 +182,7 @@ export function quantityOf(value: number, format: QuantityFormat = "DecimalSI"):
   return { nanos: BigInt(value) * billion, format };
 }
 
-/** Thousandths ("100m" of processor is 100), rounded away from zero; saturates at 2^53-1. */
+/** The value in thousandths (100 for "100m"), rounded away from zero. Saturates at 2^53-1. */
 export function milliValue(quantity: Quantity): number {
   return saturated(divideUp(quantity.nanos, 1_000_000n));
 }

@@ -14,7 +14,9 @@ export function ratcheted(errors: FieldError[]): FieldError[] {
   return errors;
 }
 
-/** Marks the errors of a newer rule that protects the node. Any client can claim that a new object is restored. */
+/**
+ * Like `ratcheted`, for a rule that protects the node. It applies to every create, because `restored` can be forged.
+ */
 export function ratchetedOnUpdate(errors: FieldError[]): FieldError[] {
   for (const error of errors) rejectsEveryCreate.add(error);
   return ratcheted(errors);
@@ -40,7 +42,7 @@ export function errorsOfCreate(
   return isRestored || (isControlled && templated.includes(`${group}/${plural}`)) ? withoutRatcheted(errors) : errors;
 }
 
-/** The errors that reject an update. A violation that the stored object has too is allowed, also at another index. */
+/** The errors that reject an update. A violation that the stored object also has is allowed, even at another index. */
 export function errorsOfUpdate(
   errors: readonly FieldError[],
   validateStored: () => readonly FieldError[],

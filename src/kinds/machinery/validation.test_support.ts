@@ -22,18 +22,18 @@ export function stored<T extends KubeObject>(kind: Kind<T>, body: Body): Observe
   const object = named(kind, body);
   kind.prepareForCreate?.(object);
   Object.assign(object, { metadata: { ...object.metadata, ...identity } });
-  // It has now what Observed adds to T.
+  // The cast is safe: the object now has the metadata that Observed requires.
   return object as Observed<T>;
 }
 
-/** What is said of a create: "FIELD: MESSAGE" each. */
+/** The validation errors of a create, each as "FIELD: MESSAGE". */
 export function createProblems(kind: AnyKind, body: Body): string[] {
   const object = named(kind, body);
   kind.prepareForCreate?.(object);
   return told([...validateMetadata(kind, object.metadata ?? {}), ...(kind.validate?.(object, { nowMs }) ?? [])]);
 }
 
-/** What is said of an update from one body to another. */
+/** The validation errors of an update from `before` to `after`. */
 export function updateProblems(kind: AnyKind, before: Body, after: Body): string[] {
   const { object, old } = updated(kind, before, after);
   const metadata = validateMetadataUpdate(object.metadata ?? {}, old.metadata);
@@ -56,7 +56,7 @@ export function updated<T extends KubeObject>(
   return { object, old };
 }
 
-/** What is said of a write to status. */
+/** The validation errors of a status update. */
 export function statusProblems(kind: AnyKind, before: Body, status: Body, after: Body): string[] {
   const old: Observed<KubeObject> = Object.assign(structuredClone(stored(kind, before)), { status });
   const object = Object.assign(named(kind, before), after);

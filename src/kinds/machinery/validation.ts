@@ -58,7 +58,7 @@ export function checkPort(value: number | string, path: string): Errors {
   return typeof value === "number" ? checkPortNumber(value, path) : checkName(portNameProblems, value, path);
 }
 
-/** `empty`: what is said of an absent value; without it, absent is fine. */
+/** `absent` specifies whether an absent or empty value is an error. */
 export function checkOneOf(
   value: string | undefined,
   allowed: readonly string[],
@@ -85,7 +85,7 @@ export function tooMany(path: string, count: number, limit: number): FieldError 
 
 const pathCharacters = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+";
 
-/** "acme.io/foo": who is meant by it is told by a domain. */
+/** Validates a path with a domain prefix, such as "acme.io/foo". */
 export function checkDomainPrefixedPath(value: string, path: string): Errors {
   if (value === "") return [requiredValue(path)];
   const slash = value.indexOf("/");
@@ -98,14 +98,14 @@ export function checkDomainPrefixedPath(value: string, path: string): Errors {
   return errors;
 }
 
-/** A CSI driver's name, which is also that of a driver of devices. */
+/** Validates the name of a CSI driver or a DRA driver. */
 export function checkDriverName(value: string, path: string): Errors {
   if (value === "") return [requiredValue(path)];
   const errors = byteLength(value) > 63 ? [tooLongValue(path, 63)] : [];
   return [...errors, ...dnsSubdomainProblems(value.toLowerCase()).map((detail) => invalidValue(path, value, detail))];
 }
 
-/** A path inside a volume: relative, and never upwards. */
+/** Validates a path inside a volume: it must be relative, and must not contain "..". */
 export function checkLocalPath(value: string, path: string): Errors {
   const errors: Errors = [];
   if (value.startsWith("/")) errors.push(invalidValue(path, value, "must be a relative path"));

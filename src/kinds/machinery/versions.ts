@@ -7,7 +7,7 @@ export interface Conversion<T extends KubeObject, Stored extends KubeObject> {
   fromStored(object: DeepReadonly<Stored>): DeepReadonly<T>;
 }
 
-/** The versions of a built-in resource: each of `others` (by apiVersion) converts to the stored one, and so to each other. */
+/** The versions of a built-in resource. `others` is keyed by apiVersion, and converts through the storage version. */
 export function versionsOf(
   resource: Pick<Versions, "group" | "plural" | "storedVersion">,
   others: Readonly<Record<string, Conversion<KubeObject, KubeObject>>>,
@@ -24,31 +24,31 @@ export function versionsOf(
   };
 }
 
-/** The columns of the stored version, for objects of another. */
+/** Adapts the storage version's columns to objects of another version. */
 export function columnsThrough<T extends KubeObject, Stored extends KubeObject>(
   conversion: Conversion<T, Stored>,
   columns: readonly Column<Stored>[],
 ): Column<T>[] {
   return columns.map((column) => ({
     ...column,
-    // An object that was observed in one version is one in the other: conversions keep identity, spec and status.
+    // The casts are safe: conversion preserves the metadata, spec and status that Observed requires.
     cell: (object, nowMs) => column.cell(conversion.toStored(object as DeepReadonly<T>) as Observed<Stored>, nowMs),
   }));
 }
 
-/** Changes an object in place, in the form of the stored version. */
+/** Modifies `object` in place, by applying `change` to it in the storage version. */
 export function changeAsStored<T extends KubeObject, Stored extends KubeObject>(
   conversion: Conversion<T, Stored>,
   object: T,
   change: (stored: Stored) => void,
 ): void {
-  // Copies, and so nobody else's.
+  // The casts are safe: the copies are not shared.
   const stored = structuredClone(conversion.toStored(object as DeepReadonly<T>)) as Stored;
   change(stored);
   const changed = structuredClone(conversion.fromStored(stored as DeepReadonly<Stored>)) as T;
   const { metadata } = object;
   become(object, changed);
-  // Others hold on to the metadata while they fill it in.
+  // Keep the same metadata object, because the registry holds a reference to it.
   if (metadata === undefined) return;
   become(metadata, changed.metadata ?? {});
   object.metadata = metadata;

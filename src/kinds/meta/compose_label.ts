@@ -9,7 +9,7 @@ export const environmentLabel = "compose.wherry.io/environment";
 export const stoppedKey = "compose.wherry.io/stopped";
 /** On a pod that only pulls images for a deploy. It is not an app, and its containers are not meant to start. */
 export const imagePullLabel = "wherry.io/image-pull";
-/** Why a container of such a pod waits once its node has the image. */
+/** The waiting reason of such a pod's container, once its node has the image. */
 export const imagePulledReason = "ImagePulled";
 /** On a pod of `compose run`: its service. The pod lacks the service's own label, so that it gets no traffic. */
 export const oneOffLabel = "compose.wherry.io/one-off";

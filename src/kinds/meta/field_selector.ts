@@ -60,8 +60,8 @@ const everyKind: Readonly<Record<string, FieldGetter<KubeObject>>> = {
 };
 
 /**
- * A predicate for objects of the kind. Throws SelectorError, which the API answers with 400, for a field that the kind
- * does not offer.
+ * Returns a predicate for objects of the kind. Throws SelectorError (status 400) for a field that the kind does not
+ * support.
  */
 export function fieldMatcher(
   kind: AnyKind,
@@ -86,14 +86,14 @@ function unknownField(kind: AnyKind, field: string): string {
     : `field label not supported: ${field}`;
 }
 
-/** The value that a selector demands of a field, for example the one name of a `metadata.name=web` watch. */
+/** The value that a selector requires for a field, such as "web" for `metadata.name=web`. */
 export function requiredFieldValue(requirements: readonly FieldRequirement[], field: string): string | undefined {
   return requirements.find((requirement) => requirement.field === field && requirement.operator === "=")?.value;
 }
 
-/** The one object that a list or a watch can be about: a right to that object is enough, as in Kubernetes. */
+/** The single name that a list or watch selects. As in Kubernetes, RBAC permission for that name is then sufficient. */
 export function selectedName(fieldSelector: string): string | undefined {
-  // No name has anything to escape; and what stands behind an escaped comma is no term.
+  // Names never need escaping, and the text after an escaped comma is not a separate term.
   if (fieldSelector.includes("\\")) return undefined;
   return /(?:^|,)metadata\.name==?([^,=!]+)(?:,|$)/.exec(fieldSelector)?.[1];
 }

@@ -11,10 +11,10 @@ export interface LabelRequirement {
   readonly values: readonly string[];
 }
 
-/** All terms must hold; none match everything. */
+/** All terms must match. An empty list matches everything. */
 export type LabelRequirements = readonly LabelRequirement[];
 
-/** The text is Kubernetes' own; the API answers 400 with it. */
+/** The message matches Kubernetes, and the API returns it with status 400. */
 export class SelectorError extends Error {
   override readonly name = "SelectorError";
 }
@@ -24,7 +24,7 @@ export function matchesLabels(requirements: LabelRequirements, labels: Labels): 
   return true;
 }
 
-/** `matchesLabels` for many objects: a long list of values is looked through once. */
+/** Like `matchesLabels`, but faster for many objects, because the values are indexed once. */
 export function labelMatcher(requirements: LabelRequirements): (labels: Labels) => boolean {
   const listed = requirements.map(({ values }) => new Set(values));
   return (labels) => requirements.every((requirement, at) => holds(requirement, labels, listed[at]));
@@ -67,8 +67,8 @@ export function matchesMap(selector: Labels, labels: Labels): boolean {
 const operators = { In: "in", NotIn: "notin", Exists: "exists", DoesNotExist: "!" } as const;
 
 /**
- * The terms of a LabelSelector object, sorted by key. undefined for an absent selector, which matches nothing (an empty
- * one matches everything). Throws SelectorError for an operator that is none.
+ * The terms of a LabelSelector object, sorted by key. Returns undefined for an absent selector, which matches nothing,
+ * whereas an empty one matches everything. Throws SelectorError for an unknown operator.
  */
 export function requirementsOf(selector: DeepReadonly<LabelSelector> | undefined): LabelRequirements | undefined {
   if (selector === undefined) return undefined;
@@ -112,7 +112,7 @@ export function selectorString(selector: DeepReadonly<LabelSelector> | undefined
   return requirementsString(requirementsOf(selector) ?? []);
 }
 
-/** For people: "<none>" where nothing is selected by. */
+/** Formats a selector for display. An absent or empty selector is "<none>". */
 export function selectorText(selector: DeepReadonly<LabelSelector> | undefined): string {
   try {
     return selectorString(selector) || "<none>";
@@ -122,7 +122,7 @@ export function selectorText(selector: DeepReadonly<LabelSelector> | undefined):
   }
 }
 
-/** Labels for people: "app=web,tier=a", "<none>". */
+/** Formats labels for display: "app=web,tier=a", or "<none>". */
 export function labelsText(labels: Labels): string {
   const pairs = Object.entries(labels ?? {}).map(([key, value]) => `${key}=${value}`);
   return pairs.length === 0 ? "<none>" : pairs.sort().join(",");
@@ -133,7 +133,7 @@ export function parseLabelSelector(text: string): LabelRequirements {
   return byKey(new Parser(text).parse());
 }
 
-/** Each is asked of each object: more would only serve to keep the server busy. */
+/** Every requirement is evaluated for every object, so this limits the work that one request can cause. */
 export const maxRequirements = 1000;
 
 const special = /^(==|!=|[=!(),<>])$/;
@@ -146,7 +146,7 @@ class Parser {
     this.#tokens = text.match(/==|!=|[=!(),<>]|[^\s=!(),<>]+/g) ?? [];
   }
 
-  /** "" is the end. */
+  /** Returns "" at the end of the input. */
   #peek(): string {
     return this.#tokens[this.#at] ?? "";
   }

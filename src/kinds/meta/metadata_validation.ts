@@ -36,7 +36,7 @@ export function validateMetadata(kind: Pick<AnyKind, "nameRule" | "namespaced">,
   return errors;
 }
 
-/** Metadata of a changed object, after the registry has put back what users may not set. */
+/** Validates the metadata of an update, after the registry has restored the fields that users may not set. */
 export function validateMetadataUpdate(metadata: ObjectMeta, old: DeepReadonly<ObjectMeta>): FieldError[] {
   const errors: FieldError[] = [];
   if (old.deletionTimestamp !== undefined) {
@@ -90,7 +90,7 @@ export function validateLabels(labels: Readonly<Record<string, string>> | undefi
   return errors;
 }
 
-/** Keys are compared without regard to case, the sum of keys and values is at most 256 KiB. */
+/** Keys are validated in lower case. The total size of keys and values is at most 256 KiB. */
 export function validateAnnotations(
   annotations: Readonly<Record<string, string>> | undefined,
   path: string,
@@ -155,13 +155,13 @@ function validateManagedFields(entries: readonly ManagedFieldsEntry[], path: str
 
 export function validateFieldManager(manager: string, path: string): FieldError[] {
   if (byteLength(manager) > 128) return [tooLongValue(path, 128)];
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: it is the unprintable that is looked for
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern detects control characters
   return /[\u0000-\u001f\u007f]/.test(manager)
     ? [invalidValue(path, manager, "should only contain printable characters")]
     : [];
 }
 
-/** The texts of Warning headers about metadata that is allowed and yet unwise. */
+/** Warning headers for metadata that is valid but discouraged. */
 export function metadataWarnings(metadata: DeepReadonly<ObjectMeta>): string[] {
   const known = ["orphan", "foregroundDeletion", "kubernetes"];
   return (metadata.finalizers ?? [])

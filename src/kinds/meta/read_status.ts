@@ -14,10 +14,12 @@ const StatusBody = z.object({
   details: z.record(z.string(), z.unknown()).optional().catch(undefined),
 });
 
-/** The Status in an answer's body, or one made of its code and text: a proxy on the way answers with what it likes. */
+/**
+ * Parses the Status in a response body. Builds one from the code and text if the body is not a Status, as from a proxy.
+ */
 export function readStatus(code: number, body: string): StatusError {
   const status = StatusBody.safeParse(parsed(body)).data;
-  // The Status that ends an exec comes without its kind.
+  // The Status at the end of an exec stream has no `kind`.
   if (status !== undefined && (status.kind === "Status" || status.status === "Failure"))
     return new StatusError(status.code ?? code, status.reason ?? "", status.message ?? "", detailsOf(status.details));
   const words = body.trim() === "" ? "the server gave no reason" : body.trim().slice(0, 1024);
@@ -36,7 +38,7 @@ function detailsOf(details: Readonly<Record<string, unknown>> | undefined): Stat
   };
 }
 
-/** Those of the fields that are texts. */
+/** Picks the given fields whose values are strings. */
 function texts<K extends string>(value: unknown, ...keys: readonly K[]): { readonly [key in K]?: string } {
   const found: { [key in K]?: string } = {};
   if (typeof value !== "object" || value === null) return found;

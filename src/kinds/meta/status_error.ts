@@ -22,10 +22,10 @@ export interface FieldError {
   readonly message: string;
 }
 
-/** Of a value in a message; what somebody sent is not sent back whole, for each of its faults. */
+/** The limit for a value that is quoted in a message, so that each error does not repeat a large request body. */
 const longestShown = 4096;
 
-/** As JSON. */
+/** Formats a value as JSON, truncated to the limit. */
 function shown(value: unknown): string {
   return written(value, { left: longestShown });
 }
@@ -51,9 +51,9 @@ function written(value: unknown, room: { left: number }): string {
   return isList ? `[${parts.join(",")}]` : `{${parts.join(",")}}`;
 }
 
-/** A body of some megabytes has room for a million faults: all of their texts would not fit into memory. */
+/** A body of a few megabytes can have a million errors, whose messages would not fit in memory. */
 const mostErrors = 1000;
-/** Of the validation that runs now. */
+/** The errors of the validation that is currently running. */
 let found: FieldError[] | undefined;
 
 class EnoughErrors extends Error {}
@@ -65,7 +65,7 @@ function noted(error: FieldError): FieldError {
   return error;
 }
 
-/** What `validate` finds, which must not wait. It is stopped at its thousandth error. */
+/** Runs `validate`, which must be synchronous, and returns its errors. It is aborted after 1000 errors. */
 export function fieldErrors(validate: () => readonly FieldError[]): readonly FieldError[] {
   const outer = found;
   const own: FieldError[] = [];
@@ -80,7 +80,9 @@ export function fieldErrors(validate: () => readonly FieldError[]): readonly Fie
   }
 }
 
-/** For a search that meets errors which are none in the end, as alternatives do: they do not count. It has a limit of its own. */
+/**
+ * Runs `search` without counting its errors towards the limit, as for anyOf alternatives. It must have its own limit.
+ */
 export function withoutCounting<T>(search: () => T): T {
   const outer = found;
   found = undefined;
@@ -102,7 +104,7 @@ export function requiredValue(field: string, detail = ""): FieldError {
 export function invalidValue(field: string, value: unknown, detail: string): FieldError {
   return noted({ reason: "FieldValueInvalid", field, message: withDetail(`Invalid value: ${shown(value)}`, detail) });
 }
-/** Where the value would say nothing that the detail does not. */
+/** Like `invalidValue`, but without the value, for cases where it adds nothing to `detail`. */
 export function invalidField(field: string, detail: string): FieldError {
   return noted({ reason: "FieldValueInvalid", field, message: `Invalid value: ${detail}` });
 }
@@ -112,7 +114,7 @@ export function duplicateValue(field: string, value: unknown): FieldError {
 export function forbiddenValue(field: string, detail: string): FieldError {
   return noted({ reason: "FieldValueForbidden", field, message: withDetail("Forbidden", detail) });
 }
-/** `inOrder`: a few of Kubernetes' lists are not sorted. */
+/** `inOrder` keeps the order of `supported`, because a few of Kubernetes' messages do not sort it. */
 export function notSupportedValue(
   field: string,
   value: unknown,
@@ -133,7 +135,7 @@ export function notFoundValue(field: string, value: unknown): FieldError {
   return noted({ reason: "FieldValueNotFound", field, message: `Not found: ${shown(value)}` });
 }
 
-/** What an error is about: `resource` is the plural (with group), or the Kind where Kubernetes says the Kind. */
+/** The object that an error is about. As in Kubernetes, `kind` is the plural resource name in most errors. */
 export interface StatusDetails {
   readonly name?: string;
   readonly group?: string;
@@ -143,7 +145,7 @@ export interface StatusDetails {
   readonly retryAfterSeconds?: number;
 }
 
-/** Clients that compare texts expect no field that says nothing, such as the group of a pod. */
+/** Omits empty strings, such as the group of a pod, because some clients compare the serialized Status. */
 function withoutEmpty<T extends object>(fields: T): Partial<T> {
   const said: Partial<T> = { ...fields };
   for (const key in said) if (said[key] === "") delete said[key];
@@ -151,15 +153,15 @@ function withoutEmpty<T extends object>(fields: T): Partial<T> {
 }
 
 /**
- * The only exception that HTTP translates: Kubernetes' metav1.Status with its reason and code. In-process clients get the
- * same object that a client over the wire reads.
+ * Kubernetes' metav1.Status as an exception. It is the only exception that the HTTP layer translates to a response.
+ * In-process clients get the same error as remote clients.
  */
 export class StatusError extends Error {
   override readonly name = "StatusError";
   readonly code: number;
   readonly reason: string;
   readonly details: StatusDetails | undefined;
-  /** `continue`: how a list can go on nevertheless. */
+  /** `continue` is a token with which a list can be resumed despite the error. */
   readonly metadata: { readonly continue?: string };
 
   constructor(
@@ -194,7 +196,7 @@ export class StatusError extends Error {
 export interface ResourceName {
   readonly group: string;
   readonly plural: string;
-  /** A resource of several versions has one name, which may be of another group. */
+  /** A resource with several versions is reported under one name, which may be in another group. */
   readonly versions?: ResourceName;
 }
 
@@ -254,7 +256,7 @@ export function isForbidden(error: unknown): boolean {
 export function isConflict(error: unknown): boolean {
   return error instanceof StatusError && error.reason === "Conflict";
 }
-/** Something was to be made in a namespace that is being deleted. */
+/** Whether a create failed because its namespace is being deleted. */
 export function isNamespaceTerminating(error: unknown): boolean {
   return (
     error instanceof StatusError &&

@@ -1,6 +1,6 @@
 /** metav1.Time and metav1.MicroTime: RFC 3339, always written in UTC, in seconds and in microseconds. */
 
-/** Throws TimeError with Go's text. `fraction` is what stands after the point, without trailing zeros. */
+/** Throws TimeError with Go's message. `fraction` is the digits after the decimal point. */
 function parse(text: string): { readonly seconds: number; readonly fraction: string } {
   const match = /^(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?(?:Z|([+-])(\d\d):(\d\d))$/.exec(text);
   if (match === null) throw new TimeError(text, whereItFails(text));
@@ -25,7 +25,7 @@ function daysOf(year: number, month: number): number {
 
 const layout = "2006-01-02T15:04:05Z07:00";
 
-/** What Go's time.Parse says of a text that has not the layout's form. */
+/** The error message of Go's time.Parse for a text that does not match the layout. */
 function whereItFails(text: string): string {
   const elements: [RegExp, string][] = [
     [/^\d{4}/, "2006"],
@@ -69,7 +69,7 @@ export function formatMicroTime(milliseconds: number): string {
 
 const plainTime = /^\d{4}-(0[1-9]|1[0-2])-(0[1-9]|1\d|2[0-8])T([01]\d|2[0-3]):[0-5]\d:[0-5]\dZ$/;
 
-/** Throws TimeError. Returns the same string where it is canonical already. */
+/** Throws TimeError. Returns the same string if it is already canonical. */
 export function canonicalTime(text: string): string {
   return plainTime.test(text) ? text : formatTime(parse(text).seconds * 1000);
 }
@@ -80,7 +80,7 @@ export function canonicalMicroTime(text: string): string {
   return `${formatTime(seconds * 1000).slice(0, 19)}.${fraction.slice(0, 6).padEnd(6, "0")}Z`;
 }
 
-/** Milliseconds since the epoch, with a fraction where the text has one; undefined for what is no RFC 3339 time. */
+/** Milliseconds since the epoch, possibly fractional. Returns undefined if the text is not an RFC 3339 time. */
 export function timeMs(text: string | undefined): number | undefined {
   if (text === undefined || text === "") return undefined;
   try {
@@ -103,10 +103,10 @@ const unitMs: ReadonlyMap<string, number> = new Map([
   ["h", 3_600_000],
 ]);
 
-/** A Go duration: its sign, and its terms. Digits can be read in one way only: where there are two, a long text has billions. */
+/** Matches a Go duration's sign and terms. The pattern is unambiguous, to avoid exponential backtracking. */
 export const goDuration = /^([+-]?)((?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))+)$/;
 
-/** A Go duration ("1h30m", "1.5s", "-2m") in milliseconds; undefined for what is none. */
+/** Converts a Go duration ("1h30m", "1.5s", "-2m") to milliseconds. Returns undefined if it is invalid. */
 export function durationMs(text: string): number | undefined {
   if (/^[+-]?0$/.test(text)) return 0;
   const match = goDuration.exec(text);

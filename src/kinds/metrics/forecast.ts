@@ -14,36 +14,36 @@ export const timeSeriesPath = "/wherry/v1/timeseries";
 export const legacyForecastPath = "/wherry/v1/outlook";
 
 export interface DiskForecast {
-  /** One of those that Wherry uses on it. */
+  /** One of the paths on this disk that Wherry uses. */
   readonly path: string;
   readonly sizeBytes: number;
   readonly availableBytes: number;
   readonly inodes: number;
   readonly freeInodes: number;
-  /** Below zero it empties. Absent: it has not been watched for long enough. */
+  /** Negative if usage is shrinking. Absent if the disk has not been observed for long enough. */
   readonly growthBytesPerDay?: number | undefined;
 }
 
 export interface NodeForecast {
-  /** So long this server has been looking, a day at most. */
+  /** How long this node has been collecting samples, up to one day. */
   readonly watchedMinutes: number;
   readonly disks: readonly DiskForecast[];
-  /** In that time, to disks: by Wherry's server, and by everything on the machine. */
+  /** The bytes written to disk in that time, by the Wherry process and by all processes on the host. */
   readonly ownWrittenBytes: number;
   readonly machineWrittenBytes: number;
-  /** Of the store, as this server has it. */
+  /** The store revision that this server has. */
   readonly revision: number;
-  /** By its clock, since the epoch. */
+  /** The node's current time, in milliseconds since the epoch. */
   readonly nowMs: number;
 }
 
 export interface Forecast {
   readonly nodes: readonly (NodeForecast & {
     readonly name: string;
-    /** So far at least its clock is ahead of that of the server that was asked; below zero: behind. */
+    /** A lower bound for how far the node's clock is ahead of the responding server's. Negative if it is behind. */
     readonly clockAheadMs: number;
   })[];
-  /** Nodes that said nothing. */
+  /** The nodes that did not respond. */
   readonly silent: readonly string[];
   readonly certificates: readonly {
     readonly name: string;
@@ -58,18 +58,18 @@ export const legacyTimeSeriesPath = "/wherry/v1/course";
 
 export interface TimeSeriesQuery {
   readonly namespace: string;
-  /** How far back, and in how many steps. */
+  /** The time range, and the number of steps to divide it into. */
   readonly minutes: number;
   readonly steps: number;
 }
 
-/** So many in each step, the newest last. */
+/** One count for each step, oldest first. */
 export interface CountSeries {
   readonly name: string;
   readonly counts: readonly number[];
 }
 
-/** Of one namespace on one node. */
+/** The time series of one namespace on one node. */
 export interface NodeTimeSeries extends Pick<UsageTimeSeries, "stepMinutes" | "pods"> {
   /** By pod. */
   readonly restarts: readonly CountSeries[];
@@ -84,7 +84,7 @@ export interface TimeSeries {
 
 const dayMinutes = 1440;
 
-/** undefined: `minutes` or `steps` is no whole number from 1 to 1440, or there is no namespace. */
+/** Returns undefined if the namespace is missing, or if `minutes` or `steps` is not an integer from 1 to 1440. */
 export function parseTimeSeriesQuery(query: URLSearchParams): TimeSeriesQuery | undefined {
   const namespace = query.get("namespace");
   const [minutes, steps] = [Number(query.get("minutes") ?? dayMinutes), Number(query.get("steps") ?? 96)];

@@ -3,51 +3,51 @@ import { z } from "zod";
 
 /** What one node saw in the last two minutes. */
 export const NodeTraffic = z.object({
-  /** Over so long bytes and requests were counted: none at the first look. */
+  /** The interval over which bytes and requests were counted. It is 0 for the first sample. */
   seconds: z.number(),
   calls: z.array(
     z.object({
-      /** A pod's address; or "outside", or "node": the machine itself. */
+      /** A pod's IP, "outside", or "node" for the host itself. */
       from: z.string(),
-      /** A Service's address or a pod's. */
+      /** The IP of a Service or a pod. */
       to: z.string(),
       port: z.number(),
-      /** Where the caller was led to, when that is a pod. */
+      /** The pod IP that the connection was forwarded to, if any. */
       endpoint: z.string().optional(),
-      /** Open now, or ended within the last two minutes. */
+      /** The connections that are open, or were closed within the last two minutes. */
       connections: z.number(),
-      /** Both ways. */
+      /** The total of both directions. */
       bytes: z.number(),
     }),
   ),
-  /** Through Ingresses and Gateways. */
+  /** HTTP requests through Ingresses and Gateways. */
   requests: z.array(z.object({ namespace: z.string(), service: z.string(), requests: z.number(), bytes: z.number() })),
 });
 export type NodeTraffic = z.infer<typeof NodeTraffic>;
 
-/** Of the kubelet's API. */
+/** A path of the kubelet's API. */
 export const nodeTrafficPath = "/wherry/v1/traffic";
 
-/** One end of a call. */
+/** The source or destination of a flow. */
 export type TrafficPeer =
-  /** A workload; or a Service without pods of its own, as the API's. */
+  /** A workload, or a Service that has no pods, such as `kubernetes`. */
   | { readonly kind: string; readonly namespace: string; readonly name: string }
-  /** "hidden": in a namespace whose pods the asker may not see. */
+  /** "hidden" is a peer in a namespace whose pods the user may not see. */
   | { readonly kind: "outside" | "node" | "hidden" };
 
 export interface TrafficFlow {
   readonly from: TrafficPeer;
   readonly to: TrafficPeer;
-  /** Within two minutes. Of HTTP through an Ingress there are requests instead. */
+  /** Counted over two minutes. HTTP traffic through an Ingress has `requestsPerSecond` instead. */
   readonly connections: number;
   readonly bytesPerSecond: number;
   readonly requestsPerSecond?: number;
 }
 
 export interface ClusterTraffic {
-  /** As with NodeTraffic. */
+  /** See `NodeTraffic.seconds`. */
   readonly seconds: number;
   readonly calls: readonly TrafficFlow[];
-  /** Nodes that said nothing. */
+  /** The nodes that did not respond. */
   readonly silent: readonly string[];
 }

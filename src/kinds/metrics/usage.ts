@@ -41,7 +41,7 @@ export type NodeMetrics = Infer<typeof NodeMetrics>;
 const common = {
   group: "metrics.k8s.io",
   version: "v1beta1",
-  // As metrics-server has it: the words "pod" and "node" are the core group's.
+  // Empty, as in metrics-server, because the names "pod" and "node" belong to the core group.
   singular: "",
   standsIn: true,
   verbs: ["get", "list"],
@@ -49,7 +49,7 @@ const common = {
 
 type Usage = Readonly<Record<string, string>>;
 
-/** `usages`: of the containers. */
+/** Sums one resource over the containers' usages. */
 function sumOf(usages: readonly Usage[], resource: string): string {
   const each = usages.map((usage) => tryParseQuantity(usage[resource] ?? "") ?? zero);
   return formatQuantity(each.reduce(addQuantities, zero));

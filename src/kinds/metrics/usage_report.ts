@@ -2,15 +2,15 @@
 import { z } from "zod";
 
 const Share = z.object({
-  /** Processor time a second, in billionths of a core. */
+  /** CPU usage, in billionths of a core. */
   cpuNanoCores: z.number(),
   memoryBytes: z.number(),
 });
 
 const Looked = {
-  /** Since the epoch. */
+  /** The time of the sample, in milliseconds since the epoch. */
   atMs: z.number(),
-  /** Over which the processor was looked at. */
+  /** The interval over which CPU usage was measured. */
   windowMs: z.number(),
 };
 
@@ -27,19 +27,19 @@ export const UsageReport = z.object({
 });
 export type UsageReport = z.infer<typeof UsageReport>;
 
-/** Of the kubelet's API. */
+/** A path of the kubelet's API. */
 export const usageReportPath = "/wherry/v1/usage";
 
 const Spread = z.object({ average: z.number(), highest: z.number() });
 const Past = z.object({
-  /** In so many minutes it was there. */
+  /** The number of minutes that have samples. */
   minutes: z.number(),
   cpuMillis: Spread,
   memoryBytes: Spread,
 });
 export type PastUsage = z.infer<typeof Past>;
 
-/** The same of the past, for `wherry top --since`. */
+/** A node's report of its past usage, for `wherry top --since`. */
 export const UsageHistoryReport = z.object({
   node: Past.optional(),
   pods: z.array(
@@ -53,7 +53,7 @@ export const UsageHistoryReport = z.object({
 });
 export type UsageHistoryReport = z.infer<typeof UsageHistoryReport>;
 
-/** Over time, for a plot: a figure a step, the newest last; null where nothing was there. */
+/** Usage over time, for charts: one value for each step, oldest first. A step without samples is null. */
 export interface UsageTimeSeries {
   readonly stepMinutes: number;
   readonly node: UsageSeries;
@@ -65,8 +65,10 @@ export interface UsageSeries {
   readonly memoryBytes: readonly (number | null)[];
 }
 
-/** With the query `minutes`: how far back; `steps`: how many figures; `namespace`: whose pods, without it none. */
+/**
+ * Query parameters: `minutes` (the time range), `steps` (the number of values), and `namespace` to include its pods.
+ */
 export const usageTimeSeriesPath = "/wherry/v1/usage-course";
 
-/** With the query `minutes`: how far back. */
+/** Query parameter: `minutes` (the time range). */
 export const usageHistoryPath = "/wherry/v1/usage-history";

@@ -3,11 +3,11 @@ export const closedRoutesPath = "/wherry/v1/closed-routes";
 
 /** An Ingress that returns 503 because its access control cannot be enforced. */
 export interface ClosedRoute {
-  /** Of the Ingress. */
+  /** The namespace and name of the Ingress. */
   readonly namespace: string;
   readonly name: string;
   /** The names of the Services that the Ingress routes to. */
   readonly services: readonly string[];
-  /** The text of its event, which gives the cause and the way out. */
+  /** The message of its event, which gives the cause and the fix. */
   readonly message: string;
 }

@@ -10,7 +10,7 @@ export const hostRecordAnnotation = "wherry.io/hosts";
 /** On an Ingress, a Gateway or a route of a host's owner: the other namespaces that may use the host, or "*". */
 export const shareHostsAnnotation = "wherry.io/share-hosts-with";
 
-/** The reasons of the events on an Ingress that is refused. The leader repeats them, and reports their end. */
+/** The reasons of the events on a rejected Ingress. The leader repeats them until the Ingress is accepted. */
 export const hostTakenReason = "HostTaken";
 export const tooManyRoutesReason = "TooManyRoutes";
 export const refusalReasons: readonly string[] = [hostTakenReason, tooManyRoutesReason];

@@ -194,7 +194,7 @@ function validateStatus({ status }: Ingress): Errors {
 
 function hostsText(rules: DeepReadonly<IngressRule[]>): string {
   const hosts: string[] = [];
-  // Kubernetes counts rules without a host among those that it leaves out, but only after three hosts.
+  // As in Kubernetes, the "more" count includes rules without a host, but appears only after three hosts.
   for (const { host = "" } of rules) {
     if (hosts.length === 3) return `${hosts.join(",")} + ${rules.length - 3} more...`;
     if (host !== "") hosts.push(host);

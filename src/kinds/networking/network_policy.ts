@@ -79,7 +79,7 @@ function validatePort({ protocol, port, endPort }: DeepReadonly<NetworkPolicyPor
   if (port === undefined) wrong("may not be specified when `port` is not specified");
   else if (typeof port === "string") wrong("may not be specified when `port` is non-numeric");
   else {
-    // The value that Kubernetes names is the port's.
+    // Kubernetes reports the value of `port` here, not `endPort`.
     if (endPort < port) errors.push(invalidValue(`${path}.endPort`, port, "must be greater than or equal to `port`"));
     errors.push(...checkPortNumber(endPort, `${path}.endPort`));
   }
@@ -166,7 +166,7 @@ export const networkPolicyKind = defineKind<typeof NetworkPolicy>({
     spec.podSelector ??= {};
     for (const rule of [...(spec.ingress ?? []), ...(spec.egress ?? [])])
       for (const port of rule.ports ?? []) port.protocol ??= "TCP";
-    // What a policy says nothing of, it does not restrict; but one that says nothing at all is about what comes in.
+    // The default is always Ingress, plus Egress if the policy has egress rules.
     if ((spec.policyTypes ?? []).length === 0)
       spec.policyTypes = (spec.egress ?? []).length > 0 ? ["Ingress", "Egress"] : ["Ingress"];
   },

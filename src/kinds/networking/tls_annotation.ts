@@ -4,7 +4,7 @@
 export const tlsAnnotation = "wherry.io/tls";
 export const tlsModes = ["auto", "internal"] as const;
 export type TlsMode = (typeof tlsModes)[number];
-/** Where everybody may read the certificate of the cluster's own authority, as ca.crt. */
+/** The publicly readable ConfigMap that holds the internal CA's certificate, as ca.crt. */
 export const internalCaConfigMap = { namespace: "kube-public", name: "wherry-internal-authority" };
 /** On an Ingress. A new value makes Wherry retry a failed certificate order without waiting for its back-off. */
 export const tlsRetryAnnotation = "wherry.io/tls-retry";

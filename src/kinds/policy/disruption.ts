@@ -24,13 +24,13 @@ export function protects({ metadata, spec }: Protecting, pod: Labelled): boolean
 
 const disruptionAllowed = "DisruptionAllowed";
 
-/** Why the status cannot be trusted; undefined: it can. */
+/** Returns the error of the last sync if it failed, in which case the status is unreliable. */
 export function failedSync({ conditions }: DeepReadonly<PodDisruptionBudgetStatus>): string | undefined {
   const condition = conditions?.find(({ type }) => type === disruptionAllowed);
   return condition?.reason === "SyncFailed" ? condition.message : undefined;
 }
 
-/** The status with the condition that says whether a pod may be evicted now, or why nobody knows. */
+/** Returns the status with an updated DisruptionAllowed condition. `failure` is the error of a failed sync. */
 export function withDisruptionAllowed(
   status: DeepReadonly<PodDisruptionBudgetStatus>,
   now: string,

@@ -21,7 +21,9 @@ export const ClusterRole = message("io.k8s.api.rbac.v1.ClusterRole", {
 });
 export type ClusterRole = Infer<typeof ClusterRole>;
 
-/** With an aggregationRule a controller writes `rules`: those of all ClusterRoles that one of its selectors matches. */
+/**
+ * With an aggregationRule, a controller sets `rules` to the rules of all ClusterRoles that match one of its selectors.
+ */
 export const clusterRoleKind = defineKind<typeof ClusterRole>({
   group: rbacGroup,
   version: "v1",

@@ -13,7 +13,7 @@ export function has(list: readonly string[], wanted: string): boolean {
   return list.includes(wanted) || list.includes("*");
 }
 
-/** "*" is every resource and subresource, and "*" + "/scale" the one subresource of every resource. */
+/** "*" covers every resource and subresource. "*" followed by "/scale" covers that subresource of every resource. */
 export function coversResource(list: readonly string[], full: string): boolean {
   if (has(list, full)) return true;
   const slash = full.indexOf("/");
@@ -24,19 +24,19 @@ export function coversPath(list: readonly string[], path: string): boolean {
   return list.some((own) => own === path || (own.endsWith("*") && path.startsWith(withoutStars(own))));
 }
 
-/** A loop: to search for the stars at the end takes the square of a long text's length. */
+/** Removes trailing stars with a loop, because a regular expression would take quadratic time. */
 function withoutStars(text: string): string {
   let end = text.length;
   while (text[end - 1] === "*") end--;
   return text.slice(0, end);
 }
 
-/** One verb on one thing. */
+/** One verb on one target. */
 export type Grant =
   | { readonly verb: string; readonly path: string }
   | { readonly verb: string; readonly group: string; readonly resource: string; readonly name: string | undefined };
 
-/** Rules are lists that multiply: who posts a small role could make us compare billions of grants. */
+/** A rule expands to the product of its lists, so a small role could otherwise require billions of comparisons. */
 const mostGrants = 50_000;
 
 export class TooManyGrants extends Error {
@@ -74,7 +74,7 @@ function covers(own: Rule, grant: Grant): boolean {
   );
 }
 
-/** The same grants as few rules: one for each thing, with all of its verbs. */
+/** Combines grants into rules: one rule for each target, with all of its verbs. */
 export function rulesOfGrants(grants: readonly Grant[]): Rule[] {
   const rules = new Map<string, { verbs: string[]; rule: Omit<Rule, "verbs"> }>();
   for (const grant of grants) {

@@ -8,7 +8,7 @@ import { roleBindingKind } from "./role_binding.ts";
 function problems(kind: AnyKind, body: object, old?: object): string[] {
   const object: KubeObject = structuredClone(body);
   kind.defaults?.(object);
-  // Of an old one, only what the rules compare.
+  // The old object needs only the fields that validation compares.
   const context = { nowMs: 0, ...(old === undefined ? {} : { old: old as Observed<KubeObject> }) };
   return (kind.validate?.(object, context) ?? []).map(({ field, message }) => `${field}: ${message}`);
 }

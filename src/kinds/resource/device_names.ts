@@ -6,7 +6,7 @@ import { checkList, checkUnique } from "./device_validation.ts";
 const longestPool = 253;
 const mostBindingConditions = 4;
 
-/** Subdomains with slashes between them. */
+/** A pool name is one or more DNS subdomains, separated by slashes. */
 export function checkPoolName(name: string, path: string): Errors {
   if (name === "") return [requiredValue(path)];
   const errors = byteLength(name) > longestPool ? [tooLongValue(path, longestPool)] : [];
@@ -29,7 +29,7 @@ interface BindingConditions {
   readonly bindingFailureConditions?: readonly string[] | undefined;
 }
 
-/** Conditions of a device that a pod's binding waits for, and those that end the wait: both or none. */
+/** bindingConditions and bindingFailureConditions must be set together, and must not overlap. */
 export function checkBindingConditions(device: BindingConditions, path: string): Errors {
   const { bindingConditions: waits = [], bindingFailureConditions: fails = [] } = device;
   const errors: Errors = [];

@@ -25,12 +25,12 @@ import type {
 /** The maximum number of requests, constraints, configurations or selectors in one list. */
 export const maxDeviceItems = 32;
 const mostAlternatives = 8;
-/** Bytes, also of opaque parameters. */
+/** Also the limit for opaque parameters. */
 const longestExpression = 10 * 1024;
 const longestIdentifier = 32;
 export const deviceTaintEffects: readonly string[] = ["NoExecute", "NoSchedule", "None"];
 
-/** A list that is too long is refused unread. */
+/** Checks each item. A list that is too long is rejected without checking its items. */
 export function checkList<Item>(
   items: readonly Item[] | undefined,
   most: number,
@@ -56,7 +56,7 @@ export function checkUnique<Item>(
   });
 }
 
-/** "model" or "gpu.example.com/model"; `full`: the domain must be there. */
+/** Validates a name such as "model" or "gpu.example.com/model". With `full`, the domain is required. */
 export function checkDeviceProperty(name: string, path: string, full = false): Errors {
   const [first = "", second, ...more] = name.split("/");
   const errors: Errors = [];
@@ -152,7 +152,7 @@ function validateRequest({ name, exactly, firstAvailable = [] }: DeepReadonly<De
   return errors;
 }
 
-/** "gpu", or "gpu/large" where a request has alternatives. */
+/** The names of the requests ("gpu") and their subrequests ("gpu/large"). */
 export function requestNamesOf({ requests = [] }: DeepReadonly<DeviceClaim>): ReadonlySet<string> {
   return new Set(
     requests.flatMap(({ name, firstAvailable = [] }) => [name, ...firstAvailable.map((sub) => `${name}/${sub.name}`)]),
@@ -203,7 +203,7 @@ export function validateDeviceClaim(claim: DeepReadonly<DeviceClaim>, path: stri
   ];
 }
 
-/** What Kubernetes fills in: one device, unless all of them are wanted. */
+/** As in Kubernetes, a request is for one device by default. */
 export function defaultDeviceClaim({ requests = [] }: DeviceClaim): void {
   for (const { exactly, firstAvailable = [] } of requests)
     for (const request of exactly === undefined ? firstAvailable : [exactly, ...firstAvailable]) {

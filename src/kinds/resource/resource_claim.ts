@@ -142,7 +142,7 @@ function validateAllocation(allocation: AllocationResult, claim: ResourceClaim, 
       ...checkBindingConditions(result, at),
       ...checkShareId(result.shareID, `${at}.shareID`),
     ]),
-    // Those of the class and those of the claim.
+    // The limit is doubled, because this list has the configurations of both the class and the claim.
     ...checkList(devices.config, 2 * maxDeviceItems, `${path}.devices.config`, ({ source, requests, opaque }, at) => [
       ...checkOneOf(source, ["FromClaim", "FromClass"], `${at}.source`, "required"),
       ...checkRequestNames(requests, known, `${at}.requests`),

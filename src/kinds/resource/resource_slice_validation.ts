@@ -80,7 +80,7 @@ export function validateSliceSpec(spec: Spec, old: Spec | undefined): Errors {
   return errors;
 }
 
-/** The nodes that can reach the devices are told in one way. */
+/** Exactly one field must specify which nodes can access the devices. */
 function validateWhere(spec: Spec): Errors {
   const errors: Errors = [];
   const said: string[] = [];
@@ -133,7 +133,7 @@ function validateDevice(
       ...validateCapacity(amount, device.allowMultipleAllocations === true, at),
     );
   }
-  // What was stored by looser rules may stay.
+  // Unchanged taints are not validated again, because they may have been stored under looser rules.
   if (old === undefined || !sameValue(old.taints, taints))
     errors.push(...checkList(taints, mostTaints, `${path}.taints`, validateTaint));
   errors.push(
@@ -219,7 +219,7 @@ function validateCapacity({ value, requestPolicy }: DeepReadonly<DeviceCapacity>
 
 const less = (a: string, b: string) => compareQuantities(parseQuantity(a), parseQuantity(b)) < 0;
 
-/** How a share of a device may be cut: which amounts, and how much where nothing is said. */
+/** Validates the amounts of a shared device's capacity that may be requested, and the default amount. */
 function validatePolicy(capacity: string, policy: DeepReadonly<CapacityRequestPolicy>, path: string): Errors {
   const { default: usual, validValues = [], validRange } = policy;
   if (validValues.length > 0 && validRange !== undefined)

@@ -90,7 +90,7 @@ export const priorityClassKind = defineKind<typeof PriorityClass>({
   defaults(priorityClass) {
     priorityClass.preemptionPolicy ??= "PreemptLowerPriority";
   },
-  /** It has no spec, and so only this one. */
+  /** A PriorityClass has no spec, so its generation is always 1. */
   prepareForCreate({ metadata }) {
     if (metadata !== undefined) metadata.generation = 1;
   },

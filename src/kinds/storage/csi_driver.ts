@@ -37,7 +37,6 @@ export type CSIDriver = Infer<typeof CSIDriver>;
 
 const fsGroupPolicies = ["File", "None", "ReadWriteOnceWithFSType"];
 const lifecycleModes: readonly string[] = ["Ephemeral", "Persistent"];
-/** Seconds. */
 const shortestToken = 600;
 const longestToken = 2 ** 32;
 
@@ -139,7 +138,7 @@ export const csiDriverKind = defineKind<typeof CSIDriver>({
     spec.preventPodSchedulingIfMissing ??= false;
     if ((spec.volumeLifecycleModes ?? []).length === 0) spec.volumeLifecycleModes = ["Persistent"];
   },
-  /** Only what a running driver must hear of counts as a generation; there is none before the first such change. */
+  /** The generation changes only with fields that affect a running driver. It is unset until the first such change. */
   prepareForUpdate({ spec, metadata }, old) {
     const heard = ["tokenRequests", "requiresRepublish", "seLinuxMount"] as const;
     if (metadata !== undefined && heard.some((field) => !sameValue(spec[field], old.spec[field])))
@@ -148,7 +147,7 @@ export const csiDriverKind = defineKind<typeof CSIDriver>({
   validate({ spec }, { old }) {
     const errors = validateSpec(spec);
     if (old === undefined) return errors;
-    // "attachedRequired" is Kubernetes' own slip of the pen.
+    // The misspelling "attachedRequired" matches Kubernetes.
     errors.push(...checkImmutable(spec.attachRequired, old.spec.attachRequired, "spec.attachedRequired"));
     errors.push(
       ...checkImmutable(spec.volumeLifecycleModes, old.spec.volumeLifecycleModes, "spec.volumeLifecycleModes"),

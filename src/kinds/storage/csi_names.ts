@@ -4,28 +4,28 @@ import { createHash } from "node:crypto";
 
 const sha256 = (text: string) => createHash("sha256").update(text).digest("hex");
 
-/** Of the VolumeAttachment. */
+/** The name of a volume's VolumeAttachment on a node. */
 export function attachmentName(driver: string, volumeHandle: string, nodeName: string): string {
   return `csi-${sha256(`${volumeHandle}${driver}${nodeName}`)}`;
 }
 
-/** In a Node's volumesInUse and volumesAttached. */
+/** The name of a volume in a Node's volumesInUse and volumesAttached. */
 export function attachedVolumeName(driver: string, volumeHandle: string): string {
   return `kubernetes.io/csi/${driver}^${volumeHandle}`;
 }
 
-/** The VolumeAttachment of a volume that a Node names; undefined for one that is no driver's. */
+/** The VolumeAttachment name for an `attachedVolumeName`. Returns undefined if it is not a CSI volume. */
 export function attachmentOf(attachedVolume: string, nodeName: string): string | undefined {
   const [, driver, handle] = /^kubernetes\.io\/csi\/([^^]+)\^(.+)$/s.exec(attachedVolume) ?? [];
   return driver === undefined || handle === undefined ? undefined : attachmentName(driver, handle, nodeName);
 }
 
-/** The handle of a volume that lives as long as its pod, which names it in its spec. */
+/** The handle of an ephemeral inline volume. */
 export function inlineVolumeHandle(podUid: string, volume: string): string {
   return `csi-${sha256(`${podUid}${volume}`)}`;
 }
 
-/** The directory for a volume before pods get it, below that of its driver. */
+/** The name of a volume's staging directory, inside its driver's directory. */
 export function stagingDirectory(volumeHandle: string): string {
   return sha256(volumeHandle);
 }

@@ -1,4 +1,4 @@
-/** The responses of `/wherry/v1/data/`, which the console uses for volumes, the trash and backups. Times are RFC 3339. */
+/** The responses of `/wherry/v1/data/`: the console's API for volumes, the trash and backups. Times are RFC 3339. */
 
 export const dataPath = "/wherry/v1/data";
 
@@ -128,7 +128,7 @@ export interface FileListing {
 }
 
 export interface RestorePreview {
-  /** A sentence that says which cluster and time the backup is of. */
+  /** A sentence that identifies the backup's cluster and time. */
   readonly origin: string;
   readonly warnings: readonly string[];
   /** "PLURAL/NAME". */
@@ -138,7 +138,7 @@ export interface RestorePreview {
     readonly name: string;
     /** "keep": the cluster still has data for it. "none": the backup has no data for it. */
     readonly action: "create" | "replace" | "keep" | "none";
-    /** True for a bind mount or host path. Its name then says what it is. */
+    /** True for a bind mount or host path. `name` then describes the path. */
     readonly isPath?: boolean | undefined;
     /** The backup that its data comes from, and that backup's time. */
     readonly backup?: string | undefined;

@@ -13,7 +13,7 @@ export const composeServiceLabel = "app.kubernetes.io/name";
 /** On a volume: the UID of the pod that last used it. */
 export const lastPodAnnotation = "compose.wherry.io/last-pod";
 
-/** On a volume: when a pod last took it or gave it up, in milliseconds since 1970. */
+/** On a volume: when a pod last acquired or released it, in milliseconds since the epoch. */
 export const lastUsedAnnotation = "compose.wherry.io/last-used";
 
 const ImageVolume = z.object({

@@ -6,7 +6,7 @@ import type { DeepReadonly } from "../schema.ts";
 import type { StorageClass } from "./storage_class.ts";
 import { volumeAnnotations } from "./volume_annotations.ts";
 
-/** As on k3s, so that classes which were written for it work here. */
+/** The same name as in k3s, so that StorageClasses written for k3s work unchanged. */
 export const localPathProvisioner = "rancher.io/local-path";
 
 export const localPathClass: StorageClass = {
@@ -17,12 +17,12 @@ export const localPathClass: StorageClass = {
   allowVolumeExpansion: true,
 };
 
-/** Keeps a volume's object until its directory is gone, or was given up. */
+/** Keeps the PersistentVolume until its directory has been removed or abandoned. */
 export const localPathFinalizer = "wherry.io/local-path";
 
 /**
- * The path of a hostPath volume that a person made for a try: below /tmp, with the policy Delete. Kubernetes removes those itself, and no others
- * of that type.
+ * The path of a manually created hostPath volume below /tmp with the reclaim policy Delete. As in Kubernetes, these are
+ * the only hostPath volumes whose data is deleted.
  */
 export function deletableHostPath({ metadata, spec }: Observed<PersistentVolume>): string | undefined {
   const isProvisioned = metadata.annotations?.[volumeAnnotations.provisionedBy] !== undefined;
@@ -33,7 +33,10 @@ export function deletableHostPath({ metadata, spec }: Observed<PersistentVolume>
 
 const hostName = "kubernetes.io/hostname";
 
-/** The volume for a claim, in a directory of its own below `baseDirectory`. One claim has one name: two nodes can never both make it. */
+/**
+ * Builds the volume for a claim, in a dedicated directory below `baseDirectory`. Its name is derived from the claim's
+ * UID, so two nodes cannot both create it.
+ */
 export function localPathVolume(
   claim: Observed<PersistentVolumeClaim>,
   storageClass: DeepReadonly<StorageClass>,
@@ -64,7 +67,9 @@ export function localPathVolume(
 
 const directoryName = (volume: string, namespace: string, claim: string) => `${volume}_${namespace}_${claim}`;
 
-/** Node and directory of a volume that `localPathVolume` made; undefined for any other, also one that only says so. */
+/**
+ * The node and directory of a volume from `localPathVolume`. Undefined for any other, even with the same annotation.
+ */
 export function localPathLocation({
   metadata,
   spec,

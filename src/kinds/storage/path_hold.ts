@@ -1,6 +1,6 @@
 /**
- * A path hold keeps pods from starting on a bind mount or host path while its data is replaced. A path has no object, so
- * the holds of each node are in one ConfigMap. It can exist before the node does, and only that node may read it.
+ * A path hold keeps pods from starting on a bind mount or host path while its data is replaced. A path has no object,
+ * so the holds of each node are in one ConfigMap. It can exist before the node does, and only that node may read it.
  */
 import * as z from "zod/mini";
 import { VolumeHold } from "./volume_hold.ts";

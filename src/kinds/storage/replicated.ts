@@ -31,7 +31,7 @@ const leastMaxLossMs = 2 * copyIntervalMs;
 type Texts = Readonly<Record<string, string>>;
 
 export interface ReplicationParameters {
-  /** How long after the holder is lost the standby takes over. Undefined if only a person may promote. */
+  /** How long after the holder is lost the standby takes over. Undefined if promotion is manual. */
   readonly failoverAfterMs: number | undefined;
   /** The volume is Behind, and does not fail over automatically, if its copy lacks writes that are this old. */
   readonly maxLossMs: number;
@@ -77,16 +77,16 @@ export const replicaStates = [
   "Fencing",
   /** The new holder is turning its copy into the volume. */
   "Promoting",
-  /** The record disagrees with a pool. No pod starts until a person chooses a copy. */
+  /** The record disagrees with a pool. No pod starts until an administrator chooses a copy. */
   "Conflict",
 ] as const;
 export type ReplicaState = (typeof replicaStates)[number];
 
 const ReplicaRecord = z.object({
   version: z.literal(1),
-  /** Grows with every change of the record, so that two visits to one state can be told apart. */
+  /** Incremented on every change of the record, to distinguish repeated entries into the same state. */
   sequence: z.int(),
-  /** Grows with every change of the holder. At most one node ever holds an epoch. */
+  /** Increases with every change of the holder. At most one node ever holds an epoch. */
   epoch: z.int().check(z.positive()),
   /** The only node that may mount the volume. */
   holder: z.string().check(z.minLength(1)),
@@ -94,7 +94,7 @@ const ReplicaRecord = z.object({
   state: z.enum(replicaStates),
   /** When the state was entered, in RFC 3339. */
   since: z.string(),
-  /** Why the volume is in this state, for people. */
+  /** A human-readable reason for the state. */
   reason: z.optional(z.string()),
   /**
    * The standby has every write up to this time. It is set while copying has stalled, also if the holder is lost. It is
@@ -109,11 +109,13 @@ const ReplicaRecord = z.object({
   group: z.optional(z.array(z.string())),
   /** True once the holder has delivered a round of the whole group to a standby that keeps complete rounds. */
   copiedTogether: z.optional(z.boolean()),
-  /** The copy that a volume with `failoverAfter` has long been equal to. A restarted standby cannot know that. */
+  /**
+   * With `failoverAfter`: the copy that has matched the idle volume for a long time. A restarted standby needs this.
+   */
   idleCopy: z.optional(z.string()),
   /** The standbys that had no space for the copy since the volume was last Protected. */
   noSpaceOn: z.optional(z.array(z.string())),
-  /** The node that a person chose as the next holder of the group. */
+  /** The node that an administrator chose as the next holder of the group. */
   requested: z.optional(
     z.object({
       node: z.string(),
@@ -145,7 +147,7 @@ export function isReplicated({ spec }: Observed<PersistentVolume>): boolean {
   return spec.csi?.driver === replicatedDriver;
 }
 
-/** Undefined for other volumes, and if the record is missing, damaged or of a later version. No node may mount those. */
+/** Undefined for other volumes, and if the record is missing, damaged or too new. No node may mount such a volume. */
 export function replicaRecordOf(volume: Observed<PersistentVolume>): ReplicaRecord | undefined {
   const text = volume.metadata.annotations?.[replicaAnnotation];
   if (text === undefined || !isReplicated(volume)) return undefined;

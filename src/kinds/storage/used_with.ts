@@ -1,2 +1,4 @@
-/** On a volume that pods use together with others: their claims, as a JSON list. It goes to the trash with the volume. */
+/**
+ * On a volume that pods use with other volumes: their claims, as a JSON list. It stays with the volume in the trash.
+ */
 export const usedWithAnnotation = "wherry.io/used-with";

@@ -3,9 +3,9 @@
  * ones.
  */
 export const volumeAnnotations = {
-  /** The claim was bound once: without its volume it is lost. */
+  /** The claim has been bound. If its volume disappears, the claim becomes Lost. */
   bindCompleted: "pv.kubernetes.io/bind-completed",
-  /** The other side was chosen by the binder, not named by a person. */
+  /** The binding was chosen by the controller, not by a user. */
   boundByController: "pv.kubernetes.io/bound-by-controller",
   provisionedBy: "pv.kubernetes.io/provisioned-by",
   selectedNode: "volume.kubernetes.io/selected-node",

@@ -16,7 +16,7 @@ const SavedVolume = z.object({
 
 export const VolumeBackupStatus = z.object({
   version: z.literal(1),
-  /** The last backup that is one instant of the volume. */
+  /** The last backup that is a consistent point-in-time copy of the volume. */
   lastGood: z.optional(SavedVolume),
   lastAttempt: z.object({
     /** RFC 3339. */

@@ -27,9 +27,9 @@ export function isMirrorPod({ metadata }: Pick<NewPod, "metadata">): boolean {
 }
 
 /**
- * What a new pod gets besides defaults: its first status, and what the standard admission plugins of Kubernetes write
- * (ServiceAccount's name, Priority without classes, DefaultTolerationSeconds). Pods only, never templates. The token
- * volume of ServiceAccount admission is not written here, because it needs the API's own knowledge.
+ * Sets a new pod's initial status, and the fields that Kubernetes' standard admission plugins set (the ServiceAccount
+ * name, the default priority, DefaultTolerationSeconds). This does not apply to templates. The API server adds the
+ * token volume, because that requires reading the ServiceAccount.
  */
 export function preparePod(pod: NewPod): void {
   const spec = pod.spec;
@@ -56,7 +56,7 @@ export function preparePod(pod: NewPod): void {
     ];
 }
 
-/** What an update may leave out, because nobody writes it into a manifest. */
+/** Restores the server-set fields that an update from a manifest omits. */
 export function preparePodUpdate(
   pod: { spec?: PodSpec | undefined },
   old: { readonly spec: DeepReadonly<PodSpec> },
@@ -106,7 +106,7 @@ function covers({ key = "", effect = "" }: Toleration, wanted: string): boolean 
   return (key === wanted || key === "") && (effect === "NoExecute" || effect === "");
 }
 
-/** Which pods a node that runs out of memory ends first. */
+/** The QoS class, which determines the order in which a node under memory pressure evicts pods. */
 export function qosClass(spec: DeepReadonly<PodSpec>): "Guaranteed" | "Burstable" | "BestEffort" {
   const containers: readonly { readonly resources?: DeepReadonly<ResourceRequirements> | undefined }[] =
     spec.resources !== undefined && hasResources(spec.resources)

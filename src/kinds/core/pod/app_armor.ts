@@ -11,7 +11,7 @@ import type { PodSpec } from "./spec.ts";
 export const appArmorAnnotation = "container.apparmor.security.beta.kubernetes.io/";
 const localhost = "localhost/";
 
-/** undefined: the annotation's value names no profile. */
+/** Returns undefined if the value is not a valid profile name. */
 export function profileOfAnnotation(value: string): AppArmorProfile | undefined {
   if (value === "" || value === "runtime/default") return { type: "RuntimeDefault" };
   if (value === "unconfined") return { type: "Unconfined" };
@@ -30,7 +30,7 @@ const containersOf = <T>({
   containers: readonly T[];
 }) => [...initContainers, ...containers];
 
-/** Fills the field of each container that says nothing itself, unless the whole pod has that profile already. */
+/** Copies each annotation to its container's field, unless the field is set or the pod already has that profile. */
 export function applyAppArmorAnnotations(spec: PodSpec, annotations: Readonly<Record<string, string>> = {}): void {
   for (const container of containersOf(spec)) {
     const value = annotations[appArmorAnnotation + container.name];

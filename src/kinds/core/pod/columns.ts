@@ -8,21 +8,21 @@ import type { Container } from "./container.ts";
 import type { PodSpec } from "./spec.ts";
 import type { ContainerState, ContainerStatus, PodStatus } from "./status.ts";
 
-/** The parts of a Pod that its row is made of; any Observed<Pod> is one. */
+/** The parts of a Pod that its table row needs. Every Observed<Pod> satisfies this type. */
 export interface PodView {
   readonly metadata: DeepReadonly<ObjectMeta>;
   readonly spec: DeepReadonly<PodSpec>;
   readonly status: DeepReadonly<PodStatus>;
 }
 
-/** What `kubectl get pods` says of a pod in one word, and how it came to it. */
+/** The values of the STATUS, READY and RESTARTS columns of `kubectl get pods`. */
 export interface PodSummary {
   /** "Running", "Init:0/1", "CrashLoopBackOff", "Terminating" ... */
   readonly status: string;
   readonly ready: number;
   readonly total: number;
   readonly restarts: number;
-  /** When the last container that restarted had ended. */
+  /** When the most recently restarted container terminated. */
   readonly lastRestart: string | undefined;
 }
 
@@ -86,7 +86,7 @@ export function podSummary(pod: PodView): PodSummary {
         ready++;
       }
     }
-    // One container has ended and another goes on: the pod has not completed.
+    // The pod has not completed while another container is still running.
     if (reason === "Completed" && running) reason = hasCondition(status, "Ready") ? "Running" : "NotReady";
   }
 

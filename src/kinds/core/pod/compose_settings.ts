@@ -1,6 +1,6 @@
 /**
- * The settings of a Compose service that a pod's spec cannot express, or that depend on the image. They travel in an
- * annotation. None of them may grant more than the spec or an image can: see "Compose settings" in node/DESIGN.md.
+ * The settings of a Compose service that a pod's spec cannot express, or that depend on the image. They are stored in
+ * an annotation. None of them may grant more than the spec or an image can: see "Compose settings" in node/DESIGN.md.
  */
 import { z } from "zod";
 
@@ -121,7 +121,7 @@ export function composeSettingsOf(pod: Annotated): ComposeSettings | undefined {
   return settings === "invalid" ? undefined : settings;
 }
 
-/** The probes that stand for a Docker health check. Docker restarts nothing because of one, and neither do these. */
+/** Converts a Docker health check to probes. As in Docker, a failing check does not restart the container. */
 export function healthProbes(command: readonly string[], timing: HealthTiming, mustGateStart = false) {
   const { periodSeconds = 30, startIntervalSeconds = 5, timeoutSeconds = 30, retries = 3 } = timing;
   const check = { exec: { command: [...command] }, timeoutSeconds };
@@ -145,7 +145,7 @@ interface PodView extends Annotated {
   };
 }
 
-/** Whether the pod is a Compose service that has done its work, as opposed to one that was evicted or shut down. */
+/** Whether the pod is a Compose service that ran to completion, as opposed to one that was evicted or shut down. */
 export function hasCompleted(pod: PodView): boolean {
   const { phase, reason, conditions = [] } = pod.status;
   if (phase !== "Succeeded" || reason) return false;

@@ -40,14 +40,14 @@ import { validateResources } from "./resource_validation.ts";
 import { validateContainerSecurity } from "./security_validation.ts";
 import type { Volume } from "./volume.ts";
 
-/** What the containers of one pod share. */
+/** The pod-level values that container validation needs. */
 export interface ContainerValidationContext {
   readonly volumes: ReadonlyMap<string, DeepReadonly<Volume>>;
   readonly claimNames: ReadonlySet<string>;
   readonly graceSeconds: number | bigint | undefined;
   readonly restartPolicy: string | undefined;
   readonly hostUsers: boolean;
-  /** A pod, not the template of one. */
+  /** False for a pod template. */
   readonly isPod: boolean;
 }
 
@@ -86,7 +86,7 @@ export function validateInitContainers(
     errors.push(...validateRestartPolicy(container, at));
     if (names.has(container.name)) errors.push(duplicateValue(`${at}.name`, container.name));
     else if (container.name !== "") names.add(container.name);
-    // One after another: each alone may not want a port twice.
+    // Init containers run one at a time, so host ports can conflict only within one container.
     errors.push(...checkHostPorts([container], path));
     if (container.restartPolicy === "Always") {
       errors.push(...validateProbes(container, around.graceSeconds, at));
@@ -291,7 +291,7 @@ function validateEnvFrom(sources: readonly DeepReadonly<EnvFromSource>[], path: 
   return errors;
 }
 
-/** `allowed`: the paths without a subscript; labels and annotations may be asked for one by one. */
+/** `allowed` lists the paths without a subscript. A single label or annotation can always be selected. */
 export function validateFieldRef(
   { apiVersion = "", fieldPath }: DeepReadonly<ObjectFieldSelector>,
   allowed: readonly string[],

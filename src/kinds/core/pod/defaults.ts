@@ -29,7 +29,7 @@ function defaultPodSpec(spec: PodSpec): void {
   spec.securityContext ??= {};
   spec.terminationGracePeriodSeconds ??= 30;
   spec.schedulerName ||= "default-scheduler";
-  // The older name of the field is kept in step.
+  // Keep the deprecated `serviceAccount` field in sync.
   const account = spec.serviceAccountName || spec.serviceAccount;
   if (account) {
     spec.serviceAccountName = account;
@@ -48,7 +48,7 @@ function defaultContainer(container: Container | EphemeralContainer): void {
   container.imagePullPolicy ||= defaultPullPolicy(container.image ?? "");
   container.terminationMessagePath ||= "/dev/termination-log";
   container.terminationMessagePolicy ||= "File";
-  // Always written, because a typed client always reads it.
+  // Always set, because the field is not a pointer in Go and so is always serialized.
   container.resources ??= {};
   roundUp(container.resources.limits);
   roundUp(container.resources.requests);
@@ -84,14 +84,14 @@ function defaultHttpGet(action: NonNullable<Probe["httpGet"]>): void {
   action.scheme ||= "HTTP";
 }
 
-/** A limit without a request is also the request. */
+/** A resource that has a limit but no request gets the limit as its request. */
 function requestWhatIsLimited(container: Container): void {
   const limits = container.resources?.limits;
   if (container.resources === undefined || limits === undefined || Object.keys(limits).length === 0) return;
   container.resources.requests = { ...limits, ...container.resources.requests };
 }
 
-/** Nothing finer than a thousandth is kept. */
+/** Rounds quantities up to milli-units. */
 export function roundUp(resources: Record<string, string> | undefined): void {
   for (const [name, text] of Object.entries(resources ?? {})) {
     if (!/[nu]$/.test(text)) continue;

@@ -13,7 +13,7 @@ export type Disruption =
 
 const type = "DisruptionTarget";
 
-/** The condition that says that a pod is about to be ended for another reason than its own. */
+/** Builds the DisruptionTarget condition, which marks a pod that is about to be terminated by a disruption. */
 export function disruptionTarget(
   conditions: readonly DeepReadonly<PodCondition>[] | undefined,
   reason: Disruption,

@@ -1,4 +1,4 @@
-/** Image names as Docker reads them: [HOST[:PORT]/]PATH[:TAG][@DIGEST]. */
+/** A Docker image reference: [HOST[:PORT]/]PATH[:TAG][@DIGEST]. */
 export interface ImageName {
   readonly repository: string;
   readonly tag: string | undefined;
@@ -16,7 +16,7 @@ export function parseImage(image: string): ImageName {
     : { repository: name.slice(0, colon), tag: name.slice(colon + 1), digest };
 }
 
-/** What an absent pull policy means: a tag that moves is looked up each time. */
+/** The default is Always for `latest`, and for a reference with neither a tag nor a digest. */
 export function defaultPullPolicy(image: string): "Always" | "IfNotPresent" {
   const { tag, digest } = parseImage(image);
   return tag === "latest" || (tag === undefined && digest === undefined) ? "Always" : "IfNotPresent";

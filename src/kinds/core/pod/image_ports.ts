@@ -2,7 +2,7 @@
 
 /** A pod condition whose message lists the TCP ports in ascending order: "80,443". */
 export const imagePortsCondition = "compose.wherry.io/ImagePorts";
-/** As a Service's `targetPort`: the lowest TCP port that the image exposes, which Traefik would choose too. */
+/** A `targetPort` name for the lowest TCP port that the image exposes, which Traefik would also choose. */
 export const imagePortName = "image-port";
 
 interface PodView {

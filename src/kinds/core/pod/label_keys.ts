@@ -24,7 +24,7 @@ function settleTerm({ labelSelector, matchLabelKeys, mismatchLabelKeys }: PodAff
 
 type Labels = Readonly<Record<string, string>>;
 
-/** A key that the pod has no label of says nothing. */
+/** Adds a requirement for each key to `selector`. Keys that are not among the pod's labels are ignored. */
 function demand(
   selector: LabelSelector | undefined,
   operator: "In" | "NotIn",

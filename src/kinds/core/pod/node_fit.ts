@@ -19,7 +19,7 @@ export function tolerates(tolerations: DeepReadonly<Toleration[]>, taint: DeepRe
   });
 }
 
-/** By the pod's nodeSelector and its required node affinity. */
+/** Whether the node matches the pod's nodeSelector and its required node affinity. */
 export function matchesNodeSelection(spec: DeepReadonly<PodSpec>, node: NodeLabels): boolean {
   const labels = node.metadata.labels ?? {};
   for (const [key, value] of Object.entries(spec.nodeSelector ?? {})) if (labels[key] !== value) return false;
@@ -76,7 +76,7 @@ function hostPorts(spec: DeepReadonly<PodSpec>): HostPort[] {
   );
 }
 
-/** Does the pod ask for a port of the node that one of the others has? */
+/** Whether one of the pod's host ports conflicts with a host port of the other pods. */
 export function hostPortTaken(spec: DeepReadonly<PodSpec>, others: readonly DeepReadonly<PodSpec>[]): boolean {
   const wanted = hostPorts(spec);
   if (wanted.length === 0) return false;

@@ -71,7 +71,7 @@ interface Probed {
   readonly lifecycle?: Lifecycle | undefined;
 }
 
-/** Probes and hooks of a container that keeps running. */
+/** Validates the probes and lifecycle hooks of a regular container or a sidecar. */
 export function validateProbes(
   container: DeepReadonly<Probed>,
   graceSeconds: number | bigint | undefined,

@@ -7,13 +7,13 @@ export interface PodReferences {
   readonly configMaps: ReadonlySet<string>;
   readonly claims: ReadonlySet<string>;
   readonly serviceAccount: string;
-  /** Storage drivers that it names itself. */
+  /** The CSI drivers of its inline volumes. */
   readonly drivers: ReadonlySet<string>;
-  /** For whom its tokens are, besides the API. */
+  /** The explicit audiences of its projected service account tokens. */
   readonly audiences: ReadonlySet<string>;
 }
 
-/** `podName`: claims of ephemeral volumes are named after it. */
+/** `podName` is needed to derive the claim names of ephemeral volumes. */
 export function podReferences(spec: DeepReadonly<PodSpec>, podName: string): PodReferences {
   const secrets = new Set<string>();
   const configMaps = new Set<string>();

@@ -52,7 +52,7 @@ function validateAmount(name: string, quantity: Quantity, text: string, path: st
   return errors;
 }
 
-/** Names, amounts, and that nothing is requested beyond its limit. */
+/** Validates resource names and quantities, and that no request exceeds its limit. */
 export function validateResources(
   resources: DeepReadonly<ResourceRequirements> | undefined,
   path: string,
@@ -69,7 +69,7 @@ export function validateResources(
     const at = `${path}.requests[${name}]`;
     const quantity = parseQuantity(text);
     errors.push(...validateContainerResourceName(name, at), ...validateAmount(name, quantity, text, at));
-    // A name may be anything, "__proto__" too.
+    // The name is untrusted and may be "__proto__".
     const limit = Object.hasOwn(limits, name) ? limits[name] : undefined;
     if (limit === undefined) {
       if (!overcommitted.has(name))

@@ -19,7 +19,7 @@ export function podResources(spec: DeepReadonly<PodSpec>, part: "requests" | "li
   return new Map([...atLeast(addAll(total, sidecars), peak), ...quantitiesOf(spec.resources?.[part])]);
 }
 
-/** The same with the overhead of the pod's runtime, which adds to a limit only where there is one. */
+/** Like `podResources`, plus the pod overhead. Overhead is added to a limit only if that limit is set. */
 export function podResourcesWithOverhead(spec: DeepReadonly<PodSpec>, part: "requests" | "limits"): Quantities {
   const amounts = podResources(spec, part);
   const overhead = [...quantitiesOf(spec.overhead)];

@@ -86,7 +86,9 @@ export function validateContainerSecurity(
 const sysctlName = "([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?";
 const sysctlRegExp = new RegExp(`^${sysctlName}$`);
 
-/** Why a pod that shares this namespace of the machine may not have a setting of it. */
+/**
+ * The spec field that shares each namespace with the host. A pod that sets it may not set sysctls in that namespace.
+ */
 const sharedNamespaces = { network: "hostNetwork", ipc: "hostIPC" } as const;
 
 export function validatePodSecurity(spec: DeepReadonly<PodSpec>, path: string): Errors {

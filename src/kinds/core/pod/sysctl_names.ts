@@ -4,7 +4,7 @@ export function dottedSysctl(name: string): string {
   return separator === "/" ? name.replace(/[./]/g, (one) => (one === "/" ? "." : "/")) : name;
 }
 
-/** Which namespace a setting belongs to; undefined: to the whole machine, and then no pod may have it. */
+/** The kernel namespace of a sysctl. Undefined if the sysctl is not namespaced, so that pods may not set it. */
 export function sysctlNamespace(name: string): "ipc" | "network" | undefined {
   if (name.startsWith("net.")) return "network";
   return /^(kernel\.(shm|msg)|kernel\.sem$|fs\.mqueue\.)/.test(name) ? "ipc" : undefined;

@@ -46,7 +46,7 @@ export function validatePodSpecUpdate(spec: Spec, old: Spec): Errors {
       (old.terminationGracePeriodSeconds ?? 0) < 0 && spec.terminationGracePeriodSeconds === 1
         ? old.terminationGracePeriodSeconds
         : spec.terminationGracePeriodSeconds,
-    // While a gate holds the pod back, its choice of nodes may still be narrowed.
+    // While the pod has a scheduling gate, entries may still be added to its node selector.
     nodeSelector: mayNarrow(spec, old) ? old.nodeSelector : spec.nodeSelector,
   };
   const difference = firstDifference(comparable, old, "spec");
@@ -102,7 +102,7 @@ function validateGatesUpdate(spec: Spec, old: Spec): Errors {
   );
 }
 
-/** For the ephemeralcontainers subresource: containers are added, and never changed or taken away. */
+/** Validates the ephemeralcontainers subresource: containers may be added, but not changed or removed. */
 export function validateEphemeralContainersUpdate(spec: Spec, old: Spec): Errors {
   const path = "spec.ephemeralContainers";
   const byName = new Map((spec.ephemeralContainers ?? []).map((container) => [container.name, container]));
@@ -117,7 +117,7 @@ export function validateEphemeralContainersUpdate(spec: Spec, old: Spec): Errors
   });
 }
 
-/** For the resize subresource: processor and memory of containers that run, within the pod's class of service. */
+/** Validates the resize subresource: only CPU and memory may change, and the QoS class must stay the same. */
 export function validateResize(spec: Spec, old: Spec): Errors {
   if (spec.resources !== undefined || old.resources !== undefined)
     return [forbiddenValue("", "pods with pod-level resources cannot be resized")];
@@ -126,7 +126,7 @@ export function validateResize(spec: Spec, old: Spec): Errors {
   if (before !== qosClass(spec))
     errors.push(invalidValue("spec", before, "Pod QOS Class may not change as a result of resizing"));
   const moved = (["containers", "initContainers"] as const).flatMap((list) => movedContainers(spec, old, list));
-  // What follows compares by place.
+  // The checks below compare containers by index.
   if (moved.length > 0) return [...errors, ...moved];
   for (const list of ["containers", "initContainers"] as const)
     for (const [index, { resources }] of (spec[list] ?? []).entries())
@@ -166,7 +166,7 @@ function movedContainers(spec: Spec, old: Spec, list: "containers" | "initContai
   );
 }
 
-/** The container with the old amounts of what may be resized, to see whether anything else changed. */
+/** Returns the container with its old CPU and memory values, so that a comparison shows any other change. */
 function resizable(
   container: DeepReadonly<Container>,
   old: DeepReadonly<Container> | undefined,
@@ -189,7 +189,7 @@ function resizable(
   };
 }
 
-/** What a status may not say: that a container that ended for good runs again, or another class of service. */
+/** A status update may not change the QoS class, or restart a container that its policy does not restart. */
 export function validatePodStatusUpdate(
   status: DeepReadonly<PodStatus>,
   old: DeepReadonly<PodStatus>,
@@ -207,7 +207,7 @@ export function validatePodStatusUpdate(
     if (policy === "Always") continue;
     for (const [index, before] of (old[field] ?? []).entries()) {
       const own = [...oldSpec.containers, ...sidecars].find(({ name }) => name === before.name);
-      // A container with a policy of its own restarts by that.
+      // A container-level restart policy overrides the pod's.
       if (own?.restartPolicy !== undefined || !hasEnded(before, policy)) continue;
       const after = status[field]?.find(({ name }) => name === before.name);
       if (after !== undefined && after.state?.terminated === undefined)

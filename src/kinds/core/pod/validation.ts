@@ -72,7 +72,7 @@ export function validatePodSpec(spec: DeepReadonly<PodSpec>, path: string, isPod
   ];
 }
 
-/** The template of a controller: metadata, and a spec that no ephemeral container may be in. */
+/** Validates a controller's pod template, which may not contain ephemeral containers. */
 export function validatePodTemplate(template: DeepReadonly<PodTemplateSpec>, path: string): Errors {
   const spec = template.spec ?? { containers: [] };
   const errors = [
@@ -85,7 +85,7 @@ export function validatePodTemplate(template: DeepReadonly<PodTemplateSpec>, pat
   return errors;
 }
 
-/** Besides what is asked of each pod spec. */
+/** The rules that apply only on create, in addition to `validatePodSpec`. */
 export function validateNewPod(spec: DeepReadonly<PodSpec>): Errors {
   const errors: Errors = [];
   if ((spec.ephemeralContainers ?? []).length > 0)
@@ -175,7 +175,7 @@ function validateDns({ dnsPolicy, dnsConfig }: DeepReadonly<PodSpec>, podPath: s
         "must not have more than 2048 characters (including spaces) in the search list",
       ),
     );
-  // "." is the root, and underscores are how services are looked up by SRV.
+  // "." (the root) is allowed, and so are underscores, which SRV names use.
   for (const [index, search] of searches.entries())
     if (search !== ".")
       errors.push(...checkDnsSubdomain(search.replace(/\.$/, "").replace(/_/g, "a"), `${path}.searches[${index}]`));
@@ -202,7 +202,7 @@ function validateHostAliases({ hostAliases = [] }: DeepReadonly<PodSpec>, path: 
   ]);
 }
 
-/** Resources of the whole pod: no container may be allowed more than all together. */
+/** Validates pod-level resources. No container's limit may exceed the pod's limit. */
 function validatePodResources(spec: DeepReadonly<PodSpec>, path: string): Errors {
   const errors = validateResources(spec.resources, path, undefined);
   for (const [name, text] of Object.entries(spec.resources?.limits ?? {})) {

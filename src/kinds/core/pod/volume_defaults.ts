@@ -5,7 +5,7 @@ import type { Volume } from "./volume.ts";
 const fileMode = 420;
 
 export function defaultVolume(volume: Volume): void {
-  // A volume of no kind at all is a scratch directory.
+  // A volume without a source defaults to emptyDir.
   if (Object.keys(volume).every((field) => field === "name")) volume.emptyDir = {};
   if (volume.hostPath !== undefined) volume.hostPath.type ??= "";
   if (volume.secret !== undefined) volume.secret.defaultMode ??= fileMode;

@@ -90,7 +90,7 @@ function checkMode(mode: number | undefined, path: string): Errors {
 function checkFilePath(file: string, path: string): Errors {
   if (file === "") return [requiredValue(path)];
   const errors = checkLocalPath(file, path);
-  // Names that start so are the kubelet's own.
+  // Names that start with ".." are reserved for the kubelet's atomic writer.
   if (errors.length === 0 && file.startsWith("..")) errors.push(invalidValue(path, file, "must not start with '..'"));
   return errors;
 }

@@ -12,19 +12,19 @@ interface Named {
   readonly metadata?: { readonly name?: string | undefined } | undefined;
 }
 
-/** A pod, or the template of one. */
+/** A pod or a pod template. */
 interface PodParts {
   readonly metadata?: ObjectMeta | undefined;
   readonly spec?: PodSpec | undefined;
 }
 
-/** What is allowed and yet surely not meant; shown as Warning headers. Of a new pod only: hardly any of it can be changed later. */
+/** Warning headers for values that are valid but probably mistakes. Sent only on create, because most are immutable. */
 export function podWarnings(pod: PodParts, old?: unknown): string[] {
   if (old !== undefined) return [];
   return [...hostNameWarnings(pod, old, "the Pod's hostname"), ...podTemplateWarnings(pod, "")];
 }
 
-/** A new name that becomes part of `what` may be a subdomain, but not every program takes one for a host's name. */
+/** Warns on create if the name is not a DNS label. `what` describes the hostnames that the name becomes part of. */
 export function hostNameWarnings({ metadata }: Named, old: unknown, what = "Pod names and hostnames"): string[] {
   const name = metadata?.name;
   const problems = old === undefined && name !== undefined ? dnsLabelProblems(name) : [];
@@ -56,7 +56,7 @@ const volumeTexts: readonly (readonly [keyof Volume, string])[] = [
   ["rbd", "deprecated in v1.28, non-functional in v1.31+"],
 ];
 
-/** `path`: what stands before "spec" and "metadata": "spec.template.". */
+/** `path` is the prefix of "spec" and "metadata" in messages, such as "spec.template.". */
 export function podTemplateWarnings({ metadata, spec }: PodParts, path: string): string[] {
   if (spec === undefined) return [];
   const annotations = metadata?.annotations ?? {};
@@ -79,7 +79,7 @@ export function podTemplateWarnings({ metadata, spec }: PodParts, path: string):
       const { name, securityContext } = container;
       if (securityContext?.seccompProfile === undefined)
         warnings.push(...annotated(`${containerSeccomp}${name}`, seccompText));
-      // The field that the annotation became is no news.
+      // Also warn if the field matches the annotation, because it may have been copied from the annotation.
       const annotation = profileOfAnnotation(annotations[appArmorAnnotation + name] ?? "");
       if (securityContext?.appArmorProfile === undefined || securityContext.appArmorProfile.type === annotation?.type)
         warnings.push(
@@ -99,7 +99,7 @@ export function podTemplateWarnings({ metadata, spec }: PodParts, path: string):
 
 const matchesNothing = "a null labelSelector results in matching no pod";
 
-/** Old names of node labels, and spreads that count nothing. */
+/** Warns about deprecated node labels, and about topology spread constraints without a selector. */
 function placementWarnings({ nodeSelector, affinity, topologySpreadConstraints = [] }: PodSpec, at: string): string[] {
   const { requiredDuringSchedulingIgnoredDuringExecution: required, ...more } = affinity?.nodeAffinity ?? {};
   const nodeAffinity = `${at}.affinity.nodeAffinity`;
@@ -169,7 +169,7 @@ function repeated<T>(items: readonly T[], keyOf: (item: T) => string, path: stri
   });
 }
 
-/** Memory and storage are whole bytes; "100m" is a tenth of one, where 100M was meant. */
+/** Warns about fractional byte values, such as "100m" (a tenth of a byte) in place of "100M". */
 function fractionalBytes(amounts: Readonly<Record<string, string>> | undefined, path: string): string[] {
   return ["memory", "ephemeral-storage"].flatMap((name) => {
     const amount = amounts?.[name];
@@ -187,7 +187,7 @@ function containerWarnings({ env = [], ports = [], resources }: Container, path:
   const names = new Set<string>();
   for (const [index, { name, value = "", valueFrom }] of env.entries()) {
     const reference = `$(${name})`;
-    // A value may build upon the one before it, as PATH does.
+    // A value may refer to the previous definition in order to extend it, as is common for PATH.
     const isExtension = valueFrom === undefined && value !== reference && value.includes(reference);
     if (names.has(name) && !isExtension)
       warnings.push(

@@ -24,7 +24,7 @@ const opposites = [
   ["BestEffort", "NotBestEffort"],
   ["Terminating", "NotTerminating"],
 ] as const;
-/** They are there or not; nothing of them can be chosen. */
+/** Scopes that have no values, and so accept only the Exists operator. */
 const plainScopes = ["Terminating", "NotTerminating", "BestEffort", "NotBestEffort", "CrossNamespacePodAffinity"];
 
 export function validateQuotaSpec(spec: Spec, path: string): Errors {
@@ -121,7 +121,7 @@ function validateSelector({ hard = {}, scopeSelector, scopes: said }: Spec, path
   ];
 }
 
-/** What a quota counts of is chosen once. */
+/** A quota's scopes are immutable. */
 export function validateScopesUpdate({ scopes: now = [] }: Spec, { scopes: before = [] }: Spec): Errors {
   const same = new Set(now).size === new Set(before).size && now.every((scope) => before.includes(scope));
   return same ? [] : [invalidValue("spec.scopes", now, "field is immutable")];

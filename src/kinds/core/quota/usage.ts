@@ -21,11 +21,11 @@ import type {
  * Computes the quota usage of objects. Admission and the quota controller both use it, because they must agree exactly.
  */
 
-/** An object as the API has it, checked against its schema. */
+/** An API object that has been checked against its schema. */
 export type CountedObject = { readonly [field: string]: unknown };
 
 const one = quantityOf(1);
-/** Kinds whose count has an older name too. */
+/** Resources that a quota can also count by their plain name, without "count/". */
 const countedByName = ["configmaps", "resourcequotas", "replicationcontrollers", "secrets"];
 const classSuffix = ".storageclass.storage.k8s.io/";
 const devicesSuffix = ".deviceclass.resource.k8s.io/devices";
@@ -34,14 +34,14 @@ export function countName({ group, plural }: ResourceName): string {
   return `count/${group === "" ? plural : `${plural}.${group}`}`;
 }
 
-/** Everything that an object takes, by the names that quotas use. */
+/** The usage of one object, by quota resource name. */
 export function usageOf(resource: ResourceName, object: CountedObject): Quantities {
   const usage = new Map([[countName(resource), one]]);
   if (resource.group === "resource.k8s.io" && resource.plural === "resourceclaims")
     return addAll(usage, deviceUsage((object.spec ?? {}) as DeepReadonly<ResourceClaimSpec>));
   if (resource.group !== "") return usage;
   if (countedByName.includes(resource.plural)) usage.set(resource.plural, one);
-  // Checked against its schema, says CountedObject.
+  // The casts are safe: a CountedObject has been checked against its schema.
   if (resource.plural === "pods") return addAll(usage, podUsage(object as DeepReadonly<Pod>));
   if (resource.plural === "services")
     return addAll(usage, serviceUsage((object.spec ?? {}) as DeepReadonly<ServiceSpec>));
@@ -49,7 +49,7 @@ export function usageOf(resource: ResourceName, object: CountedObject): Quantiti
   return usage;
 }
 
-/** Pods that have ended count as objects and take nothing else. */
+/** A terminated pod uses no quota, except for its object count. */
 function podUsage({ spec = { containers: [] }, status }: DeepReadonly<Pod>): Quantities {
   if (status?.phase === "Succeeded" || status?.phase === "Failed") return new Map();
   const usage = new Map([["pods", one]]);
@@ -91,7 +91,7 @@ function claimUsage({ metadata, spec, status }: Claim): Quantities {
   const asked = spec?.resources?.requests?.storage;
   const allocated = status?.allocatedResources?.storage;
   if (asked !== undefined) {
-    // While a volume grows it takes what it was last allotted.
+    // During an expansion, the larger of the requested and the allocated size counts.
     const sizes = [asked, ...(allocated === undefined ? [] : [allocated])].map((text) =>
       wholeUnits(parseQuantity(text)),
     );
@@ -107,7 +107,7 @@ function claimUsage({ metadata, spec, status }: Claim): Quantities {
   return usage;
 }
 
-/** Of each class as many devices as the claim may be given at most. */
+/** The maximum number of devices that the claim can be allocated, for each device class. */
 function deviceUsage({ devices }: DeepReadonly<ResourceClaimSpec>): Quantities {
   let usage: Quantities = new Map();
   for (const { exactly, firstAvailable = [] } of devices?.requests ?? []) {
@@ -144,7 +144,7 @@ export function countedResources(names: readonly string[]): ResourceName[] {
   return [...found.values()];
 }
 
-/** Whether the quota is about this object: each of its scopes must hold. */
+/** Whether the object matches all of the quota's scopes. */
 export function isInScope(
   quota: DeepReadonly<ResourceQuotaSpec>,
   resource: ResourceName,
@@ -214,7 +214,7 @@ function reachesOtherNamespaces({ affinity }: DeepReadonly<PodSpec>): boolean {
 
 const compute = ["cpu", "limits.cpu", "limits.memory", "memory", "requests.cpu", "requests.memory"];
 
-/** A quota of processor or memory wants every container to say what it takes: `must specify limits.cpu for: web`. */
+/** A CPU or memory quota requires every container to specify that resource. Returns the error message, if any. */
 export function missingQuotaResources(names: readonly string[], spec: DeepReadonly<PodSpec>): string | undefined {
   const missing = compute.flatMap((name) => {
     if (!names.includes(name)) return [];
@@ -230,8 +230,8 @@ export function missingQuotaResources(names: readonly string[], spec: DeepReadon
 }
 
 /**
- * A pod whose end is so long overdue (its node is lost) takes nothing any more, or it would keep its successor from being made.
- * A minute beyond twice its grace, so that servers whose clocks differ agree on who gives back what.
+ * The time at which a terminating pod stops using quota, so that a pod on a lost node does not block its replacement.
+ * It is one minute after twice the grace period, to allow for clock skew between servers.
  */
 export function overdueAtMs({ metadata }: { readonly metadata?: DeepReadonly<ObjectMeta> | undefined }): number {
   const { deletionTimestamp, deletionGracePeriodSeconds = 0 } = metadata ?? {};

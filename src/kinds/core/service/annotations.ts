@@ -8,7 +8,7 @@ export const allPortsAnnotation = "wherry.io/all-ports";
 export const serveUnreadyAnnotation = "wherry.io/serve-unready";
 /** Further DNS names in the Service's namespace, separated by commas. They may contain underscores and dots. */
 export const dnsAliasesAnnotation = "wherry.io/dns-aliases";
-/** "true": a load balancer that has a node's IP also gets the port on that node's other addresses, such as localhost. */
+/** "true": a load balancer with a node's IP also gets the port on that node's other addresses, such as localhost. */
 export const allAddressesAnnotation = "wherry.io/all-addresses";
 /** The Compose networks of the Service's pods, separated by commas. "shared:NAME" is the same in all namespaces. */
 export const networksAnnotation = "compose.wherry.io/networks";

@@ -53,14 +53,14 @@ function decideFamilies(spec: ServiceSpec): void {
     const given = (spec.clusterIPs ?? []).map(ipFamily).filter((family) => family !== undefined);
     spec.ipFamilies = given.length > 0 ? given : ["IPv4"];
   }
-  // Headless and selectorless: nobody but the user makes endpoints, and they may be of both families.
+  // The user manages the endpoints of a headless Service without a selector, and they may be of both IP families.
   if (headless && !selects && spec.ipFamilyPolicy !== "SingleStack" && spec.ipFamilies.length === 1)
     spec.ipFamilies.push(spec.ipFamilies[0] === "IPv4" ? "IPv6" : "IPv4");
 }
 
 /**
- * An update that leaves out what was allocated keeps it (`kubectl replace` of a manifest does), and a type that has no
- * use for it gives it up.
+ * Keeps allocated values that an update omits, as `kubectl replace` with a manifest does. Drops the values that the new
+ * type does not use.
  */
 export function prepareServiceForUpdate(service: ServiceParts, old: DeepReadonly<ServiceParts>): void {
   const spec = service.spec;
@@ -70,7 +70,7 @@ export function prepareServiceForUpdate(service: ServiceParts, old: DeepReadonly
   if (!isBalanced(spec) && service.status !== undefined) service.status.loadBalancer = {};
   if (spec.type === "ExternalName") return;
   if (before.type !== "ExternalName") {
-    // Who knows the older field alone and changes it means both: it is refused for what it is.
+    // If an older client changes only clusterIP, change clusterIPs too, so that the error reports the immutable field.
     if (spec.clusterIP && spec.clusterIP !== before.clusterIP && String(spec.clusterIPs) === String(before.clusterIPs))
       spec.clusterIPs = [spec.clusterIP];
     if (!spec.clusterIP && before.clusterIP !== undefined) spec.clusterIP = before.clusterIP;
@@ -90,7 +90,7 @@ type Spec = DeepReadonly<ServiceSpec>;
 
 const isBalanced = ({ type }: Spec) => type === "LoadBalancer";
 const hasHealthCheck = (spec: Spec) => isBalanced(spec) && spec.externalTrafficPolicy === "Local";
-/** Fields that only some Services have, and which. */
+/** Fields that apply only to some Services, each with its condition. */
 const conditionalFields: readonly (readonly [(spec: Spec) => boolean, readonly (keyof ServiceSpec)[]])[] = [
   [
     ({ type }) => type !== "ExternalName",
@@ -101,10 +101,10 @@ const conditionalFields: readonly (readonly [(spec: Spec) => boolean, readonly (
   [hasHealthCheck, ["healthCheckNodePort"]],
 ];
 
-/** Whoever changes the type alone means what belongs to it too: fields that the Service no longer has, and nobody changed, go. */
+/** Drops the fields that no longer apply after a type change, unless the update also changes them. */
 function giveUp(spec: ServiceSpec, before: Spec): void {
   if (!spec.clusterIP) {
-    // Who knows the older field alone and empties it means both.
+    // If an older client clears only clusterIP, clear clusterIPs too.
     delete spec.clusterIP;
     if (sameValue(spec.clusterIPs, before.clusterIPs)) delete spec.clusterIPs;
   }

@@ -6,10 +6,12 @@ import type { Observed } from "../../kind.ts";
 import type { Service } from "../service.ts";
 
 export const heldPortsCondition = "PortsHeld";
-/** False while the Service asks for a node port or an external IP's port that it cannot have. */
+/** False while the Service requests a node port or an external IP's port that is not available. */
 export const portConflictCondition = "PortsAvailable";
 
-/** Its record lists Wherry's own ports. It is written last, and shows that all Services have their records. */
+/**
+ * The `kubernetes` Service. Its record lists Wherry's own ports. It is written last, which marks all records complete.
+ */
 export const apiService = { namespace: "default", name: "kubernetes" } as const;
 export const isApiService = ({ metadata }: Observed<Service>): boolean =>
   metadata.namespace === apiService.namespace && metadata.name === apiService.name;
@@ -33,7 +35,7 @@ export function heldPortsOf(service: Observed<Service> | undefined): ReadonlySet
   return record && new Set(record.message?.match(/[^\s,]+/g));
 }
 
-/** The ports that a load balancer's addresses forward: none without an address, and none that were refused. */
+/** The ports that a load balancer forwards. Empty if it has no address. Ports that it does not hold are excluded. */
 export function publishedPortsOf(service: Observed<Service>) {
   const held = heldPortsOf(service);
   const isHeld = (name: string, address: string | undefined) =>

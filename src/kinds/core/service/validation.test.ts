@@ -42,7 +42,7 @@ describe("a service is refused for", () => {
   const range = "must be between 1 and 65535, inclusive";
   const cases: [string, Fields, string, number?][] = [
     ["no ports", {}, "spec.ports: Required value"],
-    // The target port follows the port.
+    // The targetPort defaults to the port, so it is invalid too.
     ["a port beyond 65535", { ports: [{ port: 65536 }] }, `spec.ports[0].port: Invalid value: 65536: ${range}`, 2],
     ["ports without names", { ports: [{ name: "a", port: 80 }, { port: 81 }] }, "spec.ports[1].name: Required value"],
     [
@@ -236,7 +236,7 @@ describe("an update of a service", () => {
     };
     for (const old of [nodePort, balanced]) {
       expect(update(old, { ...old, type: "ClusterIP" })).toEqual([]);
-      // Older clients empty clusterIP alone.
+      // Older clients clear only clusterIP.
       const name = { ...old, type: "ExternalName", externalName: "a.example.com", clusterIP: "" };
       expect(update(old, name)).toEqual([]);
       const { object } = updated(serviceKind, { spec: old }, { spec: name });

@@ -7,7 +7,7 @@ import { PatchError } from "./patch_error.ts";
 /** Kubernetes' limits on the number of operations, and on the bytes that copy operations may add. */
 const operationLimit = 10_000;
 const copiedBytesLimit = 3 << 20;
-/** Items of lists that make room for one that is put before them, or close a gap, in all operations together. */
+/** The limit on list items that insertions and removals shift, summed over all operations. */
 const movedItemsLimit = 500_000_000;
 
 interface Operation {
@@ -18,8 +18,8 @@ interface Operation {
 }
 
 /**
- * RFC 6902, as Kubernetes has it: a member that an object lacks can be replaced, and copied as null. Drivers' side-cars write their first annotation so.
- * `document` is changed where it is not replaced; the result is what counts. Throws PatchError.
+ * Applies an RFC 6902 patch and returns the result. It may modify `document`. As in Kubernetes, a missing object member
+ * can be replaced, and is copied as null. CSI sidecars rely on this to write their first annotation. Throws PatchError.
  */
 export function jsonPatch(document: unknown, patch: unknown): unknown {
   const operations = parse(patch);
@@ -104,7 +104,7 @@ function isInside(path: readonly string[], outer: readonly string[]): boolean {
   return path.length > outer.length && outer.every((step, at) => step === path[at]);
 }
 
-/** `lenient`: an absent member of an object is undefined. */
+/** With `lenient`, a missing last member of an object gives undefined instead of an error. */
 function read(root: unknown, path: readonly string[], lenient = false): unknown {
   let value = root;
   for (const [depth, step] of path.entries()) {
@@ -126,7 +126,7 @@ function parentOf(root: unknown, path: readonly string[]): { readonly parent: un
   return { parent: read(root, path.slice(0, -1)), last: path[path.length - 1] ?? "" };
 }
 
-/** What the patch may still move. */
+/** The number of list items that the patch may still shift. */
 interface MoveBudget {
   left: number;
 }

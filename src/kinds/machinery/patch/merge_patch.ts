@@ -1,7 +1,7 @@
 import { copyJson, type Fields, ownField, setField } from "../../../lib/json/fields.ts";
 import { isRecord } from "../../../lib/record.ts";
 
-/** RFC 7386. Neither argument is changed; the result may share with `target`. */
+/** Applies an RFC 7386 patch. Neither argument is modified, and the result may share parts with `target`. */
 export function mergePatch(target: unknown, patch: unknown): unknown {
   if (!isRecord(patch)) return copyJson(patch);
   const result: Fields = {};

@@ -163,7 +163,7 @@ const items = fc
     fc.tuple(...names.map((name) => fc.record<Item>({ name: fc.constant(name), value: fc.constantFrom("1", "2") }))),
   );
 
-/** The patch that kubectl makes of two versions of a list that merges by name. */
+/** The patch that kubectl computes between two versions of a list whose merge key is `name`. */
 function listPatch(from: readonly Item[], to: readonly Item[]): Fields {
   const changed = to.filter((item) => !from.some((other) => equalJson(other, item)));
   const gone = from.filter((item) => !to.some((other) => other.name === item.name));

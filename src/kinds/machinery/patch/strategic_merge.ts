@@ -5,14 +5,14 @@ import { type Field, fieldType, type Message, type Type } from "../../schema.ts"
 import { PatchError } from "./patch_error.ts";
 
 /**
- * Kubernetes' strategic merge patch, driven by the descriptors: objects merge, lists are replaced unless their field says
- * that they merge by a key of their items (or, lists of scalars, as sets). Directives:
+ * Kubernetes' strategic merge patch, driven by the descriptors. Objects are merged. A list is replaced, unless its
+ * field has the merge strategy: it is then merged by its merge key, or as a set if it contains scalars. Directives:
  * - `$patch: replace|delete` in an object, or in an item of a merged list;
  * - `$retainKeys: [...]` clears the object's other fields;
- * - `$deleteFromPrimitiveList/FIELD: [...]` takes values out of a list of scalars;
- * - `$setElementOrder/FIELD: [...]` orders a merged list; items that it does not name keep their place among the others.
+ * - `$deleteFromPrimitiveList/FIELD: [...]` removes values from a list of scalars;
+ * - `$setElementOrder/FIELD: [...]` orders a merged list. Items that it does not list keep their relative position.
  *
- * Neither argument is changed; the result may share with both. Throws PatchError.
+ * Neither argument is modified, and the result may share parts with both. Throws PatchError.
  */
 export function strategicMerge(schema: Message, original: Fields, patch: Fields): Fields {
   return mergeObject(schema, original, patch);
@@ -71,7 +71,7 @@ function mergeField(schema: Type | undefined, result: Fields, name: string, valu
   if (isRecord(value)) {
     const base = isRecord(present) && !strategy.replaces ? present : {};
     const merged = mergeObject(strategy.of, base, value);
-    // Deleting what is not there leaves nothing behind.
+    // Deleting an absent field must not create an empty object.
     if (present === undefined && ownField(value, "$patch") === "delete") return;
     setField(result, name, merged);
   } else if (Array.isArray(value) && strategy.merges)
@@ -136,10 +136,10 @@ function mergeList(strategy: Strategy, original: readonly unknown[], patch: read
   return ordered(merged.items(), kept, original, nameOf);
 }
 
-/** A list whose items are found by their names at once: patches and lists may be long. */
+/** A list with an index by merge key, because both patches and lists can be long. */
 class KeyedItems {
   readonly #nameOf: NameOf;
-  /** Deleted ones leave a gap. */
+  /** Deleted items leave a gap. */
   readonly #items: (readonly [unknown] | undefined)[] = [];
   readonly #indexes = new Map<string, number[]>();
 
@@ -158,14 +158,14 @@ class KeyedItems {
     this.#items.push([item]);
   }
 
-  /** Every item of the same name. */
+  /** Deletes every item with the same merge key as `like`. */
   delete(like: unknown): void {
     const name = this.#nameOf(like) ?? "";
     for (const place of this.#indexes.get(name) ?? []) this.#items[place] = undefined;
     this.#indexes.delete(name);
   }
 
-  /** The first item of the same name becomes what `make` makes of it; a new one comes last. */
+  /** Replaces the first item with the same merge key as `like`, or appends an item if there is none. */
   change(like: unknown, make: (present: unknown) => unknown): void {
     const [place] = this.#indexes.get(this.#nameOf(like) ?? "") ?? [];
     if (place === undefined) this.#push(make(undefined));
@@ -206,14 +206,14 @@ function setOrder(
     setField(result, name, ordered(merged, order, Array.isArray(before) ? before : [], nameOf));
 }
 
-/** Items of the same name are the same item; one without a name (undefined) is like no other. */
+/** Returns an item's merge key. An item without one (undefined) matches no other item. */
 type NameOf = (item: unknown) => string | undefined;
 
 function namedBy(key: string): NameOf {
   return (item) => (isRecord(item) ? canonicalJson(ownField(item, key)) : undefined);
 }
 
-/** Where the first item of each name stands; -1: nowhere. */
+/** Returns a lookup for the index of the first item with the same merge key, or -1. */
 function indexesIn(list: readonly unknown[], nameOf: NameOf): (item: unknown) => number {
   const places = new Map<string, number>();
   for (const [at, item] of list.entries()) {
@@ -224,8 +224,8 @@ function indexesIn(list: readonly unknown[], nameOf: NameOf): (item: unknown) =>
 }
 
 /**
- * Items that `order` names come in its order. The others keep their order, each before the first named item that it stood
- * before in `before`.
+ * Sorts the items that `order` lists into that order. The other items keep their relative order, and each is placed
+ * before the first listed item that followed it in `before`.
  */
 function ordered(
   items: readonly unknown[],
@@ -246,7 +246,7 @@ function ordered(
   let next = 0;
   for (const { item } of named) {
     const was = indexBefore(item);
-    // What only the server knows goes first where it stood first.
+    // First emit the unlisted items that came before this item in the original list.
     for (; next < others.length && was >= 0; next++) {
       const other = indexBefore(others[next]);
       if (other < 0 || other > was) break;
@@ -257,7 +257,7 @@ function ordered(
   return [...result, ...others.slice(next)];
 }
 
-/** What a patch says, where there is nothing to merge it with: without directives, deleted items and nulls in objects. */
+/** Removes directives, deleted items and null fields from a patch value that has nothing to be merged with. */
 function withoutDirectives<T>(value: T): T;
 function withoutDirectives(value: unknown): unknown {
   if (Array.isArray(value))
