@@ -39,7 +39,7 @@ export interface CliEnv {
   readonly workingDirectory: string;
   /** This host's total memory. */
   readonly memoryBytes?: number;
-  /** "0.1.0". */
+  /** Wherry's version, such as "0.1.0". */
   readonly version: string;
   /** The data directory of the node on this host, if a trusted one is running. */
   runningNode(): Promise<string | undefined>;
@@ -65,7 +65,7 @@ export interface Uninstall {
 
 export interface LocalNode {
   readonly dataDir: string;
-  /** Undefined: DOCKER_HOST, else the local socket. */
+  /** If undefined, DOCKER_HOST is used, or else the local socket. */
   readonly dockerHost: string | undefined;
   /** Also remove the host's witness, and the binary if install.sh installed it. */
   readonly program: boolean;

@@ -10,17 +10,17 @@ import type { CliEnv } from "./cli.ts";
 import { runCommandLine } from "./run.ts";
 
 export interface SeenRequest {
-  /** "boat:6443" */
+  /** The host and port, such as "boat:6443". */
   readonly server: string;
   readonly method: string;
-  /** With the query, decoded. */
+  /** The path and the decoded query string. */
   readonly path: string;
   readonly headers: Headers;
   readonly body: unknown;
   readonly tls: ClientTls | undefined;
 }
 
-/** An answer's JSON, a whole Response, or undefined: not found. */
+/** Handles a request to the fake server. Returns a JSON body, a Response, or undefined for 404 Not Found. */
 export type Answer = (request: SeenRequest) => unknown;
 
 export interface Outcome {
@@ -34,7 +34,7 @@ export interface Outcome {
 
 export const nowMs = Date.parse("2026-11-23T12:00:00Z");
 
-/** Time that passes only when somebody waits for it. */
+/** A fake clock whose timers fire immediately and advance the time by their delay. */
 function instantClock(): Clock {
   let passedMs = 0;
   return {
@@ -97,13 +97,13 @@ export interface Situation {
   readonly terminal?: boolean;
   readonly webSocket?: (url: string) => WebSocketClientConnection;
   readonly uninstall?: CliEnv["uninstall"];
-  /** What the person makes of a text in the editor. */
+  /** Simulates the user's editor: returns the edited text. */
   readonly edit?: (text: string, command: string) => string;
   readonly httpRelay?: CliEnv["httpRelay"];
   readonly httpServer?: CliEnv["httpServer"];
   readonly comparer?: CliEnv["comparer"];
   readonly tcpServer?: CliEnv["tcpServer"];
-  /** Instead of the KUBECONFIG that the others have. */
+  /** Replaces the default environment, which sets only KUBECONFIG. */
   readonly environment?: CliEnv["environment"];
   readonly runningNode?: string;
   readonly localFiles?: CliEnv["files"];
@@ -111,7 +111,7 @@ export interface Situation {
   readonly programs?: CliEnv["programs"];
 }
 
-/** Runs one command line to its end. */
+/** Runs one command line to completion. */
 export async function wherry(argv: readonly string[], situation: Situation = {}): Promise<Outcome> {
   const { answer = () => undefined, files = {}, input = "", terminal: isTerminal = false } = situation;
   const requests: SeenRequest[] = [];

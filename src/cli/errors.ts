@@ -7,7 +7,7 @@ export class UsageError extends Error {
   override readonly name = "UsageError";
 }
 
-/** The command ends with this code, and says nothing more: a container's own code, or failures that were already told. */
+/** Exits with this code and prints nothing: for a container's exit code, or for failures that were already printed. */
 export class ExitError extends Error {
   override readonly name = "ExitError";
   readonly code: number;
@@ -18,7 +18,7 @@ export class ExitError extends Error {
   }
 }
 
-/** An error as kubectl words it, without a line end. `doing` is put before a server's message. */
+/** Formats an error as kubectl does, without a trailing newline. `context` is put before the message. */
 export function formatError(error: unknown, doing = ""): string {
   const before = doing === "" ? "" : `${doing}: `;
   if (error instanceof StatusError) return statusText(error, before);

@@ -44,7 +44,7 @@ export function parseInteger(text: string): number {
   return Number(text);
 }
 
-/** Go's durations: "60s", "1m30s", "1h", "500ms"; a bare number is seconds. In milliseconds. */
+/** Parses a Go duration such as "60s", "1m30s" or "500ms" into milliseconds. A bare number is seconds. */
 export function durationMs(text: string): number {
   if (/^\d+$/.test(text)) return Number(text) * 1000;
   const unitsMs: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
@@ -58,7 +58,7 @@ export function collect(value: string, before: readonly string[] | undefined): s
   return [...(before ?? []), value];
 }
 
-/** "a,b", once or several times. */
+/** Collects the values of a repeatable, comma-separated flag. */
 export function commaSeparated(value: string, before: readonly string[] | undefined): string[] {
   return [...(before ?? []), ...value.split(",")];
 }
@@ -75,7 +75,7 @@ export const dryRunOption = new Option(
     throw new InvalidArgumentError("It must be none, client or server.");
   });
 
-/** What the server does with a field that the kind does not have. */
+/** Sets the fieldValidation parameter, which controls how the server handles unknown fields. */
 export const validateOption = new Option(
   "--validate [mode]",
   "Handling of unknown fields: strict or true rejects them, warn reports them, ignore or false drops them",

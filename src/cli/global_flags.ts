@@ -36,11 +36,11 @@ const named = (takesValue: boolean): readonly string[] =>
     .filter(({ required }) => required === takesValue)
     .flatMap(({ long, short }) => [long, short].filter((name) => name != null));
 
-/** "--namespace", "-n" and the like: the next word is theirs. */
+/** The global flags that take a value, such as "--namespace" and "-n". */
 export const globalValueFlags = named(true);
 export const globalBooleanFlags = named(false);
 
-/** Out of what commander read. Throws UsageError for those that make no sense together. */
+/** Extracts the global flags from commander's parsed options. Throws UsageError for an invalid combination. */
 export function readGlobalFlags(given: Readonly<Record<string, unknown>>): GlobalFlags {
   const text = (value: unknown) => (typeof value === "string" ? value : undefined);
   const texts = (value: unknown) => (Array.isArray(value) ? value.map(String) : undefined);

@@ -3,7 +3,7 @@ import { UsageError } from "./errors.ts";
 import { absolutePath, baseName } from "./path.ts";
 import { readNamedFile } from "./read_file.ts";
 
-/** "app=web,tier=front" as labels. */
+/** Parses labels such as "app=web,tier=front". */
 export function parseLabels(text: string): Record<string, string> {
   const labels: Record<string, string> = {};
   for (const pair of text.split(",").filter((part) => part !== "")) {
@@ -14,7 +14,7 @@ export function parseLabels(text: string): Record<string, string> {
   return labels;
 }
 
-/** "A=b" as a container's environment has it. */
+/** Parses "NAME=VALUE" into a container's environment variable. */
 export function parseEnvVar(text: string): { name: string; value: string } {
   const equals = text.indexOf("=");
   if (equals < 1) throw new UsageError(`invalid env: "${text}" is not NAME=VALUE`);
@@ -27,7 +27,7 @@ export interface DataSources {
   readonly fromEnvFile?: readonly string[] | undefined;
 }
 
-/** Keys and contents of --from-literal, --from-file (a file, KEY=FILE, or a folder) and --from-env-file. */
+/** Reads the keys and values of --from-literal, --from-file (FILE, KEY=FILE or a directory) and --from-env-file. */
 export async function readDataSources(cli: Cli, sources: DataSources): Promise<Map<string, Uint8Array>> {
   const { disk, workingDirectory } = cli.env;
   const values = new Map<string, Uint8Array>();

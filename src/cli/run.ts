@@ -22,14 +22,14 @@ const metaCommands = [
   { name: "manual", summary: "", load: () => import("./commands/admin/manual.ts") },
 ];
 
-/** A command's words, and the rest of the command line without them. */
+/** The command that was found, its path (such as ["rollout", "status"]), and the remaining arguments. */
 interface Choice {
   readonly path: readonly string[];
   readonly entry: Omit<CommandEntry, "group">;
   readonly rest: readonly string[];
 }
 
-/** Runs one command line. Resolves to the exit code: 0 done, 1 failed, 2 wrong usage, or a container's own code. */
+/** Runs one command line. Resolves to the exit code: 0 success, 1 failure, 2 incorrect usage, or a container's code. */
 export async function runCommandLine(argv: readonly string[], env: CliEnv): Promise<number> {
   const { terminal } = env;
   let path = "wherry";
@@ -51,7 +51,7 @@ export async function runCommandLine(argv: readonly string[], env: CliEnv): Prom
     try {
       await execute(path, define, choice, env, kinds);
     } catch (error) {
-      // Nothing was done yet: words are read first. Now that the custom resources are known, once more.
+      // Retry now that custom resources are known. That is safe, because commands parse arguments before they write.
       if (!(error instanceof KindsLearned)) throw error;
       await execute(path, define, choice, env, kinds);
     }
@@ -97,7 +97,7 @@ async function execute(
     flags = readGlobalFlags(current.opts());
   });
   try {
-    // Commander counts words that are too many; the words themselves say more.
+    // Commander's own error gives only the number of excess arguments, so report their values instead.
     command.allowExcessArguments().hook("preAction", ({ args, registeredArguments }) => {
       const surplus = args.slice(registeredArguments.length);
       if (surplus.length > 0 && registeredArguments.at(-1)?.variadic !== true)
@@ -118,7 +118,7 @@ async function execute(
 
 class KindsLearned extends Error {}
 
-/** Finds the command among the words, wherever flags that every command takes stand before it. */
+/** Finds the command in the arguments. Global flags may precede it. */
 function choose(argv: readonly string[]): Choice {
   const about = metaCommands.find(({ name }) => name === argv[0]);
   if (about !== undefined) return { path: [about.name], entry: about, rest: argv.slice(1) };
@@ -137,7 +137,7 @@ function choose(argv: readonly string[]): Choice {
       at++;
     } else if (word.startsWith("-")) {
       rest.push(word);
-      // A flag of the command itself: what follows it may be its value, so no more words are looked for.
+      // This flag belongs to the command. The next argument may be its value, so stop looking for subcommands.
       if (entry !== undefined && entry.leadingFlags === undefined)
         return finish(entry, path, [...rest, ...argv.slice(at + 1)]);
     } else {

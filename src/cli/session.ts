@@ -46,7 +46,7 @@ export async function nodeKubeconfigs(env: LocalHost): Promise<string[]> {
   return [...new Set(paths.flatMap((path) => path || []))];
 }
 
-/** The kubeconfig in force, parsed but not checked yet. */
+/** Reads the active kubeconfig and parses its YAML, without validating it. */
 export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<Omit<KubeconfigSource, "overrides">> {
   const path = await findKubeconfig(env, flags);
   const readText = async (name: string): Promise<string> => {

@@ -31,7 +31,7 @@ export function suggestionsFor(given: string, words: Iterable<string>): string[]
     .map(({ word }) => word);
 }
 
-/** "; did you mean "pods"?", or nothing. */
+/** Returns a suffix for an error message, such as `; did you mean "pods"?`, or "" if no candidate is close. */
 export function didYouMean(given: string, words: Iterable<string>): string {
   const near = suggestionsFor(given, words);
   return near.length === 0 ? "" : `; did you mean ${near.map((word) => `"${word}"`).join(" or ")}?`;

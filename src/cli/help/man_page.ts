@@ -53,7 +53,7 @@ function commandLines({ summary, subcommands, example }: Entry, path: string): s
   return [...own, ...(subcommands ?? []).flatMap((inner) => commandLines(inner, `${path} ${inner.name}`))];
 }
 
-/** A backslash, a hyphen that is typed, and a line's first dot mean something to man. */
+/** Escapes the characters that are special in man(7): backslashes, hyphens, and a leading dot or quote. */
 function text(words: string): string {
   return words
     .replaceAll("\\", "\\e")

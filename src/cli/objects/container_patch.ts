@@ -18,7 +18,7 @@ export function selectContainers(object: AnyObject, kind: AnyKind, names: string
   return spec.containers.filter(({ name }) => wanted.test(name));
 }
 
-/** Puts others in the place of the containers of the same names. Nothing is sent, or told, when they are the same. */
+/** Builds a patch that replaces containers by name. If they are unchanged, nothing is sent or printed. */
 export function containersPatch(
   object: AnyObject,
   kind: AnyKind,

@@ -23,7 +23,7 @@ const emptyParts: Readonly<Record<string, AnyObject>> = {
   HorizontalPodAutoscaler: { status: { currentMetrics: null, desiredReplicas: 0 } },
 };
 
-/** Sends a new object, or with --dry-run=client only shows it. `word`: "created", "exposed". */
+/** Creates an object, or only prints it with --dry-run=client. `operation` is the printed verb, such as "exposed". */
 export async function createObject(
   cli: Cli,
   kind: AnyKind,
@@ -38,7 +38,7 @@ export async function createObject(
     metadata: { ...object.metadata, ...(kind.namespaced && namespace !== undefined ? { namespace } : {}) },
   });
   if (dryRun === "client") {
-    // No server is asked, and the namespace is written only where it was said.
+    // The server is not contacted, so the object gets a namespace only from its manifest or from -n.
     const whole = complete(object.metadata?.namespace ?? cli.flags.namespace);
     const shown = fromFile ? whole : { ...emptyParts[kind.kind], ...whole };
     await printChange(cli, shown, word, { output, dryRun });

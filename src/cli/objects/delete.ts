@@ -25,7 +25,7 @@ export interface DeletionOptions {
   readonly dryRun: DryRun;
 }
 
-/** Resolves to the uid of what is being deleted, "" when the server told none. */
+/** Resolves to the UID of the object being deleted, or "" if the server did not return it. */
 export async function deleteObject(
   cli: Cli,
   target: SelectedObject,

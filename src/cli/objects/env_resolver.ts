@@ -13,8 +13,8 @@ import type { Cli } from "../cli.ts";
 export class UnresolvedVariableError extends Error {}
 
 /**
- * What variables refer to, as `set env --list --resolve` shows it: keys of ConfigMaps and Secrets, fields of the object itself, and what its
- * container may use. Each ConfigMap and Secret is read once.
+ * Resolves variable references for `set env --list --resolve`: ConfigMap and Secret keys, fields of the object, and
+ * container resources. Each ConfigMap and Secret is read once.
  */
 export class VariableResolver {
   readonly #cli: Cli;
@@ -24,7 +24,7 @@ export class VariableResolver {
     this.#cli = cli;
   }
 
-  /** Rejects with Unresolved. */
+  /** Rejects with UnresolvedVariableError if the reference cannot be resolved. */
   async valueOf(
     { value = "", valueFrom }: DeepReadonly<EnvVar>,
     container: DeepReadonly<Container>,
@@ -59,7 +59,7 @@ export class VariableResolver {
   }
 }
 
-/** Only what is known before a pod runs. */
+/** Resolves a fieldRef. Only metadata fields are supported, because the others need a running pod. */
 function fieldOf({ metadata = {} }: AnyObject, path: string): string {
   const [, field = "", key] = /^metadata\.(\w+)(?:\['(.+)'\])?$/.exec(path) ?? [];
   if (field === "labels" || field === "annotations") {

@@ -36,7 +36,7 @@ export interface KindName {
   readonly kind: string;
 }
 
-/** The schemas of one group and version, each read when it is asked for: all of them are some megabytes. */
+/** The schemas of one API group version. Each is parsed on demand, because the document has several megabytes. */
 export class Schemas {
   readonly #schemas: Readonly<Record<string, unknown>>;
 
@@ -54,14 +54,14 @@ export class Schemas {
     return undefined;
   }
 
-  /** A schema and those that it refers to, itself first. */
+  /** Returns the schema, followed by the schemas that its $ref chain resolves to. */
   chain(schema: Schema): Schema[] {
     const ref = referenceOf(schema);
     const found = ref === undefined ? undefined : this.#schemas[ref];
     return found === undefined ? [schema] : [schema, ...this.chain(Schema.parse(found))];
   }
 
-  /** What an object has, or each item of a list, or each value of a map. */
+  /** Resolves references, and descends into array items and map values until it reaches an object or a scalar. */
   inner(schema: Schema): Schema {
     const whole = this.chain(schema).at(-1) ?? schema;
     const { items, additionalProperties } = whole;
@@ -71,7 +71,7 @@ export class Schemas {
       : whole;
   }
 
-  /** "[]Container", "map[string]string"; what is named but is only a text or a number is called that. */
+  /** The Go-style type name, such as "[]Container" or "map[string]string". A named scalar is shown as its base type. */
   typeName(schema: Schema): string {
     const ref = referenceOf(schema);
     const { type, items, additionalProperties } = this.chain(schema).at(-1) ?? schema;
@@ -87,7 +87,7 @@ function referenceOf({ $ref, allOf = [] }: Schema): string | undefined {
   return ref?.slice(ref.lastIndexOf("/") + 1);
 }
 
-/** Everything below the lines that name the kind. `field`: the last word of the path, when there is one. */
+/** The output after the KIND and VERSION lines. `field` is the last segment of the field path, if there is one. */
 export function explainText(schemas: Schemas, schema: Schema, field: string | undefined, recursive: boolean): string {
   const inner = schemas.inner(schema);
   const descriptions = [...schemas.chain(schema), ...(schema.items === undefined ? [] : schemas.chain(schema.items))]
@@ -107,7 +107,7 @@ export function explainText(schemas: Schemas, schema: Schema, field: string | un
   return `${text}${fields}\n`;
 }
 
-/** The first four. */
+/** Lists at most four values, as kubectl does. */
 function enumText(values: readonly unknown[]): string {
   return values.length > 4 ? `${values.slice(0, 4).join(", ")}, ....` : values.join(", ");
 }
@@ -129,7 +129,7 @@ function fieldLines(
       const line = `${indent}${name}\t<${schemas.typeName(schema)}>${required.includes(name) ? " -required-" : ""}\n`;
       const values = schema.enum === undefined ? "" : `${indent}enum: ${enumText(schema.enum)}\n`;
       if (!recursive) return `${line}${values}${wrapped(schema.description || "<no description>")}\n`;
-      // A type within itself is not gone into again.
+      // Do not expand a recursive type again.
       const type = itemType(schemas, schema);
       if (type !== "Object" && above.has(type)) return line + values;
       const inside = new Set([...above, type]);
@@ -138,7 +138,7 @@ function fieldLines(
     .join("");
 }
 
-/** Lines of up to 80 characters, four of them indent. An empty line parts paragraphs; what is indented stays a line of its own. */
+/** Wraps text at 80 columns, including a 4-space indent. Blank lines and indented lines are not joined to others. */
 function wrapped(text: string): string {
   const width = 76;
   const paragraphs: string[] = [];

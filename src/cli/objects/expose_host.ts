@@ -97,10 +97,10 @@ async function listComposePort(cli: Cli, service: AnyObject, listed: readonly Na
   return port;
 }
 
-/** Makes the Ingress that leads from a host to a Service, and says how it goes with its certificate. */
+/** Creates an Ingress that routes the host to the Service, and reports the status of its certificate. */
 export async function exposeHost(cli: Cli, service: AnyObject, host: string, flags: HostFlags): Promise<void> {
   const name = service.metadata?.name ?? "";
-  // Sound: a Service's ports are as published.
+  // Sound: the server has validated the Service's ports.
   const ports = (service.spec as { readonly ports?: readonly NamedPort[] } | undefined)?.ports ?? [];
   const number = hasAllPorts(service)
     ? await listComposePort(cli, service, ports, flags)
@@ -197,7 +197,7 @@ function tlsObstacle(ingress: Observed<Ingress>, host: string, port: number | un
 
 const certificateTimeoutMs = 60_000;
 
-/** What the leader says first of the Ingress's certificate. */
+/** Waits for the first new Certificate event of the Ingress and returns its text, or undefined after a timeout. */
 async function firstCertificateEvent(
   cli: Cli,
   { metadata = {} }: AnyObject,

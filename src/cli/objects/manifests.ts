@@ -16,11 +16,11 @@ const decoder = new TextDecoder("utf-8", { fatal: true });
 
 export interface ReadOptions {
   readonly recursive: boolean;
-  /** Of objects that name none; undefined: they stay without. */
+  /** The namespace for objects that specify none. If undefined, those objects are left without one. */
   readonly namespace: string | undefined;
-  /** How compose files among them are read. */
+  /** Options for the Compose files among the sources. */
   readonly compose?: ComposeOptions | undefined;
-  /** Told what is wrong with a file or a document; the others are read. Without it the first such error rejects. */
+  /** Receives the error for an invalid file or document, and reading continues. If unset, the first error rejects. */
   readonly onBroken?: (error: unknown) => void;
 }
 
@@ -31,7 +31,7 @@ export async function readManifests(
   { recursive, namespace, compose, onBroken }: ReadOptions,
 ): Promise<Manifest[]> {
   const manifests: Manifest[] = [];
-  /** They are read as one: each says what the others leave open. */
+  /** All Compose files are merged into one project. */
   const composeFiles: { readonly path: string; readonly text: string }[] = [];
   let broken = false;
   const report = (error: unknown) => {
@@ -42,7 +42,7 @@ export async function readManifests(
   for (const source of sources)
     for await (const [path, text] of texts(cli, source, recursive))
       try {
-        // Only where it was meant: a folder of manifests may have one for other purposes.
+        // Accept a Compose file only if it was named explicitly: a manifest directory may contain an unrelated one.
         const isMeant = path === source || path === "STDIN";
         if (isMeant && looksComposed(text)) {
           composeFiles.push({ path, text });
@@ -77,7 +77,7 @@ interface Files {
   readonly filename: readonly string[];
   readonly recursive?: true | undefined;
   readonly compose?: ComposeOptions | undefined;
-  /** Without a cluster objects that name no namespace stay without one. */
+  /** Do not fail if there is no kubeconfig. Objects then get a namespace only from their manifest or from -n. */
   readonly isOffline?: boolean | undefined;
 }
 
@@ -125,12 +125,12 @@ export async function forEachManifest(
   return manifests;
 }
 
-/** A compose file says neither apiVersion nor kind, and has services. */
+/** A Compose file has neither apiVersion nor kind, and has services or includes. */
 function isCompose({ apiVersion, kind, services, include }: AnyObject): boolean {
   return apiVersion === undefined && kind === undefined && (isRecord(services) || include !== undefined);
 }
 
-/** Whether to ask the server: once, and only for what is no built-in kind. */
+/** Whether discovery is needed: the kind is not built in, and custom resources have not been discovered yet. */
 function isUnknown({ kinds }: Cli, { apiVersion = "", kind = "" }: AnyObject): boolean {
   return kinds.generation === 1 && apiVersion !== "" && kind !== "" && kinds.byKind(apiVersion, kind) === undefined;
 }
@@ -190,7 +190,7 @@ function utf8(path: string, bytes: Uint8Array): string {
   }
 }
 
-/** YAML documents (JSON is YAML), with lists opened. What stands before a broken document is kept. */
+/** Parses YAML or JSON documents and expands Lists. After a syntax error, returns the documents that precede it. */
 async function documents(path: string, text: string, report: (error: unknown) => void): Promise<AnyObject[]> {
   const objects: AnyObject[] = [];
   for (const document of await yamlDocuments(text)) {

@@ -16,7 +16,7 @@ export function parseMetadataChanges(words: readonly string[]): Map<string, stri
   return changes;
 }
 
-/** A merge patch of metadata.labels or metadata.annotations. Throws when a value would be replaced without --overwrite. */
+/** Builds a merge patch of labels or annotations. Throws if a value would be replaced without --overwrite. */
 export function metadataChange(
   object: AnyObject,
   field: "labels" | "annotations",

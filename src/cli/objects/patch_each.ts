@@ -14,23 +14,26 @@ export interface ChangeFlags extends SelectionFlags {
   readonly subresource?: string | undefined;
 }
 
-/** What to do to one object. */
+/** The change to make to one object. */
 export interface Change {
   readonly contentType:
     | "application/strategic-merge-patch+json"
     | "application/merge-patch+json"
     | "application/json-patch+json";
-  /** Undefined: nothing to change, and only `word` is told. */
+  /** If undefined, no request is sent, but `operation` is still printed. */
   readonly patch: unknown;
-  /** What was done to the object, which may depend on what came of it. Undefined: nothing, and nothing is told. */
+  /** The verb printed after the object's name, or a function of the patched object. Undefined prints nothing. */
   readonly word: string | undefined | ((changed: AnyObject) => string);
-  /** Lines to print before. */
+  /** Lines to print before the result. */
   readonly notes?: readonly string[];
-  /** What could not be told, for standard error; nothing fails by it. */
+  /** Lines for standard error. They do not affect the exit code. */
   readonly complaints?: readonly string[];
 }
 
-/** "deployment/web app=front tier-" as targets and the words that say what to change: by default they hold "=" or end in "-". */
+/**
+ * Splits arguments such as "deployment/web app=front tier-" into targets and changes. By default, a change contains "="
+ * or ends in "-".
+ */
 export function splitChanges(args: readonly string[], isChange = /=|-$/): { targets: string[]; changes: string[] } {
   const first = args.findIndex((arg, at) => at > 0 && isChange.test(arg));
   const start = first < 0 ? args.length : first;
@@ -40,7 +43,10 @@ export function splitChanges(args: readonly string[], isChange = /=|-$/): { targ
   return { targets: args.slice(0, start), changes };
 }
 
-/** Reads each chosen object, asks for the change, sends it and tells what was done; failures are told and counted. */
+/**
+ * Reads each selected object, patches it with the result of `change`, and prints the outcome. If an object fails,
+ * prints the error, continues with the others, and then rejects with ExitError.
+ */
 export async function patchEach(
   cli: Cli,
   targets: readonly string[],
@@ -66,7 +72,7 @@ export async function patchEach(
               await api.json({
                 method: "PATCH",
                 path,
-                // Only the server knows what comes of a patch: it is asked for both dry runs, and keeps nothing.
+                // Only the server can compute the result of a patch, so --dry-run=client also uses a server dry run.
                 query: query({ fieldManager, dryRun: dryRun === "none" ? undefined : "All" }),
                 contentType,
                 body: patch,

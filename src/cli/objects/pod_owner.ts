@@ -17,7 +17,7 @@ export { podSpecOf };
 /** The labels that select an object's pods; undefined for a kind that has none. */
 export function selectorOf(object: AnyObject): Readonly<Record<string, string>> | undefined {
   if (object.kind === "Pod") return object.metadata?.labels ?? {};
-  // Sound as above: a Service's selector is a map, a workload's a LabelSelector.
+  // Sound: a Service's selector is a map, and a workload's is a LabelSelector.
   const spec = object.spec as { readonly selector?: unknown } | undefined;
   if (object.kind === "Service" || object.kind === "ReplicationController")
     return (spec?.selector as Record<string, string> | undefined) ?? {};
@@ -28,7 +28,7 @@ export function selectorOf(object: AnyObject): Readonly<Record<string, string>> 
   return selector?.matchLabels ?? {};
 }
 
-/** The pod of that name, or the first running one (else the first) of a workload or Service. */
+/** Finds a pod by name. For a workload or Service, returns its oldest running pod, or else its oldest pod. */
 export async function findPod(
   kinds: KindRegistry,
   { api, namespace }: Session,
@@ -58,7 +58,7 @@ export async function podsOf({ api, namespace }: Session, kind: AnyKind, name: s
   return [...pods].sort((a, b) => (a.metadata.creationTimestamp < b.metadata.creationTimestamp ? -1 : 1));
 }
 
-/** The container to speak to: the one named, the annotated default, else the first. */
+/** Returns the requested container, or else the one in the default-container annotation, or else the first. */
 export function chooseContainer(pod: Observed<Pod>, named: string | undefined): string {
   const all = [...(pod.spec.initContainers ?? []), ...pod.spec.containers, ...(pod.spec.ephemeralContainers ?? [])];
   const annotated = pod.metadata.annotations?.["kubectl.kubernetes.io/default-container"];

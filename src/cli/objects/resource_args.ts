@@ -23,7 +23,7 @@ export function kindOf(kinds: KindRegistry, word: string): AnyKind {
   );
 }
 
-/** "pods", "pod web db", "pods,services", "pod/web service/db", "all". Categories only where no name follows. */
+/** Parses "pods", "pod web db", "pods,services", "pod/web service/db" or "all". A category takes no names. */
 export function parseTargets(kinds: KindRegistry, args: readonly string[], verb: string): Target[] {
   const [first, ...names] = args;
   if (first === undefined)
@@ -40,7 +40,7 @@ export function parseTargets(kinds: KindRegistry, args: readonly string[], verb:
   return targets;
 }
 
-/** The core first, then by group, and by name within a group: the order of discovery. */
+/** Sorts kinds in discovery order: the core group first, then by group, and by name within a group. */
 function inOrder(kinds: readonly AnyKind[]): AnyKind[] {
   return [...kinds].sort((a, b) => (a.group === b.group ? (a.plural < b.plural ? -1 : 1) : a.group < b.group ? -1 : 1));
 }
@@ -56,7 +56,7 @@ function parsePairs(kinds: KindRegistry, args: readonly string[], verb: string):
   });
 }
 
-/** Exactly one object: "deployment web", "deployment/web". */
+/** Parses a reference to exactly one object: "deployment web" or "deployment/web". */
 export function parseOne(
   kinds: KindRegistry,
   args: readonly string[],
@@ -69,7 +69,7 @@ export function parseOne(
   return { kind: target.kind, name };
 }
 
-/** A pod, or what has pods: "web", "pod/web", "deployment/web". */
+/** Parses a reference to a pod or to an object that has pods: "web", "pod/web" or "deployment/web". */
 export function parsePodOwner(kinds: KindRegistry, word: string, verb: string): { kind: AnyKind; name: string } {
   if (word.includes("/")) return parseOne(kinds, [word], verb);
   return { kind: kindOf(kinds, "pods"), name: word };

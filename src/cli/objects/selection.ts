@@ -29,7 +29,7 @@ export async function selectObjects(
   verb: string,
   flags: SelectionFlags,
 ): Promise<SelectedObject[]> {
-  // A typo is told before a server is looked for.
+  // Parse the arguments before connecting, so that a typo is reported even if there is no kubeconfig.
   const targets = flags.filename === undefined ? parseTargets(cli.kinds, args, verb) : [];
   const { api, namespace } = await cli.session();
   if (flags.filename !== undefined) {

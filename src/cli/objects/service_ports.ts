@@ -13,7 +13,7 @@ export function portOrName(text: string): number | string {
   return /^\d+$/.test(text) ? Number(text) : text;
 }
 
-/** "8080:80" or "8080", as `create service --tcp` takes them. */
+/** Parses a value of `create service --tcp`: "8080:80" or "8080". */
 export function tcpPort(text: string): ServicePort {
   const [from = "", to = from, ...more] = text.split(":");
   if (!/^\d+$/.test(from) || Number(from) < 1 || Number(from) > 65535 || to === "" || more.length > 0)

@@ -22,7 +22,7 @@ export function parseWaitCondition(text: string): WaitCondition {
   );
 }
 
-/** A condition that speaks of an older generation of the object says nothing about this one. */
+/** Ignores a stale condition, whose observedGeneration is older than the object's generation. */
 function hasCondition({ metadata, status }: AnyObject, name: string, value: string): boolean {
   if (!isRecord(status) || !Array.isArray(status.conditions)) return false;
   const condition = status.conditions
@@ -34,7 +34,7 @@ function hasCondition({ metadata, status }: AnyObject, name: string, value: stri
   return String(condition.status).toLowerCase() === value.toLowerCase();
 }
 
-/** "{.status.phase}=Running", or a path alone: anything there will do. "==" stands within filters. */
+/** Parses "{.status.phase}=Running", or a bare path, which matches any value. "==" belongs to a JSONPath filter. */
 function jsonPathMet(text: string): (object: AnyObject) => boolean {
   const equals = /(?<!=)=(?!=)(?=[^}]*$)/.exec(text);
   const path = equals === null ? text : text.slice(0, equals.index);

@@ -105,7 +105,7 @@ describe("auth reconcile", () => {
     roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: to },
     subjects: names.map((name) => ({ apiGroup: "rbac.authorization.k8s.io", kind: "User", name })),
   });
-  /** `present`: what the server has. */
+  /** Runs `auth reconcile` with `desired` in a file, against a server that has `existing`. */
   async function reconciled(wanted: object, present: object | undefined, ...words: string[]) {
     const answer: Answer = ({ method, body }) => (method === "GET" ? present : (body ?? {}));
     const files = { "/home/me/rbac.json": JSON.stringify(wanted) };

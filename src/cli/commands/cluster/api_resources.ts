@@ -81,7 +81,7 @@ function order(a: string, b: string): number {
   return a === b ? 0 : a < b ? -1 : 1;
 }
 
-/** Each resource once, in the first version that has it. */
+/** Lists each resource of the group once, in the first version that has it. */
 function preferred({ metadata, versions }: DiscoveredGroup): Row[] {
   const rows = new Map<string, Row>();
   for (const { version, resources } of versions)
@@ -101,7 +101,6 @@ function cells({ group, version, ...row }: Row, wide: boolean): string[] {
   return [resource, shortNames.join(","), apiVersionOf(group, version), namespaced, responseKind.kind, ...more];
 }
 
-/** As an APIResource. */
 function listed({ group, version, ...row }: Row) {
   const { resource, shortNames, singularResource, scope, responseKind, verbs, categories } = row;
   return {

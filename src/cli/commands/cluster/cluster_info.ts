@@ -33,7 +33,7 @@ function addressOf({ metadata, spec, status }: Observed<Service>, server: string
   const [first] = ports;
   const secure = first?.name === "https" || first?.port === 443;
   const words = [secure ? "https" : "", metadata.name, first?.name ?? ""];
-  // "https:dashboard:" has no name for its port, "dashboard" neither scheme nor port.
+  // The proxy path is SCHEME:NAME:PORT. With a scheme, the last colon stays even if the port has no name.
   const called = secure ? words.join(":") : words.filter((word) => word !== "").join(":");
   return `${server}${resourcePath(serviceKind, metadata.namespace)}/${called}/proxy`;
 }

@@ -25,7 +25,7 @@ export function define(cli: Cli) {
   return new Command().argument("[word...]").action(async () => {
     const words = (cli.afterDash ?? []).filter((word, at, all) => word !== "=" || at === all.length - 1);
     const typed = words.at(-1) === "=" ? "" : (words.at(-1) ?? "");
-    // Whatever is wrong is told when the command is run, not in the middle of its being typed.
+    // Ignore errors, so that they do not garble the prompt. Running the command reports them.
     const found = await candidates(cli, words.slice(0, -1), typed).catch(() => []);
     for (const word of [...new Set(found)].sort()) if (word.startsWith(typed)) await cli.print(word);
   });
@@ -33,10 +33,10 @@ export function define(cli: Cli) {
 
 interface Typed {
   readonly entry: Entry | undefined;
-  /** What is between the command and the word at hand, without flags. */
+  /** The positional arguments between the command and the word being completed. */
   readonly args: readonly string[];
   readonly flags: ReadonlyMap<string, string>;
-  /** The flag whose value the word at hand is. */
+  /** Set if the word being completed is the value of this flag. */
   readonly open: string | undefined;
 }
 

@@ -9,7 +9,7 @@ const answer: Answer = ({ path }) => {
   if (path.startsWith("/apis/apps/v1/namespaces/default/deployments?")) return listed("web");
   return path.startsWith("/api/v1/nodes?") ? listed("boat") : undefined;
 };
-/** What the last word may become. */
+/** Returns the completions of the last word. */
 const complete = async (...words: string[]) =>
   (await wherry(["__complete", "--", ...words], { answer })).out.split("\n").slice(0, -1);
 
@@ -33,7 +33,7 @@ describe("completion", () => {
   test("of what a command is about, in the namespace that was typed", async () => {
     expect(await complete("logs", "-f", "")).toEqual(["db", "web-1", "web-2"]);
     expect(await complete("exec", "-n", "harbour", "-it", "")).toEqual(["tug"]);
-    // As bash parts the words.
+    // Bash splits "--flag=value" into three words.
     expect(await complete("exec", "--namespace", "=", "harbour", "")).toEqual(["tug"]);
     expect(await complete("drain", "")).toEqual(["boat"]);
     expect(await complete("get", "pods", "-n", "h")).toEqual(["harbour"]);

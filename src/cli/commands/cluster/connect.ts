@@ -47,7 +47,7 @@ export function define(cli: Cli) {
 
 type Route = Pick<MergeOptions, "host" | "port" | "serverName">;
 
-/** The SSH destination may be an alias that only ssh knows, so the server's own address is tried after it. */
+/** The SSH destination may be an alias that only ssh can resolve, so the server's own address is the fallback. */
 function routesTo(target: string, server: string | undefined): Route[] {
   const bare = (host: string) => host.replace(/^\[|\]$/g, "").toLowerCase();
   if (server === undefined) return [...[bare(hostOf(target))].filter(isCertificateName).map((host) => ({ host })), {}];
@@ -64,7 +64,7 @@ async function connectionTo({ env }: Cli, path: string, content: Kubeconfig): Pr
   return httpConnection({ ...env, access, userAgent, requestTimeoutMs: timeoutMs, warn: () => undefined });
 }
 
-/** Returns the first route that reaches the cluster. Its host is added to the servers' certificates if they lack it. */
+/** Returns the first route that reaches the cluster. Adds its host to the servers' certificates if they lack it. */
 async function chooseRoute(
   cli: Cli,
   routes: readonly Route[],

@@ -2,11 +2,11 @@ import { expect, test } from "bun:test";
 import type { HttpHandler, ListenOptions, RelayedRequest } from "../../../env/http.ts";
 import { wherry } from "../../cluster.test_support.ts";
 
-/** Starts `wherry proxy`, passes its handler to `ask`, and then stops the proxy. */
+/** Starts `wherry proxy`, passes its handler to `check`, and then stops the proxy. */
 async function served(flags: readonly string[], ask: (handler: HttpHandler) => Promise<void>) {
   const relayed: RelayedRequest[] = [];
   const listens: ListenOptions[] = [];
-  // What it throws the command would take for a failure of its own.
+  // The command would swallow a failed assertion, so the promise is awaited again below.
   let asked = Promise.resolve();
   await wherry(["proxy", ...flags], {
     httpRelay: {

@@ -51,7 +51,7 @@ function patternsOption<Flag extends string>(flag: Flag, subject: string, defaul
     .default(defaults, shown);
 }
 
-/** Regular expressions, separated by commas. */
+/** Parses comma-separated regular expressions. */
 function patterns(text: string): RegExp[] {
   return text.split(",").map((pattern) => {
     try {

@@ -49,7 +49,7 @@ async function flattened({ file, readText }: OpenKubeconfig): Promise<Kubeconfig
       whole.delete(name);
       whole.set(`${name}-data`, btoa(await readText(path)));
     }
-    // Sound: these fields may be absent, and their like with data take their place.
+    // Sound: the removed path fields and the added "-data" fields are all optional.
     return Object.fromEntries(whole) as T;
   };
   return {

@@ -64,7 +64,7 @@ function partsOf(texts: readonly string[]): Pick<IngressSpec, "rules" | "tls"> {
       pathType: path.endsWith("*") ? "Prefix" : "Exact",
       backend: backendOf(service, port),
     });
-    // What a host's first rule says counts.
+    // The first rule that enables TLS for a host determines its Secret.
     if (certificate === undefined || host === "" || secured.has(host)) continue;
     secured.add(host);
     const secretName = certificate.split("=")[1] ?? "";

@@ -94,11 +94,11 @@ interface Leaving {
   readonly evict: boolean;
   readonly deleteOptions: { readonly gracePeriodSeconds?: number };
   readonly leftMs: () => number;
-  /** "1m30s" */
+  /** The timeout as text for error messages, such as "1m30s". */
   readonly timeout: string;
 }
 
-/** Resolves to why not all pods have left that should, which is told too. */
+/** Evicts the node's pods. Prints and returns the errors; an empty list means that the node is drained. */
 async function drainNode(
   cli: Cli,
   node: string,
@@ -144,16 +144,16 @@ function failureOf({ metadata }: Observed<Pod>, { evict }: Leaving, why: string)
   return `${what}: ${why.replace(/^error: /, "")}`;
 }
 
-/** The pod was told to go, and has not gone in time. */
+/** The eviction or deletion was accepted, but the pod did not terminate before the timeout. */
 class StillThere extends Error {}
 
-/** Asks until the pod may go, then waits until it is gone. */
+/** Evicts or deletes the pod, retrying while that is blocked, then waits until the pod is gone. */
 async function remove(cli: Cli, pod: Observed<Pod>, how: Leaving, say: () => Promise<void>): Promise<void> {
   const { evict, deleteOptions, leftMs, timeout } = how;
   const { api } = await cli.session();
   const { name, namespace, uid } = pod.metadata;
   const path = resourcePath(podKind, namespace, name);
-  // Another pod of the same name is none of ours.
+  // The UID precondition protects a new pod of the same name.
   const body = { ...deleteOptions, preconditions: { uid } };
   for (;;) {
     await say();

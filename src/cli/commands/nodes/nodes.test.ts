@@ -69,7 +69,7 @@ describe("drain", () => {
     pod("alone"),
     pod("static", { annotations: { "kubernetes.io/config.mirror": "x" } }),
   ];
-  /** A cluster whose evicted pods are gone at once, after `refusals` times that a budget did not let them. */
+  /** A fake cluster that rejects the first `rejections` evictions with 429. Evicted pods disappear immediately. */
   const cluster = (refusals = 0): Answer => {
     let left = refusals;
     return ({ method, path }) => {

@@ -25,7 +25,7 @@ export function define(cli: Cli) {
       await patchEach(cli, targets, "taint", flags, "kubectl-taint", (object, kind) => {
         if (kind !== nodeKind)
           throw new UsageError(`invalid resource type ${kind.plural}, only node types are supported`);
-        // Sound: a Node's spec is as published.
+        // Sound: the server has validated the Node's spec.
         const spec = object.spec as DeepReadonly<NodeSpec> | undefined;
         const { taints, word } = taintChange(
           object.metadata?.name ?? "",

@@ -23,7 +23,7 @@ const answer: Answer = ({ path }) => {
     };
   return undefined;
 };
-/** Without the spaces at the ends of lines. */
+/** Runs `wherry top` and returns its lines without trailing spaces. */
 const top = async (...words: string[]) =>
   (await wherry(["top", ...words], { answer })).out.split("\n").map((line) => line.trimEnd());
 

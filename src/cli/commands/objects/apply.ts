@@ -87,7 +87,7 @@ export function define(cli: Cli) {
       for (const error of broken) await cli.warn(formatError(error));
       if (failed) throw new ExitError(1);
       const [only] = shown;
-      // As in kubectl, one object is printed as it is, and several in a list.
+      // As in kubectl, a single object is printed on its own, and several are wrapped in a List.
       if (only !== undefined)
         await printChange(cli, shown.length === 1 ? only : { ...asList(shown), metadata: {} }, "", { output, dryRun });
     });

@@ -38,7 +38,7 @@ export function define(cli: Cli) {
           try {
             const lines = await describe({ api, ...subject, nowMs });
             const text = alignTabs(lines.join("\n"), describeStops);
-            // As kubectl has it: two empty lines between objects, one after each that was found by the start of its name.
+            // As in kubectl: two blank lines separate objects, but one blank line follows each match by name prefix.
             await cli.print(byPrefix ? `${text}\n` : first ? text : `\n\n${text}`);
             first = false;
           } catch (error) {

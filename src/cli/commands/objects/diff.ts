@@ -29,7 +29,7 @@ export function define(cli: Cli) {
       if (filename === undefined) throw new UsageError("wherry diff requires -f FILE (or - for standard input)");
       const code = await compare(cli, filename, recursive === true, flags).catch(async (error: unknown) => {
         await cli.warn(formatError(error));
-        // 1 says that there are differences.
+        // Exit code 1 is reserved for "there are differences".
         return 2;
       });
       if (code !== 0) throw new ExitError(code);
@@ -82,7 +82,7 @@ async function applied(
   return anyObject(await api.json({ method: "PATCH", path, query: search, contentType: patchType(kind), body: patch }));
 }
 
-/** A Secret with marks for its values: the same where both sides have the same, or where only one has any. */
+/** Masks a Secret's values. A key whose value differs in `other` is marked "(before)" or "(after)". */
 function hidden(object: AnyObject, other: AnyObject | undefined, side: "before" | "after"): AnyObject {
   const { data, metadata } = object;
   const others = isRecord(other?.data) ? other.data : {};

@@ -55,7 +55,7 @@ export function define(cli: Cli) {
             };
       const isAbout = ({ involvedObject: { kind, name } }: Observed<Event>) =>
         about === undefined || (kind === about.kind.kind && name === about.name);
-      // Sound: a list holds objects of its kind.
+      // Sound: both sources return Events.
       const events = (items as unknown as readonly Observed<Event>[]).filter((one) => isWanted(one) && isAbout(one));
       const found = [...events].sort((a, b) => (lastSeen(a) < lastSeen(b) ? -1 : lastSeen(a) > lastSeen(b) ? 1 : 0));
       const show = async (rows: readonly Observed<Event>[], headers: boolean) => {
@@ -75,7 +75,7 @@ export function define(cli: Cli) {
       const selection = query({ fieldSelector, resourceVersion });
       const coming = watchEvents(api, { method: "GET", path: resourcePath(eventKind, where), query: selection });
       for await (const { type, object } of coming) {
-        // Sound: events of this watch carry Events.
+        // Sound: this is a watch on Events.
         const event = object as Observed<Event>;
         if ((type === "ADDED" || type === "MODIFIED") && isWanted(event)) await show([event], false);
       }

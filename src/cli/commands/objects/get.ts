@@ -117,7 +117,7 @@ async function asksOf(cli: Cli, args: readonly string[], flags: WhatFlags): Prom
   }
   const every = flags.allNamespaces === true;
   const asks: GetRequest[] = [];
-  // A typo is told before a server is looked for.
+  // Parse the arguments before connecting, so that a typo is reported even if there is no kubeconfig.
   for (const { kind, names } of parseTargets(cli.kinds, args, "get")) {
     if (names.length > 0 && every && kind.namespaced)
       throw new UsageError("a resource cannot be retrieved by name across all namespaces");
@@ -174,7 +174,7 @@ function sortRows(rows: Table["rows"], path: string): Table["rows"] {
   });
 }
 
-/** Objects that could not be read are told and counted; the others are shown. */
+/** Runs every request and collects the failures. `finish` prints them after the results, and fails the command. */
 async function readEach<T>(cli: Cli, asks: readonly GetRequest[], flags: Flags, read: (ask: GetRequest) => Promise<T>) {
   const results: { readonly ask: GetRequest; readonly result: T }[] = [];
   const failures: string[] = [];
@@ -282,7 +282,9 @@ async function watch(
   };
   const printed: Table["rows"] = [];
   let columns = table.columnDefinitions;
-  /** Rows printed before keep their columns' widths for those that follow. */
+  /**
+   * Formats new rows together with the earlier ones, so that columns keep their widths, and prints only the new rows.
+   */
   const show = async (rows: Table["rows"]) => {
     const before =
       printed.length === 0
@@ -291,7 +293,7 @@ async function watch(
     printed.push(...rows);
     const text = tableText({ columnDefinitions: columns, rows: printed }, tableOptions).split("\n").slice(before);
     await cli.env.terminal.write(text.join("\n"));
-    // Enough to keep the widths, without keeping every row for ever.
+    // Limit memory use: the recent rows are enough to keep the column widths.
     if (printed.length > 500) {
       printed.splice(0, 250);
       tableOptions = { ...tableOptions, headers: false };

@@ -79,7 +79,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** In place of the version that the object names, else of whatever is there. */
+/** Replaces the object. If the manifest has no resourceVersion, uses that of the live object. */
 async function put(
   cli: Cli,
   { kind, namespace, name, object }: Manifest,
@@ -114,7 +114,7 @@ async function deleteExisting(
   }
 }
 
-/** A new object has none yet. */
+/** Removes the resourceVersion and UID, which an object to be created must not have. */
 function withoutVersion(object: AnyObject): AnyObject {
   const { resourceVersion: _, uid: __, ...metadata } = object.metadata ?? {};
   return { ...object, metadata };

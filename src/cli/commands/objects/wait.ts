@@ -78,7 +78,7 @@ async function chosenInTime(
   }
 }
 
-/** Resolves to the object as it was last seen; undefined when there was none to go away. */
+/** Resolves to the last observed state of the object, or undefined if --for=delete never found it. */
 async function waitFor(
   cli: Cli,
   target: SelectedObject,

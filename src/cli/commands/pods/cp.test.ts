@@ -12,7 +12,7 @@ const pod = {
 const answer: Answer = ({ path }) => (path.endsWith("/pods/web") ? pod : undefined);
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-/** A machine with a folder of two files, that keeps what is written to it. */
+/** A fake local file system that has a directory with two files, and records writes. */
 function machine() {
   const written: Record<string, string> = {};
   const files: LocalFiles = {
@@ -46,7 +46,10 @@ function machine() {
   return { written, files };
 }
 
-/** Containers in which `test -d` finds the folders given, and any other command writes `output` and keeps what it hears. */
+/**
+ * A fake container in which `test -d` succeeds for `directories`. Any other command prints `output`, and its standard
+ * input is recorded.
+ */
 function container(folders: readonly string[], output: readonly Uint8Array[] = [], exitCode = 0) {
   const commands: string[] = [];
   const heard: Uint8Array[] = [];

@@ -17,7 +17,7 @@ interface Location {
 
 interface Flags {
   readonly container?: string | undefined;
-  /** False: new files get the modes and owners that the container's user gives. */
+  /** If false, copied files get the container user's ownership and umask. */
   readonly preserve: boolean;
   /** The contents of a directory go into the destination, instead of the directory itself. */
   readonly copiesContents?: boolean | undefined;
@@ -89,7 +89,7 @@ export async function copyIn(
         if (entry.type !== "file") continue;
         let left = entry.size;
         for await (const chunk of read()) {
-          // What a file has grown by since its size was written stays out.
+          // If the file has grown, truncate it to the size in its tar header.
           yield chunk.subarray(0, left);
           left -= Math.min(left, chunk.length);
         }
@@ -98,7 +98,7 @@ export async function copyIn(
       }
       yield tarEnd;
     } catch (error) {
-      // The end of its input ends the container's tar.
+      // Returning closes standard input, which makes tar in the container exit. The error is rethrown below.
       failure = error;
     }
   }
@@ -111,10 +111,10 @@ export async function copyIn(
   if (failure !== undefined) throw failure;
 }
 
-/** `inside` has the components of its path below the copied path. None of them is "..". */
+/** An archive entry. `relativeParts` is its path relative to the copied path, split at "/". No part is "..". */
 export type CopiedEntry = ReadEntry & {
   readonly inside: readonly string[];
-  /** For a hard link: `inside` of the earlier file that has its content. */
+  /** For a hard link: the `relativeParts` of the earlier entry that has its content. */
   readonly original?: readonly string[];
 };
 
@@ -146,19 +146,19 @@ export async function copyOut(
     ...terminal,
     write: (bytes) => writer.write(typeof bytes === "string" ? new TextEncoder().encode(bytes) : bytes),
   }).finally(() => writer.close().catch(() => undefined));
-  // Told below, after what came has been written.
+  // A failure is rethrown below, after the entries received so far have been written.
   packing.catch(() => undefined);
   try {
     await unpack(entriesWithin(bodyChunks(archive.readable), path));
   } catch (error) {
-    // Why the container's tar ended says more than that it did.
+    // If the archive is truncated, tar's own error is more useful.
     if (error instanceof TruncatedArchive) await packing;
     throw error;
   }
   await packing;
 }
 
-/** Ends as `streamPod` does. The container's engine says by 126 or 127 that there is no such program. */
+/** Runs tar in the container, and rejects as `streamPod` does. Exit codes 126 and 127 mean that tar is missing. */
 export async function runTar(
   cli: Cli,
   pod: string,
@@ -182,7 +182,7 @@ export async function* entriesWithin(archive: AsyncIterable<Uint8Array>, path: s
   for await (const entry of readTar(archive, { hardLinks: true })) {
     const parts = partsOf(entry.path);
     const inside = parts.slice(root.length);
-    // The container is not trusted with any place but the one that was named.
+    // The container is untrusted: reject entries outside the requested path.
     if (root.some((part, at) => parts[at] !== part) || inside.includes(".."))
       throw new Error(`tar contents corrupted: "${entry.path}" is not within ${path}`);
     earlier.delete(parts.join("/"));

@@ -63,7 +63,7 @@ export function define(cli: Cli) {
         ...(command.length === 0 ? {} : { command }),
         ...(env === undefined ? {} : { env: env.map(parseEnvVar) }),
         ...(securityContext === undefined ? {} : { securityContext }),
-        // A shell on a terminal waits for another attach when this one breaks; a program that reads a file ends with it.
+        // With a TTY, stdin stays open so that you can attach again. Without one, the process gets EOF on detach.
         ...(flags.stdin === true ? { stdin: true, stdinOnce: flags.tty !== true } : {}),
         ...(flags.tty === true ? { tty: true } : {}),
       };
@@ -81,7 +81,7 @@ export function define(cli: Cli) {
 type Made = { readonly namespace: string; readonly pod: string; readonly container: string };
 type Say = (line: string) => Promise<void>;
 
-/** An ephemeral container: it stays in the pod's spec, and ends with the pod at the latest. */
+/** Adds an ephemeral container. It cannot be removed from the pod's spec, and runs at most as long as the pod. */
 async function debugPod(
   cli: Cli,
   target: string,
@@ -116,7 +116,7 @@ async function debugPod(
   return { namespace, pod: podName, container: name };
 }
 
-/** A pod of its own, in the node's namespaces and with its files under /host. Whoever made it deletes it. */
+/** Creates a pod in the host's namespaces, with the host's root at /host. The user must delete the pod afterwards. */
 async function debugNode(cli: Cli, node: string, container: { readonly name: string }, say: Say): Promise<Made> {
   const { api, namespace } = await cli.session();
   await readObject(api, nodeKind, undefined, node);

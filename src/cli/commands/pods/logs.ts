@@ -64,7 +64,7 @@ export function define(cli: Cli) {
           follow: flags.follow,
           previous: flags.previous,
           timestamps: flags.timestamps,
-          // As kubectl has it, -1 is all of them.
+          // As in kubectl, -1 means all lines.
           tailLines: flags.tail === -1 ? undefined : (flags.tail ?? (flags.selector === undefined ? undefined : 10)),
           sinceSeconds: flags.since === undefined ? undefined : Math.max(1, Math.round(flags.since / 1000)),
           sinceTime: flags.sinceTime,
@@ -75,7 +75,7 @@ export function define(cli: Cli) {
       const copy = async (source: Source) => {
         const stream = await api.stream(request(source));
         const whole = !prefixed && (all.length === 1 || flags.follow !== true);
-        // Bytes as they are, unless lines of several containers must not be mixed.
+        // Copy raw bytes, unless lines need a prefix or several streams could interleave within a line.
         if (whole) for await (const chunk of stream) await cli.env.terminal.write(chunk);
         else {
           const prefix = prefixed ? `[pod/${source.pod.metadata.name}/${source.container}] ` : "";

@@ -22,8 +22,9 @@ const answer: Answer = ({ path }) => {
 };
 
 /**
- * A machine whose ports are all free, where somebody connects to the first one that is opened and says `said`, and a pod that answers with `frames`
- * once, and is gone the next time. `leaves`: who has connected takes no answer.
+ * Fakes a local TCP server and a pod. A client connects twice to the first port that is opened, and sends `request`.
+ * The pod responds to the first connection with `frames`, and is gone by the second. If `clientDisconnects` is set,
+ * writes to the client fail.
  */
 function harbour(said: string, frames: readonly Uint8Array[], protocol = "v5.channel.k8s.io", leaves = false) {
   const heard: { toPod: string[]; toClient: string; urls: string[]; listening: string[] } = {

@@ -75,12 +75,12 @@ Examples:
       const declared = exposedPorts(object, flags.port, flags.protocol);
       const ports = declared.length > 0 ? declared : await imagePortsBehind(cli, object);
       if (ports.length === 0) throw new UsageError("couldn't find port via --port flag or introspection: give --port");
-      // Before anything is made.
+      // Validate the port before creating anything.
       if (flags.host !== undefined) httpPort(`${kind.kind} ${name}`, ports, flags.port);
       const target = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
       const labels = flags.labels === undefined ? object.metadata?.labels : parseLabels(flags.labels);
       if (flags.host !== undefined && flags.tls !== undefined && flags.dryRun !== "client") {
-        // Only flags that describe the Ingress can apply to a Service that exists.
+        // An existing Service is reused only if no flag configures the Service itself.
         const { targetPort, protocol, type, clusterIp, sessionAffinity } = flags;
         const settings = [targetPort, protocol, type, clusterIp, sessionAffinity, flags.labels];
         const existing = settings.every((one) => one === undefined)
@@ -118,7 +118,7 @@ Examples:
 function exposedPorts(object: AnyObject, port: number | undefined, protocol: string | undefined): ExposedPort[] {
   const declared: ExposedPort[] =
     object.kind === "Service"
-      ? // Sound: a Service's ports are as published.
+      ? // Sound: the server has validated the Service's ports.
         ((object.spec as { ports?: ExposedPort[] } | undefined)?.ports ?? [])
       : (podSpecOf(object)?.containers ?? []).flatMap((container) =>
           (container.ports ?? []).map((p) => ({ port: p.containerPort, protocol: p.protocol ?? "TCP" })),

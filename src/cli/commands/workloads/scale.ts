@@ -37,7 +37,7 @@ export function define(cli: Cli) {
           const object = anyObject(await api.json({ method: "GET", path }));
           if (currentReplicas !== undefined) {
             const scale = anyObject(await api.json({ method: "GET", path: `${path}/scale` }));
-            // Sound: the subresource answers with a Scale.
+            // Sound: the subresource returns a Scale.
             const now = (scale.spec as { replicas?: number } | undefined)?.replicas ?? 0;
             if (now !== currentReplicas)
               throw new Error(`Expected replicas to be ${currentReplicas}, was ${now}: "${name}" is not scaled`);
@@ -64,7 +64,7 @@ export function define(cli: Cli) {
 async function warnOfDataLoss(cli: Cli, object: AnyObject, replicas: number): Promise<void> {
   const { api } = await cli.session();
   const { namespace, labels } = object.metadata ?? {};
-  // Scaling needs no permission for claims, so a failure to list them only omits the warning.
+  // A user who may scale may lack permission to list claims. In that case, skip the warning.
   const claims =
     replicas > 1 && labels?.[composeProjectLabel] !== undefined
       ? await readList(api, persistentVolumeClaimKind, namespace, { labelSelector: imageVolumeKey }).catch(() => [])

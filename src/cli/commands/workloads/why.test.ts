@@ -39,7 +39,7 @@ const pod = {
     ],
   },
 };
-/** Of a Deployment that was deleted two days ago. */
+/** The event history of a Deployment that was deleted two days ago. */
 const past = {
   items: [
     {
@@ -71,7 +71,7 @@ const answer: Answer = ({ path }) => {
   if (path.endsWith("/deployments/shop")) return deployment;
   if (path.includes("/pods/shop-7-x/log?")) return new Response("starting\n\u001b[2Jsh: shopd: not found\n");
   if (path.endsWith("/secrets/login")) return { metadata: metadata("login") };
-  // Who may see the application need not be one who may see the nodes.
+  // The user may read the application but not the nodes.
   if (path.startsWith("/api/v1/nodes")) {
     const refused = {
       kind: "Status",

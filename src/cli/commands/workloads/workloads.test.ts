@@ -26,7 +26,7 @@ const answer: Answer = ({ path }) => {
   if (path.endsWith("/configmaps/settings")) return { data: { "ship.name": "Ann", size: "2" } };
   return path.includes("/configmaps/") ? { kind: "ConfigMap", metadata: { name: "other" } } : undefined;
 };
-/** What was said, and the containers of the patch. */
+/** Runs `wherry set`, and returns its output and the containers in its patch. */
 async function set(...words: string[]) {
   const { out, err, code, requests } = await wherry(["set", ...words], { answer });
   const patch = requests.find(({ method }) => method === "PATCH")?.body;
