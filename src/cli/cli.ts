@@ -60,7 +60,7 @@ export interface CliEnv {
 /** Lists and removes the parts of a node. Both methods describe each part in readable text. */
 export interface Uninstall {
   survey(node: LocalNode): Promise<string[]>;
-  remove(node: LocalNode, say: (line: string) => Promise<void>): Promise<void>;
+  remove(node: LocalNode, report: (line: string) => Promise<void>): Promise<void>;
 }
 
 export interface LocalNode {

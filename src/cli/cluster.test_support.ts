@@ -9,7 +9,7 @@ import { SeededRandom } from "../sim/random.ts";
 import type { CliEnv } from "./cli.ts";
 import { runCommandLine } from "./run.ts";
 
-export interface SeenRequest {
+export interface RecordedRequest {
   /** The host and port, such as "boat:6443". */
   readonly server: string;
   readonly method: string;
@@ -21,13 +21,13 @@ export interface SeenRequest {
 }
 
 /** Handles a request to the fake server. Returns a JSON body, a Response, or undefined for 404 Not Found. */
-export type Answer = (request: SeenRequest) => unknown;
+export type Responder = (request: RecordedRequest) => unknown;
 
 export interface Outcome {
   readonly code: number;
   readonly out: string;
   readonly err: string;
-  readonly requests: readonly SeenRequest[];
+  readonly requests: readonly RecordedRequest[];
   /** What was written to the disk, by path. */
   readonly saved: Readonly<Record<string, string>>;
 }
@@ -57,27 +57,27 @@ function instantClock(): Clock {
 }
 
 function memoryDisk(files: Readonly<Record<string, string>>, saved: Record<string, string>): Disk {
-  const absent = (path: string) => new DiskError("read", path, "ENOENT");
-  const refuse = () => Promise.reject(new Error("the command line only reads and replaces files"));
+  const notFoundError = (path: string) => new DiskError("read", path, "ENOENT");
+  const unsupported = () => Promise.reject(new Error("the command line only reads and replaces files"));
   return {
-    open: refuse,
+    open: unsupported,
     writeFileAtomic: async (path, bytes) => {
       saved[path] = new TextDecoder().decode(bytes);
     },
     makeDirectory: async () => undefined,
-    rename: refuse,
-    remove: refuse,
-    syncDirectory: refuse,
+    rename: unsupported,
+    remove: unsupported,
+    syncDirectory: unsupported,
     readFile: async (path) => {
       const text = files[path];
-      if (text === undefined) throw absent(path);
+      if (text === undefined) throw notFoundError(path);
       return new TextEncoder().encode(text);
     },
     exists: async (path) => files[path] !== undefined,
     list: async (path) => {
       if (files[path] !== undefined) throw new DiskError("list", path, "ENOTDIR");
       const inside = Object.keys(files).filter((file) => file.startsWith(`${path}/`));
-      if (inside.length === 0) throw absent(path);
+      if (inside.length === 0) throw notFoundError(path);
       return [...new Set(inside.map((file) => file.slice(path.length + 1).split("/")[0] ?? ""))].sort();
     },
   };
@@ -90,8 +90,8 @@ const kubeconfig = JSON.stringify({
   users: [{ name: "u", user: { token: "secret-token" } }],
 });
 
-export interface Situation {
-  readonly answer?: Answer;
+export interface CliTestOptions {
+  readonly respond?: Responder;
   readonly files?: Readonly<Record<string, string>>;
   readonly input?: string;
   readonly terminal?: boolean;
@@ -112,9 +112,9 @@ export interface Situation {
 }
 
 /** Runs one command line to completion. */
-export async function wherry(argv: readonly string[], situation: Situation = {}): Promise<Outcome> {
-  const { answer = () => undefined, files = {}, input = "", terminal: isTerminal = false } = situation;
-  const requests: SeenRequest[] = [];
+export async function wherry(argv: readonly string[], options: CliTestOptions = {}): Promise<Outcome> {
+  const { respond = () => undefined, files = {}, input = "", terminal: isTerminal = false } = options;
+  const requests: RecordedRequest[] = [];
   const saved: Record<string, string> = {};
   let out = "";
   let err = "";
@@ -138,7 +138,7 @@ export async function wherry(argv: readonly string[], situation: Situation = {})
   const httpClient: HttpClient = {
     fetch: async (url, init = {}) => {
       const { host, pathname, search } = new URL(url);
-      const seen: SeenRequest = {
+      const request: RecordedRequest = {
         server: host,
         method: init.method ?? "GET",
         path: pathname + decodeURIComponent(search),
@@ -146,10 +146,10 @@ export async function wherry(argv: readonly string[], situation: Situation = {})
         body: typeof init.body === "string" ? JSON.parse(init.body) : undefined,
         tls: init.tls,
       };
-      requests.push(seen);
-      const result = answer(seen);
+      requests.push(request);
+      const result = respond(request);
       if (result instanceof Response) return result;
-      if (result !== undefined) return Response.json(result, { status: seen.method === "POST" ? 201 : 200 });
+      if (result !== undefined) return Response.json(result, { status: request.method === "POST" ? 201 : 200 });
       const [, resource = "", name = ""] = /\/([a-z]+)\/([^/?]+)$/.exec(pathname) ?? [];
       return Response.json(notFound({ group: "", plural: resource }, name).toStatus(), { status: 404 });
     },
@@ -164,22 +164,22 @@ export async function wherry(argv: readonly string[], situation: Situation = {})
     httpClient,
     webSocketClient: {
       connect: async (url) => {
-        if (situation.webSocket === undefined) throw new Error("no WebSocket here");
-        return situation.webSocket(url);
+        if (options.webSocket === undefined) throw new Error("no WebSocket here");
+        return options.webSocket(url);
       },
     },
-    httpRelay: situation.httpRelay ?? { send: () => Promise.reject(new Error("no network here")) },
-    httpServer: situation.httpServer ?? { listen: () => Promise.reject(new Error("no network here")) },
+    httpRelay: options.httpRelay ?? { send: () => Promise.reject(new Error("no network here")) },
+    httpServer: options.httpServer ?? { listen: () => Promise.reject(new Error("no network here")) },
     editor: {
       edit: async (command, text) => ({
-        text: situation.edit?.(text, command) ?? text,
+        text: options.edit?.(text, command) ?? text,
         path: "/tmp/edited.yaml",
         remove: async () => undefined,
       }),
     },
-    comparer: situation.comparer ?? { compare: () => Promise.reject(new Error("no programs here")) },
-    tcpServer: situation.tcpServer ?? { listen: () => Promise.reject(new Error("no network here")) },
-    files: situation.localFiles ?? {
+    comparer: options.comparer ?? { compare: () => Promise.reject(new Error("no programs here")) },
+    tcpServer: options.tcpServer ?? { listen: () => Promise.reject(new Error("no network here")) },
+    files: options.localFiles ?? {
       kindOf: async () => undefined,
       async *walk() {},
       write: () => Promise.reject(new Error("no files here")),
@@ -187,20 +187,20 @@ export async function wherry(argv: readonly string[], situation: Situation = {})
       removeLink: () => Promise.reject(new Error("no files here")),
       makeDirectory: () => Promise.reject(new Error("no files here")),
     },
-    machine: situation.machine ?? {
+    machine: options.machine ?? {
       inspect: () => Promise.reject(new Error("no machine here")),
       run: () => Promise.reject(new Error("no programs here")),
     },
-    programs: situation.programs ?? {
+    programs: options.programs ?? {
       start: () => {
         throw new Error("no programs here");
       },
     },
-    environment: situation.environment ?? { KUBECONFIG: "/home/me/config" },
-    runningNode: async () => situation.runningNode,
+    environment: options.environment ?? { KUBECONFIG: "/home/me/config" },
+    runningNode: async () => options.runningNode,
     workingDirectory: "/home/me",
     version: "0.1.0",
-    uninstall: situation.uninstall ?? { survey: async () => [], remove: async () => undefined },
+    uninstall: options.uninstall ?? { survey: async () => [], remove: async () => undefined },
   });
   return { code, out, err, requests, saved };
 }

@@ -19,16 +19,16 @@ export class ExitError extends Error {
 }
 
 /** Formats an error as kubectl does, without a trailing newline. `context` is put before the message. */
-export function formatError(error: unknown, doing = ""): string {
-  const before = doing === "" ? "" : `${doing}: `;
-  if (error instanceof StatusError) return statusText(error, before);
+export function formatError(error: unknown, context = ""): string {
+  const prefix = context === "" ? "" : `${context}: `;
+  if (error instanceof StatusError) return statusText(error, prefix);
   if (error instanceof ConnectionFailed) return error.message;
   if (error instanceof TypeError || error instanceof ReferenceError)
-    return `error: ${before}the command failed unexpectedly. This is a bug in Wherry, or the server sent something unexpected; please report it with the command and this detail: ${error.message}`;
-  return `error: ${before}${describeError(error)}`;
+    return `error: ${prefix}the command failed unexpectedly. This is a bug in Wherry, or the server sent something unexpected; please report it with the command and this detail: ${error.message}`;
+  return `error: ${prefix}${describeError(error)}`;
 }
 
-function statusText(error: StatusError, before: string): string {
+function statusText(error: StatusError, prefix: string): string {
   if (error.reason === "Invalid" && error.details?.kind !== undefined && error.details.name !== undefined) {
     const causes = (error.details.causes ?? []).map(({ field = "", message = "" }) =>
       field === "" ? message : `${field}: ${message}`,
@@ -42,5 +42,5 @@ function statusText(error: StatusError, before: string): string {
   if (error.code === 401)
     return `error: You must be logged in to the server (${error.message || "Unauthorized"}): the server rejected the credentials in your kubeconfig`;
   const reason = error.reason === "" || error.reason === "Unknown" ? "" : ` (${error.reason})`;
-  return `Error from server${reason}: ${before}${error.message}`;
+  return `Error from server${reason}: ${prefix}${error.message}`;
 }

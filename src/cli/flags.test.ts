@@ -11,8 +11,8 @@ const command = () =>
     .option("--all")
     .option("-l, --selector <query>");
 
-describe("kubectl's way of writing flags", () => {
-  const cases: readonly [words: string[], normalised: string[]][] = [
+describe("kubectl flag syntax", () => {
+  const cases: readonly [args: string[], normalised: string[]][] = [
     [["--wait=false"], ["--no-wait"]],
     [
       ["--wait=true", "--all=1"],
@@ -42,17 +42,17 @@ describe("kubectl's way of writing flags", () => {
       ["a", "--", "--wait=false"],
     ],
   ];
-  for (const [words, normalised] of cases)
-    test(`${words.join(" ")} is ${normalised.join(" ") || "nothing"}`, () => {
-      expect(normaliseFlags(words, command())).toEqual(normalised);
+  for (const [args, normalised] of cases)
+    test(`${args.join(" ")} is normalised to ${normalised.join(" ") || "nothing"}`, () => {
+      expect(normaliseFlags(args, command())).toEqual(normalised);
     });
 
-  test("a truth that is neither true nor false is refused", () => {
+  test("rejects a boolean value other than true or false", () => {
     expect(() => normaliseFlags(["--wait=maybe"], command())).toThrow('invalid argument "maybe" for "--wait" flag');
   });
 });
 
-test("durations are Go's, and bare numbers are seconds", () => {
+test("parses Go durations, and a bare number as seconds", () => {
   expect(["60s", "1m30s", "1h", "500ms", "1.5s", "7"].map(durationMs)).toEqual([
     60000, 90000, 3600000, 500, 1500, 7000,
   ]);

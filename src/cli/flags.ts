@@ -1,42 +1,42 @@
 import { type CommandUnknownOpts, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { UsageError } from "./errors.ts";
 
-const yes = new Set(["true", "1", "t", "T", "TRUE", "True"]);
-const no = new Set(["false", "0", "f", "F", "FALSE", "False"]);
+const trueValues = new Set(["true", "1", "t", "T", "TRUE", "True"]);
+const falseValues = new Set(["false", "0", "f", "F", "FALSE", "False"]);
 
 /**
  * Rewrites kubectl's flag syntax for commander: `--wait=false`, `-l=app=web`, and optional values (`--dry-run`), which
  * are accepted only after "=". Arguments after "--" are left unchanged.
  */
 export function normaliseFlags(argv: readonly string[], command: CommandUnknownOpts, endsEarly = false): string[] {
-  const words: string[] = [];
+  const normalised: string[] = [];
   const byName = new Map<string, Option>();
   for (const option of command.options) {
     if (option.long) byName.set(option.long, option);
     if (option.short) byName.set(option.short, option);
   }
   for (let at = 0; at < argv.length; at++) {
-    const word = argv[at] ?? "";
-    if (word === "--" || (endsEarly && !word.startsWith("-"))) return [...words, ...argv.slice(at)];
-    const equals = /^(--[^=]+|-[A-Za-z])=([\s\S]*)$/.exec(word);
-    const name = equals?.[1] ?? word;
+    const arg = argv[at] ?? "";
+    if (arg === "--" || (endsEarly && !arg.startsWith("-"))) return [...normalised, ...argv.slice(at)];
+    const equals = /^(--[^=]+|-[A-Za-z])=([\s\S]*)$/.exec(arg);
+    const name = equals?.[1] ?? arg;
     const option = byName.get(name);
-    if (option === undefined) words.push(word);
+    if (option === undefined) normalised.push(arg);
     else if (option.required) {
-      if (equals) words.push(option.long ?? name, equals[2] ?? "");
-      else if (at + 1 < argv.length) words.push(name, argv[++at] ?? "");
-      else words.push(name);
+      if (equals) normalised.push(option.long ?? name, equals[2] ?? "");
+      else if (at + 1 < argv.length) normalised.push(name, argv[++at] ?? "");
+      else normalised.push(name);
     } else if (option.optional) {
       // Sound: our options with an optional value carry a string preset.
-      words.push(`${option.long ?? name}=${equals ? equals[2] : (option.presetArg as string)}`);
-    } else if (equals === null) words.push(word);
-    else if (yes.has(equals[2] ?? "")) words.push(name);
-    else if (no.has(equals[2] ?? "")) {
+      normalised.push(`${option.long ?? name}=${equals ? equals[2] : (option.presetArg as string)}`);
+    } else if (equals === null) normalised.push(arg);
+    else if (trueValues.has(equals[2] ?? "")) normalised.push(name);
+    else if (falseValues.has(equals[2] ?? "")) {
       const negated = `--no-${name.slice(2)}`;
-      if (byName.has(negated)) words.push(negated);
+      if (byName.has(negated)) normalised.push(negated);
     } else throw new UsageError(`invalid argument "${equals[2]}" for "${name}" flag: must be true or false`);
   }
-  return words;
+  return normalised;
 }
 
 export function parseInteger(text: string): number {
@@ -54,13 +54,13 @@ export function durationMs(text: string): number {
   return parts.reduce((sum, [, amount, unit]) => sum + Number(amount) * (unitsMs[unit ?? ""] ?? 0), 0);
 }
 
-export function collect(value: string, before: readonly string[] | undefined): string[] {
-  return [...(before ?? []), value];
+export function collect(value: string, previous: readonly string[] | undefined): string[] {
+  return [...(previous ?? []), value];
 }
 
 /** Collects the values of a repeatable, comma-separated flag. */
-export function commaSeparated(value: string, before: readonly string[] | undefined): string[] {
-  return [...(before ?? []), ...value.split(",")];
+export function commaSeparated(value: string, previous: readonly string[] | undefined): string[] {
+  return [...(previous ?? []), ...value.split(",")];
 }
 
 export type DryRun = "none" | "client" | "server";

@@ -31,38 +31,38 @@ export const globalOptions: readonly Option[] = [
   ),
 ];
 
-const named = (takesValue: boolean): readonly string[] =>
+const flagNames = (takesValue: boolean): readonly string[] =>
   globalOptions
     .filter(({ required }) => required === takesValue)
     .flatMap(({ long, short }) => [long, short].filter((name) => name != null));
 
 /** The global flags that take a value, such as "--namespace" and "-n". */
-export const globalValueFlags = named(true);
-export const globalBooleanFlags = named(false);
+export const globalValueFlags = flagNames(true);
+export const globalBooleanFlags = flagNames(false);
 
 /** Extracts the global flags from commander's parsed options. Throws UsageError for an invalid combination. */
-export function readGlobalFlags(given: Readonly<Record<string, unknown>>): GlobalFlags {
+export function readGlobalFlags(options: Readonly<Record<string, unknown>>): GlobalFlags {
   const text = (value: unknown) => (typeof value === "string" ? value : undefined);
   const texts = (value: unknown) => (Array.isArray(value) ? value.map(String) : undefined);
   const [user, groups, uid, extra] = [
-    text(given.as),
-    texts(given.asGroup),
-    text(given.asUid),
-    texts(given.asUserExtra),
+    text(options.as),
+    texts(options.asGroup),
+    text(options.asUid),
+    texts(options.asUserExtra),
   ];
   if (user === undefined && (groups ?? uid ?? extra) !== undefined)
     throw new UsageError("--as-group, --as-uid and --as-user-extra require --as USER");
   return {
-    namespace: text(given.namespace),
-    kubeconfig: text(given.kubeconfig),
-    context: text(given.context),
-    cluster: text(given.cluster),
-    user: text(given.user),
-    server: text(given.server),
-    token: text(given.token),
-    tlsServerName: text(given.tlsServerName),
-    requestTimeoutMs: typeof given.requestTimeout === "number" ? given.requestTimeout : 0,
-    insecureSkipTlsVerify: given.insecureSkipTlsVerify === true,
+    namespace: text(options.namespace),
+    kubeconfig: text(options.kubeconfig),
+    context: text(options.context),
+    cluster: text(options.cluster),
+    user: text(options.user),
+    server: text(options.server),
+    token: text(options.token),
+    tlsServerName: text(options.tlsServerName),
+    requestTimeoutMs: typeof options.requestTimeout === "number" ? options.requestTimeout : 0,
+    insecureSkipTlsVerify: options.insecureSkipTlsVerify === true,
     as: user === undefined ? undefined : { user, groups: groups ?? [], uid, extra: extraOf(extra ?? []) },
   };
 }

@@ -6,11 +6,11 @@ export async function readNamedFile(disk: Pick<Disk, "readFile">, path: string):
     return await disk.readFile(path);
   } catch (cause) {
     if (!(cause instanceof DiskError)) throw cause;
-    const why: Readonly<Record<string, string>> = {
+    const reasons: Readonly<Record<string, string>> = {
       ENOENT: "no such file or directory",
       EISDIR: "it is a directory",
       EACCES: "permission denied",
     };
-    throw new Error(`error reading ${path}: ${why[cause.code] ?? cause.code}`);
+    throw new Error(`error reading ${path}: ${reasons[cause.code] ?? cause.code}`);
   }
 }

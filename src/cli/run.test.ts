@@ -3,31 +3,31 @@ import { joinHeaderValues } from "../env/http.ts";
 import { wherry } from "./cluster.test_support.ts";
 
 describe("the command line", () => {
-  test("without a command prints what there is", async () => {
+  test("lists the commands if none is given", async () => {
     const { code, out } = await wherry([]);
     expect(code).toBe(0);
     for (const command of ["up", "get", "apply", "exec", "rollout", "uninstall"])
       expect(out).toContain(`\n  ${command} `);
   });
 
-  test("an unknown command gets the nearest word and exit code 2", async () => {
+  test("an unknown command suggests the closest one and exits with 2", async () => {
     const { code, err } = await wherry(["git", "pods"]);
     expect(code).toBe(2);
     expect(err).toBe('error: unknown command "git" for "wherry"\n\nDid you mean this?\n\tget\n\nSee wherry --help.\n');
   });
 
-  test("who types a command that only kubectl has is told so", async () => {
+  test("a command that only kubectl has points to kubectl", async () => {
     const { code, err } = await wherry(["kustomize", "boat"]);
     expect(code).toBe(2);
     expect(err).toContain('wherry has no "kustomize" command; use kubectl instead');
   });
 
-  test("--version is the executable's, and asks no server", async () => {
+  test("--version prints the client version without contacting the server", async () => {
     const { code, out, requests } = await wherry(["--version"]);
     expect([code, out, requests]).toEqual([0, expect.stringMatching(/^Client Version: wherry .+\n$/), []]);
   });
 
-  test("what cannot be created gets the nearest word, whatever flags follow, and create --help lists what can be", async () => {
+  test("an unknown create subcommand gets a suggestion even if flags follow, and --help lists the subcommands", async () => {
     const { code, err } = await wherry(["create", "deploymnt", "web", "--image=nginx"]);
     expect(code).toBe(2);
     expect(err).toContain('unknown command "deploymnt" for "wherry create"\n\nDid you mean this?\n\tdeployment');
@@ -35,23 +35,23 @@ describe("the command line", () => {
     for (const name of ["deployment", "role", "token", "cronjob"]) expect(out).toContain(`\n  ${name} `);
   });
 
-  test("a server need not prove who it is when a flag says so, wherever it stands", async () => {
+  test("--insecure-skip-tls-verify works before and after the command", async () => {
     const flag = "--insecure-skip-tls-verify";
-    for (const words of [
+    for (const args of [
       [flag, "get", "pods"],
       ["get", "pods", `${flag}=true`],
     ])
-      expect((await wherry(words)).requests[0]?.tls).toEqual({ insecureSkipVerify: true });
+      expect((await wherry(args)).requests[0]?.tls).toEqual({ insecureSkipVerify: true });
     expect((await wherry(["get", "pods", `${flag}=false`])).requests[0]?.tls).toEqual({});
   });
 
-  test("an unknown subcommand is told within its command", async () => {
+  test("an unknown subcommand is reported with its parent command", async () => {
     const { code, err } = await wherry(["rollout", "staus", "deployment/web"]);
     expect(code).toBe(2);
     expect(err).toContain('unknown command "staus" for "wherry rollout"\n\nDid you mean this?\n\tstatus');
   });
 
-  test("an unknown flag gets the nearest one and exit code 2", async () => {
+  test("an unknown flag suggests the closest one and exits with 2", async () => {
     const { code, err } = await wherry(["get", "pods", "--all-namespace"]);
     expect(code).toBe(2);
     expect(err).toBe(
@@ -59,14 +59,14 @@ describe("the command line", () => {
     );
   });
 
-  test("an unknown resource type gets the nearest one, when the server has no custom resource of that name", async () => {
+  test("an unknown resource type gets a suggestion if discovery does not find it", async () => {
     const { code, err, requests } = await wherry(["get", "posd"]);
     expect(code).toBe(2);
     expect(err).toBe('error: the server doesn\'t have a resource type "posd"; did you mean "pods"?\n');
     expect(requests.map(({ path }) => path)).toEqual(["/apis"]);
   });
 
-  test("a custom resource is known by its words, once the server was asked", async () => {
+  test("a custom resource's short name is resolved through discovery", async () => {
     const resource = {
       resource: "boats",
       responseKind: { kind: "Boat" },
@@ -76,7 +76,7 @@ describe("the command line", () => {
     };
     const versions = [{ version: "v1", resources: [resource] }];
     const { requests } = await wherry(["get", "bt"], {
-      answer: ({ path }) =>
+      respond: ({ path }) =>
         path === "/apis" ? { items: [{ metadata: { name: "example.com" }, versions }] } : undefined,
     });
     expect(requests.map(({ path }) => path.split("?")[0])).toEqual([
@@ -85,50 +85,52 @@ describe("the command line", () => {
     ]);
   });
 
-  test("a missing argument is wrong usage", async () => {
+  test("a missing argument is a usage error", async () => {
     const { code, err } = await wherry(["create", "namespace"]);
     expect(code).toBe(2);
     expect(err).toContain("missing required argument 'name'");
   });
 
-  test("--help of a command shows an example and asks no server", async () => {
+  test("a command's --help shows an example without contacting the server", async () => {
     const { code, out, requests } = await wherry(["expose", "--help"]);
     expect(code).toBe(0);
     expect(out).toContain("wherry expose deployment web --port=8080 --target-port=80");
     expect(requests).toEqual([]);
   });
 
-  test("flags that every command takes may stand before the command", async () => {
+  test("global flags may precede the command", async () => {
     const { requests } = await wherry(["-n", "harbour", "get", "pods", "-o", "name"], {
-      answer: () => ({ items: [] }),
+      respond: () => ({ items: [] }),
     });
     expect(requests[0]?.path).toBe("/api/v1/namespaces/harbour/pods?limit=500");
   });
 
-  test("whom to speak for may be told in full, and only of somebody", async () => {
-    const words = "get pods --as=joe --as-group a --as-group b --as-uid=7 --as-user-extra=ship=wherry".split(" ");
-    const { requests } = await wherry(words);
-    const sent = ["user", "group", "uid", "extra-ship"].map((what) => requests[0]?.headers.get(`impersonate-${what}`));
+  test("the --as flags set impersonation headers, and the others require --as", async () => {
+    const args = "get pods --as=joe --as-group a --as-group b --as-uid=7 --as-user-extra=ship=wherry".split(" ");
+    const { requests } = await wherry(args);
+    const sent = ["user", "group", "uid", "extra-ship"].map((header) =>
+      requests[0]?.headers.get(`impersonate-${header}`),
+    );
     expect(sent).toEqual(["joe", joinHeaderValues(["a", "b"]), "7", "wherry"]);
-    const nobody = await wherry(["--as-group", "a", "get", "pods"]);
-    expect(nobody).toMatchObject({ code: 2, err: expect.stringContaining("require --as USER") });
+    const withoutUser = await wherry(["--as-group", "a", "get", "pods"]);
+    expect(withoutUser).toMatchObject({ code: 2, err: expect.stringContaining("require --as USER") });
     const extra = await wherry(["get", "pods", "--as=joe", "--as-user-extra=ship"]);
     expect(extra.err).toContain('--as-user-extra must be KEY=VALUE, not "ship"');
   });
 
-  test("the token of the kubeconfig and the name of the tool go with each request", async () => {
-    const { requests } = await wherry(["get", "pods", "-o", "name"], { answer: () => ({ items: [] }) });
+  test("requests have the kubeconfig's token and Wherry's User-Agent", async () => {
+    const { requests } = await wherry(["get", "pods", "-o", "name"], { respond: () => ({ items: [] }) });
     expect(requests[0]?.headers.get("authorization")).toBe("Bearer secret-token");
     expect(requests[0]?.headers.get("user-agent")).toBe("wherry/0.1.0");
   });
 
-  test("without any kubeconfig the places looked at are named", async () => {
+  test("the error for a missing kubeconfig names its path", async () => {
     const { code, err } = await wherry(["get", "pods", "--kubeconfig", "/nowhere"]);
     expect(code).toBe(2);
     expect(err).toContain("/nowhere");
   });
 
-  test("the node that runs is found wherever its data are; what the environment says comes first", async () => {
+  test("finds the running node's kubeconfig in any data directory, unless the environment overrides it", async () => {
     const kubeconfig = (server: string) =>
       `current-context: c\ncontexts: [{name: c, context: {cluster: c}}]\nclusters: [{name: c, cluster: {server: "https://${server}"}}]\n`;
     const files = {
@@ -136,21 +138,21 @@ describe("the command line", () => {
       "/var/lib/wherry/kubeconfig.yaml": kubeconfig("usual"),
       "/srv/named/kubeconfig.yaml": kubeconfig("named"),
     };
-    const asked = async (environment: Record<string, string>, runningNode?: string) => {
-      const where = runningNode === undefined ? {} : { runningNode };
-      return (await wherry(["get", "pods"], { files, environment, ...where })).requests[0]?.server;
+    const serverFor = async (environment: Record<string, string>, runningNode?: string) => {
+      const nodeOption = runningNode === undefined ? {} : { runningNode };
+      return (await wherry(["get", "pods"], { files, environment, ...nodeOption })).requests[0]?.server;
     };
-    expect(await asked({}, "/srv/boat")).toBe("running");
-    expect(await asked({})).toBe("usual");
-    expect(await asked({ WHERRY_DATA_DIR: "/srv/named" }, "/srv/boat")).toBe("named");
-    expect(await asked({ KUBECONFIG: "/srv/named/kubeconfig.yaml" }, "/srv/boat")).toBe("named");
+    expect(await serverFor({}, "/srv/boat")).toBe("running");
+    expect(await serverFor({})).toBe("usual");
+    expect(await serverFor({ WHERRY_DATA_DIR: "/srv/named" }, "/srv/boat")).toBe("named");
+    expect(await serverFor({ KUBECONFIG: "/srv/named/kubeconfig.yaml" }, "/srv/boat")).toBe("named");
     const { code, err } = await wherry(["get", "pods"], { environment: { HOME: "/home/me" } });
     expect(code).toBe(2);
     expect(err).toContain("no kubeconfig at /var/lib/wherry/kubeconfig.yaml or /home/me/.kube/config");
     expect(err).toContain("a node started with --data-dir DIR writes DIR/kubeconfig.yaml");
   });
 
-  test("a kubeconfig that cannot be used is told with what is wrong in it", async () => {
+  test("the error for an invalid kubeconfig gives the cause", async () => {
     const withKubeconfig = async (text: string) =>
       (await wherry(["get", "pods", "--kubeconfig", "k"], { files: { "/home/me/k": text } })).err;
     expect(await withKubeconfig("a: [b")).toMatch(/^error: the kubeconfig \/home\/me\/k is not YAML: [^\n]+\d\n$/);
@@ -163,7 +165,7 @@ describe("the command line", () => {
       expect(await withKubeconfig(cluster(`"${ca}"`))).toContain("its certificate-authority-data contains no PEM data");
   });
 
-  test("a word too many is named; a group of commands shows an example", async () => {
+  test("reports an excess argument, and shows an example in the help of a command group", async () => {
     expect(await wherry(["status", "boat"])).toMatchObject({
       code: 2,
       err: 'error: unexpected argument "boat"\nSee wherry status --help.\n',
@@ -172,7 +174,7 @@ describe("the command line", () => {
       expect((await wherry([...group, "--help"])).out).toContain(`\nExample:\n  wherry ${group.join(" ")} `);
   });
 
-  test("a refusal is worded as kubectl words it", async () => {
+  test("formats an API error as kubectl does", async () => {
     const status = {
       kind: "Status",
       status: "Failure",
@@ -180,12 +182,12 @@ describe("the command line", () => {
       message: 'pods is forbidden: User "x"',
       code: 403,
     };
-    const { code, err } = await wherry(["get", "pods"], { answer: () => Response.json(status, { status: 403 }) });
+    const { code, err } = await wherry(["get", "pods"], { respond: () => Response.json(status, { status: 403 }) });
     expect(code).toBe(1);
     expect(err).toBe('Error from server (Forbidden): pods is forbidden: User "x"\n');
   });
 
-  test("an invalid object's causes are listed, one a line", async () => {
+  test("lists the causes of a validation error, one per line", async () => {
     const status = (causes: object[]) => ({
       kind: "Status",
       status: "Failure",
@@ -197,15 +199,15 @@ describe("the command line", () => {
     const first = { field: "spec.containers[0].name", message: "Required value" };
     const second = { field: "metadata.name", message: "Invalid value" };
     const run = (causes: object[]) =>
-      wherry(["run", "web", "--image=x"], { answer: () => Response.json(status(causes), { status: 422 }) });
+      wherry(["run", "web", "--image=x"], { respond: () => Response.json(status(causes), { status: 422 }) });
     expect((await run([first])).err).toBe('The Pod "web" is invalid: spec.containers[0].name: Required value\n');
     expect((await run([first, second])).err).toBe(
       'The Pod "web" is invalid: \n* spec.containers[0].name: Required value\n* metadata.name: Invalid value\n',
     );
   });
 
-  test("warnings of the server are passed on", async () => {
-    const answer = () =>
+  test("prints the server's warnings", async () => {
+    const respond = () =>
       Response.json(
         { kind: "Pod", apiVersion: "v1", metadata: { name: "web" } },
         {
@@ -213,24 +215,24 @@ describe("the command line", () => {
           headers: { warning: '299 - "unknown field \\"spec.x\\""' },
         },
       );
-    const { err } = await wherry(["run", "web", "--image=x"], { answer });
+    const { err } = await wherry(["run", "web", "--image=x"], { respond });
     expect(err).toBe('Warning: unknown field "spec.x"\n');
   });
 
-  test("uninstall without a terminal wants --yes, and with it says what it does", async () => {
+  test("uninstall requires --yes without a terminal, and prints what it removes", async () => {
     const uninstall = {
       survey: async () => ["every container of its pods"],
-      remove: async (node: { dataDir: string }, say: (line: string) => Promise<void>) =>
-        say(`Removed ${node.dataDir}.`),
+      remove: async (node: { dataDir: string }, report: (line: string) => Promise<void>) =>
+        report(`Removed ${node.dataDir}.`),
     };
-    const asked = await wherry(["uninstall"], { uninstall });
-    expect(asked.code).toBe(2);
+    const unconfirmed = await wherry(["uninstall"], { uninstall });
+    expect(unconfirmed.code).toBe(2);
     const done = await wherry(["uninstall", "--yes", "--data-dir", "boat"], { uninstall });
     expect(done).toMatchObject({ code: 0, out: "Removed /home/me/boat.\n" });
   });
 
-  test("uninstall takes the program too, unless one node is named", async () => {
-    const asked = async (argv: readonly string[], more: Record<string, string> = {}) => {
+  test("uninstall also removes the binary, unless a data directory or --keep-program is given", async () => {
+    const removesBinary = async (argv: readonly string[], more: Record<string, string> = {}) => {
       let program: boolean | undefined;
       const uninstall = {
         survey: async (node: { readonly program: boolean }) => {
@@ -242,10 +244,10 @@ describe("the command line", () => {
       await wherry(["uninstall", "--yes", ...argv], { uninstall, environment: more });
       return program;
     };
-    expect(await asked([])).toBe(true);
-    expect(await asked(["--keep-program"])).toBe(false);
-    expect(await asked(["--data-dir", "/srv/boat"])).toBe(false);
-    expect(await asked([], { WHERRY_DATA_DIR: "/srv/boat" })).toBe(false);
+    expect(await removesBinary([])).toBe(true);
+    expect(await removesBinary(["--keep-program"])).toBe(false);
+    expect(await removesBinary(["--data-dir", "/srv/boat"])).toBe(false);
+    expect(await removesBinary([], { WHERRY_DATA_DIR: "/srv/boat" })).toBe(false);
   });
 
   test("uninstall on a terminal removes nothing until the answer is yes", async () => {

@@ -23,7 +23,7 @@ const metaCommands = [
 ];
 
 /** The command that was found, its path (such as ["rollout", "status"]), and the remaining arguments. */
-interface Choice {
+interface ResolvedCommand {
   readonly path: readonly string[];
   readonly entry: Omit<CommandEntry, "group">;
   readonly rest: readonly string[];
@@ -38,22 +38,22 @@ export async function runCommandLine(argv: readonly string[], env: CliEnv): Prom
       await terminal.write(renderHelp(rootPage(), textWidth(terminal)));
       return 0;
     }
-    const words =
+    const args =
       argv[0] === "help" ? [...argv.slice(1), "--help"] : argv[0] === "--version" ? ["version", "--client"] : argv;
-    const choice = choose(words);
-    path = ["wherry", ...choice.path].join(" ");
-    if (choice.entry.load === undefined) {
-      await terminal.write(renderHelp(groupPage(path, choice.entry), textWidth(terminal)));
-      return choice.rest.some((word) => word === "--help" || word === "-h") ? 0 : 2;
+    const resolved = resolveCommand(args);
+    path = ["wherry", ...resolved.path].join(" ");
+    if (resolved.entry.load === undefined) {
+      await terminal.write(renderHelp(groupPage(path, resolved.entry), textWidth(terminal)));
+      return resolved.rest.some((arg) => arg === "--help" || arg === "-h") ? 0 : 2;
     }
-    const { define } = await choice.entry.load();
+    const { define } = await resolved.entry.load();
     const kinds = new KindRegistry(allKinds);
     try {
-      await execute(path, define, choice, env, kinds);
+      await execute(path, define, resolved, env, kinds);
     } catch (error) {
       // Retry now that custom resources are known. That is safe, because commands parse arguments before they write.
-      if (!(error instanceof KindsLearned)) throw error;
-      await execute(path, define, choice, env, kinds);
+      if (!(error instanceof CustomKindsDiscovered)) throw error;
+      await execute(path, define, resolved, env, kinds);
     }
     return 0;
   } catch (error) {
@@ -64,12 +64,12 @@ export async function runCommandLine(argv: readonly string[], env: CliEnv): Prom
 async function execute(
   path: string,
   define: (cli: Cli) => CommandUnknownOpts,
-  choice: Choice,
+  resolved: ResolvedCommand,
   env: CliEnv,
   kinds: KindRegistry,
 ): Promise<void> {
   const { terminal } = env;
-  const dash = choice.rest.indexOf("--");
+  const dash = resolved.rest.indexOf("--");
   let session: Promise<Session> | undefined;
   let flags: GlobalFlags = {};
   const warnings: Promise<void>[] = [];
@@ -78,7 +78,7 @@ async function execute(
     get flags() {
       return flags;
     },
-    afterDash: dash < 0 ? undefined : choice.rest.slice(dash + 1),
+    afterDash: dash < 0 ? undefined : resolved.rest.slice(dash + 1),
     kinds,
     session: () => {
       session ??= openSession(env, flags, (text) => warnings.push(terminal.writeError(`Warning: ${text}\n`)));
@@ -103,48 +103,48 @@ async function execute(
       if (surplus.length > 0 && registeredArguments.at(-1)?.variadic !== true)
         throw new UsageError(`unexpected argument "${surplus.join(" ")}"\nSee ${path} --help.`);
     });
-    await command.parseAsync(normaliseFlags(choice.rest, command, choice.entry.endsFlagsEarly), { from: "user" });
+    await command.parseAsync(normaliseFlags(resolved.rest, command, resolved.entry.endsFlagsEarly), { from: "user" });
   } catch (error) {
     if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
-      return await terminal.write(renderHelp(commandPage(path, choice.entry, command), textWidth(terminal)));
+      return await terminal.write(renderHelp(commandPage(path, resolved.entry, command), textWidth(terminal)));
     if (!(error instanceof UnknownKind) || kinds.generation > 1) throw error;
     const { discoverCustomKinds } = await import("./client/custom_kinds.ts");
     await discoverCustomKinds(cli);
-    throw new KindsLearned();
+    throw new CustomKindsDiscovered();
   } finally {
     await Promise.all(warnings);
   }
 }
 
-class KindsLearned extends Error {}
+class CustomKindsDiscovered extends Error {}
 
 /** Finds the command in the arguments. Global flags may precede it. */
-function choose(argv: readonly string[]): Choice {
-  const about = metaCommands.find(({ name }) => name === argv[0]);
-  if (about !== undefined) return { path: [about.name], entry: about, rest: argv.slice(1) };
+function resolveCommand(argv: readonly string[]): ResolvedCommand {
+  const meta = metaCommands.find(({ name }) => name === argv[0]);
+  if (meta !== undefined) return { path: [meta.name], entry: meta, rest: argv.slice(1) };
   const path: string[] = [];
   const rest: string[] = [];
   let entry: Omit<CommandEntry, "group"> | undefined;
   let table: readonly Omit<CommandEntry, "group">[] = commandTable;
   for (let at = 0; at < argv.length; at++) {
-    const word = argv[at] ?? "";
-    if (word === "--") return finish(entry, path, [...rest, ...argv.slice(at)]);
-    const [, flag = "", value] = /^(--[^=]+|-[a-z])=?(.+)?$/s.exec(word) ?? [];
+    const arg = argv[at] ?? "";
+    if (arg === "--") return finish(entry, path, [...rest, ...argv.slice(at)]);
+    const [, flag = "", value] = /^(--[^=]+|-[a-z])=?(.+)?$/s.exec(arg) ?? [];
     const long = entry?.leadingFlags?.[flag];
     if (long !== undefined) rest.push(long, ...(value === undefined ? argv.slice(++at, at + 1) : [value]));
-    else if (globalValueFlags.includes(word)) {
-      rest.push(word, ...argv.slice(at + 1, at + 2));
+    else if (globalValueFlags.includes(arg)) {
+      rest.push(arg, ...argv.slice(at + 1, at + 2));
       at++;
-    } else if (word.startsWith("-")) {
-      rest.push(word);
+    } else if (arg.startsWith("-")) {
+      rest.push(arg);
       // This flag belongs to the command. The next argument may be its value, so stop looking for subcommands.
       if (entry !== undefined && entry.leadingFlags === undefined)
         return finish(entry, path, [...rest, ...argv.slice(at + 1)]);
     } else {
-      const found = table.find(({ name, aliases }) => name === word || aliases?.includes(word) === true);
-      if (entry?.missing !== undefined && Object.hasOwn(entry.missing, word))
-        throw new UsageError(`wherry ${path.join(" ")} has no "${word}" command. Instead, use: ${entry.missing[word]}`);
-      if (found === undefined) throw unknownCommand(word, path, table);
+      const found = table.find(({ name, aliases }) => name === arg || aliases?.includes(arg) === true);
+      if (entry?.missing !== undefined && Object.hasOwn(entry.missing, arg))
+        throw new UsageError(`wherry ${path.join(" ")} has no "${arg}" command. Instead, use: ${entry.missing[arg]}`);
+      if (found === undefined) throw unknownCommand(arg, path, table);
       entry = found;
       path.push(found.name);
       if (found.subcommands === undefined) return finish(entry, path, [...rest, ...argv.slice(at + 1)]);
@@ -155,40 +155,41 @@ function choose(argv: readonly string[]): Choice {
   return finish(entry, path, rest);
 }
 
-function finish(entry: Choice["entry"] | undefined, path: readonly string[], rest: readonly string[]): Choice {
+function finish(
+  entry: ResolvedCommand["entry"] | undefined,
+  path: readonly string[],
+  rest: readonly string[],
+): ResolvedCommand {
   if (entry !== undefined) return { entry, path, rest };
-  const flag = rest.find((word) => word.startsWith("-")) ?? "";
+  const flag = rest.find((arg) => arg.startsWith("-")) ?? "";
   throw new UsageError(`no command given${flag === "" ? "" : ` with ${flag}`}: see wherry --help`);
 }
 
 /** kubectl commands that Wherry lacks. They get an explanation instead of a spelling suggestion. */
 const onlyInKubectl: ReadonlySet<string> = new Set(["kustomize"]);
 
-function unknownCommand(
-  word: string,
-  path: readonly string[],
-  table: readonly { readonly name: string }[],
-): UsageError {
-  if (path.length === 0 && onlyInKubectl.has(word))
+function unknownCommand(arg: string, path: readonly string[], table: readonly { readonly name: string }[]): UsageError {
+  if (path.length === 0 && onlyInKubectl.has(arg))
     return new UsageError(
-      `wherry has no "${word}" command; use kubectl instead. To point kubectl at the node on this host, run: export KUBECONFIG=$(wherry kubeconfig --path)`,
+      `wherry has no "${arg}" command; use kubectl instead. To point kubectl at the node on this host, run: export KUBECONFIG=$(wherry kubeconfig --path)`,
     );
   const names = table.map(({ name }) => name).concat(path.length === 0 ? otherCommands.map(({ name }) => name) : []);
-  const near = suggestionsFor(word, names);
-  const hint = near.length === 0 ? "" : `\n\nDid you mean this?\n${near.map((name) => `\t${name}`).join("\n")}\n`;
-  const whole = ["wherry", ...path].join(" ");
-  return new UsageError(`unknown command "${word}" for "${whole}"${hint}\nSee ${whole} --help.`);
+  const suggestions = suggestionsFor(arg, names);
+  const hint =
+    suggestions.length === 0 ? "" : `\n\nDid you mean this?\n${suggestions.map((name) => `\t${name}`).join("\n")}\n`;
+  const commandPath = ["wherry", ...path].join(" ");
+  return new UsageError(`unknown command "${arg}" for "${commandPath}"${hint}\nSee ${commandPath} --help.`);
 }
 
 async function report(error: unknown, path: string, env: CliEnv): Promise<number> {
   if (error instanceof BrokenPipe) return 1;
   if (error instanceof ExitError) return error.code;
-  const say = (text: string) => env.terminal.writeError(`${text}\n`).catch(() => undefined);
+  const printError = (text: string) => env.terminal.writeError(`${text}\n`).catch(() => undefined);
   if (error instanceof CommanderError) {
     if (error.exitCode === 0) return 0;
-    await say(`${error.message}\nSee ${path} --help.`);
+    await printError(`${error.message}\nSee ${path} --help.`);
     return 2;
   }
-  await say(formatError(error));
+  await printError(formatError(error));
   return error instanceof UsageError || error instanceof DeployError ? 2 : 1;
 }

@@ -39,10 +39,10 @@ export async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<s
 
 /** Where a node on this host writes its kubeconfig, the most likely path first. */
 export async function nodeKubeconfigs(env: LocalHost): Promise<string[]> {
-  const { WHERRY_WRITE_KUBECONFIG: written, WHERRY_DATA_DIR: named } = env.environment;
-  const { dataDir, settings } = await findLocalNode(written ? { disk: env.disk, environment: env.environment } : env);
-  const paths = [written, settings["write-kubeconfig"], `${dataDir}/kubeconfig.yaml`];
-  if (!named) paths.push(`${nodeService.defaultDataDir}/kubeconfig.yaml`);
+  const { WHERRY_WRITE_KUBECONFIG: writePath, WHERRY_DATA_DIR: customDataDir } = env.environment;
+  const { dataDir, settings } = await findLocalNode(writePath ? { disk: env.disk, environment: env.environment } : env);
+  const paths = [writePath, settings["write-kubeconfig"], `${dataDir}/kubeconfig.yaml`];
+  if (!customDataDir) paths.push(`${nodeService.defaultDataDir}/kubeconfig.yaml`);
   return [...new Set(paths.flatMap((path) => path || []))];
 }
 

@@ -21,19 +21,19 @@ function checkedTarget(target: string): string {
 }
 
 /** Reads all output of a process. If the process fails, rejects with its error output. */
-export async function readOutput(running: RunningCommand, doing: string): Promise<string> {
+export async function readOutput(running: RunningCommand, action: string): Promise<string> {
   const decoder = new TextDecoder();
   let text = "";
   for await (const chunk of running.output) text += decoder.decode(chunk, { stream: true });
-  await waitForSuccess(running, doing);
+  await waitForSuccess(running, action);
   return text;
 }
 
-export async function waitForSuccess({ ended }: RunningCommand, doing: string): Promise<void> {
+export async function waitForSuccess({ ended }: RunningCommand, action: string): Promise<void> {
   const { code, errors } = await ended;
   if (code !== 0)
-    throw new Error(`cannot ${doing}: ${errors === "" ? `the command exited with code ${code}` : errors}`);
+    throw new Error(`cannot ${action}: ${errors === "" ? `the command exited with code ${code}` : errors}`);
 }
 
 /** Quotes a string as one shell argument. */
-export const shellQuote = (word: string) => `'${word.replaceAll("'", "'\\''")}'`;
+export const shellQuote = (arg: string) => `'${arg.replaceAll("'", "'\\''")}'`;

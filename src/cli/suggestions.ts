@@ -9,11 +9,11 @@ function distance(a: string, b: string): number {
         row.push(j);
         continue;
       }
-      let least = Math.min((above[j] ?? 0) + 1, (row[j - 1] ?? 0) + 1);
-      least = Math.min(least, (above[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1));
+      let min = Math.min((above[j] ?? 0) + 1, (row[j - 1] ?? 0) + 1);
+      min = Math.min(min, (above[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1));
       if (i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1])
-        least = Math.min(least, (rows[i - 2]?.[j - 2] ?? 0) + 1);
-      row.push(least);
+        min = Math.min(min, (rows[i - 2]?.[j - 2] ?? 0) + 1);
+      row.push(min);
     }
     rows.push(row);
   }
@@ -21,18 +21,20 @@ function distance(a: string, b: string): number {
 }
 
 /** The candidates that the user may have meant, closest first. Empty if none is close. */
-export function suggestionsFor(given: string, words: Iterable<string>): string[] {
+export function suggestionsFor(given: string, candidates: Iterable<string>): string[] {
   const limit = Math.max(1, Math.min(3, Math.floor(given.length / 2)));
-  return [...new Set(words)]
-    .map((word) => ({ word, edits: distance(given.toLowerCase(), word.toLowerCase()) }))
+  return [...new Set(candidates)]
+    .map((candidate) => ({ candidate, edits: distance(given.toLowerCase(), candidate.toLowerCase()) }))
     .filter(({ edits }) => edits <= limit)
-    .sort((a, b) => a.edits - b.edits || a.word.localeCompare(b.word))
+    .sort((a, b) => a.edits - b.edits || a.candidate.localeCompare(b.candidate))
     .slice(0, 3)
-    .map(({ word }) => word);
+    .map(({ candidate }) => candidate);
 }
 
 /** Returns a suffix for an error message, such as `; did you mean "pods"?`, or "" if no candidate is close. */
-export function didYouMean(given: string, words: Iterable<string>): string {
-  const near = suggestionsFor(given, words);
-  return near.length === 0 ? "" : `; did you mean ${near.map((word) => `"${word}"`).join(" or ")}?`;
+export function didYouMean(given: string, candidates: Iterable<string>): string {
+  const suggestions = suggestionsFor(given, candidates);
+  return suggestions.length === 0
+    ? ""
+    : `; did you mean ${suggestions.map((candidate) => `"${candidate}"`).join(" or ")}?`;
 }

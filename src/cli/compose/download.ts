@@ -22,9 +22,9 @@ export async function unpackDownload(
 ): Promise<void> {
   let destination: Destination | undefined;
   for await (const entry of entries) {
-    const { inside, type, mode, target = "" } = entry;
-    destination ??= await destinationOf(files, download, type === "directory" || inside.length > 0);
-    const parts = [...destination.parts, ...inside];
+    const { relativeParts, type, mode, target = "" } = entry;
+    destination ??= await destinationOf(files, download, type === "directory" || relativeParts.length > 0);
+    const parts = [...destination.parts, ...relativeParts];
     if (parts.length === 0 && type !== "directory")
       throw new Error(`cannot replace the directory ${download.local} with a file`);
     let path = destination.directory;

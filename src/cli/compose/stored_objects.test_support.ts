@@ -1,7 +1,7 @@
 /** A cluster without controllers, which stores what it is given. */
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { Answer } from "../cluster.test_support.ts";
+import type { Responder } from "../cluster.test_support.ts";
 
 const resource = /^(\/api\/v1|\/apis\/[^/]+\/v1)(?:\/namespaces\/([^/]+))?\/([a-z]+)(?:\/([^/]+))?$/;
 
@@ -22,7 +22,7 @@ export function storedObjects(
     return anyObject(merged(object, { metadata, status }));
   };
   for (const [path, object] of Object.entries(present)) stored.set(path, complete(path, object));
-  const answer: Answer = ({ method, path: whole, body }) => {
+  const respond: Responder = ({ method, path: whole, body }) => {
     const [path = "", search = ""] = whole.split("?");
     const [, group, namespace, plural, name] = resource.exec(path) ?? [];
     const save = (key: string, object: unknown) => {
@@ -47,5 +47,5 @@ export function storedObjects(
     if (method === "DELETE" && !search.includes("dryRun")) stored.delete(path);
     return method === "PUT" ? save(path, body) : method === "PATCH" ? save(path, merged(object, body)) : object;
   };
-  return { answer, stored };
+  return { respond, stored };
 }

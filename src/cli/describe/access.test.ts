@@ -1,16 +1,16 @@
 import { expect, test } from "bun:test";
-import { type Answer, wherry } from "../cluster.test_support.ts";
+import { type Responder, wherry } from "../cluster.test_support.ts";
 
 const group = "rbac.authorization.k8s.io";
 const meta = { name: "crew", namespace: "default", uid: "u" };
 const described = async (type: string, object: object, others: Readonly<Record<string, object>> = {}) => {
-  const answer: Answer = ({ path }) => {
+  const respond: Responder = ({ path }) => {
     const last = path.replace(/\?.*$/, "").split("/").at(-1) ?? "";
     if (last === "crew") return { metadata: meta, status: {}, ...object };
     const other = others[last];
     return { items: other === undefined ? [] : [other] };
   };
-  return (await wherry(["describe", `${type}/crew`], { answer })).out.trim().split("\n");
+  return (await wherry(["describe", `${type}/crew`], { respond })).out.trim().split("\n");
 };
 
 test("a role is described by a line for each resource, a binding by whom it binds", async () => {

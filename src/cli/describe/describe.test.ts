@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type Answer, wherry } from "../cluster.test_support.ts";
+import { type Responder, wherry } from "../cluster.test_support.ts";
 
 const pod = {
   apiVersion: "v1",
@@ -93,7 +93,7 @@ const events = {
   ],
 };
 
-const answer: Answer = ({ path }) => {
+const respond: Responder = ({ path }) => {
   if (path.includes("/events?")) return path.includes("involvedObject.uid=u") ? events : { items: [] };
   if (path.includes("/pods?"))
     return { items: path.includes("metadata.name=web-1") || !path.includes("metadata.name") ? [pod] : [] };
@@ -163,18 +163,18 @@ Events:
 `;
 
   test("a pod's story is laid out as kubectl lays it out", async () => {
-    const { out, code } = await wherry(["describe", "pod", "web-1"], { answer });
+    const { out, code } = await wherry(["describe", "pod", "web-1"], { respond });
     expect(out).toBe(golden);
     expect(code).toBe(0);
   });
 
   test("a name may be the start of names, and no name means all", async () => {
-    expect((await wherry(["describe", "pod", "web"], { answer })).out).toBe(`${golden}\n`);
-    expect((await wherry(["describe", "pods"], { answer })).out).toBe(golden);
+    expect((await wherry(["describe", "pod", "web"], { respond })).out).toBe(`${golden}\n`);
+    expect((await wherry(["describe", "pods"], { respond })).out).toBe(golden);
   });
 
   test("what is not there is the server's NotFound", async () => {
-    expect(await wherry(["describe", "pod", "nobody"], { answer })).toMatchObject({
+    expect(await wherry(["describe", "pod", "nobody"], { respond })).toMatchObject({
       code: 1,
       err: 'Error from server (NotFound): pods "nobody" not found\n',
     });
@@ -191,16 +191,16 @@ Events:
     };
     const status = { nodeInfo: {}, addresses: [], conditions: [], capacity: {}, allocatable: { cpu: "2" } };
     const node = { apiVersion: "v1", kind: "Node", metadata: { name: "boat", uid: "n" }, spec: {}, status };
-    const answer: Answer = ({ path }) => {
+    const respond: Responder = ({ path }) => {
       if (path.includes("/events")) return { items: [] };
       if (path.includes("/pods/crash")) return crash;
       if (path.includes("/pods")) return { items: [crash] };
       if (path.includes("/nodes/boat")) return node;
       return path.includes("/nodes?") ? { items: [node] } : undefined;
     };
-    const pod = (await wherry(["describe", "pod", "crash"], { answer })).out;
+    const pod = (await wherry(["describe", "pod", "crash"], { respond })).out;
     expect(pod).toMatch(/State: +Waiting\n +Reason: +CrashLoopBackOff\n +Ready:/);
-    const { out, err } = await wherry(["describe", "node", "boat"], { answer });
+    const { out, err } = await wherry(["describe", "node", "boat"], { respond });
     expect(err).toBe("");
     expect(out).toMatch(/\n {2}default +crash {4}0 \(0%\) /);
   });
@@ -212,7 +212,7 @@ Events:
       data: { password: "c3dvcmRmaXNo" },
     };
     const { out } = await wherry(["describe", "secret", "s"], {
-      answer: ({ path }) => (path.includes("?") ? { items: [secret] } : secret),
+      respond: ({ path }) => (path.includes("?") ? { items: [secret] } : secret),
     });
     expect(out).toContain("password:  9 bytes");
     expect(out).not.toContain("swordfish");
@@ -222,9 +222,9 @@ Events:
   test("Endpoints, EndpointSlices and a kind without a describer of its own read as kubectl's do", async () => {
     const metadata = { name: "web", namespace: "default", uid: "u1", labels: { app: "web" } };
     const told = async (type: string, object: object) => {
-      const found: Answer = ({ path }) =>
+      const found: Responder = ({ path }) =>
         path.includes("/events?") ? { items: [] } : path.includes("?") ? { items: [object] } : object;
-      return (await wherry(["describe", type, "web"], { answer: found })).out;
+      return (await wherry(["describe", type, "web"], { respond: found })).out;
     };
     const subsets = [{ addresses: [{ ip: "10.42.0.3" }], ports: [{ port: 80, protocol: "TCP" }] }];
     expect(await told("endpoints", { apiVersion: "v1", kind: "Endpoints", metadata, subsets })).toBe(
@@ -310,8 +310,8 @@ describe("describe of workloads", () => {
   const template = { metadata: { labels: { app: "db" } }, spec: { containers: [{ name: "a", image: "x" }] } };
   const metadata = { name: "db", namespace: "default", uid: "u", creationTimestamp: "2026-11-23T11:55:00Z" };
   const told = async (type: string, object: Record<string, unknown>) => {
-    const answer: Answer = ({ path }) => (path.endsWith("/db") ? { metadata, ...object } : { items: [] });
-    return (await wherry(["describe", type, "db"], { answer })).out;
+    const respond: Responder = ({ path }) => (path.endsWith("/db") ? { metadata, ...object } : { items: [] });
+    return (await wherry(["describe", type, "db"], { respond })).out;
   };
 
   test("says of a stateful set what its pods claim", async () => {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type Answer, wherry } from "../cluster.test_support.ts";
+import { type Responder, wherry } from "../cluster.test_support.ts";
 
 test("an Ingress is described with the addresses behind each of its paths", async () => {
   const to = (name: string, number: number) => ({ service: { name, port: { number } } });
@@ -22,7 +22,7 @@ test("an Ingress is described with the addresses behind each of its paths", asyn
     status: {},
   };
   const slice = { ports: [{ name: "http", port: 8080 }], endpoints: [{ addresses: ["10.42.0.7"] }] };
-  const answer: Answer = ({ path }) => {
+  const respond: Responder = ({ path }) => {
     if (path.includes("/ingresses?")) return { items: [ingress] };
     if (path.includes("/ingresses/front")) return ingress;
     if (path.includes("/services/web"))
@@ -30,7 +30,7 @@ test("an Ingress is described with the addresses behind each of its paths", asyn
     if (path.includes("/endpointslices")) return { items: [slice] };
     return path.includes("/events") ? { items: [] } : undefined;
   };
-  const { out, err } = await wherry(["describe", "ingress/front"], { answer });
+  const { out, err } = await wherry(["describe", "ingress/front"], { respond });
   expect(err).toBe("");
   expect(out.split("\n").slice(5, 14)).toEqual([
     "Default backend:  <default>",

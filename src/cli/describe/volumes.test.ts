@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type Answer, wherry } from "../cluster.test_support.ts";
+import { type Responder, wherry } from "../cluster.test_support.ts";
 
 const [volumeName, path] = ["pvc-1", "/var/lib/wherry/storage/pvc-1_default_data"];
 const claim = {
@@ -37,7 +37,7 @@ const pod = {
   spec: { containers: [{ name: "db" }], volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] },
 };
 
-const answer: Answer = ({ path: asked }) => {
+const respond: Responder = ({ path: asked }) => {
   if (asked.includes("/persistentvolumeclaims/data")) return claim;
   if (asked.includes("/persistentvolumes/pvc-1")) return volume;
   if (asked.includes("/persistentvolumes")) return { items: [volume] };
@@ -46,7 +46,7 @@ const answer: Answer = ({ path: asked }) => {
 };
 
 test("a claim says who uses it, where its data lies, and what is free there", async () => {
-  expect((await wherry(["describe", "pvc", "data"], { answer })).out).toBe(`Name:          data
+  expect((await wherry(["describe", "pvc", "data"], { respond })).out).toBe(`Name:          data
 Namespace:     default
 StorageClass:  local-path
 Status:        Bound
@@ -65,7 +65,7 @@ Events:        <none>
 });
 
 test("a volume is laid out as kubectl lays it out, with the place of its data", async () => {
-  expect((await wherry(["describe", "pv", "pvc-1"], { answer })).out).toBe(`Name:              pvc-1
+  expect((await wherry(["describe", "pv", "pvc-1"], { respond })).out).toBe(`Name:              pvc-1
 Labels:            <none>
 Annotations:       pv.kubernetes.io/provisioned-by: rancher.io/local-path
 Finalizers:        []

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Diagnosis } from "../../diagnosis/diagnosis.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
-import { type Answer, wherry } from "../cluster.test_support.ts";
+import { type Responder, wherry } from "../cluster.test_support.ts";
 
 const metadata = (name: string, annotations = {}) => ({
   name,
@@ -29,7 +29,7 @@ const ingresses = [
   ingress("no-secret", basicAuth("missing")),
 ];
 
-function cluster(conditions = [{ type: "IngressReady", status: "True" }]): Answer {
+function cluster(conditions = [{ type: "IngressReady", status: "True" }]): Responder {
   const lists: Readonly<Record<string, readonly object[]>> = {
     ingresses,
     services: ingresses.map(({ metadata }) => service(metadata.name)),
@@ -46,8 +46,8 @@ function cluster(conditions = [{ type: "IngressReady", status: "True" }]): Answe
   };
 }
 
-async function closedFindings(answer: Answer): Promise<Finding[]> {
-  const findings: Finding[] = JSON.parse((await wherry(["doctor", "-o", "json"], { answer })).out);
+async function closedFindings(respond: Responder): Promise<Finding[]> {
+  const findings: Finding[] = JSON.parse((await wherry(["doctor", "-o", "json"], { respond })).out);
   return findings.filter(({ id }) => id === "RouteClosed");
 }
 
@@ -64,7 +64,7 @@ test("doctor lists none if the ingress proxy is disabled", async () => {
 
 test("why names the closed Ingress in front of a Service", async () => {
   const causes = async (name: string) => {
-    const { out } = await wherry(["why", `service/${name}`, "-o", "json"], { answer: cluster() });
+    const { out } = await wherry(["why", `service/${name}`, "-o", "json"], { respond: cluster() });
     const diagnosis: Diagnosis = JSON.parse(out);
     return diagnosis.causes.map(({ id }) => id);
   };

@@ -46,7 +46,7 @@ export function manualPage(version: string): string {
   ].join("\n")}\n`;
 }
 
-const entry = (name: string, meaning: string) => [".TP", `.B ${text(name)}`, text(meaning)];
+const entry = (name: string, description: string) => [".TP", `.B ${text(name)}`, text(description)];
 
 function commandLines({ summary, subcommands, example }: Entry, path: string): string[] {
   const own = [...entry(path, summary), ...(example === undefined ? [] : [".br", `Example: ${text(example)}`])];
@@ -54,8 +54,8 @@ function commandLines({ summary, subcommands, example }: Entry, path: string): s
 }
 
 /** Escapes the characters that are special in man(7): backslashes, hyphens, and a leading dot or quote. */
-function text(words: string): string {
-  return words
+function text(plain: string): string {
+  return plain
     .replaceAll("\\", "\\e")
     .replaceAll("-", "\\-")
     .replace(/^([.'])/, "\\&$1");

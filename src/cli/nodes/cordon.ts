@@ -23,14 +23,14 @@ export function setCordoned(
   flags: CordonFlags,
   cordoned: boolean,
 ): Promise<void> {
-  const word = cordoned ? "cordoned" : "uncordoned";
+  const operation = cordoned ? "cordoned" : "uncordoned";
   return patchEach(cli, targets, verb, flags, "kubectl-cordon", ({ spec }, kind) => {
-    if (kind.kind !== "Node") throw new UsageError(`cannot ${verb} a ${kind.kind}: only nodes can be ${word}`);
+    if (kind.kind !== "Node") throw new UsageError(`cannot ${verb} a ${kind.kind}: only nodes can be ${operation}`);
     const already = (isRecord(spec) && spec.unschedulable === true) === cordoned;
     return {
       contentType: "application/strategic-merge-patch+json",
       patch: already ? undefined : { spec: { unschedulable: cordoned || null } },
-      word: already ? `already ${word}` : word,
+      operation: already ? `already ${operation}` : operation,
     };
   });
 }

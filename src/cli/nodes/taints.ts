@@ -10,17 +10,17 @@ export interface TaintChanges {
 }
 
 /** "key=value:Effect" and "key:Effect" set, "key:Effect-" and "key-" take away. */
-export function parseTaintChanges(words: readonly string[]): TaintChanges {
-  if (words.length === 0) throw new UsageError("at least one taint update is required");
+export function parseTaintChanges(args: readonly string[]): TaintChanges {
+  if (args.length === 0) throw new UsageError("at least one taint update is required");
   const set: Taint[] = [];
   const remove: { key: string; effect: string }[] = [];
-  for (const word of words) {
-    const removes = word.endsWith("-");
+  for (const arg of args) {
+    const removes = arg.endsWith("-");
     const [, key = "", value, effect = ""] =
-      /^([^=:]+)(?:=([^:]*))?(?::([A-Za-z]+))?$/.exec(removes ? word.slice(0, -1) : word) ?? [];
+      /^([^=:]+)(?:=([^:]*))?(?::([A-Za-z]+))?$/.exec(removes ? arg.slice(0, -1) : arg) ?? [];
     if (key === "" || (effect === "" && !removes))
       throw new UsageError(
-        `invalid taint spec: ${word}: write KEY=VALUE:EFFECT or KEY:EFFECT, and KEY:EFFECT- or KEY- to remove it`,
+        `invalid taint spec: ${arg}: write KEY=VALUE:EFFECT or KEY:EFFECT, and KEY:EFFECT- or KEY- to remove it`,
       );
     if (effect !== "" && !taintEffects.includes(effect))
       throw new UsageError(
@@ -47,7 +47,7 @@ export function taintChange(
   now: readonly DeepReadonly<Taint>[],
   { set, remove }: TaintChanges,
   overwrite: boolean,
-): { readonly taints: readonly DeepReadonly<Taint>[]; readonly word: string } {
+): { readonly taints: readonly DeepReadonly<Taint>[]; readonly operation: string } {
   const replaced = now.filter((taint) => set.some(({ key, effect }) => matches(taint, { key, effect })));
   if (replaced.length > 0 && !overwrite)
     throw new Error(
@@ -58,6 +58,6 @@ export function taintChange(
       throw new Error(`taint "${effect === "" ? key : `${key}:${effect}`}" not found`);
   const kept = now.filter((taint) => !replaced.includes(taint) && !remove.some((one) => matches(taint, one)));
   const added = set.length > replaced.length;
-  const word = added === remove.length > 0 ? "modified" : added ? "tainted" : "untainted";
-  return { taints: [...set, ...kept], word };
+  const operation = added === remove.length > 0 ? "modified" : added ? "tainted" : "untainted";
+  return { taints: [...set, ...kept], operation };
 }

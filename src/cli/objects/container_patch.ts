@@ -23,7 +23,7 @@ export function containersPatch(
   object: AnyObject,
   kind: AnyKind,
   changed: readonly DeepReadonly<Container>[],
-  word: string,
+  operation: string,
 ): Change {
   const spec = podSpecOf(object);
   const containers = spec?.containers.map((old) => changed.find(({ name }) => name === old.name) ?? old);
@@ -33,6 +33,6 @@ export function containersPatch(
   return {
     contentType: "application/strategic-merge-patch+json",
     patch,
-    word: patch === undefined ? undefined : word,
+    operation: patch === undefined ? undefined : operation,
   };
 }

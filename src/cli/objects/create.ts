@@ -11,7 +11,7 @@ export interface CreateFlags {
 }
 
 /** Empty fields that kubectl's typed objects always have, added so that --dry-run=client -o yaml matches kubectl. */
-const emptyParts: Readonly<Record<string, AnyObject>> = {
+const emptyFields: Readonly<Record<string, AnyObject>> = {
   Pod: { status: {} },
   Deployment: { status: {} },
   Job: { status: {} },
@@ -29,7 +29,7 @@ export async function createObject(
   kind: AnyKind,
   object: AnyObject,
   { output, dryRun = "none" }: CreateFlags,
-  { word = "created", fieldManager = "kubectl-create", fieldValidation = "Strict", fromFile = false } = {},
+  { operation = "created", fieldManager = "kubectl-create", fieldValidation = "Strict", fromFile = false } = {},
 ): Promise<AnyObject> {
   const complete = (namespace: string | undefined): AnyObject => ({
     ...object,
@@ -39,21 +39,21 @@ export async function createObject(
   });
   if (dryRun === "client") {
     // The server is not contacted, so the object gets a namespace only from its manifest or from -n.
-    const whole = complete(object.metadata?.namespace ?? cli.flags.namespace);
-    const shown = fromFile ? whole : { ...emptyParts[kind.kind], ...whole };
-    await printChange(cli, shown, word, { output, dryRun });
+    const completed = complete(object.metadata?.namespace ?? cli.flags.namespace);
+    const shown = fromFile ? completed : { ...emptyFields[kind.kind], ...completed };
+    await printChange(cli, shown, operation, { output, dryRun });
     return shown;
   }
   const { api, namespace } = await cli.session();
-  const where = object.metadata?.namespace ?? namespace;
+  const targetNamespace = object.metadata?.namespace ?? namespace;
   const created = anyObject(
     await api.json({
       method: "POST",
-      path: resourcePath(kind, where),
+      path: resourcePath(kind, targetNamespace),
       query: query({ fieldManager, fieldValidation, dryRun: dryRun === "server" ? "All" : undefined }),
-      body: complete(where),
+      body: complete(targetNamespace),
     }),
   );
-  await printChange(cli, created, word, { output, dryRun });
+  await printChange(cli, created, operation, { output, dryRun });
   return created;
 }

@@ -45,16 +45,21 @@ export class VariableResolver {
     return resourceFieldRef ? resourceOf(container, resourceFieldRef.resource, resourceFieldRef.divisor) : value;
   }
 
-  async #key(what: "config map" | "secret", namespace: string | undefined, name: string, key: string): Promise<string> {
+  async #key(
+    source: "config map" | "secret",
+    namespace: string | undefined,
+    name: string,
+    key: string,
+  ): Promise<string> {
     const { api } = await this.#cli.session();
-    const path = resourcePath(what === "secret" ? secretKind : configMapKind, namespace, name);
+    const path = resourcePath(source === "secret" ? secretKind : configMapKind, namespace, name);
     const reading = this.#read.get(path) ?? api.json({ method: "GET", path }).then(anyObject);
     this.#read.set(path, reading);
     const { data } = await reading.catch((error: unknown) => {
       throw error instanceof StatusError ? new UnresolvedVariableError(error.message, { cause: error }) : error;
     });
     const value = isRecord(data) && Object.hasOwn(data, key) ? data[key] : undefined;
-    if (typeof value !== "string") throw new UnresolvedVariableError(`key ${key} not found in ${what} ${name}`);
+    if (typeof value !== "string") throw new UnresolvedVariableError(`key ${key} not found in ${source} ${name}`);
     return value;
   }
 }

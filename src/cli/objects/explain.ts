@@ -62,13 +62,13 @@ export class Schemas {
   }
 
   /** Resolves references, and descends into array items and map values until it reaches an object or a scalar. */
-  inner(schema: Schema): Schema {
-    const whole = this.chain(schema).at(-1) ?? schema;
-    const { items, additionalProperties } = whole;
-    if (items !== undefined) return this.inner(items);
-    return typeof additionalProperties === "object" && whole.properties === undefined
-      ? this.inner(additionalProperties)
-      : whole;
+  elementSchema(schema: Schema): Schema {
+    const resolved = this.chain(schema).at(-1) ?? schema;
+    const { items, additionalProperties } = resolved;
+    if (items !== undefined) return this.elementSchema(items);
+    return typeof additionalProperties === "object" && resolved.properties === undefined
+      ? this.elementSchema(additionalProperties)
+      : resolved;
   }
 
   /** The Go-style type name, such as "[]Container" or "map[string]string". A named scalar is shown as its base type. */
@@ -89,7 +89,7 @@ function referenceOf({ $ref, allOf = [] }: Schema): string | undefined {
 
 /** The output after the KIND and VERSION lines. `field` is the last segment of the field path, if there is one. */
 export function explainText(schemas: Schemas, schema: Schema, field: string | undefined, recursive: boolean): string {
-  const inner = schemas.inner(schema);
+  const elementSchema = schemas.elementSchema(schema);
   const descriptions = [...schemas.chain(schema), ...(schema.items === undefined ? [] : schemas.chain(schema.items))]
     .concat(typeof schema.additionalProperties === "object" ? schemas.chain(schema.additionalProperties) : [])
     .flatMap(({ description }) => description || []);
@@ -98,12 +98,12 @@ export function explainText(schemas: Schemas, schema: Schema, field: string | un
     field === undefined
       ? ""
       : `FIELD: ${field} <${schemas.typeName(schema)}>\n${values === undefined ? "\n\n" : `ENUM:\n${values}\n`}`;
-  const about = descriptions.length === 0 ? "    <empty>\n" : `${descriptions.map(wrapped).join("")}    \n`;
-  const text = `${head}DESCRIPTION:\n${about}`;
+  const descriptionText = descriptions.length === 0 ? "    <empty>\n" : `${descriptions.map(wrapped).join("")}    \n`;
+  const text = `${head}DESCRIPTION:\n${descriptionText}`;
   const fields =
-    inner.properties === undefined
+    elementSchema.properties === undefined
       ? ""
-      : `FIELDS:\n${fieldLines(schemas, inner, recursive, "  ", new Set([itemType(schemas, schema)]))}`;
+      : `FIELDS:\n${fieldLines(schemas, elementSchema, recursive, "  ", new Set([itemType(schemas, schema)]))}`;
   return `${text}${fields}\n`;
 }
 
@@ -121,7 +121,7 @@ function fieldLines(
   { properties = {}, required = [] }: Schema,
   recursive: boolean,
   indent: string,
-  above: ReadonlySet<string>,
+  ancestors: ReadonlySet<string>,
 ): string {
   return Object.entries(properties)
     .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -131,9 +131,9 @@ function fieldLines(
       if (!recursive) return `${line}${values}${wrapped(schema.description || "<no description>")}\n`;
       // Do not expand a recursive type again.
       const type = itemType(schemas, schema);
-      if (type !== "Object" && above.has(type)) return line + values;
-      const inside = new Set([...above, type]);
-      return line + values + fieldLines(schemas, schemas.inner(schema), true, `${indent}  `, inside);
+      if (type !== "Object" && ancestors.has(type)) return line + values;
+      const nestedAncestors = new Set([...ancestors, type]);
+      return line + values + fieldLines(schemas, schemas.elementSchema(schema), true, `${indent}  `, nestedAncestors);
     })
     .join("");
 }
@@ -142,7 +142,7 @@ function fieldLines(
 function wrapped(text: string): string {
   const width = 76;
   const paragraphs: string[] = [];
-  for (const line of text.split("\n").map((whole) => whole.trimEnd())) {
+  for (const line of text.split("\n").map((raw) => raw.trimEnd())) {
     const last = paragraphs.at(-1);
     if (last === undefined || last === "" || line === "" || /^\s/.test(line) || /^\s/.test(last)) paragraphs.push(line);
     else paragraphs[paragraphs.length - 1] = `${last} ${line}`;
@@ -151,8 +151,8 @@ function wrapped(text: string): string {
   for (const paragraph of paragraphs) {
     let rest = paragraph;
     while (rest.length > width) {
-      const within = rest.lastIndexOf(" ", width);
-      const cut = within > 0 ? within : rest.indexOf(" ", width);
+      const lastSpace = rest.lastIndexOf(" ", width);
+      const cut = lastSpace > 0 ? lastSpace : rest.indexOf(" ", width);
       if (cut < 0) break;
       lines.push(rest.slice(0, cut).trimEnd());
       rest = rest.slice(cut).trimStart();

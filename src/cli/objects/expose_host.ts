@@ -110,10 +110,10 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
     ingressKind,
     hostIngress(name, host, serviceBackend(name, number), flags.tls),
     flags,
-    { word: "exposed", fieldManager: "kubectl-expose" },
+    { operation: "exposed", fieldManager: "kubectl-expose" },
   );
-  const { ingress, isNews } = await created.then(
-    (object) => ({ ingress: object, isNews: anyEvent }),
+  const { ingress, isNewEvent } = await created.then(
+    (object) => ({ ingress: object, isNewEvent: anyEvent }),
     (error: unknown) => {
       if (!(error instanceof StatusError) || error.code !== 409) throw error;
       return addTls(cli, name, host, flags);
@@ -121,9 +121,9 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   );
   if ((flags.dryRun ?? "none") !== "none") return;
   await requireServed(cli, name);
-  if (flags.tls === undefined || isNews === undefined) return;
-  const words = await firstCertificateEvent(cli, ingress, isNews);
-  await cli.warn(words ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);
+  if (flags.tls === undefined || isNewEvent === undefined) return;
+  const eventText = await firstCertificateEvent(cli, ingress, isNewEvent);
+  await cli.warn(eventText ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);
   if (flags.tls === "internal") await cli.warn(trustInternalCa);
 }
 
@@ -157,7 +157,7 @@ async function addTls(cli: Cli, name: string, host: string, { tls, port, output,
   const { uid, resourceVersion, annotations } = existing.metadata;
   if (annotations?.[tlsAnnotation] === tls) {
     await printChange(cli, anyObject(existing), "unchanged", { output, dryRun });
-    return { ingress: anyObject(existing), isNews: undefined };
+    return { ingress: anyObject(existing), isNewEvent: undefined };
   }
   const earlier = await readList(api, eventKind, namespace, { fieldSelector: `involvedObject.uid=${uid}` });
   const ingress = anyObject(
@@ -170,9 +170,9 @@ async function addTls(cli: Cli, name: string, host: string, { tls, port, output,
     }),
   );
   await printChange(cli, ingress, "configured", { output, dryRun });
-  const isNews: EventFilter = (event) =>
+  const isNewEvent: EventFilter = (event) =>
     !earlier.some((old) => old.metadata.name === event.metadata.name && lastSeenMs(old) === lastSeenMs(event));
-  return { ingress, isNews };
+  return { ingress, isNewEvent };
 }
 
 /** Completes the sentence "the Ingress already exists, and ...". */
@@ -201,15 +201,15 @@ const certificateTimeoutMs = 60_000;
 async function firstCertificateEvent(
   cli: Cli,
   { metadata = {} }: AnyObject,
-  isNews: EventFilter,
+  isNewEvent: EventFilter,
 ): Promise<string | undefined> {
   const { api } = await cli.session();
   const { clock } = cli.env;
-  const giveUpMs = clock.monotonicMs() + certificateTimeoutMs;
+  const deadlineMs = clock.monotonicMs() + certificateTimeoutMs;
   const fieldSelector = `involvedObject.uid=${metadata.uid}`;
-  while (clock.monotonicMs() < giveUpMs) {
+  while (clock.monotonicMs() < deadlineMs) {
     const events = await readList(api, eventKind, metadata.namespace, { fieldSelector });
-    const found = events.find((event) => event.reason?.startsWith("Certificate") && isNews(event));
+    const found = events.find((event) => event.reason?.startsWith("Certificate") && isNewEvent(event));
     if (found !== undefined) return `${found.reason}: ${found.message}`;
     await sleep(clock, 1000);
   }

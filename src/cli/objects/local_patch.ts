@@ -15,16 +15,16 @@ export function patchLocally(
   type: "json" | "merge" | "strategic",
   patch: unknown,
 ): AnyObject {
-  const present = copyJson<Record<string, unknown>>({ ...object });
+  const copy = copyJson<Record<string, unknown>>({ ...object });
   try {
-    if (type === "json") return anyObject(jsonPatch(present, patch));
+    if (type === "json") return anyObject(jsonPatch(copy, patch));
     if (!isRecord(patch)) throw new UsageError("the patch must be an object");
-    if (type === "merge") return anyObject(mergePatch(present, patch));
+    if (type === "merge") return anyObject(mergePatch(copy, patch));
     if (kind.custom)
       throw new UsageError(
         `a ${kind.kind} is a custom resource: strategic merge is not supported, so use --type=merge or --type=json`,
       );
-    return anyObject(strategicMerge(kind.schema, present, patch));
+    return anyObject(strategicMerge(kind.schema, copy, patch));
   } catch (error) {
     throw error instanceof PatchError ? new Error(error.message, { cause: error }) : error;
   }

@@ -40,21 +40,21 @@ export async function readManifests(
     onBroken(error);
   };
   for (const source of sources)
-    for await (const [path, text] of texts(cli, source, recursive))
+    for await (const [path, text] of readSource(cli, source, recursive))
       try {
         // Accept a Compose file only if it was named explicitly: a manifest directory may contain an unrelated one.
-        const isMeant = path === source || path === "STDIN";
-        if (isMeant && looksComposed(text)) {
+        const isExplicit = path === source || path === "STDIN";
+        if (isExplicit && looksComposed(text)) {
           composeFiles.push({ path, text });
           continue;
         }
         for (const object of await documents(path, text, report)) {
-          if (isMeant && isCompose(object)) {
+          if (isExplicit && isCompose(object)) {
             composeFiles.push({ path, text });
             break;
           }
           try {
-            if (isUnknown(cli, object)) await (await import("../client/custom_kinds.ts")).discoverCustomKinds(cli);
+            if (needsDiscovery(cli, object)) await (await import("../client/custom_kinds.ts")).discoverCustomKinds(cli);
             manifests.push(identify(cli, path, object, namespace));
           } catch (error) {
             report(error);
@@ -131,11 +131,11 @@ function isCompose({ apiVersion, kind, services, include }: AnyObject): boolean 
 }
 
 /** Whether discovery is needed: the kind is not built in, and custom resources have not been discovered yet. */
-function isUnknown({ kinds }: Cli, { apiVersion = "", kind = "" }: AnyObject): boolean {
+function needsDiscovery({ kinds }: Cli, { apiVersion = "", kind = "" }: AnyObject): boolean {
   return kinds.generation === 1 && apiVersion !== "" && kind !== "" && kinds.byKind(apiVersion, kind) === undefined;
 }
 
-async function* texts(cli: Cli, source: string, recursive: boolean): AsyncGenerator<[string, string]> {
+async function* readSource(cli: Cli, source: string, recursive: boolean): AsyncGenerator<[string, string]> {
   if (source === "-") {
     const pieces: Uint8Array[] = [];
     for await (const piece of cli.env.terminal.input()) pieces.push(piece);
@@ -154,15 +154,15 @@ async function* texts(cli: Cli, source: string, recursive: boolean): AsyncGenera
     yield [source, await response.text()];
     return;
   }
-  yield* files(cli, absolutePath(cli.env.workingDirectory, source), source, recursive, true);
+  yield* readFiles(cli, absolutePath(cli.env.workingDirectory, source), source, recursive, true);
 }
 
-async function* files(
+async function* readFiles(
   cli: Cli,
   path: string,
-  shown: string,
+  displayPath: string,
   recursive: boolean,
-  named: boolean,
+  isExplicit: boolean,
 ): AsyncGenerator<[string, string]> {
   const { disk } = cli.env;
   let entries: string[] | undefined;
@@ -170,16 +170,16 @@ async function* files(
     entries = await disk.list(path);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
-    if (error.code === "ENOENT") throw new UsageError(`the path "${shown}" does not exist`);
+    if (error.code === "ENOENT") throw new UsageError(`the path "${displayPath}" does not exist`);
     if (error.code !== "ENOTDIR") throw error;
   }
   if (entries === undefined) {
-    if (named || /\.(json|ya?ml)$/.test(path)) yield [shown, utf8(shown, await disk.readFile(path))];
+    if (isExplicit || /\.(json|ya?ml)$/.test(path)) yield [displayPath, utf8(displayPath, await disk.readFile(path))];
     return;
   }
-  if (!named && !recursive) return;
+  if (!isExplicit && !recursive) return;
   for (const entry of entries)
-    yield* files(cli, `${path}/${entry}`, `${shown.replace(/\/+$/, "")}/${entry}`, recursive, false);
+    yield* readFiles(cli, `${path}/${entry}`, `${displayPath.replace(/\/+$/, "")}/${entry}`, recursive, false);
 }
 
 function utf8(path: string, bytes: Uint8Array): string {
@@ -231,6 +231,6 @@ function identify(cli: Cli, source: string, object: AnyObject, namespace: string
     );
   const chosen = given || namespace;
   if (chosen === undefined) return { source, kind, object, given: object, name, namespace: undefined };
-  const placed = { ...object, metadata: { ...metadata, namespace: chosen } };
-  return { source, kind, object: placed, given: object, name, namespace: chosen };
+  const namespaced = { ...object, metadata: { ...metadata, namespace: chosen } };
+  return { source, kind, object: namespaced, given: object, name, namespace: chosen };
 }

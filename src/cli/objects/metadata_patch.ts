@@ -3,14 +3,14 @@ import { UsageError } from "../errors.ts";
 import type { Change } from "./patch_each.ts";
 
 /** "app=web" sets a key, and "app-" removes it. */
-export function parseMetadataChanges(words: readonly string[]): Map<string, string | null> {
+export function parseMetadataChanges(args: readonly string[]): Map<string, string | null> {
   const changes = new Map<string, string | null>();
-  for (const word of words) {
-    const equals = word.indexOf("=");
-    const key = equals < 0 ? word.slice(0, -1) : word.slice(0, equals);
-    if (key === "") throw new UsageError(`"${word}" has no key: write KEY=VALUE, or KEY- to remove it`);
+  for (const arg of args) {
+    const equals = arg.indexOf("=");
+    const key = equals < 0 ? arg.slice(0, -1) : arg.slice(0, equals);
+    if (key === "") throw new UsageError(`"${arg}" has no key: write KEY=VALUE, or KEY- to remove it`);
     if (changes.has(key)) throw new UsageError(`"${key}" is given more than once`);
-    changes.set(key, equals < 0 ? null : word.slice(equals + 1));
+    changes.set(key, equals < 0 ? null : arg.slice(equals + 1));
   }
   if (changes.size === 0) throw new UsageError("at least one KEY=VALUE or KEY- is required");
   return changes;
@@ -23,12 +23,12 @@ export function metadataChange(
   changes: ReadonlyMap<string, string | null>,
   overwrite: boolean,
 ): Change {
-  const now = object.metadata?.[field] ?? {};
+  const current = object.metadata?.[field] ?? {};
   const patch: Record<string, string | null> = {};
   const absent: string[] = [];
   let set = false;
   for (const [key, value] of changes) {
-    const before = Object.hasOwn(now, key) ? now[key] : undefined;
+    const before = Object.hasOwn(current, key) ? current[key] : undefined;
     if (value === null && before === undefined && field === "labels") absent.push(key);
     if (value === null ? before === undefined : before === value) continue;
     if (value !== null && before !== undefined && !overwrite)
@@ -37,8 +37,8 @@ export function metadataChange(
     if (value !== null) set = true;
   }
   const base = field === "labels" ? "labeled" : "annotated";
-  const nothing = Object.keys(patch).length === 0;
-  const word = nothing
+  const isUnchanged = Object.keys(patch).length === 0;
+  const operation = isUnchanged
     ? field === "labels"
       ? "not labeled"
       : base
@@ -47,8 +47,8 @@ export function metadataChange(
       : "unlabeled";
   return {
     contentType: "application/merge-patch+json",
-    patch: nothing ? undefined : { metadata: { [field]: patch } },
-    word,
+    patch: isUnchanged ? undefined : { metadata: { [field]: patch } },
+    operation,
     notes: absent.map((key) => `label "${key}" not found.`),
   };
 }

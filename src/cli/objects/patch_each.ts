@@ -23,11 +23,11 @@ export interface Change {
   /** If undefined, no request is sent, but `operation` is still printed. */
   readonly patch: unknown;
   /** The verb printed after the object's name, or a function of the patched object. Undefined prints nothing. */
-  readonly word: string | undefined | ((changed: AnyObject) => string);
+  readonly operation: string | undefined | ((changed: AnyObject) => string);
   /** Lines to print before the result. */
   readonly notes?: readonly string[];
   /** Lines for standard error. They do not affect the exit code. */
-  readonly complaints?: readonly string[];
+  readonly warnings?: readonly string[];
 }
 
 /**
@@ -56,15 +56,15 @@ export async function patchEach(
   change: (object: AnyObject, kind: AnyKind) => Change | Promise<Change>,
 ): Promise<void> {
   let failed = false;
-  const chosen: readonly SelectedObject[] = await selectObjects(cli, targets, verb, flags);
+  const selected: readonly SelectedObject[] = await selectObjects(cli, targets, verb, flags);
   const { api } = await cli.session();
   const { dryRun = "none", output } = flags;
-  for (const { kind, namespace, name } of chosen) {
-    const part = flags.subresource === undefined ? [] : [flags.subresource];
-    const path = resourcePath(kind, namespace, name, ...part);
+  for (const { kind, namespace, name } of selected) {
+    const subresourcePath = flags.subresource === undefined ? [] : [flags.subresource];
+    const path = resourcePath(kind, namespace, name, ...subresourcePath);
     try {
       const object = anyObject(await api.json({ method: "GET", path }));
-      const { patch, contentType, word, notes = [], complaints = [] } = await change(object, kind);
+      const { patch, contentType, operation, notes = [], warnings = [] } = await change(object, kind);
       const changed =
         patch === undefined
           ? object
@@ -79,9 +79,12 @@ export async function patchEach(
               }),
             );
       for (const note of notes) await cli.print(note);
-      for (const complaint of complaints) await cli.warn(complaint);
-      if (word === undefined && output === undefined) continue;
-      await printChange(cli, changed, typeof word === "function" ? word(changed) : (word ?? ""), { output, dryRun });
+      for (const warning of warnings) await cli.warn(warning);
+      if (operation === undefined && output === undefined) continue;
+      await printChange(cli, changed, typeof operation === "function" ? operation(changed) : (operation ?? ""), {
+        output,
+        dryRun,
+      });
     } catch (error) {
       if (error instanceof UsageError) throw error;
       failed = true;

@@ -32,10 +32,10 @@ export function selectorOf(object: AnyObject): Readonly<Record<string, string>> 
 export async function findPod(
   kinds: KindRegistry,
   { api, namespace }: Session,
-  word: string,
+  target: string,
   verb: string,
 ): Promise<Observed<Pod>> {
-  const { kind, name } = parsePodOwner(kinds, word, verb);
+  const { kind, name } = parsePodOwner(kinds, target, verb);
   if (isPod(kind)) return readObject(api, podKind, namespace, name);
   const pods = await podsOf({ api, namespace }, kind, name);
   const pod = pods.find(({ status }) => status.phase === "Running") ?? pods[0];
@@ -59,14 +59,14 @@ export async function podsOf({ api, namespace }: Session, kind: AnyKind, name: s
 }
 
 /** Returns the requested container, or else the one in the default-container annotation, or else the first. */
-export function chooseContainer(pod: Observed<Pod>, named: string | undefined): string {
+export function chooseContainer(pod: Observed<Pod>, requested: string | undefined): string {
   const all = [...(pod.spec.initContainers ?? []), ...pod.spec.containers, ...(pod.spec.ephemeralContainers ?? [])];
   const annotated = pod.metadata.annotations?.["kubectl.kubernetes.io/default-container"];
-  const wanted = named ?? annotated;
+  const wanted = requested ?? annotated;
   if (wanted !== undefined && all.some(({ name }) => name === wanted)) return wanted;
-  if (named !== undefined)
+  if (requested !== undefined)
     throw new Error(
-      `container ${named} not found in pod ${pod.metadata.name}; it has ${all.map(({ name }) => name).join(", ")}`,
+      `container ${requested} not found in pod ${pod.metadata.name}; it has ${all.map(({ name }) => name).join(", ")}`,
     );
   return pod.spec.containers[0]?.name ?? "";
 }

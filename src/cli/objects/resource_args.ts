@@ -12,12 +12,12 @@ export interface Target {
 /** The server may have a custom resource of that name; see run.ts. */
 export class UnknownKind extends UsageError {}
 
-export function kindOf(kinds: KindRegistry, word: string): AnyKind {
-  const kind = kinds.byWord(word);
+export function kindOf(kinds: KindRegistry, resourceType: string): AnyKind {
+  const kind = kinds.byWord(resourceType);
   if (kind !== undefined) return kind;
   throw new UnknownKind(
-    `the server doesn't have a resource type "${word}"${didYouMean(
-      word,
+    `the server doesn't have a resource type "${resourceType}"${didYouMean(
+      resourceType,
       kinds.words().filter((known) => known.length > 3),
     )}`,
   );
@@ -30,29 +30,29 @@ export function parseTargets(kinds: KindRegistry, args: readonly string[], verb:
     throw new UsageError(`you must specify what to ${verb}: a resource type such as "pods", or TYPE/NAME`);
   if (args.some((arg) => arg.includes("/"))) return parsePairs(kinds, args, verb);
   const targets: Target[] = [];
-  for (const word of first.split(",").filter((part) => part !== "")) {
-    const category = names.length === 0 ? inOrder(kinds.inCategory(word.toLowerCase())) : [];
+  for (const resourceType of first.split(",").filter((part) => part !== "")) {
+    const category = names.length === 0 ? inDiscoveryOrder(kinds.inCategory(resourceType.toLowerCase())) : [];
     if (category.length > 0 && kinds.generation === 1)
-      throw new UnknownKind(`the category "${word}" may include custom resources`);
+      throw new UnknownKind(`the category "${resourceType}" may include custom resources`);
     if (category.length > 0) for (const kind of category) targets.push({ kind, names: [] });
-    else targets.push({ kind: kindOf(kinds, word), names });
+    else targets.push({ kind: kindOf(kinds, resourceType), names });
   }
   return targets;
 }
 
 /** Sorts kinds in discovery order: the core group first, then by group, and by name within a group. */
-function inOrder(kinds: readonly AnyKind[]): AnyKind[] {
+function inDiscoveryOrder(kinds: readonly AnyKind[]): AnyKind[] {
   return [...kinds].sort((a, b) => (a.group === b.group ? (a.plural < b.plural ? -1 : 1) : a.group < b.group ? -1 : 1));
 }
 
 function parsePairs(kinds: KindRegistry, args: readonly string[], verb: string): Target[] {
   return args.map((arg) => {
-    const [word = "", name = "", ...more] = arg.split("/");
-    if (word === "" || name === "" || more.length > 0)
+    const [resourceType = "", name = "", ...more] = arg.split("/");
+    if (resourceType === "" || name === "" || more.length > 0)
       throw new UsageError(
         `there is no need to mix forms, and "${arg}" is not TYPE/NAME: write "wherry ${verb} TYPE NAME" or "wherry ${verb} TYPE/NAME"`,
       );
-    return { kind: kindOf(kinds, word), names: [name] };
+    return { kind: kindOf(kinds, resourceType), names: [name] };
   });
 }
 
@@ -70,7 +70,7 @@ export function parseOne(
 }
 
 /** Parses a reference to a pod or to an object that has pods: "web", "pod/web" or "deployment/web". */
-export function parsePodOwner(kinds: KindRegistry, word: string, verb: string): { kind: AnyKind; name: string } {
-  if (word.includes("/")) return parseOne(kinds, [word], verb);
-  return { kind: kindOf(kinds, "pods"), name: word };
+export function parsePodOwner(kinds: KindRegistry, target: string, verb: string): { kind: AnyKind; name: string } {
+  if (target.includes("/")) return parseOne(kinds, [target], verb);
+  return { kind: kindOf(kinds, "pods"), name: target };
 }

@@ -42,31 +42,31 @@ export async function selectObjects(
   }
   if (flags.all === true && flags.selector)
     throw new UsageError(`--all and -l ${flags.selector} cannot be used together`);
-  const chosen: SelectedObject[] = [];
-  const selecting = flags.all === true || flags.selector !== undefined || flags.fieldSelector !== undefined;
+  const selected: SelectedObject[] = [];
+  const hasSelector = flags.all === true || flags.selector !== undefined || flags.fieldSelector !== undefined;
   for (const { kind, names } of targets) {
-    const where = !kind.namespaced || flags.allNamespaces === true ? undefined : namespace;
+    const scope = !kind.namespaced || flags.allNamespaces === true ? undefined : namespace;
     if (names.length > 0) {
-      if (selecting) throw new UsageError("name cannot be provided when a selector is specified");
-      if (kind.namespaced && where === undefined)
+      if (hasSelector) throw new UsageError("name cannot be provided when a selector is specified");
+      if (kind.namespaced && scope === undefined)
         throw new UsageError("a resource cannot be retrieved by name across all namespaces");
-      for (const name of names) chosen.push({ kind, namespace: where, name });
+      for (const name of names) selected.push({ kind, namespace: scope, name });
       continue;
     }
-    if (!selecting)
+    if (!hasSelector)
       throw new UsageError(
         `resource(s) were provided, but no name was specified: name them, or use --all or -l LABELS`,
       );
-    const { items } = await readAnyList(api, kind, where, {
+    const { items } = await readAnyList(api, kind, scope, {
       labelSelector: flags.selector,
       fieldSelector: flags.fieldSelector,
     });
     for (const { metadata } of items)
-      chosen.push({
+      selected.push({
         kind,
-        namespace: kind.namespaced ? (metadata?.namespace ?? where) : undefined,
+        namespace: kind.namespaced ? (metadata?.namespace ?? scope) : undefined,
         name: metadata?.name ?? "",
       });
   }
-  return chosen;
+  return selected;
 }

@@ -10,8 +10,8 @@ export type WaitCondition =
   | { readonly type: "state"; readonly met: (object: AnyObject) => boolean };
 
 export function parseWaitCondition(text: string): WaitCondition {
-  const word = text.toLowerCase();
-  if (word === "create" || word === "delete") return { type: word };
+  const keyword = text.toLowerCase();
+  if (keyword === "create" || keyword === "delete") return { type: keyword };
   if (text.startsWith("condition=")) {
     const [name = "", value = "true"] = text.slice("condition=".length).split("=");
     return { type: "state", met: (object) => hasCondition(object, name, value) };

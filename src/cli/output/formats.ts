@@ -141,19 +141,19 @@ export function asList(items: readonly AnyObject[]): AnyObject {
 export async function printChange(
   cli: Cli,
   object: AnyObject,
-  word: string,
+  operation: string,
   { output, dryRun }: { readonly output?: string | undefined; readonly dryRun?: string | undefined },
 ): Promise<void> {
   const kind = cli.kinds.byKind(object.apiVersion ?? "", object.kind ?? "");
   const name = object.metadata?.name ?? "";
   const [group = ""] = object.apiVersion?.includes("/") === true ? object.apiVersion.split("/") : [];
-  const called = shortName(kind ?? { singular: (object.kind ?? "").toLowerCase(), group }, name);
+  const objectName = shortName(kind ?? { singular: (object.kind ?? "").toLowerCase(), group }, name);
   const format = await outputFormat(cli, { output });
   if (format.type === "text") {
     const text = await format.text(object);
     return cli.env.terminal.write(text);
   }
-  if (format.type === "name") return cli.print(called);
+  if (format.type === "name") return cli.print(objectName);
   const suffix = dryRun === "client" ? " (dry run)" : dryRun === "server" ? " (server dry run)" : "";
-  return cli.print(`${called} ${word}${suffix}`);
+  return cli.print(`${objectName} ${operation}${suffix}`);
 }

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { type Answer, wherry } from "../cluster.test_support.ts";
+import { type Responder, wherry } from "../cluster.test_support.ts";
 import { renderScreen } from "./live_view.ts";
 
-const answer: Answer = ({ path }) => {
+const respond: Responder = ({ path }) => {
   if (path === "/version") return { gitVersion: "v1.35.0" };
   if (path.startsWith("/readyz")) return new Response("ok");
   if (path.startsWith("/api/v1/pods?")) {
@@ -13,11 +13,11 @@ const answer: Answer = ({ path }) => {
 };
 
 test("status --watch draws the status and what is not well, until q", async () => {
-  const { code, out } = await wherry(["status", "--watch"], { answer, terminal: true, input: "q" });
+  const { code, out } = await wherry(["status", "--watch"], { respond, terminal: true, input: "q" });
   expect(code).toBe(0);
   expect(out).toStartWith("\u001b[2J\u001b[HServer:");
   expect(out).toMatch(/Pending +0 +60m +shop\/web-1/);
-  expect((await wherry(["status", "--watch"], { answer })).code).toBe(2);
+  expect((await wherry(["status", "--watch"], { respond })).code).toBe(2);
 });
 
 test("a screen has no more lines and columns than the terminal", () => {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { type WebSocketClientConnection, WebSocketRejected } from "../../env/http.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
-import { type Answer, wherry } from "../cluster.test_support.ts";
+import { type Responder, wherry } from "../cluster.test_support.ts";
 
 const pod = {
   apiVersion: "v1",
@@ -10,7 +10,7 @@ const pod = {
   spec: { containers: [{ name: "nginx" }, { name: "side" }] },
   status: { phase: "Running" },
 };
-const answer: Answer = ({ path }) => (path.endsWith("/pods/web") ? pod : undefined);
+const respond: Responder = ({ path }) => (path.endsWith("/pods/web") ? pod : undefined);
 const encode = (channel: number, text: string) => Uint8Array.of(channel, ...new TextEncoder().encode(text));
 
 /** A container at the other end: writes `frames`, once it has heard `until` input frames. */
@@ -56,7 +56,7 @@ describe("exec", () => {
   test("passes both streams, and asks for the first container and the command as it was written", async () => {
     const end = container([encode(1, "out"), encode(2, "err"), success]);
     const { code, out, err } = await wherry(["exec", "web", "--", "ls", "-l", "a b"], {
-      answer,
+      respond,
       webSocket: end.webSocket,
     });
     expect({ code, out }).toEqual({ code: 0, out: "out" });
@@ -74,14 +74,14 @@ describe("exec", () => {
 
   test("ends with the process's own exit code", async () => {
     const { webSocket } = container([exit(3)]);
-    const { code, err } = await wherry(["exec", "web", "-c", "side", "--", "false"], { answer, webSocket });
+    const { code, err } = await wherry(["exec", "web", "-c", "side", "--", "false"], { respond, webSocket });
     expect({ code, err }).toEqual({ code: 3, err: "command terminated with exit code 3\n" });
   });
 
   test("-i passes standard input and then closes that half", async () => {
     const end = container([encode(1, "echo"), success], 2);
     const { out } = await wherry(["exec", "-i", "web", "-c", "side", "--", "cat"], {
-      answer,
+      respond,
       webSocket: end.webSocket,
       input: "hello",
     });
@@ -92,7 +92,11 @@ describe("exec", () => {
 
   test("-t tells the size of the terminal, and has no stream of errors", async () => {
     const end = container([success], 1);
-    await wherry(["exec", "-t", "web", "-c", "side", "--", "sh"], { answer, webSocket: end.webSocket, terminal: true });
+    await wherry(["exec", "-t", "web", "-c", "side", "--", "sh"], {
+      respond,
+      webSocket: end.webSocket,
+      terminal: true,
+    });
     expect(end.heard).toEqual([encode(4, '{"Width":120,"Height":40}\n')]);
     expect(end.url().searchParams.get("tty")).toBe("true");
     expect(end.url().searchParams.has("stderr")).toBe(false);
@@ -100,14 +104,17 @@ describe("exec", () => {
 
   test("-t without a terminal goes on without one, and says so", async () => {
     const end = container([success]);
-    const { err } = await wherry(["exec", "-t", "web", "-c", "side", "--", "sh"], { answer, webSocket: end.webSocket });
+    const { err } = await wherry(["exec", "-t", "web", "-c", "side", "--", "sh"], {
+      respond,
+      webSocket: end.webSocket,
+    });
     expect(err).toBe("Unable to use a TTY - input is not a terminal or the right kind of file\n");
     expect(end.url().searchParams.has("tty")).toBe(false);
   });
 
   test("a connection that breaks is a failure, not an end", async () => {
     const { webSocket } = container([encode(1, "half")]);
-    const { code, err } = await wherry(["exec", "web", "-c", "side", "--", "x"], { answer, webSocket });
+    const { code, err } = await wherry(["exec", "web", "-c", "side", "--", "x"], { respond, webSocket });
     expect(code).toBe(1);
     expect(err).toBe("error: lost the connection to the container: code 1006, gone\n");
   });
@@ -116,13 +123,13 @@ describe("exec", () => {
     const { webSocket } = container([
       encode(3, '{"status":"Failure","reason":"InternalError","message":"no such container"}'),
     ]);
-    const { code, err } = await wherry(["exec", "web", "-c", "side", "--", "x"], { answer, webSocket });
+    const { code, err } = await wherry(["exec", "web", "-c", "side", "--", "x"], { respond, webSocket });
     expect({ code, err }).toEqual({ code: 1, err: "Error from server (InternalError): no such container\n" });
   });
 
   test("without -- it is wrong usage, and an unknown container names those that are there", async () => {
-    expect((await wherry(["exec", "web", "ls"], { answer })).code).toBe(2);
-    const { err } = await wherry(["exec", "web", "-c", "no", "--", "ls"], { answer });
+    expect((await wherry(["exec", "web", "ls"], { respond })).code).toBe(2);
+    const { err } = await wherry(["exec", "web", "-c", "no", "--", "ls"], { respond });
     expect(err).toBe("error: container no not found in pod web; it has nginx, side\n");
   });
 });
@@ -138,7 +145,7 @@ test("run -i shows the log of a container that ended before anybody was attached
   for (const refuse of refusals) {
     let state: object = { running: {} };
     const { code, out } = await wherry(["run", "x", "--image=busybox", "--restart=Never", "-i", "--", "say"], {
-      answer: ({ method, path }) => {
+      respond: ({ method, path }) => {
         if (path.includes("/pods/x/log")) return new Response("said\n");
         if (method !== "POST" && !path.endsWith("/pods/x")) return undefined;
         const status = { phase: "running" in state ? "Running" : "Failed", containerStatuses: [{ name: "x", state }] };
@@ -162,7 +169,7 @@ describe("attach", () => {
   test("joins what runs, in the container that is named", async () => {
     const end = container([encode(1, "ahoy"), success], 2);
     const { code, out, err } = await wherry(["attach", "web", "-i", "-c", "side"], {
-      answer,
+      respond,
       webSocket: end.webSocket,
       input: "hi",
     });
@@ -175,7 +182,7 @@ describe("attach", () => {
 
   test("refuses a pod that has ended, and wants one", async () => {
     const over = { ...pod, status: { phase: "Succeeded" } };
-    expect((await wherry(["attach", "web"], { answer: () => over })).err).toContain("completed pod");
+    expect((await wherry(["attach", "web"], { respond: () => over })).err).toContain("completed pod");
     expect(await wherry(["attach"])).toMatchObject({ code: 2, requests: [] });
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import { SimulatedPki } from "../../../sim/devices/pki.ts";
-import { type Answer, nowMs, type Situation, wherry } from "../../cluster.test_support.ts";
+import { type CliTestOptions, nowMs, type Responder, wherry } from "../../cluster.test_support.ts";
 
 const at = (minutesAgo: number) => `${new Date(nowMs - minutesAgo * 60_000).toISOString().slice(0, 19)}Z`;
 const ready = (status = "True") => ({ type: "Ready", status });
@@ -46,8 +46,8 @@ interface Fault {
   readonly backup?: object | "none";
 }
 
-function situation(fault: Fault, more: Situation = {}): Situation {
-  const answer: Answer = ({ path }) => {
+function situation(fault: Fault, more: CliTestOptions = {}): CliTestOptions {
+  const respond: Responder = ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
     if (path === "/wherry/v1/members")
       return { members: fault.members ?? [member("a"), member("b"), member("c")], tolerates: 1, hasQuorum: true };
@@ -59,7 +59,7 @@ function situation(fault: Fault, more: Situation = {}): Situation {
     return { items: fault.lists?.[kind] ?? lists[kind] ?? [] };
   };
   return {
-    answer,
+    respond,
     runningNode: "/var/lib/wherry",
     files: { "/var/lib/wherry": "", "/var/lib/wherry/pki/ca.crt": "" },
     machine: {
@@ -194,10 +194,10 @@ test("doctor finds nothing where all is well", async () => {
 });
 
 test("doctor looks at the machine also while the API is away", async () => {
-  const answer: Answer = () => {
+  const respond: Responder = () => {
     throw new Error("connection refused");
   };
-  const { code, out } = await wherry(["doctor"], situation({ machine: { clockSynchronised: false } }, { answer }));
+  const { code, out } = await wherry(["doctor"], situation({ machine: { clockSynchronised: false } }, { respond }));
   expect(code).toBe(1);
   expect(out).toMatch(/^HIGH {4}the API server is not responding/);
   expect(out).toContain("MEDIUM  this host's clock is not synchronized (NTP)\n");

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const volume = (name: string, node: string, phase: string) => ({
   metadata: { name },
@@ -18,14 +18,14 @@ const volume = (name: string, node: string, phase: string) => ({
 
 function remove(volumes: object) {
   const member = { id: "b1", name: "b", role: "voter", peerAddresses: [], isLeader: false, connected: true };
-  const answer: Answer = ({ method, path }) => {
+  const respond: Responder = ({ method, path }) => {
     if (method === "DELETE") return {};
     if (path === "/wherry/v1/members") return { members: [member], tolerates: 0, hasQuorum: true };
     if (path.startsWith("/api/v1/persistentvolumes")) return volumes;
     const claims = [{ metadata: { namespace: "shop", name: "db", uid: "db" } }];
     return { metadata: {}, items: path.startsWith("/api/v1/persistentvolumeclaims") ? claims : [] };
   };
-  return wherry(["member", "remove", "b1"], { answer });
+  return wherry(["member", "remove", "b1"], { respond });
 }
 
 test("member remove lists the server's local volumes on standard error only", async () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const server = (name: string, connected: boolean) => ({
   id: name,
@@ -13,13 +13,13 @@ const members = { members: [server("a", true), server("b", false), server("c", f
 
 describe("status", () => {
   test("without a quorum it says who is lost, and requests only the last known volumes", async () => {
-    const answer: Answer = ({ path }) => {
+    const respond: Responder = ({ path }) => {
       if (path === "/version") return { gitVersion: "v1.35.0" };
       if (path.startsWith("/readyz")) return new Response("ok");
       if (path === "/wherry/v1/members") return { ...members, hasQuorum: false };
       return undefined;
     };
-    const { code, out, requests } = await wherry(["status"], { answer });
+    const { code, out, requests } = await wherry(["status"], { respond });
     expect(code).toBe(1);
     expect(out).toContain("1 of 3 voting members connected: no quorum");
     expect(out).toMatch(/^Unreachable: +b, c$/m);
@@ -32,14 +32,14 @@ describe("status", () => {
 });
 
 test("status says what it knows when the objects cannot be read", async () => {
-  const answer: Answer = ({ path }) => {
+  const respond: Responder = ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
     if (path.startsWith("/readyz")) return new Response("ok");
     if (path === "/wherry/v1/members") return { ...members, hasQuorum: true };
     const refused = { kind: "Status", status: "Failure", code: 503, message: "There is no leader" };
     return Response.json(refused, { status: 503 });
   };
-  const { code, out } = await wherry(["status"], { answer });
+  const { code, out } = await wherry(["status"], { respond });
   expect(code).toBe(1);
   expect(out).toMatch(/^Version: +v1.35.0$/m);
   expect(out).toMatch(/^Objects: +cannot be read: There is no leader$/m);
@@ -51,7 +51,7 @@ test("status counts a pod as ready by its condition, not by its phase", async ()
     spec: { containers: [] },
     status: { phase, conditions: [{ type: "Ready", status: ready }] },
   });
-  const answer: Answer = ({ path }) => {
+  const respond: Responder = ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
     if (path.startsWith("/readyz")) return new Response("ok");
     if (path.startsWith("/api/v1/pods?"))
@@ -62,7 +62,7 @@ test("status counts a pod as ready by its condition, not by its phase", async ()
       return { items: [{ metadata: { name: "kubernetes", namespace: "default" }, spec: {} }] };
     return path.startsWith("/api") ? { items: [] } : undefined;
   };
-  const { out } = await wherry(["status"], { answer });
+  const { out } = await wherry(["status"], { respond });
   expect(out).toMatch(/^Pods: +1 ready, 1 completed, 1 not ready$/m);
   expect(out).toMatch(/^Workloads: +0 deployments, 1 service$/m);
 });
@@ -77,25 +77,25 @@ test("status says what is wrong with a node's network", async () => {
     spec: {},
     status: { conditions },
   };
-  const answer: Answer = ({ path }) => {
+  const respond: Responder = ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
     if (path.startsWith("/readyz")) return new Response("ok");
     return path.startsWith("/api") ? { items: path.startsWith("/api/v1/nodes") ? [node] : [] } : undefined;
   };
-  const { code, out } = await wherry(["status"], { answer });
+  const { code, out } = await wherry(["status"], { respond });
   expect(code).toBe(1);
   expect(out).toMatch(/^Network of boat: +a firewall drops$/m);
 });
 
 test("status says what is wrong with the API, not only where", async () => {
-  const answer: Answer = ({ path }) => {
+  const respond: Responder = ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
     if (path === "/readyz")
       return new Response("[+]ping ok\n[-]etcd failed: reason withheld\nreadyz check failed\n", { status: 500 });
     if (path === "/readyz/etcd") return new Response("internal server error: no space left\n", { status: 500 });
     return path === "/wherry/v1/members" ? { ...members, hasQuorum: false } : undefined;
   };
-  expect((await wherry(["status"], { answer })).out).toMatch(/^API: +not ready: no space left$/m);
+  expect((await wherry(["status"], { respond })).out).toMatch(/^API: +not ready: no space left$/m);
 });
 
 test("member list refuses a format that it does not have", async () => {
@@ -106,20 +106,21 @@ test("member list refuses a format that it does not have", async () => {
 
 test("member remove says what the server says of the removal, whether or not the members can be listed", async () => {
   const refusal = { kind: "Status", status: "Failure", code: 409, message: "removed by etcdctl" };
-  const answer: Answer = ({ method }) => (method === "DELETE" ? Response.json(refusal, { status: 409 }) : undefined);
-  const { code, err } = await wherry(["member", "remove", "b"], { answer });
+  const respond: Responder = ({ method }) =>
+    method === "DELETE" ? Response.json(refusal, { status: 409 }) : undefined;
+  const { code, err } = await wherry(["member", "remove", "b"], { respond });
   expect([code, err]).toEqual([1, expect.stringContaining("removed by etcdctl")]);
 });
 
 test("status is not well while a scheduled backup failed", async () => {
   const data = { set: "2026-11-23T03:00:00Z", to: "/backups", due: "2026-11-23T03:00:00Z", problem: "on n1: no room" };
-  const answer: Answer = ({ path }) => {
+  const respond: Responder = ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
     if (path.startsWith("/readyz")) return new Response("ok");
     if (path === "/api/v1/namespaces/kube-system/configmaps/wherry-backup") return { metadata: {}, data };
     return path.startsWith("/api") ? { items: [] } : undefined;
   };
-  const { code, out } = await wherry(["status"], { answer });
+  const { code, out } = await wherry(["status"], { respond });
   expect(code).toBe(1);
   expect(out).toMatch(/^Backups: +FAILED, no backup has succeeded yet: on n1: no room$/m);
 });
@@ -132,7 +133,7 @@ describe("status with a volume", () => {
     status: { conditions: [{ type: "Ready", status: "True" }] },
   };
   const cluster =
-    (annotations: object, schedule?: object): Answer =>
+    (annotations: object, schedule?: object): Responder =>
     ({ path }) => {
       const volume = {
         metadata: { name: "pv1", creationTimestamp: created, annotations },
@@ -148,7 +149,7 @@ describe("status with a volume", () => {
     };
 
   test("a volume that was never backed up does not change the exit code if there is no schedule", async () => {
-    const { code, out } = await wherry(["status"], { answer: cluster({}) });
+    const { code, out } = await wherry(["status"], { respond: cluster({}) });
     expect(out).toMatch(/^Volumes: +shop\/data +never backed up$/m);
     expect(code).toBe(0);
   });
@@ -161,12 +162,12 @@ describe("status with a volume", () => {
       lastAttempt: { time: last, result: "failed", problem: "the disk is full" },
     };
     const schedule = { set: last, to: "/b", due: "2026-11-24T03:00:00Z", last, volumes: "on" };
-    const answer = cluster({ "wherry.io/backup-status": JSON.stringify(status) }, schedule);
-    const { code, out } = await wherry(["status"], { answer });
+    const respond = cluster({ "wherry.io/backup-status": JSON.stringify(status) }, schedule);
+    const { code, out } = await wherry(["status"], { respond });
     expect(out).toMatch(/^Volumes: +shop\/data +backup FAILED \(last good: 33h ago\)$/m);
     expect(out).toMatch(/^Problem: +.*the disk is full\n +wherry backup schedule --volumes/m);
     expect(code).toBe(1);
-    expect(JSON.parse((await wherry(["status", "-o", "json"], { answer })).out)).toMatchObject({
+    expect(JSON.parse((await wherry(["status", "-o", "json"], { respond })).out)).toMatchObject({
       healthy: false,
       volumes: [{ namespace: "shop", claim: "data", backup: { result: "failed", lastGood, ageSeconds: 33 * 3600 } }],
       volumeProblems: [{ id: "VolumeBackupFailed" }],
@@ -178,7 +179,7 @@ describe("status with apps and disks", () => {
   const metadata = { name: "web", namespace: "shop", uid: "web", creationTimestamp: "2026-01-01T00:00:00Z" };
   const node = { metadata, spec: {}, status: { conditions: [{ type: "Ready", status: "True" }] } };
   const cluster =
-    (replicas: number, growthBytesPerDay = 0): Answer =>
+    (replicas: number, growthBytesPerDay = 0): Responder =>
     ({ path }) => {
       const disk = { path: "/", sizeBytes: 100e9, availableBytes: 50e9, inodes: 0, freeInodes: 0, growthBytesPerDay };
       if (path === "/version") return { gitVersion: "v1.35.0" };
@@ -190,12 +191,12 @@ describe("status with apps and disks", () => {
     };
 
   test("an app that is down fails the status, but not the cluster's own health", async () => {
-    const { code, out } = await wherry(["status"], { answer: cluster(1) });
+    const { code, out } = await wherry(["status"], { respond: cluster(1) });
     expect(out).toMatch(
       /^Apps: +1 down\nProblem: +shop\/web is down: 0 of 1 pods ready\n +wherry why deployment\/web/m,
     );
     expect(code).toBe(1);
-    expect(JSON.parse((await wherry(["status", "-o", "json"], { answer: cluster(1) })).out)).toMatchObject({
+    expect(JSON.parse((await wherry(["status", "-o", "json"], { respond: cluster(1) })).out)).toMatchObject({
       healthy: false,
       clusterHealthy: true,
       apps: [{ name: "web", health: "down" }],
@@ -203,12 +204,12 @@ describe("status with apps and disks", () => {
   });
 
   test("an app that is scaled to zero does not", async () => {
-    const { code, out } = await wherry(["status"], { answer: cluster(0) });
+    const { code, out } = await wherry(["status"], { respond: cluster(0) });
     expect([code, out]).toEqual([0, expect.stringMatching(/^Apps: +1 stopped$/m)]);
   });
 
   test("a disk that will be full within a day does", async () => {
-    const { code, out } = await wherry(["status"], { answer: cluster(0, 60e9) });
+    const { code, out } = await wherry(["status"], { respond: cluster(0, 60e9) });
     expect([code, out]).toEqual([1, expect.stringMatching(/^Problem: +boat: .* full in under a day/m)]);
   });
 });

@@ -9,12 +9,12 @@ const secret = (fields: Record<string, string>) => ({
 });
 
 test("token create sends a role only if one is given, because earlier servers reject the field", async () => {
-  const answer = () => ({ token: "w1.x", expiresAt: "" });
+  const respond = () => ({ token: "w1.x", expiresAt: "" });
   const bodyOf = async (...flags: string[]) =>
-    (await wherry(["token", "create", ...flags], { answer })).requests.at(-1)?.body;
+    (await wherry(["token", "create", ...flags], { respond })).requests.at(-1)?.body;
   expect(await bodyOf()).toEqual({ ttlSeconds: 86_400, description: "" });
   expect(await bodyOf("--role", "agent")).toMatchObject({ role: "agent" });
-  expect((await wherry(["token", "create", "--role", "worker"], { answer })).code).toBe(2);
+  expect((await wherry(["token", "create", "--role", "worker"], { respond })).code).toBe(2);
 });
 
 test("token list shows roles and expiry, but no secret and no token that cannot join", async () => {
@@ -28,7 +28,7 @@ test("token list shows roles and expiry, but no secret and no token that cannot 
     }),
     secret({ "token-id": "cccccc", "usage-bootstrap-authentication": "true" }),
   ];
-  const { out } = await wherry(["token", "list"], { answer: () => ({ items }) });
+  const { out } = await wherry(["token", "list"], { respond: () => ({ items }) });
   expect(
     out
       .trimEnd()
@@ -44,7 +44,7 @@ test("token list shows roles and expiry, but no secret and no token that cannot 
 test("token revoke takes an ID or a whole token, and does not repeat anything else", async () => {
   const whole = `w1.${"0".repeat(64)}.abc123.0123456789abcdef`;
   for (const token of ["abc123", whole]) {
-    const { out, requests } = await wherry(["token", "revoke", token], { answer: () => ({}) });
+    const { out, requests } = await wherry(["token", "revoke", token], { respond: () => ({}) });
     expect([out, requests.at(-1)?.path]).toEqual([
       'token "abc123" revoked\n',
       "/api/v1/namespaces/kube-system/secrets/bootstrap-token-abc123",

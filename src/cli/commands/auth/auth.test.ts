@@ -1,15 +1,15 @@
 import { describe, expect, test } from "bun:test";
 import { splitHeaderValues } from "../../../env/http.ts";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 describe("auth can-i", () => {
-  const rights =
-    (allowed: boolean, reason = ""): Answer =>
+  const reviewResult =
+    (allowed: boolean, reason = ""): Responder =>
     ({ method }) =>
       method === "POST" ? { status: { allowed, reason } } : undefined;
 
-  test("asks for the resource that a word means, as whoever --as says", async () => {
-    const words = [
+  test("resolves a short name to its resource, and impersonates the --as user", async () => {
+    const args = [
       "auth",
       "can-i",
       "get",
@@ -19,7 +19,7 @@ describe("auth can-i", () => {
       "--as-group=a",
       "--as-group=b",
     ];
-    const { code, out, requests } = await wherry(words, { answer: rights(true) });
+    const { code, out, requests } = await wherry(args, { respond: reviewResult(true) });
     expect({ code, out }).toEqual({ code: 0, out: "yes\n" });
     expect(requests[0]?.body).toMatchObject({
       kind: "SelfSubjectAccessReview",
@@ -38,26 +38,26 @@ describe("auth can-i", () => {
     expect(splitHeaderValues(requests[0]?.headers.get("impersonate-group") ?? null)).toEqual(["a", "b"]);
   });
 
-  test("no is exit code 1, with the reason; -q says nothing", async () => {
-    const no = await wherry(["auth", "can-i", "get", "/metrics"], { answer: rights(false, "not yours") });
+  test("a denial prints the reason and exits with 1, and -q prints nothing", async () => {
+    const no = await wherry(["auth", "can-i", "get", "/metrics"], { respond: reviewResult(false, "not yours") });
     expect(no).toMatchObject({ code: 1, out: "no - not yours\n" });
     expect(no.requests[0]?.body).toMatchObject({ spec: { nonResourceAttributes: { verb: "get", path: "/metrics" } } });
-    expect(await wherry(["auth", "can-i", "get", "pods", "-q"], { answer: rights(false) })).toMatchObject({
+    expect(await wherry(["auth", "can-i", "get", "pods", "-q"], { respond: reviewResult(false) })).toMatchObject({
       code: 1,
       out: "",
     });
   });
 
-  test("warns of verbs and types that nobody knows, and of a namespace that does not matter", async () => {
-    const told = async (...words: string[]) =>
-      (await wherry(["auth", "can-i", ...words], { answer: rights(true) })).err.trim();
-    expect(await told("sail", "pods")).toBe("Warning: verb 'sail' is not a known verb");
-    expect(await told("get", "boats")).toBe("Warning: the server doesn't have a resource type 'boats'");
-    expect(await told("get", "nodes")).toBe("Warning: resource 'nodes' is not namespace scoped");
-    expect(await told("get", "nodes", "-A")).toBe("");
+  test("warns about unknown verbs and types, and about a namespace for a cluster-scoped resource", async () => {
+    const stderrOf = async (...args: string[]) =>
+      (await wherry(["auth", "can-i", ...args], { respond: reviewResult(true) })).err.trim();
+    expect(await stderrOf("sail", "pods")).toBe("Warning: verb 'sail' is not a known verb");
+    expect(await stderrOf("get", "boats")).toBe("Warning: the server doesn't have a resource type 'boats'");
+    expect(await stderrOf("get", "nodes")).toBe("Warning: resource 'nodes' is not namespace scoped");
+    expect(await stderrOf("get", "nodes", "-A")).toBe("");
   });
 
-  test("--list joins the verbs of a resource, and names each path", async () => {
+  test("--list merges the verbs of each resource, and prints one row per non-resource URL", async () => {
     const status = {
       incomplete: false,
       resourceRules: [
@@ -67,7 +67,7 @@ describe("auth can-i", () => {
       ],
       nonResourceRules: [{ nonResourceURLs: ["/livez", "/healthz"], verbs: ["get"] }],
     };
-    const { out } = await wherry(["auth", "can-i", "--list"], { answer: () => ({ status }) });
+    const { out } = await wherry(["auth", "can-i", "--list"], { respond: () => ({ status }) });
     expect(out).toBe(
       [
         "Resources          Non-Resource URLs   Resource Names   Verbs",
@@ -81,9 +81,9 @@ describe("auth can-i", () => {
   });
 });
 
-test("auth whoami shows who the server takes one for", async () => {
+test("auth whoami prints the authenticated user's attributes", async () => {
   const userInfo = { username: "joe", uid: "7", groups: ["a", "b"], extra: { scopes: ["x"] } };
-  const { out } = await wherry(["auth", "whoami"], { answer: () => ({ status: { userInfo } }) });
+  const { out } = await wherry(["auth", "whoami"], { respond: () => ({ status: { userInfo } }) });
   expect(out).toBe(
     "ATTRIBUTE       VALUE\nUsername        joe\nUID             7\nGroups          [a b]\nExtra: scopes   [x]\n",
   );
@@ -106,18 +106,18 @@ describe("auth reconcile", () => {
     subjects: names.map((name) => ({ apiGroup: "rbac.authorization.k8s.io", kind: "User", name })),
   });
   /** Runs `auth reconcile` with `desired` in a file, against a server that has `existing`. */
-  async function reconciled(wanted: object, present: object | undefined, ...words: string[]) {
-    const answer: Answer = ({ method, body }) => (method === "GET" ? present : (body ?? {}));
-    const files = { "/home/me/rbac.json": JSON.stringify(wanted) };
-    const { code, out, err, requests } = await wherry(["auth", "reconcile", "-f", "rbac.json", ...words], {
-      answer,
+  async function reconciled(desired: object, existing: object | undefined, ...args: string[]) {
+    const respond: Responder = ({ method, body }) => (method === "GET" ? existing : (body ?? {}));
+    const files = { "/home/me/rbac.json": JSON.stringify(desired) };
+    const { code, out, err, requests } = await wherry(["auth", "reconcile", "-f", "rbac.json", ...args], {
+      respond,
       files,
     });
     const writes = requests.filter(({ method }) => method !== "GET");
     return { code, out, err, writes: writes.map(({ method }) => method), body: writes.at(-1)?.body };
   }
 
-  test("makes what is not there, with its namespace", async () => {
+  test("creates a missing role and its namespace", async () => {
     const { out, err, writes, body } = await reconciled(role(rule("get", "list")), undefined);
     expect(out).toBe("role.rbac.authorization.k8s.io/r reconciled\n");
     expect(err).toBe(
@@ -127,19 +127,19 @@ describe("auth reconcile", () => {
     expect([writes, body]).toEqual([["POST", "POST"], role(rule("get", "list"))]);
   });
 
-  test("adds what a role lacks, and takes away only what it is told to", async () => {
-    const present = role(rule("list", "watch"));
-    const more = await reconciled(role(rule("get", "list")), present);
+  test("adds missing rules, and removes extra rules only with --remove-extra-permissions", async () => {
+    const existing = role(rule("list", "watch"));
+    const more = await reconciled(role(rule("get", "list")), existing);
     expect([more.writes, more.body]).toEqual([["PUT"], role(rule("list", "watch"), rule("get"))]);
-    const exact = await reconciled(role(rule("get", "list")), present, "--remove-extra-permissions");
+    const exact = await reconciled(role(rule("get", "list")), existing, "--remove-extra-permissions");
     expect(exact.body).toEqual(role(rule("get", "list")));
     expect(exact.err).toContain("\textra rules removed:\n\t\t{Verbs:[watch] ");
     expect(await reconciled(role(rule("get")), role(rule("*")))).toMatchObject({ writes: [], err: "" });
-    const dry = await reconciled(role(rule("get")), present, "--dry-run=client");
+    const dry = await reconciled(role(rule("get")), existing, "--dry-run=client");
     expect([dry.out, dry.writes]).toEqual(["role.rbac.authorization.k8s.io/r reconciled (dry run)\n", []]);
   });
 
-  test("a binding keeps whom it has, and is made anew for another role", async () => {
+  test("a binding keeps its existing subjects, and is re-created if its roleRef changes", async () => {
     const both = await reconciled(binding("view", "ann"), binding("view", "joe"));
     expect([both.writes, both.body]).toEqual([["PUT"], binding("view", "joe", "ann")]);
     const only = await reconciled(binding("view", "ann"), binding("view", "joe"), "--remove-extra-subjects");
@@ -149,74 +149,80 @@ describe("auth reconcile", () => {
     expect(other.err).toBe("\treconciliation required recreate\n");
   });
 
-  test("what opted out is left alone, and so is what is no role", async () => {
-    const present = role(rule("get"));
+  test("skips objects with autoupdate: false, and objects that are not RBAC", async () => {
+    const existing = role(rule("get"));
     const annotations = { "rbac.authorization.kubernetes.io/autoupdate": "false" };
-    const left = await reconciled(role(rule("list")), { ...present, metadata: { ...present.metadata, annotations } });
-    expect(left.writes).toEqual([]);
-    expect(left.err).toContain("required update, but object opted out");
+    const skipped = await reconciled(role(rule("list")), {
+      ...existing,
+      metadata: { ...existing.metadata, annotations },
+    });
+    expect(skipped.writes).toEqual([]);
+    expect(skipped.err).toContain("required update, but object opted out");
     const settings = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "settings" } };
     expect(await reconciled(settings, undefined)).toEqual({ code: 0, out: "", err: "", writes: [], body: undefined });
   });
 });
 
-describe("create of who may do what", () => {
-  const echo: Answer = ({ method, body }) => (method === "POST" ? body : undefined);
-  const made = async (...words: string[]) => (await wherry(["create", ...words], { answer: echo })).requests[0]?.body;
+describe("create for RBAC objects", () => {
+  const echo: Responder = ({ method, body }) => (method === "POST" ? body : undefined);
+  const createdBody = async (...args: string[]) =>
+    (await wherry(["create", ...args], { respond: echo })).requests[0]?.body;
   const apiGroup = "rbac.authorization.k8s.io";
 
   test("a role has a rule for each API group among its resources", async () => {
-    expect(await made("role", "r", "--verb=get,list", "--resource=po,deploy/scale,svc", "--resource-name=web")).toEqual(
-      {
-        apiVersion: `${apiGroup}/v1`,
-        kind: "Role",
-        metadata: { name: "r", namespace: "default" },
-        rules: [
-          { apiGroups: [""], resourceNames: ["web"], resources: ["pods", "services"], verbs: ["get", "list"] },
-          { apiGroups: ["apps"], resourceNames: ["web"], resources: ["deployments/scale"], verbs: ["get", "list"] },
-        ],
-      },
-    );
-    expect(await made("clusterrole", "r", "--verb=get", "--non-resource-url=/metrics")).toMatchObject({
+    expect(
+      await createdBody("role", "r", "--verb=get,list", "--resource=po,deploy/scale,svc", "--resource-name=web"),
+    ).toEqual({
+      apiVersion: `${apiGroup}/v1`,
+      kind: "Role",
+      metadata: { name: "r", namespace: "default" },
+      rules: [
+        { apiGroups: [""], resourceNames: ["web"], resources: ["pods", "services"], verbs: ["get", "list"] },
+        { apiGroups: ["apps"], resourceNames: ["web"], resources: ["deployments/scale"], verbs: ["get", "list"] },
+      ],
+    });
+    expect(await createdBody("clusterrole", "r", "--verb=get", "--non-resource-url=/metrics")).toMatchObject({
       rules: [{ nonResourceURLs: ["/metrics"], verbs: ["get"] }],
     });
-    expect(await made("clusterrole", "r", "--aggregation-rule=team=blue")).toMatchObject({
+    expect(await createdBody("clusterrole", "r", "--aggregation-rule=team=blue")).toMatchObject({
       aggregationRule: { clusterRoleSelectors: [{ matchLabels: { team: "blue" } }] },
       rules: null,
     });
   });
 
-  test("a binding names the role and everybody who gets it", async () => {
-    const who = ["--user=joe", "--group=staff", "--serviceaccount=default:deploy"];
+  test("a binding has the roleRef and all subjects", async () => {
+    const subjectFlags = ["--user=joe", "--group=staff", "--serviceaccount=default:deploy"];
     const subjects = [
       { apiGroup, kind: "User", name: "joe" },
       { apiGroup, kind: "Group", name: "staff" },
       { kind: "ServiceAccount", name: "deploy", namespace: "default" },
     ];
-    expect(await made("rolebinding", "b", "--role=r", ...who)).toMatchObject({
+    expect(await createdBody("rolebinding", "b", "--role=r", ...subjectFlags)).toMatchObject({
       metadata: { name: "b", namespace: "default" },
       roleRef: { apiGroup, kind: "Role", name: "r" },
       subjects,
     });
-    const everywhere = await made("clusterrolebinding", "b", "--clusterrole=view", ...who);
-    expect(everywhere).toMatchObject({ metadata: { name: "b" }, roleRef: { kind: "ClusterRole" }, subjects });
+    const clusterBinding = await createdBody("clusterrolebinding", "b", "--clusterrole=view", ...subjectFlags);
+    expect(clusterBinding).toMatchObject({ metadata: { name: "b" }, roleRef: { kind: "ClusterRole" }, subjects });
   });
 
-  test("what is missing or contradicts itself is told before a server is asked", async () => {
-    const told = async (...words: string[]) => {
-      const { err, code, requests } = await wherry(["create", ...words], { answer: echo });
+  test("reports missing or invalid flags without contacting the server", async () => {
+    const stderrOf = async (...args: string[]) => {
+      const { err, code, requests } = await wherry(["create", ...args], { respond: echo });
       expect({ code, requests }).toEqual({ code: 2, requests: [] });
       return err;
     };
-    expect(await told("role", "r", "--resource=pods")).toContain("at least one verb must be specified");
-    expect(await told("role", "r", "--verb=get")).toContain("at least one resource must be specified");
-    expect(await told("rolebinding", "b")).toContain("exactly one of clusterrole or role must be specified");
-    expect(await told("rolebinding", "b", "--role=r", "--serviceaccount=x")).toContain("must be <namespace>:<name>");
+    expect(await stderrOf("role", "r", "--resource=pods")).toContain("at least one verb must be specified");
+    expect(await stderrOf("role", "r", "--verb=get")).toContain("at least one resource must be specified");
+    expect(await stderrOf("rolebinding", "b")).toContain("exactly one of clusterrole or role must be specified");
+    expect(await stderrOf("rolebinding", "b", "--role=r", "--serviceaccount=x")).toContain(
+      "must be <namespace>:<name>",
+    );
   });
 
-  test("a token is printed alone", async () => {
+  test("create token prints only the token", async () => {
     const { out, requests } = await wherry(["create", "token", "deploy", "--duration=24h"], {
-      answer: () => ({ status: { token: "ey.j.x" } }),
+      respond: () => ({ status: { token: "ey.j.x" } }),
     });
     expect(out).toBe("ey.j.x\n");
     expect(requests[0]).toMatchObject({

@@ -27,7 +27,7 @@ export function define(cli: Cli) {
     .option("-q, --quiet", "Print nothing; report the result in the exit code")
     .addOption(allNamespacesOption)
     .addHelpText("after", "\nExample:\n  wherry auth can-i delete pods --as=joe")
-    .action(async (verb, what, flags) => {
+    .action(async (verb, target, flags) => {
       const { namespace } = await cli.session();
       if (flags.list === true) {
         if (verb !== undefined) throw new UsageError("list option must be specified with no arguments");
@@ -36,16 +36,16 @@ export function define(cli: Cli) {
         if (status.evaluationError) await cli.warn(`warning: the list may be incomplete: ${status.evaluationError}`);
         return cli.print(rulesTable(status, flags.headers));
       }
-      if (verb === undefined || what === undefined)
+      if (verb === undefined || target === undefined)
         throw new UsageError("you must specify two arguments: verb resource or verb resource/resourceName.");
       if (!knownVerbs.has(verb)) await cli.warn(`Warning: verb '${verb}' is not a known verb\n`);
-      const spec: SelfSubjectAccessReviewSpec = what.startsWith("/")
-        ? { nonResourceAttributes: { verb, path: what } }
-        : await resourceAttributes(cli, verb, what, flags.subresource, flags.allNamespaces === true ? "" : namespace);
+      const spec: SelfSubjectAccessReviewSpec = target.startsWith("/")
+        ? { nonResourceAttributes: { verb, path: target } }
+        : await resourceAttributes(cli, verb, target, flags.subresource, flags.allNamespaces === true ? "" : namespace);
       const { status } = await submitReview(cli, selfSubjectAccessReviewKind, { spec });
       const allowed = status?.allowed === true;
-      const why = [status?.reason, status?.evaluationError].filter((text) => text).join(" - ");
-      if (flags.quiet !== true) await cli.print(allowed ? "yes" : why === "" ? "no" : `no - ${why}`);
+      const reason = [status?.reason, status?.evaluationError].filter((text) => text).join(" - ");
+      if (flags.quiet !== true) await cli.print(allowed ? "yes" : reason === "" ? "no" : `no - ${reason}`);
       if (!allowed) throw new ExitError(1);
     });
 }
@@ -53,25 +53,25 @@ export function define(cli: Cli) {
 async function resourceAttributes(
   cli: Cli,
   verb: string,
-  what: string,
+  target: string,
   subresource: string | undefined,
   namespace: string,
 ): Promise<SelfSubjectAccessReviewSpec> {
-  const [word = "", name] = what.split("/");
-  if (word !== "*" && cli.kinds.byWord(word) === undefined)
+  const [resourceType = "", name] = target.split("/");
+  if (resourceType !== "*" && cli.kinds.byWord(resourceType) === undefined)
     await (await import("../../client/custom_kinds.ts")).discoverCustomKinds(cli);
-  const kind = cli.kinds.byWord(word);
-  if (kind === undefined && word !== "*")
-    await cli.warn(`Warning: the server doesn't have a resource type '${word}'\n`);
+  const kind = cli.kinds.byWord(resourceType);
+  if (kind === undefined && resourceType !== "*")
+    await cli.warn(`Warning: the server doesn't have a resource type '${resourceType}'\n`);
   if (kind?.namespaced === false && namespace !== "")
     await cli.warn(
       `Warning: resource '${kind.plural}' is not namespace scoped${kind.group ? ` in group '${kind.group}'` : ""}\n`,
     );
-  const [plural = "", ...group] = word.split(".");
+  const [plural = "", ...group] = resourceType.split(".");
   return {
     resourceAttributes: {
       verb,
-      group: kind?.group ?? (word === "*" ? "*" : group.join(".")),
+      group: kind?.group ?? (resourceType === "*" ? "*" : group.join(".")),
       resource: kind?.plural ?? plural,
       ...(namespace === "" ? {} : { namespace }),
       ...(name === undefined ? {} : { name }),

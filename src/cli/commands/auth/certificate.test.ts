@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const request = (conditions?: object[]) => ({
   apiVersion: "certificates.k8s.io/v1",
@@ -8,22 +8,22 @@ const request = (conditions?: object[]) => ({
   status: conditions === undefined ? {} : { conditions },
 });
 const condition = (type: string) => ({ type, status: "True", lastTransitionTime: "2026-01-01T00:00:00Z" });
-const run = (word: string, present: object, ...flags: string[]) => {
-  const answer: Answer = ({ method, path, body }) =>
+const run = (subcommand: string, existing: object, ...flags: string[]) => {
+  const respond: Responder = ({ method, path, body }) =>
     path.startsWith("/apis/certificates.k8s.io/v1/certificatesigningrequests/joe")
       ? method === "GET"
-        ? present
+        ? existing
         : body
       : undefined;
-  return wherry(["certificate", word, "joe", ...flags], { answer });
+  return wherry(["certificate", subcommand, "joe", ...flags], { respond });
 };
 
-test("a request for a certificate is approved or denied by its subresource", async () => {
-  for (const [word, type, reason] of [
+test("approves or denies a CSR through its approval subresource", async () => {
+  for (const [subcommand, type, reason] of [
     ["approve", "Approved", "KubectlApprove"],
     ["deny", "Denied", "KubectlDeny"],
   ] as const) {
-    const { out, requests } = await run(word, request());
+    const { out, requests } = await run(subcommand, request());
     expect(out).toBe(`certificatesigningrequest.certificates.k8s.io/joe ${type.toLowerCase()}\n`);
     expect(requests[1]).toMatchObject({ method: "PUT", path: expect.stringMatching(/\/joe\/approval$/) });
     const now = "2026-11-23T12:00:00Z";
@@ -34,7 +34,7 @@ test("a request for a certificate is approved or denied by its subresource", asy
   }
 });
 
-test("what is decided stays so, and is written again only by --force", async () => {
+test("an approved CSR cannot be denied, and is updated again only with --force", async () => {
   const approved = request([condition("Approved")]);
   expect((await run("approve", approved)).requests).toHaveLength(1);
   const again = await run("approve", approved, "--force");

@@ -12,7 +12,7 @@ import { type Manifest, readManifestsAndErrors } from "../../objects/manifests.t
 import { printChange } from "../../output/formats.ts";
 
 /** How many times to try the write if another client changes the object between the read and the write. */
-const attempts = 3;
+const maxAttempts = 3;
 
 export function define(cli: Cli) {
   return new Command()
@@ -59,20 +59,20 @@ export function define(cli: Cli) {
 
 async function reconcileObject(
   cli: Cli,
-  { kind, namespace, name, object: wanted }: Manifest,
+  { kind, namespace, name, object: desired }: Manifest,
   removals: Removals,
-  isDry: boolean,
+  isDryRun: boolean,
 ): Promise<Reconciliation> {
   const { api } = await cli.session();
   const path = resourcePath(kind, namespace, name);
   for (let attempt = 1; ; attempt++) {
-    const present = await findObject(api, path);
-    const found = reconcile(wanted, present, removals);
-    if (isDry || found.isProtected || found.operation === "none") return found;
+    const existing = await findObject(api, path);
+    const result = reconcile(desired, existing, removals);
+    if (isDryRun || result.isProtected || result.operation === "none") return result;
     try {
-      return { ...found, object: await write(cli, kind, namespace, name, found) };
+      return { ...result, object: await write(cli, kind, namespace, name, result) };
     } catch (error) {
-      if (attempt >= attempts || !(isConflict(error) || isAlreadyExists(error))) throw error;
+      if (attempt >= maxAttempts || !(isConflict(error) || isAlreadyExists(error))) throw error;
     }
   }
 }

@@ -14,9 +14,9 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry auth whoami")
     .action(async (flags) => {
       const format = await outputFormat(cli, flags);
-      const answer = await submitReview<SelfSubjectReview>(cli, selfSubjectReviewKind, {});
-      if (format.type === "text") return cli.env.terminal.write(await format.text(anyObject(answer)));
-      const { username, uid, groups = [], extra = {} } = answer.status?.userInfo ?? {};
+      const review = await submitReview<SelfSubjectReview>(cli, selfSubjectReviewKind, {});
+      if (format.type === "text") return cli.env.terminal.write(await format.text(anyObject(review)));
+      const { username, uid, groups = [], extra = {} } = review.status?.userInfo ?? {};
       const rows = [
         ["ATTRIBUTE", "VALUE"],
         ...(username ? [["Username", username]] : []),

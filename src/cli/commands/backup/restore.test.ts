@@ -13,7 +13,7 @@ test.each([
   ["--at 2026-02-30", "It must be a time"],
   ["--at yesterday", "It must be a time"],
 ])("wherry restore SOURCE %s is a usage error", async (flags, message) => {
-  const result = await wherry(["restore", "/backups", ...flags.split(" ")], { answer: () => ({}) });
+  const result = await wherry(["restore", "/backups", ...flags.split(" ")], { respond: () => ({}) });
   expect(result.code).toBe(2);
   expect(JSON.stringify(result)).toContain(JSON.stringify(message).slice(1, -1));
 });

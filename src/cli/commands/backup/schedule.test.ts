@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { BackupSchedule, scheduleKey } from "../../../backup/schedule.ts";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const manual = "wherry-20261101T030000Z.tar.gz.age";
 
 /** A cluster that stores the schedule's Secret, and an empty bucket. */
 function cluster(initial?: BackupSchedule) {
   let stored = initial && JSON.stringify(initial);
-  const answer: Answer = ({ server, method, path, body }) => {
+  const respond: Responder = ({ server, method, path, body }) => {
     if (server !== "boat:6443") return new Response("<ListBucketResult></ListBucketResult>");
     if (path === "/wherry/v1/members") return { clusterId: "c1" };
     if (!path.includes("/secrets")) return {};
@@ -17,7 +17,7 @@ function cluster(initial?: BackupSchedule) {
   };
   const run = (words: string[], more: Record<string, string> = {}) =>
     wherry(["backup", ...words], {
-      answer,
+      respond,
       environment: { KUBECONFIG: "/home/me/config", WHERRY_BACKUP_PASSPHRASE: "a long phrase for a test", ...more },
     });
   return { run, schedule: () => BackupSchedule.parse(JSON.parse(stored ?? "")) };

@@ -36,10 +36,10 @@ export function define(cli: Cli) {
       const format = await outputFormat(cli, flags);
       const { api } = await cli.session();
       const groups = [...(await discover(api, "/api")), ...(await discover(api, "/apis"))];
-      const sortedBy = ({ group, responseKind }: Row) =>
+      const sortKey = ({ group, responseKind }: Row) =>
         flags.sortBy === "name" ? "" : flags.sortBy === "kind" ? responseKind.kind : group;
       const rows = groups
-        .flatMap(preferred)
+        .flatMap(preferredVersionRows)
         .filter(
           ({ group, scope, verbs, categories = [] }) =>
             (flags.apiGroup ?? group) === group &&
@@ -47,20 +47,20 @@ export function define(cli: Cli) {
             (flags.verbs ?? []).every((verb) => verbs.includes(verb)) &&
             (flags.categories ?? []).every((category) => categories.includes(category)),
         )
-        .sort((a, b) => order(sortedBy(a), sortedBy(b)) || order(a.resource, b.resource));
+        .sort((a, b) => compareStrings(sortKey(a), sortKey(b)) || compareStrings(a.resource, b.resource));
       if (format.type === "text")
         await cli.env.terminal.write(
           await format.text({
             kind: "APIResourceList",
             apiVersion: "v1",
             groupVersion: "",
-            resources: rows.map(listed),
+            resources: rows.map(toApiResource),
           }),
         );
       else if (format.type === "name") for (const row of rows) await cli.print(fullName(row));
       else {
         const lines = rows.map((row) => cells(row, format.wide));
-        if (flags.headers) lines.unshift([...titles, ...(format.wide ? ["VERBS", "CATEGORIES"] : [])]);
+        if (flags.headers) lines.unshift([...headers, ...(format.wide ? ["VERBS", "CATEGORIES"] : [])]);
         if (lines.length > 0) await cli.print(alignTabs(lines.map((line) => line.join("\t")).join("\n"), tableStops));
       }
       const stale = groups.flatMap(({ metadata, versions }) =>
@@ -75,14 +75,14 @@ export function define(cli: Cli) {
     });
 }
 
-const titles = ["NAME", "SHORTNAMES", "APIVERSION", "NAMESPACED", "KIND"];
+const headers = ["NAME", "SHORTNAMES", "APIVERSION", "NAMESPACED", "KIND"];
 
-function order(a: string, b: string): number {
+function compareStrings(a: string, b: string): number {
   return a === b ? 0 : a < b ? -1 : 1;
 }
 
 /** Lists each resource of the group once, in the first version that has it. */
-function preferred({ metadata, versions }: DiscoveredGroup): Row[] {
+function preferredVersionRows({ metadata, versions }: DiscoveredGroup): Row[] {
   const rows = new Map<string, Row>();
   for (const { version, resources } of versions)
     for (const resource of resources)
@@ -96,12 +96,12 @@ function fullName({ group, resource }: Row): string {
 
 function cells({ group, version, ...row }: Row, wide: boolean): string[] {
   const { resource, shortNames = [], scope, responseKind, verbs, categories = [] } = row;
-  const more = wide ? [verbs.join(","), categories.join(",")] : [];
+  const wideCells = wide ? [verbs.join(","), categories.join(",")] : [];
   const namespaced = String(scope === "Namespaced");
-  return [resource, shortNames.join(","), apiVersionOf(group, version), namespaced, responseKind.kind, ...more];
+  return [resource, shortNames.join(","), apiVersionOf(group, version), namespaced, responseKind.kind, ...wideCells];
 }
 
-function listed({ group, version, ...row }: Row) {
+function toApiResource({ group, version, ...row }: Row) {
   const { resource, shortNames, singularResource, scope, responseKind, verbs, categories } = row;
   return {
     name: resource,

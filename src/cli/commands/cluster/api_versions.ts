@@ -10,9 +10,9 @@ export function define(cli: Cli) {
     .action(async () => {
       const { api } = await cli.session();
       const groups = [...(await discover(api, "/api")), ...(await discover(api, "/apis"))];
-      const named = groups.flatMap(({ metadata, versions }) =>
+      const apiVersions = groups.flatMap(({ metadata, versions }) =>
         versions.map(({ version }) => apiVersionOf(metadata.name, version)),
       );
-      for (const apiVersion of named.sort()) await cli.print(apiVersion);
+      for (const apiVersion of apiVersions.sort()) await cli.print(apiVersion);
     });
 }

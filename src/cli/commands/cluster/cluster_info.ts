@@ -32,8 +32,8 @@ function addressOf({ metadata, spec, status }: Observed<Service>, server: string
     return ports.map(({ port }) => `http://${ingress.ip || ingress.hostname}:${port}`).join(" ");
   const [first] = ports;
   const secure = first?.name === "https" || first?.port === 443;
-  const words = [secure ? "https" : "", metadata.name, first?.name ?? ""];
+  const parts = [secure ? "https" : "", metadata.name, first?.name ?? ""];
   // The proxy path is SCHEME:NAME:PORT. With a scheme, the last colon stays even if the port has no name.
-  const called = secure ? words.join(":") : words.filter((word) => word !== "").join(":");
-  return `${server}${resourcePath(serviceKind, metadata.namespace)}/${called}/proxy`;
+  const proxyName = secure ? parts.join(":") : parts.filter((part) => part !== "").join(":");
+  return `${server}${resourcePath(serviceKind, metadata.namespace)}/${proxyName}/proxy`;
 }

@@ -12,67 +12,68 @@ import { otherCommands } from "../../help/pages.ts";
 import { parseKubeconfig } from "../../kubeconfig/parse.ts";
 import { openSession, readKubeconfig } from "../../session.ts";
 
-const globalWords = [...globalValueFlags, ...globalBooleanFlags, "--help"].filter((flag) => flag.startsWith("--"));
+const globalFlagNames = [...globalValueFlags, ...globalBooleanFlags, "--help"].filter((flag) => flag.startsWith("--"));
 
 type Entry = Omit<CommandEntry, "group">;
 
 /** Short, because the user is waiting at the prompt, even if the server is unreachable. */
 const timeoutMs = 2000;
-const namesOnly = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json";
+const metadataOnlyAccept = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json";
 
 /** Called by the completion scripts. Prints one candidate per line for the last argument after "--". */
 export function define(cli: Cli) {
   return new Command().argument("[word...]").action(async () => {
     const words = (cli.afterDash ?? []).filter((word, at, all) => word !== "=" || at === all.length - 1);
-    const typed = words.at(-1) === "=" ? "" : (words.at(-1) ?? "");
+    const prefix = words.at(-1) === "=" ? "" : (words.at(-1) ?? "");
     // Ignore errors, so that they do not garble the prompt. Running the command reports them.
-    const found = await candidates(cli, words.slice(0, -1), typed).catch(() => []);
-    for (const word of [...new Set(found)].sort()) if (word.startsWith(typed)) await cli.print(word);
+    const found = await candidates(cli, words.slice(0, -1), prefix).catch(() => []);
+    for (const word of [...new Set(found)].sort()) if (word.startsWith(prefix)) await cli.print(word);
   });
 }
 
-interface Typed {
+interface ParsedLine {
   readonly entry: Entry | undefined;
   /** The positional arguments between the command and the word being completed. */
   readonly args: readonly string[];
   readonly flags: ReadonlyMap<string, string>;
   /** Set if the word being completed is the value of this flag. */
-  readonly open: string | undefined;
+  readonly pendingFlag: string | undefined;
 }
 
-async function candidates(cli: Cli, before: readonly string[], typed: string): Promise<readonly string[]> {
-  const { entry, args, flags, open } = await read(cli, before);
-  if (open === "--namespace") return names(cli, cli.kinds.byWord("namespaces"), flags);
-  if (open === "--context") return contexts(cli, flags);
-  if (open === "--output") return ["json", "yaml", "name", "wide", "jsonpath=", "custom-columns=", "go-template="];
-  if (open !== undefined) return [];
-  if (typed.startsWith("-"))
-    return [...globalWords, ...(await optionsOf(cli, entry)).flatMap(({ long }) => long ?? [])];
-  const deeper = entry === undefined ? commandTable : entry.subcommands;
-  const inner = args.length > 0 ? [] : (deeper ?? []).map(({ name }) => name);
-  if (entry === undefined) return args.length > 0 ? [] : [...inner, ...otherCommands.map(({ name }) => name)];
-  const slash = typed.indexOf("/");
-  const target = slash > 0 ? cli.kinds.byWord(typed.slice(0, slash)) : undefined;
+async function candidates(cli: Cli, before: readonly string[], prefix: string): Promise<readonly string[]> {
+  const { entry, args, flags, pendingFlag } = await parseLine(cli, before);
+  if (pendingFlag === "--namespace") return objectNames(cli, cli.kinds.byWord("namespaces"), flags);
+  if (pendingFlag === "--context") return contexts(cli, flags);
+  if (pendingFlag === "--output")
+    return ["json", "yaml", "name", "wide", "jsonpath=", "custom-columns=", "go-template="];
+  if (pendingFlag !== undefined) return [];
+  if (prefix.startsWith("-"))
+    return [...globalFlagNames, ...(await optionsOf(cli, entry)).flatMap(({ long }) => long ?? [])];
+  const subcommands = entry === undefined ? commandTable : entry.subcommands;
+  const subcommandNames = args.length > 0 ? [] : (subcommands ?? []).map(({ name }) => name);
+  if (entry === undefined) return args.length > 0 ? [] : [...subcommandNames, ...otherCommands.map(({ name }) => name)];
+  const slash = prefix.indexOf("/");
+  const target = slash > 0 ? cli.kinds.byWord(prefix.slice(0, slash)) : undefined;
   switch (entry.takes) {
     case "types":
       return args.length === 0 ? types(cli) : [];
     case "contexts":
       return args.length === 0 ? contexts(cli, flags) : [];
     case "nodes":
-      return names(cli, nodeKind, flags);
+      return objectNames(cli, nodeKind, flags);
     case "pods":
       if (target !== undefined)
-        return (await names(cli, target, flags)).map((name) => typed.slice(0, slash + 1) + name);
-      return args.length === 0 ? names(cli, podKind, flags) : [];
+        return (await objectNames(cli, target, flags)).map((name) => prefix.slice(0, slash + 1) + name);
+      return args.length === 0 ? objectNames(cli, podKind, flags) : [];
     case "objects": {
       if (target !== undefined)
-        return (await names(cli, target, flags)).map((name) => typed.slice(0, slash + 1) + name);
+        return (await objectNames(cli, target, flags)).map((name) => prefix.slice(0, slash + 1) + name);
       const [first] = args;
-      if (first === undefined) return [...inner, ...types(cli)];
-      return first.includes("/") ? [] : names(cli, cli.kinds.byWord(first), flags);
+      if (first === undefined) return [...subcommandNames, ...types(cli)];
+      return first.includes("/") ? [] : objectNames(cli, cli.kinds.byWord(first), flags);
     }
     default:
-      return inner;
+      return subcommandNames;
   }
 }
 
@@ -91,23 +92,23 @@ async function optionsOf(cli: Cli, entry: Entry | undefined) {
   return entry?.load === undefined ? [] : (await entry.load()).define(cli).options.filter(({ hidden }) => !hidden);
 }
 
-async function read(cli: Cli, words: readonly string[]): Promise<Typed> {
+async function parseLine(cli: Cli, words: readonly string[]): Promise<ParsedLine> {
   let entry: Entry | undefined;
   let table: readonly Entry[] = commandTable;
   const args: string[] = [];
   const flags = new Map<string, string>();
-  let open: string | undefined;
+  let pendingFlag: string | undefined;
   for (const word of words) {
-    if (open !== undefined) {
-      flags.set(open, word);
-      open = undefined;
+    if (pendingFlag !== undefined) {
+      flags.set(pendingFlag, word);
+      pendingFlag = undefined;
     } else if (word.startsWith("-")) {
       const [name = "", value] = word.split("=");
       const known = (await optionsOf(cli, entry)).find(({ long, short }) => long === name || short === name);
       const long = known?.long ?? (name === "-n" ? "--namespace" : name);
       const takesValue = known?.required === true || globalValueFlags.includes(long);
       if (value !== undefined) flags.set(long, value);
-      else if (takesValue) open = long;
+      else if (takesValue) pendingFlag = long;
     } else {
       const found =
         args.length > 0 ? undefined : table.find(({ name, aliases }) => name === word || aliases?.includes(word));
@@ -118,27 +119,27 @@ async function read(cli: Cli, words: readonly string[]): Promise<Typed> {
       }
     }
   }
-  return { entry, args, flags, open };
+  return { entry, args, flags, pendingFlag };
 }
 
-async function names(cli: Cli, kind: AnyKind | undefined, flags: ReadonlyMap<string, string>): Promise<string[]> {
+async function objectNames(cli: Cli, kind: AnyKind | undefined, flags: ReadonlyMap<string, string>): Promise<string[]> {
   if (kind === undefined) return [];
-  const where = {
+  const sessionFlags = {
     namespace: flags.get("--namespace"),
     kubeconfig: flags.get("--kubeconfig"),
     context: flags.get("--context"),
   };
-  const { api, namespace } = await openSession(cli.env, where, () => undefined);
-  const ending = new AbortController();
-  const timer = cli.env.clock.schedule(timeoutMs, () => ending.abort());
+  const { api, namespace } = await openSession(cli.env, sessionFlags, () => undefined);
+  const timeout = new AbortController();
+  const timer = cli.env.clock.schedule(timeoutMs, () => timeout.abort());
   try {
     const request = {
       method: "GET",
       path: resourcePath(kind, namespace),
-      accept: namesOnly,
+      accept: metadataOnlyAccept,
       query: [["limit", "500"]],
     } as const;
-    return listItems(await api.json(request, ending.signal)).flatMap(({ metadata }) => metadata?.name ?? []);
+    return listItems(await api.json(request, timeout.signal)).flatMap(({ metadata }) => metadata?.name ?? []);
   } finally {
     timer.cancel();
   }

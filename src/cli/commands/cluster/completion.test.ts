@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const listed = (...names: string[]) => ({ items: names.map((name) => ({ metadata: { name } })) });
-const answer: Answer = ({ path }) => {
+const respond: Responder = ({ path }) => {
   if (path.startsWith("/api/v1/namespaces?")) return listed("default", "harbour");
   if (path.startsWith("/api/v1/namespaces/harbour/pods?")) return listed("tug");
   if (path.startsWith("/api/v1/namespaces/default/pods?")) return listed("web-1", "web-2", "db");
@@ -11,10 +11,10 @@ const answer: Answer = ({ path }) => {
 };
 /** Returns the completions of the last word. */
 const complete = async (...words: string[]) =>
-  (await wherry(["__complete", "--", ...words], { answer })).out.split("\n").slice(0, -1);
+  (await wherry(["__complete", "--", ...words], { respond })).out.split("\n").slice(0, -1);
 
 describe("completion", () => {
-  test("of commands, their subcommands and their flags", async () => {
+  test("completes commands, subcommands and flags", async () => {
     expect(await complete("unc")).toEqual(["uncordon"]);
     expect(await complete("u")).toEqual(["uncordon", "undelete", "uninstall", "up", "upgrade"]);
     expect(await complete("set", "")).toEqual(["env", "image", "resources", "serviceaccount", "subject"]);
@@ -22,7 +22,7 @@ describe("completion", () => {
     expect(await complete("get", "--name")).toEqual(["--namespace"]);
   });
 
-  test("of types, and of names of that type", async () => {
+  test("completes resource types and object names", async () => {
     expect(await complete("get", "deplo")).toEqual(["deployments"]);
     expect(await complete("get", "pods", "web")).toEqual(["web-1", "web-2"]);
     expect(await complete("describe", "deploy/")).toEqual(["deploy/web"]);
@@ -30,7 +30,7 @@ describe("completion", () => {
     expect(await complete("explain", "nod")).toEqual(["nodes"]);
   });
 
-  test("of what a command is about, in the namespace that was typed", async () => {
+  test("completes pod, node and namespace names, and honours -n", async () => {
     expect(await complete("logs", "-f", "")).toEqual(["db", "web-1", "web-2"]);
     expect(await complete("exec", "-n", "harbour", "-it", "")).toEqual(["tug"]);
     // Bash splits "--flag=value" into three words.
@@ -39,22 +39,22 @@ describe("completion", () => {
     expect(await complete("get", "pods", "-n", "h")).toEqual(["harbour"]);
   });
 
-  test("of the kubeconfig's contexts", async () => {
+  test("completes kubeconfig contexts", async () => {
     expect(await complete("config", "use-context", "")).toEqual(["boat"]);
     expect(await complete("get", "pods", "--context", "b")).toEqual(["boat"]);
   });
 
-  test("offers nothing, without a word, where it knows nothing", async () => {
+  test("prints no output and no error if there are no candidates", async () => {
     for (const words of [
       ["nothing", ""],
       ["get", "-f", ""],
       ["get", "secrets", ""],
       ["exec", "web-1", ""],
     ])
-      expect(await wherry(["__complete", "--", ...words], { answer })).toMatchObject({ code: 0, out: "", err: "" });
+      expect(await wherry(["__complete", "--", ...words], { respond })).toMatchObject({ code: 0, out: "", err: "" });
   });
 
-  test("has a script for three shells, and bash takes its own", async () => {
+  test("prints scripts for bash, zsh and fish, and the bash script runs", async () => {
     for (const shell of ["bash", "zsh", "fish"])
       expect((await wherry(["completion", shell])).out).toContain("__complete --");
     expect((await wherry(["completion", "tcsh"])).err).toContain('unsupported shell "tcsh"');

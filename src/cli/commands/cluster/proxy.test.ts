@@ -3,11 +3,11 @@ import type { HttpHandler, ListenOptions, RelayedRequest } from "../../../env/ht
 import { wherry } from "../../cluster.test_support.ts";
 
 /** Starts `wherry proxy`, passes its handler to `check`, and then stops the proxy. */
-async function served(flags: readonly string[], ask: (handler: HttpHandler) => Promise<void>) {
+async function withProxy(flags: readonly string[], check: (handler: HttpHandler) => Promise<void>) {
   const relayed: RelayedRequest[] = [];
   const listens: ListenOptions[] = [];
   // The command would swallow a failed assertion, so the promise is awaited again below.
-  let asked = Promise.resolve();
+  let checked = Promise.resolve();
   await wherry(["proxy", ...flags], {
     httpRelay: {
       send: async (request) => {
@@ -19,13 +19,13 @@ async function served(flags: readonly string[], ask: (handler: HttpHandler) => P
     httpServer: {
       listen: async (options, handler) => {
         listens.push(options);
-        asked = ask(handler);
-        await asked;
+        checked = check(handler);
+        await checked;
         throw new Error("over");
       },
     },
   });
-  await asked;
+  await checked;
   return { relayed, listens };
 }
 
@@ -33,10 +33,14 @@ const peer = { address: "127.0.0.1" };
 const request = (path: string, host = "localhost:8001", init: RequestInit = {}) =>
   new Request(`http://${host}${path}`, { ...init, headers: { host, authorization: "Bearer mine", ...init.headers } });
 
-test("proxy hands requests on with the kubeconfig's credentials in place of others", async () => {
-  const { relayed, listens } = await served(["--port=8080"], async (handler) => {
-    const answer = await handler.fetch(request("/api/v1/pods?limit=1"), peer);
-    expect([answer.status, await answer.text(), answer.headers.has("transfer-encoding")]).toEqual([200, "{}", false]);
+test("proxy forwards requests with the kubeconfig's credentials instead of the client's", async () => {
+  const { relayed, listens } = await withProxy(["--port=8080"], async (handler) => {
+    const response = await handler.fetch(request("/api/v1/pods?limit=1"), peer);
+    expect([response.status, await response.text(), response.headers.has("transfer-encoding")]).toEqual([
+      200,
+      "{}",
+      false,
+    ]);
   });
   expect(listens).toEqual([{ address: "127.0.0.1", port: 8080 }]);
   expect(relayed[0]?.url).toBe("https://boat:6443/api/v1/pods?limit=1");
@@ -45,27 +49,30 @@ test("proxy hands requests on with the kubeconfig's credentials in place of othe
   expect(relayed[0]?.headers.has("host")).toBe(false);
 });
 
-test("proxy refuses names that some website could have, and ways into containers", async () => {
-  const { relayed } = await served([], async (handler) => {
-    const status = async (...words: Parameters<typeof request>) =>
-      (await handler.fetch(request(...words), peer)).status;
+test("proxy rejects unknown Host headers, exec, attach and filtered methods", async () => {
+  const { relayed } = await withProxy([], async (handler) => {
+    const status = async (...args: Parameters<typeof request>) => (await handler.fetch(request(...args), peer)).status;
     expect(await status("/version", "evil.example")).toBe(403);
     for (const path of ["/api/v1", "//api/v1", "/%61pi/v1"])
-      for (const way of ["exec", "%65xec", "attach"])
-        expect([path, way, await status(`${path}/namespaces/a/pods/b/${way}`)]).toEqual([path, way, 403]);
+      for (const subresource of ["exec", "%65xec", "attach"])
+        expect([path, subresource, await status(`${path}/namespaces/a/pods/b/${subresource}`)]).toEqual([
+          path,
+          subresource,
+          403,
+        ]);
     expect(await status("/api/%")).toBe(400);
     expect(await status("/version", "[::1]:8001")).toBe(200);
   });
   expect(relayed).toHaveLength(1);
-  await served(["--reject-methods=POST,PUT", "--api-prefix=/k8s"], async (handler) => {
+  await withProxy(["--reject-methods=POST,PUT", "--api-prefix=/k8s"], async (handler) => {
     expect((await handler.fetch(request("/k8s/version", undefined, { method: "PUT" }), peer)).status).toBe(403);
     expect((await handler.fetch(request("/version"), peer)).status).toBe(404);
     expect((await handler.fetch(request("/k8s/version"), peer)).status).toBe(200);
   });
 });
 
-test("proxy refuses what a page of another website sends, though the browser would not show it the answer", async () => {
-  const { relayed } = await served([], async (handler) => {
+test("proxy rejects cross-origin requests from other websites", async () => {
+  const { relayed } = await withProxy([], async (handler) => {
     const post = async (origin: string) =>
       (await handler.fetch(request("/api/v1/pods", undefined, { method: "POST", headers: { origin } }), peer)).status;
     for (const origin of ["https://evil.example", "null"]) expect(await post(origin)).toBe(403);

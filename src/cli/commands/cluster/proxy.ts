@@ -29,12 +29,12 @@ export function define(cli: Cli) {
       const { api } = await cli.session();
       if (disableFilter === true)
         await cli.warn("Request filter disabled, your proxy is vulnerable to XSRF attacks, please be cautious");
-      const isOpen = disableFilter === true;
+      const isUnfiltered = disableFilter === true;
       const matches = (list: readonly RegExp[], text: string) => list.some((pattern) => pattern.test(text));
       const handler = apiProxyHandler(api, {
-        acceptsHost: (host) => isOpen || matches(rules.acceptHosts, host),
-        acceptsPath: (path) => isOpen || (matches(rules.acceptPaths, path) && !matches(rules.rejectPaths, path)),
-        acceptsMethod: (method) => isOpen || !matches(rules.rejectMethods, method),
+        acceptsHost: (host) => isUnfiltered || matches(rules.acceptHosts, host),
+        acceptsPath: (path) => isUnfiltered || (matches(rules.acceptPaths, path) && !matches(rules.rejectPaths, path)),
+        acceptsMethod: (method) => isUnfiltered || !matches(rules.rejectMethods, method),
         apiPrefix: `/${apiPrefix.replace(/^\/+|\/+$/g, "")}/`.replace("//", "/"),
       });
       const listening = await cli.env.httpServer.listen({ address, port }, handler);

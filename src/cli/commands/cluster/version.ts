@@ -23,12 +23,12 @@ export function define(cli: Cli) {
         }
       }
       const gitVersion = isRecord(server) ? String(server.gitVersion) : undefined;
-      const whole = {
+      const versions = {
         clientVersion: { version, platform: `linux/${processArchitecture()}` },
         ...(server === undefined ? {} : { serverVersion: server }),
       };
-      if (output === "json") await cli.print(goJson(whole, "  "));
-      else if (output === "yaml") await cli.env.terminal.write(goYaml(whole));
+      if (output === "json") await cli.print(goJson(versions, "  "));
+      else if (output === "yaml") await cli.env.terminal.write(goYaml(versions));
       else {
         await cli.print(`Client Version: wherry ${version}`);
         if (gitVersion !== undefined) await cli.print(`Server Version: ${gitVersion}`);

@@ -17,15 +17,15 @@ users:
 - {name: joe, user: {token: swordfish}}
 - {name: ann, user: {client-certificate-data: Y3J0, client-key-data: a2V5}}
 `;
-const run = (...words: string[]): Promise<Outcome> =>
-  wherry(["config", ...words], { files: { [path]: kubeconfig, "/home/me/ca.crt": "the authority" } });
-const after = async (...words: string[]) => {
-  const { saved, out } = await run(...words);
+const run = (...args: string[]): Promise<Outcome> =>
+  wherry(["config", ...args], { files: { [path]: kubeconfig, "/home/me/ca.crt": "the CA" } });
+const runAndReadBack = async (...args: string[]) => {
+  const { saved, out } = await run(...args);
   return { out, file: parse(saved[path] ?? "") };
 };
 
 describe("config", () => {
-  test("view hides what is secret, and shows all of it on demand", async () => {
+  test("view redacts credentials unless --raw is given", async () => {
     const { out } = await run("view");
     expect(out).not.toMatch(/swordfish|Y2E=|a2V5/);
     expect(out).toContain("certificate-authority-data: DATA+OMITTED");
@@ -33,18 +33,18 @@ describe("config", () => {
     expect(parse((await run("view", "--raw")).out).users[1].user.token).toBe("swordfish");
   });
 
-  test("view --minify keeps what the context in force needs, --flatten what stands in files", async () => {
+  test("view --minify keeps only the current context's entries, and --flatten embeds files", async () => {
     const { clusters, contexts, users } = parse((await run("view", "--minify", "--flatten", "--raw")).out);
     expect([contexts.length, users.length]).toEqual([1, 1]);
     expect(clusters).toEqual([
-      { name: "sea", cluster: { server: "https://sea:6443", "certificate-authority-data": btoa("the authority") } },
+      { name: "sea", cluster: { server: "https://sea:6443", "certificate-authority-data": btoa("the CA") } },
     ]);
     expect((await run("view", "--minify", "--context=lake", "-o", "jsonpath={..server}")).out).toBe(
       "https://lake:6443",
     );
   });
 
-  test("get-contexts marks the one in force", async () => {
+  test("get-contexts marks the current context", async () => {
     expect((await run("get-contexts")).out.split("\n")).toEqual([
       "CURRENT   NAME   CLUSTER   AUTHINFO   NAMESPACE",
       "          lake   lake      ann        ",
@@ -58,32 +58,32 @@ describe("config", () => {
     expect((await run("current-context")).out).toBe("sea\n");
   });
 
-  test("use-context changes that alone, and nothing when there is no such context", async () => {
-    const { out, file } = await after("use-context", "lake");
+  test("use-context changes only current-context, and fails for an unknown context", async () => {
+    const { out, file } = await runAndReadBack("use-context", "lake");
     expect(out).toBe('Switched to context "lake".\n');
     expect(file["current-context"]).toBe("lake");
     expect(file.clusters[0].cluster["proxy-url"]).toBe("http://p");
     expect(await run("use-context", "pond")).toMatchObject({ code: 1, saved: {} });
   });
 
-  test("set-context changes the namespace of the one in force, or adds one", async () => {
-    const changed = await after("set-context", "--current", "--namespace=dock");
+  test("set-context changes the current context's namespace, or adds a context", async () => {
+    const changed = await runAndReadBack("set-context", "--current", "--namespace=dock");
     expect(changed.out).toBe('Context "sea" modified.\n');
     expect(changed.file.contexts[1]).toEqual({
       name: "sea",
       context: { cluster: "sea", user: "joe", namespace: "dock" },
     });
-    const cleared = await after("set-context", "--current", "--namespace=");
+    const cleared = await runAndReadBack("set-context", "--current", "--namespace=");
     expect(cleared.file.contexts[1].context).toEqual({ cluster: "sea", user: "joe" });
-    const added = await after("set-context", "bay", "--cluster=sea", "--user=ann");
+    const added = await runAndReadBack("set-context", "bay", "--cluster=sea", "--user=ann");
     expect(added.out).toBe('Context "bay" created.\n');
     expect(added.file.contexts[0]).toEqual({ name: "bay", context: { cluster: "sea", user: "ann" } });
     expect((await run("set-context")).code).toBe(2);
     expect((await run("set-context", "sea", "--current")).code).toBe(2);
   });
 
-  test("rename-context takes the one in force along; delete-context says when it was that", async () => {
-    const { file } = await after("rename-context", "sea", "ocean");
+  test("rename-context updates current-context, and delete-context warns if it deletes that context", async () => {
+    const { file } = await runAndReadBack("rename-context", "sea", "ocean");
     expect(file["current-context"]).toBe("ocean");
     expect((await run("rename-context", "sea", "lake")).err).toContain('the context "lake" already exists');
     const { err, saved } = await run("delete-context", "sea");

@@ -11,8 +11,8 @@ export function define(cli: Cli) {
     .action(async (name) => {
       const opened = await openKubeconfig(cli);
       const { contexts, "current-context": current } = opened.file;
-      const left = contexts.filter((context) => context.name !== name);
-      if (left.length === contexts.length) {
+      const remaining = contexts.filter((context) => context.name !== name);
+      if (remaining.length === contexts.length) {
         const names = contexts.map((context) => context.name);
         throw new Error(`cannot delete context ${name}, not in ${opened.path}${didYouMean(name, names)}`);
       }
@@ -20,7 +20,7 @@ export function define(cli: Cli) {
         await cli.warn(
           'warning: this removed your active context, use "wherry config use-context" to select a different one',
         );
-      await saveKubeconfig(cli, opened, { contexts: left });
+      await saveKubeconfig(cli, opened, { contexts: remaining });
       await cli.print(`deleted context ${name} from ${opened.path}`);
     });
 }

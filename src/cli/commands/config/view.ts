@@ -41,33 +41,36 @@ function minified(file: Kubeconfig): Kubeconfig {
 }
 
 async function flattened({ file, readText }: OpenKubeconfig): Promise<Kubeconfig> {
-  const within = async <T extends object>(part: T, ...names: string[]): Promise<T> => {
-    const whole = new Map(Object.entries(part));
+  const embedFiles = async <T extends object>(part: T, ...names: string[]): Promise<T> => {
+    const fields = new Map(Object.entries(part));
     for (const name of names) {
-      const path: unknown = whole.get(name);
+      const path: unknown = fields.get(name);
       if (typeof path !== "string" || path === "") continue;
-      whole.delete(name);
-      whole.set(`${name}-data`, btoa(await readText(path)));
+      fields.delete(name);
+      fields.set(`${name}-data`, btoa(await readText(path)));
     }
     // Sound: the removed path fields and the added "-data" fields are all optional.
-    return Object.fromEntries(whole) as T;
+    return Object.fromEntries(fields) as T;
   };
   return {
     ...file,
     clusters: await Promise.all(
-      file.clusters.map(async (each) => ({ ...each, cluster: await within(each.cluster, "certificate-authority") })),
+      file.clusters.map(async (each) => ({
+        ...each,
+        cluster: await embedFiles(each.cluster, "certificate-authority"),
+      })),
     ),
     users: await Promise.all(
       file.users.map(async (each) => ({
         ...each,
-        user: await within(each.user ?? {}, "client-certificate", "client-key"),
+        user: await embedFiles(each.user ?? {}, "client-certificate", "client-key"),
       })),
     ),
   };
 }
 
 function withoutSecrets(file: Kubeconfig): Kubeconfig {
-  const hidden = (part: object) =>
+  const redact = (part: object) =>
     Object.entries(part).map(([name, value]): [string, unknown] => [
       name,
       name.endsWith("-data") ? "DATA+OMITTED" : name === "token" || name === "password" ? "REDACTED" : value,
@@ -76,8 +79,8 @@ function withoutSecrets(file: Kubeconfig): Kubeconfig {
     ...file,
     clusters: file.clusters.map((each) => ({
       ...each,
-      cluster: { ...Object.fromEntries(hidden(each.cluster)), server: each.cluster.server },
+      cluster: { ...Object.fromEntries(redact(each.cluster)), server: each.cluster.server },
     })),
-    users: file.users.map((each) => ({ ...each, user: Object.fromEntries(hidden(each.user ?? {})) })),
+    users: file.users.map((each) => ({ ...each, user: Object.fromEntries(redact(each.user ?? {})) })),
   };
 }

@@ -32,10 +32,12 @@ export function define(cli: Cli) {
       }
       if (nonResourceUrl !== undefined && verb === undefined)
         throw new UsageError("at least one verb must be specified");
-      const words = (texts: readonly string[] = []) => texts.flatMap((text) => text.split(","));
+      const splitCommas = (texts: readonly string[] = []) => texts.flatMap((text) => text.split(","));
       const rules = [
         ...(nonResourceUrl === undefined || flags.resource !== undefined ? await resourceRules(cli, flags) : []),
-        ...(nonResourceUrl === undefined ? [] : [{ nonResourceURLs: words(nonResourceUrl), verbs: words(verb) }]),
+        ...(nonResourceUrl === undefined
+          ? []
+          : [{ nonResourceURLs: splitCommas(nonResourceUrl), verbs: splitCommas(verb) }]),
       ];
       await createObject(cli, clusterRoleKind, { metadata, rules }, flags);
     });

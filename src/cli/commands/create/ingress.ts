@@ -40,7 +40,7 @@ export function define(cli: Cli) {
       const spec: IngressSpec = {
         ...(ingressClassName === undefined ? {} : { ingressClassName }),
         ...(backend === undefined ? {} : { defaultBackend: backendOf(backend[1], backend[2]) }),
-        ...partsOf(rules),
+        ...parseRules(rules),
       };
       const metadata = { name, ...(annotation.length === 0 ? {} : { annotations }) };
       await createObject(cli, ingressKind, { metadata, spec }, flags);
@@ -48,10 +48,10 @@ export function define(cli: Cli) {
 }
 
 /** Builds one rule per host and one TLS entry per Secret, each in order of first appearance. */
-function partsOf(texts: readonly string[]): Pick<IngressSpec, "rules" | "tls"> {
+function parseRules(texts: readonly string[]): Pick<IngressSpec, "rules" | "tls"> {
   const rules = new Map<string, IngressRule>();
   const tls = new Map<string, IngressTls>();
-  const secured = new Set<string>();
+  const tlsHosts = new Set<string>();
   for (const text of texts) {
     const found = /^([^/=,]*)(\/[^=,]*)=([^:=,/]+):([^:=,/]+)(?:,([^,]*))?$/.exec(text);
     if (found === null)
@@ -65,12 +65,12 @@ function partsOf(texts: readonly string[]): Pick<IngressSpec, "rules" | "tls"> {
       backend: backendOf(service, port),
     });
     // The first rule that enables TLS for a host determines its Secret.
-    if (certificate === undefined || host === "" || secured.has(host)) continue;
-    secured.add(host);
+    if (certificate === undefined || host === "" || tlsHosts.has(host)) continue;
+    tlsHosts.add(host);
     const secretName = certificate.split("=")[1] ?? "";
-    const together = tls.get(secretName) ?? { hosts: [], ...(secretName === "" ? {} : { secretName }) };
-    tls.set(secretName, together);
-    together.hosts?.push(host);
+    const tlsEntry = tls.get(secretName) ?? { hosts: [], ...(secretName === "" ? {} : { secretName }) };
+    tls.set(secretName, tlsEntry);
+    tlsEntry.hosts?.push(host);
   }
   return {
     ...(rules.size === 0 ? {} : { rules: [...rules.values()] }),

@@ -25,7 +25,7 @@ export function define(cli: Cli) {
         throw new UsageError("either --image or --from must be specified");
       if (from !== undefined) {
         if (command.length > 0) throw new UsageError("cannot specify --from and command");
-        await createObject(cli, jobKind, await instanceOf(cli, from, name), flags);
+        await createObject(cli, jobKind, await jobFromCronJob(cli, from, name), flags);
         return;
       }
       const container = { name, image, ...(command.length > 0 ? { command } : {}), resources: {} };
@@ -35,19 +35,19 @@ export function define(cli: Cli) {
 }
 
 /** The Job that the CronJob controller would create, annotated as manually created. */
-async function instanceOf(cli: Cli, from: string, name: string) {
+async function jobFromCronJob(cli: Cli, from: string, name: string) {
   const [type = "", source = ""] = from.split("/");
   if (cli.kinds.byWord(type) !== cronJobKind || source === "")
     throw new UsageError(`from must be an existing cronjob, as cronjob/NAME, not ${JSON.stringify(from)}`);
   const { api, namespace } = await cli.session();
   const { metadata, spec } = await readObject(api, cronJobKind, namespace, source);
-  const { metadata: said, spec: job } = spec.jobTemplate;
+  const { metadata: templateMetadata, spec: job } = spec.jobTemplate;
   const owner = { apiVersion: "batch/v1", kind: "CronJob", name: source, uid: metadata.uid, controller: true };
   return {
     metadata: {
       name,
-      annotations: { ...said?.annotations, "cronjob.kubernetes.io/instantiate": "manual" },
-      labels: said?.labels,
+      annotations: { ...templateMetadata?.annotations, "cronjob.kubernetes.io/instantiate": "manual" },
+      labels: templateMetadata?.labels,
       ownerReferences: [owner],
     },
     spec: job,

@@ -18,10 +18,10 @@ export function define(cli: Cli) {
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry create secret tls harbour --cert=harbour.crt --key=harbour.key")
     .action(async (name, { cert, key, ...flags }) => {
-      const pem = async (file: string, word: RegExp): Promise<string> => {
+      const pem = async (file: string, header: RegExp): Promise<string> => {
         const bytes = await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file));
-        if (word.test(new TextDecoder().decode(bytes))) return base64(bytes);
-        throw new UsageError(`${file} is not in PEM format: no line matches ${word.source}`);
+        if (header.test(new TextDecoder().decode(bytes))) return base64(bytes);
+        throw new UsageError(`${file} is not in PEM format: no line matches ${header.source}`);
       };
       const data = {
         "tls.crt": await pem(cert, /-----BEGIN CERTIFICATE-----/),

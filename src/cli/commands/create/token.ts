@@ -24,9 +24,9 @@ export function define(cli: Cli) {
       };
       const path = resourcePath(serviceAccountKind, namespace, name, "token");
       const body = { apiVersion: "authentication.k8s.io/v1", kind: "TokenRequest", spec };
-      const answer = anyObject(await api.json({ method: "POST", path, body }));
-      if (format.type === "text") return cli.env.terminal.write(await format.text(answer));
-      const { status } = answer;
+      const response = anyObject(await api.json({ method: "POST", path, body }));
+      if (format.type === "text") return cli.env.terminal.write(await format.text(response));
+      const { status } = response;
       if (!isRecord(status) || typeof status.token !== "string")
         throw new Error("the server's response contains no token");
       return cli.print(status.token);

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { CommandRunner } from "../../../env/command_runner.ts";
 import { blobOf, classicFiles, digestOf, ociFiles, tarOf } from "../../../lib/images/archive.test_support.ts";
 import { readTar } from "../../../lib/tar.ts";
-import { type Answer, type Situation, wherry } from "../../cluster.test_support.ts";
+import { type CliTestOptions, type Responder, wherry } from "../../cluster.test_support.ts";
 import { storedObjects } from "../../compose/stored_objects.test_support.ts";
 import { commonLayers } from "../../images/layers.ts";
 import { progressText } from "../../images/progress.ts";
@@ -49,16 +49,16 @@ function machines(overrides: readonly (readonly [RegExp, string | Uint8Array])[]
       const line = [program, ...args].join(" ");
       const files: string[] = [];
       started.push({ line, files });
-      const answer = answers.find(([pattern]) => pattern.test(line))?.[1];
+      const respond = answers.find(([pattern]) => pattern.test(line))?.[1];
       const reading = (async () => {
         if (input !== undefined) for await (const { path } of readTar(input)) files.push(path);
       })();
       return {
         output: (async function* () {
           await reading;
-          if (answer !== undefined) yield typeof answer === "string" ? bytes(answer) : answer;
+          if (respond !== undefined) yield typeof respond === "string" ? bytes(respond) : respond;
         })(),
-        ended: Promise.resolve(answer === undefined ? { code: 1, errors: "No such image" } : { code: 0, errors: "" }),
+        ended: Promise.resolve(respond === undefined ? { code: 1, errors: "No such image" } : { code: 0, errors: "" }),
       };
     },
   };
@@ -181,8 +181,8 @@ test.each([
     [/'inspect' '--' 'sha256:g'/, JSON.stringify([{ Id: "sha256:g", RepoTags }])],
   ]);
   const images = [{ id: "sha256:g", names: ["gone:1"], sizeBytes: 1, isRemovable }];
-  const answer: Answer = ({ path }) => (path.startsWith("/api/v1/nodes/n1/proxy/") ? images : { items: [] });
-  expect(await wherry(["images", "prune", "--yes", "--to", "boat"], { programs, answer })).toMatchObject({ code });
+  const respond: Responder = ({ path }) => (path.startsWith("/api/v1/nodes/n1/proxy/") ? images : { items: [] });
+  expect(await wherry(["images", "prune", "--yes", "--to", "boat"], { programs, respond })).toMatchObject({ code });
   expect(linesWith(started, "'rm'").map((line) => line.slice(line.indexOf("'rm'")))).toEqual(removals);
 });
 
@@ -193,10 +193,10 @@ test("push goes to every node that is ready, by the user of wherry connect", asy
     status: { addresses: [{ type: "InternalIP", address }], conditions: [{ type: "Ready", status: ready }] },
   });
   const nodes = [node("a", "192.0.2.11", "True"), node("b", "192.0.2.12", "True"), node("c", "192.0.2.13", "Unknown")];
-  const answer: Answer = () => ({ items: nodes });
+  const respond: Responder = () => ({ items: nodes });
   const { out, err } = await wherry(["push", "shop:2"], {
     programs,
-    answer,
+    respond,
     environment,
     files: { "/home/me/.kube/config": connected },
   });
@@ -235,11 +235,11 @@ test("an image that runs, is named by a workload, or that no registry gives agai
 
 test("images list shows where they are and how many containers have them", async () => {
   const status = { images: [{ names: ["shop@sha256:x", "shop:2"], sizeBytes: 12_300_000 }] };
-  const answer: Answer = ({ path }) => {
+  const respond: Responder = ({ path }) => {
     if (path.startsWith("/api/v1/nodes")) return { items: ["a", "b"].map((name) => ({ metadata: { name }, status })) };
     return { items: [{ metadata: { name: "p" }, spec: { containers: [{ name: "c", image: "shop:2" }] } }] };
   };
-  const situation: Situation = { answer };
+  const situation: CliTestOptions = { respond };
   expect((await wherry(["images", "list"], situation)).out).toBe(
     "IMAGE    SIZE      NODES   CONTAINERS\nshop:2   12.3 MB   a,b     1\n",
   );
@@ -255,13 +255,13 @@ test("apply --build builds a compose file's images, brings them to the nodes, an
       return 0;
     },
   };
-  const { answer } = storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
+  const { respond } = storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
   const compose = "name: shop\nservices: {web: {image: 'shop:2', build: {context: app, args: {A: b c}}}}";
-  await wherry(["apply", "-f", "compose.yaml"], { answer, files: { "/home/me/compose.yaml": compose } });
+  await wherry(["apply", "-f", "compose.yaml"], { respond, files: { "/home/me/compose.yaml": compose } });
   const { code, requests } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
     programs,
     machine,
-    answer,
+    respond,
     environment,
     files: { "/home/me/.kube/config": connected, "/home/me/compose.yaml": compose },
   });
@@ -288,7 +288,7 @@ test.each([
     const { code } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
       programs: machines([[/^docker info/, info("laptop", "aarch64")]]).programs,
       machine: { inspect: () => Promise.reject(new Error("no machine here")), run },
-      answer: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).answer,
+      respond: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).respond,
       environment: { ...environment, ...more },
       files: { "/home/me/.kube/config": connected, "/home/me/compose.yaml": compose },
     });

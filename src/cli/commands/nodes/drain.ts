@@ -50,10 +50,10 @@ export function define(cli: Cli) {
       const { api } = await cli.session();
       const { clock } = cli.env;
       const deadlineMs = flags.timeout > 0 ? clock.monotonicMs() + flags.timeout : Number.POSITIVE_INFINITY;
-      const leaving: Leaving = {
+      const options: EvictionOptions = {
         evict: flags.disableEviction !== true,
         deleteOptions: flags.gracePeriod >= 0 ? { gracePeriodSeconds: flags.gracePeriod } : {},
-        leftMs: () => Math.max(0, deadlineMs - clock.monotonicMs()),
+        remainingMs: () => Math.max(0, deadlineMs - clock.monotonicMs()),
         timeout: durationText(flags.timeout),
       };
       const suffix = { none: "", client: " (dry run)", server: " (server dry run)" }[flags.dryRun ?? "none"];
@@ -71,11 +71,11 @@ export function define(cli: Cli) {
         });
         const isChecked = suffix === "" && plan.errors.length === 0 && flags.allowDowntime !== true;
         const { errors, staying } = isChecked
-          ? await prepareVolumesToLeave(cli, name, plan.leaving, leaving.leftMs)
+          ? await prepareVolumesToLeave(cli, name, plan.leaving, options.remainingMs)
           : { errors: plan.errors, staying: [] };
-        let reasons = await drainNode(cli, name, { ...plan, errors }, leaving, suffix);
+        let reasons = await drainNode(cli, name, { ...plan, errors }, options, suffix);
         if (reasons.length === 0 && suffix === "") {
-          const stuck = await waitForVolumesToLeave(cli, name, staying, leaving.leftMs);
+          const stuck = await waitForVolumesToLeave(cli, name, staying, options.remainingMs);
           if (flags.allowDowntime !== true) reasons = stuck;
           else for (const reason of stuck) await cli.warn(`Warning: ${reason}`);
         }
@@ -90,10 +90,10 @@ export function define(cli: Cli) {
     });
 }
 
-interface Leaving {
+interface EvictionOptions {
   readonly evict: boolean;
   readonly deleteOptions: { readonly gracePeriodSeconds?: number };
-  readonly leftMs: () => number;
+  readonly remainingMs: () => number;
   /** The timeout as text for error messages, such as "1m30s". */
   readonly timeout: string;
 }
@@ -103,60 +103,70 @@ async function drainNode(
   cli: Cli,
   node: string,
   { leaving, errors, warnings }: DrainPlan,
-  how: Leaving,
+  options: EvictionOptions,
   dryRun: string,
 ): Promise<readonly string[]> {
-  const together = (reasons: readonly string[]) => (reasons.length === 1 ? reasons[0] : `[${reasons.join(", ")}]`);
+  const joinReasons = (reasons: readonly string[]) => (reasons.length === 1 ? reasons[0] : `[${reasons.join(", ")}]`);
   const fail = async (reasons: readonly string[]) => {
-    const why = `due to error: ${together(reasons)}, continuing command...`;
-    await cli.warn(`error: unable to drain ${nodeKind.singular} "${node}" ${why}`);
+    const cause = `due to error: ${joinReasons(reasons)}, continuing command...`;
+    await cli.warn(`error: unable to drain ${nodeKind.singular} "${node}" ${cause}`);
     return reasons;
   };
   if (errors.length > 0) return fail(errors);
   if (warnings.length > 0) await cli.warn(`Warning: ${warnings.join("; ")}`);
   const failures: string[] = [];
-  const left: string[] = [];
+  const pendingPods: string[] = [];
   await Promise.all(
     leaving.map(async (pod) => {
       const { name, namespace } = pod.metadata;
-      const say = async () => {
-        if (how.evict || dryRun !== "")
-          await cli.print(`${how.evict ? "evicting" : "deleting"} pod ${namespace}/${name}${dryRun}`);
+      const printAttempt = async () => {
+        if (options.evict || dryRun !== "")
+          await cli.print(`${options.evict ? "evicting" : "deleting"} pod ${namespace}/${name}${dryRun}`);
       };
-      if (dryRun !== "") return say();
+      if (dryRun !== "") return printAttempt();
       try {
-        await remove(cli, pod, how, say);
-        await cli.print(`pod/${name} ${how.evict ? "evicted" : "deleted"}`);
+        await removePod(cli, pod, options, printAttempt);
+        await cli.print(`pod/${name} ${options.evict ? "evicted" : "deleted"}`);
       } catch (error) {
-        left.push(`pod/${name}`);
-        failures.push(error instanceof StillThere ? error.message : failureOf(pod, how, formatError(error)));
+        pendingPods.push(`pod/${name}`);
+        failures.push(
+          error instanceof TerminationTimeout ? error.message : failureMessage(pod, options, formatError(error)),
+        );
       }
     }),
   );
   if (failures.length === 0) return failures;
-  const pods = [`There are pending pods in node "${node}" when an error occurred: ${together(failures)}`, ...left];
+  const pods = [
+    `There are pending pods in node "${node}" when an error occurred: ${joinReasons(failures)}`,
+    ...pendingPods,
+  ];
   await cli.warn(pods.join("\n"));
   return fail(failures);
 }
 
-function failureOf({ metadata }: Observed<Pod>, { evict }: Leaving, why: string): string {
-  const what = `error when ${evict ? "evicting" : "deleting"} pods/"${metadata.name}" -n "${metadata.namespace}"`;
-  return `${what}: ${why.replace(/^error: /, "")}`;
+function failureMessage({ metadata }: Observed<Pod>, { evict }: EvictionOptions, cause: string): string {
+  const context = `error when ${evict ? "evicting" : "deleting"} pods/"${metadata.name}" -n "${metadata.namespace}"`;
+  return `${context}: ${cause.replace(/^error: /, "")}`;
 }
 
 /** The eviction or deletion was accepted, but the pod did not terminate before the timeout. */
-class StillThere extends Error {}
+class TerminationTimeout extends Error {}
 
 /** Evicts or deletes the pod, retrying while that is blocked, then waits until the pod is gone. */
-async function remove(cli: Cli, pod: Observed<Pod>, how: Leaving, say: () => Promise<void>): Promise<void> {
-  const { evict, deleteOptions, leftMs, timeout } = how;
+async function removePod(
+  cli: Cli,
+  pod: Observed<Pod>,
+  options: EvictionOptions,
+  printAttempt: () => Promise<void>,
+): Promise<void> {
+  const { evict, deleteOptions, remainingMs, timeout } = options;
   const { api } = await cli.session();
   const { name, namespace, uid } = pod.metadata;
   const path = resourcePath(podKind, namespace, name);
   // The UID precondition protects a new pod of the same name.
   const body = { ...deleteOptions, preconditions: { uid } };
   for (;;) {
-    await say();
+    await printAttempt();
     try {
       if (evict)
         await api.json({
@@ -174,15 +184,15 @@ async function remove(cli: Cli, pod: Observed<Pod>, how: Leaving, say: () => Pro
         await cli.warn(
           `error when evicting pods/"${name}" -n "${namespace}" (will retry after ${retryMs / 1000}s): ${error.message}`,
         );
-      await sleep(cli.env.clock, Math.min(retryMs, leftMs()));
-      if (leftMs() === 0) throw new Error(`global timeout reached: ${timeout}`);
+      await sleep(cli.env.clock, Math.min(retryMs, remainingMs()));
+      if (remainingMs() === 0) throw new Error(`global timeout reached: ${timeout}`);
     }
   }
   try {
-    await waitForDeletion(cli, { kind: podKind, namespace, name }, uid, leftMs());
+    await waitForDeletion(cli, { kind: podKind, namespace, name }, uid, remainingMs());
   } catch (error) {
-    if (leftMs() > 0) throw error;
-    const what = `error when waiting for pod "${name}" in namespace "${namespace}" to terminate`;
-    throw new StillThere(`${what}: global timeout reached: ${timeout}`, { cause: error });
+    if (remainingMs() > 0) throw error;
+    const context = `error when waiting for pod "${name}" in namespace "${namespace}" to terminate`;
+    throw new TerminationTimeout(`${context}: global timeout reached: ${timeout}`, { cause: error });
   }
 }

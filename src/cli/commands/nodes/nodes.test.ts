@@ -1,56 +1,56 @@
 import { describe, expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const node = (spec: object = {}) => ({ apiVersion: "v1", kind: "Node", metadata: { name: "boat", uid: "n" }, spec });
 
 describe("cordon and uncordon", () => {
-  test("change what is not so already", async () => {
-    const free = await wherry(["cordon", "boat"], { answer: () => node() });
-    expect(free.out).toBe("node/boat cordoned\n");
-    expect(free.requests[1]?.body).toEqual({ spec: { unschedulable: true } });
-    const held = { answer: () => node({ unschedulable: true }) };
-    expect(await wherry(["cordon", "node/boat"], held)).toMatchObject({ out: "node/boat already cordoned\n" });
-    const freed = await wherry(["uncordon", "boat"], held);
-    expect(freed.out).toBe("node/boat uncordoned\n");
-    expect(freed.requests[1]?.body).toEqual({ spec: { unschedulable: null } });
+  test("patch a node only if its state changes", async () => {
+    const schedulable = await wherry(["cordon", "boat"], { respond: () => node() });
+    expect(schedulable.out).toBe("node/boat cordoned\n");
+    expect(schedulable.requests[1]?.body).toEqual({ spec: { unschedulable: true } });
+    const cordoned = { respond: () => node({ unschedulable: true }) };
+    expect(await wherry(["cordon", "node/boat"], cordoned)).toMatchObject({ out: "node/boat already cordoned\n" });
+    const uncordoned = await wherry(["uncordon", "boat"], cordoned);
+    expect(uncordoned.out).toBe("node/boat uncordoned\n");
+    expect(uncordoned.requests[1]?.body).toEqual({ spec: { unschedulable: null } });
   });
 
-  test("want a node", async () => {
+  test("require a node as the argument", async () => {
     expect(await wherry(["cordon"])).toMatchObject({ code: 2, requests: [] });
-    expect((await wherry(["cordon", "pod/web"], { answer: () => ({ metadata: { name: "web" } }) })).code).toBe(2);
+    expect((await wherry(["cordon", "pod/web"], { respond: () => ({ metadata: { name: "web" } }) })).code).toBe(2);
   });
 });
 
 describe("taint", () => {
   const taints = [{ key: "disk", value: "slow", effect: "NoSchedule" }];
-  const answer: Answer = () => node({ taints });
-  const taint = async (...words: string[]) => {
-    const { out, err, requests } = await wherry(["taint", "node", "boat", ...words], { answer });
-    return { said: out + err, body: requests[1]?.body };
+  const respond: Responder = () => node({ taints });
+  const taint = async (...args: string[]) => {
+    const { out, err, requests } = await wherry(["taint", "node", "boat", ...args], { respond });
+    return { output: out + err, body: requests[1]?.body };
   };
 
-  test("sets, replaces and takes away, each in kubectl's word", async () => {
+  test("adds, replaces and removes taints, with kubectl's output", async () => {
     expect(await taint("gpu:NoExecute")).toEqual({
-      said: "node/boat tainted\n",
+      output: "node/boat tainted\n",
       body: { spec: { taints: [{ key: "gpu", effect: "NoExecute" }, ...taints] } },
     });
     expect(await taint("disk=fast:NoSchedule", "--overwrite")).toEqual({
-      said: "node/boat modified\n",
+      output: "node/boat modified\n",
       body: { spec: { taints: [{ key: "disk", value: "fast", effect: "NoSchedule" }] } },
     });
-    const none = { said: "node/boat untainted\n", body: { spec: { taints: [] } } };
+    const none = { output: "node/boat untainted\n", body: { spec: { taints: [] } } };
     expect(await taint("disk-")).toEqual(none);
     expect(await taint("disk:NoSchedule-")).toEqual(none);
   });
 
-  test("refuses what would replace, what is not there, and what is no taint", async () => {
-    expect((await taint("disk=fast:NoSchedule")).said).toBe(
+  test("rejects a replacement without --overwrite, removal of a missing taint, and invalid syntax", async () => {
+    expect((await taint("disk=fast:NoSchedule")).output).toBe(
       "error: node boat already has disk taint(s) with same effect(s) and --overwrite is false\n",
     );
-    expect((await taint("disk:NoExecute-")).said).toBe('error: taint "disk:NoExecute" not found\n');
-    expect((await taint("disk=fast")).said).toContain("invalid taint spec: disk=fast");
-    expect((await taint("disk:Never")).said).toContain("invalid taint effect: Never");
-    expect((await taint("a:NoSchedule", "a-")).said).toContain("can not both modify and remove");
+    expect((await taint("disk:NoExecute-")).output).toBe('error: taint "disk:NoExecute" not found\n');
+    expect((await taint("disk=fast")).output).toContain("invalid taint spec: disk=fast");
+    expect((await taint("disk:Never")).output).toContain("invalid taint effect: Never");
+    expect((await taint("a:NoSchedule", "a-")).output).toContain("can not both modify and remove");
   });
 });
 
@@ -70,20 +70,20 @@ describe("drain", () => {
     pod("static", { annotations: { "kubernetes.io/config.mirror": "x" } }),
   ];
   /** A fake cluster that rejects the first `rejections` evictions with 429. Evicted pods disappear immediately. */
-  const cluster = (refusals = 0): Answer => {
-    let left = refusals;
+  const cluster = (rejections = 0): Responder => {
+    let remaining = rejections;
     return ({ method, path }) => {
       if (path.includes("/nodes/")) return node({ unschedulable: true });
       if (path.includes("/pods?")) return { items: pods };
       if (method !== "POST") return undefined;
-      if (left-- <= 0) return { kind: "Status", status: "Success" };
+      if (remaining-- <= 0) return { kind: "Status", status: "Success" };
       const status = { kind: "Status", status: "Failure", reason: "TooManyRequests", code: 429, message: "not now" };
       return Response.json(status, { status: 429 });
     };
   };
 
-  test("moves nothing while a pod would be lost, and says by which flag it may be", async () => {
-    const { code, err, requests } = await wherry(["drain", "boat"], { answer: cluster() });
+  test("evicts nothing if a pod blocks the drain, and names the flags that override that", async () => {
+    const { code, err, requests } = await wherry(["drain", "boat"], { respond: cluster() });
     expect(code).toBe(1);
     expect(err).toBe(
       'error: unable to drain node "boat" due to error: [cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore): default/agent, ' +
@@ -100,7 +100,7 @@ describe("drain", () => {
   const all = ["drain", "boat", "--force", "--ignore-daemonsets", "--delete-emptydir-data"];
 
   test("evicts each pod by its uid and waits until it is gone", async () => {
-    const { code, out, requests } = await wherry([...all, "--grace-period=3"], { answer: cluster() });
+    const { code, out, requests } = await wherry([...all, "--grace-period=3"], { respond: cluster() });
     expect(code).toBe(0);
     expect(out.split("\n").sort()).toEqual(
       [
@@ -118,23 +118,23 @@ describe("drain", () => {
     });
   });
 
-  test("asks again where a disruption budget says not now", async () => {
-    const { code, err } = await wherry(all, { answer: cluster(2) });
+  test("retries an eviction that a PodDisruptionBudget blocks", async () => {
+    const { code, err } = await wherry(all, { respond: cluster(2) });
     expect(code).toBe(0);
     expect(err.match(/will retry after 5s\): not now/g)).toHaveLength(2);
   });
 
-  test("gives up after --timeout, and says which pods are left", async () => {
-    const { code, err } = await wherry([...all, "--timeout=1s"], { answer: cluster(Number.POSITIVE_INFINITY) });
+  test("fails after --timeout, and lists the remaining pods", async () => {
+    const { code, err } = await wherry([...all, "--timeout=1s"], { respond: cluster(Number.POSITIVE_INFINITY) });
     expect(code).toBe(1);
-    const why = 'error when evicting pods/"web" -n "default": global timeout reached: 1s';
+    const message = 'error when evicting pods/"web" -n "default": global timeout reached: 1s';
     expect(err).toContain('There are pending pods in node "boat" when an error occurred: [');
     expect(err).toContain("\npod/web\n");
-    expect(err.split(why).length - 1).toBe(3);
+    expect(err.split(message).length - 1).toBe(3);
   });
 
-  test("--dry-run only tells", async () => {
-    const { out, requests } = await wherry([...all, "--dry-run=client"], { answer: cluster() });
+  test("--dry-run prints the evictions without sending them", async () => {
+    const { out, requests } = await wherry([...all, "--dry-run=client"], { respond: cluster() });
     expect(out).toContain("evicting pod default/web (dry run)\n");
     expect(out).toEndWith("node/boat drained (dry run)\n");
     expect(requests.some(({ method }) => method === "POST")).toBe(false);

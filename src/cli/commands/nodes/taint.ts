@@ -27,13 +27,13 @@ export function define(cli: Cli) {
           throw new UsageError(`invalid resource type ${kind.plural}, only node types are supported`);
         // Sound: the server has validated the Node's spec.
         const spec = object.spec as DeepReadonly<NodeSpec> | undefined;
-        const { taints, word } = taintChange(
+        const { taints, operation } = taintChange(
           object.metadata?.name ?? "",
           spec?.taints ?? [],
           wanted,
           flags.overwrite === true,
         );
-        return { contentType: "application/strategic-merge-patch+json", patch: { spec: { taints } }, word };
+        return { contentType: "application/strategic-merge-patch+json", patch: { spec: { taints } }, operation };
       });
     });
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const pod = (name: string, namespace: string, ...containers: readonly (readonly [string, string, string])[]) => ({
   metadata: { name, namespace },
@@ -9,7 +9,7 @@ const pods = [
   pod("web", "default", ["nginx", "1234567n", "12345Ki"], ["log", "2", "2Ki"]),
   pod("db", "default", ["db", "5m", "1Gi"]),
 ];
-const answer: Answer = ({ path }) => {
+const respond: Responder = ({ path }) => {
   if (path === "/apis/metrics.k8s.io/v1beta1") return { kind: "APIResourceList" };
   if (path.endsWith("/namespaces/default/pods")) return { items: pods };
   if (path.endsWith("v1beta1/pods")) return { items: [pod("dns", "kube-system", ["a", "1m", "1Mi"]), ...pods] };
@@ -24,21 +24,21 @@ const answer: Answer = ({ path }) => {
   return undefined;
 };
 /** Runs `wherry top` and returns its lines without trailing spaces. */
-const top = async (...words: string[]) =>
-  (await wherry(["top", ...words], { answer })).out.split("\n").map((line) => line.trimEnd());
+const top = async (...args: string[]) =>
+  (await wherry(["top", ...args], { respond })).out.split("\n").map((line) => line.trimEnd());
 
 describe("top", () => {
-  test("pods with all their containers together, by name or the hungriest first", async () => {
-    const [titles, db, web] = [
+  test("sums the containers of each pod, and sorts by name or by --sort-by", async () => {
+    const [header, db, web] = [
       "NAME   CPU(cores)   MEMORY(bytes)",
       "db     5m           1024Mi",
       "web    2002m        12Mi",
     ];
-    expect(await top("pods")).toEqual([titles, db, web, ""]);
-    expect(await top("pod", "--sort-by=cpu")).toEqual([titles, web, db, ""]);
+    expect(await top("pods")).toEqual([header, db, web, ""]);
+    expect(await top("pod", "--sort-by=cpu")).toEqual([header, web, db, ""]);
   });
 
-  test("each container, every namespace, and the sum", async () => {
+  test("supports --containers, -A and --sum", async () => {
     expect(await top("pods", "--containers", "-A", "--sum")).toEqual([
       "NAMESPACE     POD   NAME    CPU(cores)   MEMORY(bytes)",
       "default       db    db      5m           1024Mi",
@@ -51,25 +51,25 @@ describe("top", () => {
     ]);
   });
 
-  test("nodes with their shares of what pods may use, or of all there is", async () => {
+  test("shows node usage as a percentage of allocatable resources, or of capacity", async () => {
     expect((await top("nodes"))[1]).toBe("boat   250m         25%      512Mi           50%");
     expect((await top("node", "--show-capacity"))[1]).toBe("boat   250m         12%      512Mi           <unknown>");
   });
 
-  test("of the past, averages and peaks, as each node remembers them", async () => {
-    const past = (cpu: number, memory: number, minutes: number) => ({
+  test("--since shows averages and peaks from each node's usage history", async () => {
+    const usage = (cpu: number, memory: number, minutes: number) => ({
       minutes,
       cpuMillis: { average: cpu, highest: 2 * cpu },
       memoryBytes: { average: memory * 2 ** 20, highest: memory * 2 ** 21 },
     });
-    const web = { namespace: "default", name: "web", ...past(10.4, 64, 90), containers: [] };
-    const dns = { namespace: "kube-system", name: "dns", ...past(20, 32, 45), containers: [] };
-    const remembering: Answer = (request) =>
+    const web = { namespace: "default", name: "web", ...usage(10.4, 64, 90), containers: [] };
+    const dns = { namespace: "kube-system", name: "dns", ...usage(20, 32, 45), containers: [] };
+    const withHistory: Responder = (request) =>
       request.path === "/api/v1/nodes/boat/proxy/wherry/v1/usage-history?minutes=120"
-        ? { node: past(500, 1024, 120), pods: [dns, web] }
-        : answer(request);
-    const seen = await wherry(["top", "--since", "2h"], { answer: remembering });
-    expect(seen.out.split("\n").map((line) => line.trimEnd())).toEqual([
+        ? { node: usage(500, 1024, 120), pods: [dns, web] }
+        : respond(request);
+    const result = await wherry(["top", "--since", "2h"], { respond: withHistory });
+    expect(result.out.split("\n").map((line) => line.trimEnd())).toEqual([
       "NAME   CPU(average)   CPU(highest)   MEMORY(average)   MEMORY(highest)   SEEN",
       "boat   500m           1000m          1024Mi            2048Mi            2h",
       "",
@@ -82,7 +82,7 @@ describe("top", () => {
     expect((await wherry(["top", "pods", "--since", "25h"])).err).toContain("between 1m and 24h");
   });
 
-  test("without a metrics server it says so", async () => {
+  test("fails if the Metrics API is not available", async () => {
     expect(await wherry(["top", "pods"])).toMatchObject({ code: 1, err: "error: Metrics API not available\n" });
   });
 });

@@ -31,11 +31,15 @@ export function define(cli: Cli) {
       "after",
       "\nExamples:\n  wherry apply -f web.yaml\n  wherry apply -f compose.yaml --dry-run=client -o yaml",
     )
-    .action(async (words, { filename, recursive, dryRun = "none", output, profile = [], ...flags }) => {
-      if (words.length > 0) throw new UsageError(`Unexpected args: [${words.join(" ")}]`);
+    .action(async (args, { filename, recursive, dryRun = "none", output, profile = [], ...flags }) => {
+      if (args.length > 0) throw new UsageError(`Unexpected args: [${args.join(" ")}]`);
       if (filename === undefined) throw new UsageError("wherry apply requires -f FILE (or - for standard input)");
-      const how: How = { dryRun, manager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" };
-      const textOf = (error: unknown) =>
+      const writeOptions: WriteOptions = {
+        dryRun,
+        manager: flags.fieldManager,
+        fieldValidation: flags.validate ?? "Strict",
+      };
+      const errorText = (error: unknown) =>
         error instanceof ApplyFailed ? formatError(error.cause, error.doing) : formatError(error);
       const isText = (await outputFormat(cli, { output })).type === "text";
       const shown: AnyObject[] = [];
@@ -53,11 +57,14 @@ export function define(cli: Cli) {
       const isConverted = ({ given }: Manifest) => converted.has(given);
       const write = async (manifest: Manifest): Promise<Applied> =>
         flags.serverSide === true
-          ? applyThere(cli, manifest, how, flags.forceConflicts === true)
-          : applyObject(await deployContext(cli), manifest, { ...how, resetsVariables: !manifests.includes(manifest) });
-      const show = async ({ object, word }: Applied) => {
+          ? applyServerSide(cli, manifest, writeOptions, flags.forceConflicts === true)
+          : applyObject(await deployContext(cli), manifest, {
+              ...writeOptions,
+              resetsVariables: !manifests.includes(manifest),
+            });
+      const show = async ({ object, word: operation }: Applied) => {
         if (isText) shown.push(object);
-        else await printChange(cli, object, flags.serverSide ? "serverside-applied" : word, { output, dryRun });
+        else await printChange(cli, object, flags.serverSide ? "serverside-applied" : operation, { output, dryRun });
       };
       let failed = broken.length > 0;
       const applyOthers = async () => {
@@ -68,7 +75,7 @@ export function define(cli: Cli) {
             else await show(await write(manifest));
           } catch (error) {
             failed = true;
-            await cli.warn(textOf(error));
+            await cli.warn(errorText(error));
           }
       };
       if (project === undefined) {
@@ -93,16 +100,16 @@ export function define(cli: Cli) {
     });
 }
 
-interface How {
+interface WriteOptions {
   readonly dryRun: DryRun;
   readonly manager: string | undefined;
   readonly fieldValidation: string;
 }
 
-async function applyThere(
+async function applyServerSide(
   cli: Cli,
   manifest: Manifest,
-  { dryRun, manager, fieldValidation }: How,
+  { dryRun, manager, fieldValidation }: WriteOptions,
   force: boolean,
 ): Promise<Applied> {
   if (dryRun === "client")

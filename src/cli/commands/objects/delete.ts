@@ -71,8 +71,8 @@ export function define(cli: Cli) {
         project = deployment;
       };
       const compose = { profiles: ["*"], isLenient: true, onLocated };
-      const chosen = await selectObjects(cli, args, "delete", { ...flags, compose });
-      const printing = { output: flags.output, force: force === true, dryRun };
+      const targets = await selectObjects(cli, args, "delete", { ...flags, compose });
+      const printOptions = { output: flags.output, force: force === true, dryRun };
       let hadProject = false;
       if (project !== undefined) {
         if (flags.cascade === "orphan")
@@ -89,18 +89,18 @@ export function define(cli: Cli) {
           graceSeconds: grace < 0 ? undefined : grace,
           show: async ({ apiVersion, kind: kindName, namespace, name }) => {
             const kind = cli.kinds.byKind(apiVersion, kindName);
-            if (kind !== undefined) await printDeleted(cli, { kind, namespace, name }, printing);
+            if (kind !== undefined) await printDeleted(cli, { kind, namespace, name }, printOptions);
           },
         });
       }
-      if (chosen.length === 0 && !hadProject) return cli.print("No resources found");
+      if (targets.length === 0 && !hadProject) return cli.print("No resources found");
       let failed = false;
-      const waited: { readonly target: SelectedObject; readonly uid: string }[] = [];
-      for (const target of chosen) {
+      const deleted: { readonly target: SelectedObject; readonly uid: string }[] = [];
+      for (const target of targets) {
         try {
           const uid = await deleteObject(cli, target, { grace, cascade: flags.cascade, dryRun });
-          await printDeleted(cli, target, printing);
-          waited.push({ target, uid });
+          await printDeleted(cli, target, printOptions);
+          deleted.push({ target, uid });
         } catch (error) {
           if (
             isNotFound(error) &&
@@ -111,9 +111,9 @@ export function define(cli: Cli) {
           await cli.warn(formatError(error, flags.filename === undefined ? "" : "error when deleting"));
         }
       }
-      const waits = flags.wait !== false && dryRun === "none" && force !== true;
+      const shouldWait = flags.wait !== false && dryRun === "none" && force !== true;
       const timeoutMs = flags.timeout > 0 ? flags.timeout : Number.POSITIVE_INFINITY;
-      if (waits) for (const { target, uid } of waited) await waitForDeletion(cli, target, uid, timeoutMs);
+      if (shouldWait) for (const { target, uid } of deleted) await waitForDeletion(cli, target, uid, timeoutMs);
       if (failed) throw new ExitError(1);
     });
 }

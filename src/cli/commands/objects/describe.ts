@@ -25,13 +25,13 @@ export function define(cli: Cli) {
         args.some((arg) => arg.includes("/")) ||
         args.length > 1 ||
         flags.selector !== undefined;
-      const chosen = named
+      const targets = named
         ? await selectObjects(cli, args, "describe", flags)
         : await selectObjects(cli, args, "describe", { ...flags, all: true });
       const nowMs = cli.env.clock.now();
       const failures: string[] = [];
       let first = true;
-      for (const target of chosen) {
+      for (const target of targets) {
         for (const subject of await matching(cli, target)) {
           const byPrefix = subject.name !== target.name;
           const describe = await describerOf(subject.kind);
@@ -48,10 +48,10 @@ export function define(cli: Cli) {
       }
       for (const failure of failures) await cli.warn(failure);
       if (failures.length > 0) throw new ExitError(1);
-      if (chosen.length === 0) {
-        const everywhere =
+      if (targets.length === 0) {
+        const isClusterWide =
           flags.allNamespaces === true || !parseTargets(cli.kinds, args, "describe")[0]?.kind.namespaced;
-        await cli.warn(everywhere ? "No resources found" : `No resources found in ${namespace} namespace.`);
+        await cli.warn(isClusterWide ? "No resources found" : `No resources found in ${namespace} namespace.`);
       }
     });
 }

@@ -49,52 +49,52 @@ async function compare(cli: Cli, filename: readonly string[], recursive: boolean
   const merged = new Map<string, string>();
   for (const manifest of await readManifests(cli, filename, { recursive, namespace })) {
     const { kind } = manifest;
-    const present = await findObject(api, resourcePath(kind, manifest.namespace, manifest.name));
-    const wanted = await applied(api, manifest, present, flags);
+    const existing = await findObject(api, resourcePath(kind, manifest.namespace, manifest.name));
+    const desired = await dryRunApply(api, manifest, existing, flags);
     const file = [kind.apiVersion.replace("/", "."), kind.kind, manifest.namespace ?? "", manifest.name].join(".");
     const shown = flags.showManagedFields === true ? (object: AnyObject) => object : withoutManagedFields;
     const text = (object: AnyObject, other: AnyObject | undefined, side: "before" | "after") =>
-      goYaml(shown(kind === secretKind ? hidden(object, other, side) : object));
-    if (present !== undefined) live.set(file, await text(present, wanted, "before"));
-    merged.set(file, await text(wanted, present, "after"));
+      goYaml(shown(kind === secretKind ? maskSecret(object, other, side) : object));
+    if (existing !== undefined) live.set(file, await text(existing, desired, "before"));
+    merged.set(file, await text(desired, existing, "after"));
   }
   return cli.env.comparer.compare(cli.env.environment.KUBECTL_EXTERNAL_DIFF || "diff -u -N", live, merged);
 }
 
 /** The object as the server would store it, computed with a dry run. */
-async function applied(
+async function dryRunApply(
   api: ApiConnection,
   manifest: Manifest,
-  present: AnyObject | undefined,
+  existing: AnyObject | undefined,
   { serverSide, forceConflicts, fieldManager }: Flags,
 ): Promise<AnyObject> {
   if (serverSide === true)
     return serverSideApply(api, manifest, { manager: fieldManager, force: forceConflicts === true, isDry: true });
   const { kind, namespace, name, object } = manifest;
   const search = query({ dryRun: "All", fieldManager: fieldManager ?? "kubectl-client-side-apply" });
-  if (present === undefined)
+  if (existing === undefined)
     return anyObject(
       await api.json({ method: "POST", path: resourcePath(kind, namespace), query: search, body: object }),
     );
-  const patch = threeWayPatch(lastApplied(present), withoutLastApplied(object), present, kind.schema);
-  if (patch === undefined) return present;
+  const patch = threeWayPatch(lastApplied(existing), withoutLastApplied(object), existing, kind.schema);
+  if (patch === undefined) return existing;
   const path = resourcePath(kind, namespace, name);
   return anyObject(await api.json({ method: "PATCH", path, query: search, contentType: patchType(kind), body: patch }));
 }
 
 /** Masks a Secret's values. A key whose value differs in `other` is marked "(before)" or "(after)". */
-function hidden(object: AnyObject, other: AnyObject | undefined, side: "before" | "after"): AnyObject {
+function maskSecret(object: AnyObject, other: AnyObject | undefined, side: "before" | "after"): AnyObject {
   const { data, metadata } = object;
   const others = isRecord(other?.data) ? other.data : {};
-  const mark = ([name, value]: [string, unknown]) => {
+  const mask = ([name, value]: [string, unknown]) => {
     const differs = name in others && others[name] !== value;
     return [name, differs ? `*** (${side})` : "***"];
   };
-  const { [lastAppliedAnnotation]: given, ...annotations } = metadata?.annotations ?? {};
+  const { [lastAppliedAnnotation]: lastAppliedText, ...annotations } = metadata?.annotations ?? {};
   return {
     ...object,
-    ...(isRecord(data) ? { data: Object.fromEntries(Object.entries(data).map(mark)) } : {}),
-    ...(given === undefined
+    ...(isRecord(data) ? { data: Object.fromEntries(Object.entries(data).map(mask)) } : {}),
+    ...(lastAppliedText === undefined
       ? {}
       : { metadata: { ...metadata, annotations: { ...annotations, [lastAppliedAnnotation]: "***" } } }),
   };

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const settings = {
   apiVersion: "v1",
@@ -7,16 +7,16 @@ const settings = {
   metadata: { name: "settings", namespace: "default", managedFields: [{ manager: "x" }] },
   data: { colour: "blue", size: "1" },
 };
-const answer: Answer = ({ method }) => {
+const respond: Responder = ({ method }) => {
   if (method === "GET" || method === "PATCH") return settings;
   return undefined;
 };
 
 describe("edit", () => {
-  test("sends what was changed, and nothing else", async () => {
+  test("sends a patch with only the changed fields", async () => {
     let shown = "";
     const { out, requests } = await wherry(["edit", "cm", "settings"], {
-      answer,
+      respond,
       edit: (text) => {
         shown = text;
         return text.replace("colour: blue", "colour: red").replace(/ {2}size: .*\n/, "");
@@ -28,16 +28,16 @@ describe("edit", () => {
     expect(requests[1]).toMatchObject({ method: "PATCH", body: { data: { colour: "red", size: null } } });
   });
 
-  test("what is left as it was, or empty, changes nothing", async () => {
-    const same = await wherry(["edit", "cm/settings"], { answer });
+  test("an unchanged or empty file cancels the edit", async () => {
+    const same = await wherry(["edit", "cm/settings"], { respond });
     expect(same).toMatchObject({ code: 0, err: "Edit cancelled, no changes made.\n" });
-    const empty = await wherry(["edit", "cm/settings"], { answer, edit: () => "# nothing\n" });
+    const empty = await wherry(["edit", "cm/settings"], { respond, edit: () => "# nothing\n" });
     expect(empty).toMatchObject({ code: 0, err: "Edit cancelled, saved file was empty.\n" });
     expect([...same.requests, ...empty.requests].some(({ method }) => method === "PATCH")).toBe(false);
   });
 
-  test("what the server refuses, or nobody can read, is opened again with the reason", async () => {
-    const refusal = {
+  test("reopens the editor with the error after a syntax error or a rejected patch", async () => {
+    const rejection = {
       kind: "Status",
       status: "Failure",
       reason: "Invalid",
@@ -46,7 +46,7 @@ describe("edit", () => {
     };
     const seen: string[] = [];
     const { code, err } = await wherry(["edit", "cm/settings"], {
-      answer: ({ method }) => (method === "PATCH" ? Response.json(refusal, { status: 422 }) : settings),
+      respond: ({ method }) => (method === "PATCH" ? Response.json(rejection, { status: 422 }) : settings),
       edit: (text) => {
         seen.push(text);
         if (seen.length === 1) return "kind: {\n";
@@ -61,12 +61,12 @@ describe("edit", () => {
     );
   });
 
-  test("another name is another object", async () => {
+  test("rejects a change of name", async () => {
     const { code, err, requests } = await wherry(["edit", "cm/settings"], {
-      answer,
+      respond,
       edit: (text) => text.replace("name: settings", "name: other"),
     });
-    expect({ code, asked: requests.length }).toEqual({ code: 1, asked: 1 });
+    expect({ code, requestCount: requests.length }).toEqual({ code: 1, requestCount: 1 });
     expect(err).toContain("At least one of apiVersion, kind and name was changed");
   });
 });

@@ -34,40 +34,44 @@ export function define(cli: Cli) {
     .action(async (args, flags) => {
       for (const target of await selectObjects(cli, args, "edit", flags))
         await editObject(cli, target, {
-          part: flags.subresource === undefined ? [] : [flags.subresource],
-          written: { fieldManager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" },
+          subresourcePath: flags.subresource === undefined ? [] : [flags.subresource],
+          writeParams: { fieldManager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" },
         });
     });
 }
 
-interface How {
-  readonly part: readonly string[];
-  readonly written: Readonly<Record<string, string>>;
+interface EditOptions {
+  readonly subresourcePath: readonly string[];
+  readonly writeParams: Readonly<Record<string, string>>;
 }
 
 /** Reopens the editor until the server accepts the result or the user leaves the text unchanged. */
-async function editObject(cli: Cli, { kind, namespace, name }: SelectedObject, { part, written }: How): Promise<void> {
+async function editObject(
+  cli: Cli,
+  { kind, namespace, name }: SelectedObject,
+  { subresourcePath, writeParams }: EditOptions,
+): Promise<void> {
   const { api } = await cli.session();
   const { KUBE_EDITOR, EDITOR } = cli.env.environment;
-  const path = resourcePath(kind, namespace, name, ...part);
+  const path = resourcePath(kind, namespace, name, ...subresourcePath);
   const original = withoutManagedFields(anyObject(await api.json({ method: "GET", path })));
   let text = goYaml(original);
   let failure: string | undefined;
   for (;;) {
     const reason = failure === undefined ? "" : `${failure.replace(/^/gm, "# ")}\n#\n`;
     const edited = await cli.env.editor.edit(KUBE_EDITOR || EDITOR || "vi", introduction + reason + text);
-    const left = edited.text.replace(/^#.*\n?/gm, "");
-    const stop = async (why: string): Promise<never> => {
-      await cli.warn(`A copy of your changes has been stored to "${edited.path}"\nerror: ${why}`);
+    const content = edited.text.replace(/^#.*\n?/gm, "");
+    const abort = async (message: string): Promise<never> => {
+      await cli.warn(`A copy of your changes has been stored to "${edited.path}"\nerror: ${message}`);
       throw new ExitError(1);
     };
-    if (left === text && failure !== undefined) return stop("Edit cancelled, no valid changes were saved.");
-    if (left === text || left.trim() === "") {
+    if (content === text && failure !== undefined) return abort("Edit cancelled, no valid changes were saved.");
+    if (content === text || content.trim() === "") {
       await edited.remove();
-      return cli.warn(`Edit cancelled, ${left === text ? "no changes made" : "saved file was empty"}.`);
+      return cli.warn(`Edit cancelled, ${content === text ? "no changes made" : "saved file was empty"}.`);
     }
-    text = left;
-    const [document] = await yamlDocuments(left);
+    text = content;
+    const [document] = await yamlDocuments(content);
     if (document === undefined || "problem" in document || !isRecord(document.value)) {
       const problem = document !== undefined && "problem" in document ? document.problem : "it is not an object";
       failure = `The edited file had a syntax error: ${problem}`;
@@ -75,10 +79,10 @@ async function editObject(cli: Cli, { kind, namespace, name }: SelectedObject, {
       await edited.remove();
       continue;
     }
-    const wanted = anyObject(document.value);
-    if (!sameValue(identity(wanted), identity(original)))
-      return stop("At least one of apiVersion, kind and name was changed");
-    const patch = threeWayPatch(original, wanted, original, kind.schema);
+    const desired = anyObject(document.value);
+    if (!sameValue(identity(desired), identity(original)))
+      return abort("At least one of apiVersion, kind and name was changed");
+    const patch = threeWayPatch(original, desired, original, kind.schema);
     if (patch === undefined) {
       await edited.remove();
       return printChange(cli, original, "skipped", {});
@@ -87,21 +91,21 @@ async function editObject(cli: Cli, { kind, namespace, name }: SelectedObject, {
       const changed = await api.json({
         method: "PATCH",
         path,
-        query: query(written),
+        query: query(writeParams),
         contentType: patchType(kind),
         body: patch,
       });
       await edited.remove();
       return printChange(cli, anyObject(changed), "edited", {});
     } catch (error) {
-      if (!(error instanceof StatusError)) return stop(String(error));
-      const called = `${qualifiedResource(kind)} "${name}"`;
+      if (!(error instanceof StatusError)) return abort(String(error));
+      const objectName = `${qualifiedResource(kind)} "${name}"`;
       const causes = error.reason === "Invalid" ? (error.details?.causes ?? []) : [];
       failure =
         causes.length === 0
-          ? `${called} could not be patched: ${error.message}`
-          : [`${called} was not valid:`, ...causes.map((c) => `* ${c.field}: ${c.message}`)].join("\n");
-      await cli.warn(`error: ${causes.length === 0 ? failure : `${called} is invalid`}`);
+          ? `${objectName} could not be patched: ${error.message}`
+          : [`${objectName} was not valid:`, ...causes.map((c) => `* ${c.field}: ${c.message}`)].join("\n");
+      await cli.warn(`error: ${causes.length === 0 ? failure : `${objectName} is invalid`}`);
       await edited.remove();
     }
   }

@@ -24,7 +24,7 @@ export function define(cli: Cli) {
     .option(
       "--since <duration>",
       "Show the events of this period, such as 3d, 12h or 30m, including those that have expired from the API",
-      pastMs,
+      durationWithDaysMs,
     )
     .option("-w, --watch", "Keep watching for new events")
     .option("--no-headers", "Do not print column headers")
@@ -32,31 +32,33 @@ export function define(cli: Cli) {
     .addOption(outputOption)
     .addHelpText("after", "\nExamples:\n  wherry events --for pod/web\n  wherry events -A --since 3d --types Warning")
     .action(async (flags) => {
-      const wanted = (flags.types ?? []).flatMap((text) => text.split(","));
-      if (wanted.some((type) => !types.some((known) => same(known, type))))
+      const wantedTypes = (flags.types ?? []).flatMap((text) => text.split(","));
+      if (wantedTypes.some((type) => !types.some((known) => equalsIgnoreCase(known, type))))
         throw new UsageError("valid --types are Normal or Warning");
       if (flags.for !== undefined && !flags.for.includes("/"))
         throw new UsageError("--for must be in resource/name form");
-      const about = flags.for === undefined ? undefined : parseOne(cli.kinds, [flags.for], "events --for");
+      const subject = flags.for === undefined ? undefined : parseOne(cli.kinds, [flags.for], "events --for");
       if (flags.since !== undefined && flags.watch === true)
         throw new UsageError("--since and --watch cannot be used together");
       const format = await outputFormat(cli, flags);
       const { api, namespace } = await cli.session();
-      const where = flags.allNamespaces === true ? undefined : namespace;
-      const fieldSelector = about && `involvedObject.kind=${about.kind.kind},involvedObject.name=${about.name}`;
-      const isWanted = ({ type }: Observed<Event>) =>
-        wanted.length === 0 || wanted.some((one) => same(one, type ?? ""));
+      const listNamespace = flags.allNamespaces === true ? undefined : namespace;
+      const fieldSelector = subject && `involvedObject.kind=${subject.kind.kind},involvedObject.name=${subject.name}`;
+      const matchesType = ({ type }: Observed<Event>) =>
+        wantedTypes.length === 0 || wantedTypes.some((one) => equalsIgnoreCase(one, type ?? ""));
       const { items, resourceVersion } =
         flags.since === undefined
-          ? await readAnyList(api, eventKind, where, { labelSelector: undefined, fieldSelector })
+          ? await readAnyList(api, eventKind, listNamespace, { labelSelector: undefined, fieldSelector })
           : {
-              items: await readEventHistory(api, where, cli.env.clock.now() - flags.since),
+              items: await readEventHistory(api, listNamespace, cli.env.clock.now() - flags.since),
               resourceVersion: undefined,
             };
-      const isAbout = ({ involvedObject: { kind, name } }: Observed<Event>) =>
-        about === undefined || (kind === about.kind.kind && name === about.name);
+      const matchesSubject = ({ involvedObject: { kind, name } }: Observed<Event>) =>
+        subject === undefined || (kind === subject.kind.kind && name === subject.name);
       // Sound: both sources return Events.
-      const events = (items as unknown as readonly Observed<Event>[]).filter((one) => isWanted(one) && isAbout(one));
+      const events = (items as unknown as readonly Observed<Event>[]).filter(
+        (one) => matchesType(one) && matchesSubject(one),
+      );
       const found = [...events].sort((a, b) => (lastSeen(a) < lastSeen(b) ? -1 : lastSeen(a) > lastSeen(b) ? 1 : 0));
       const show = async (rows: readonly Observed<Event>[], headers: boolean) => {
         if (format.type === "name")
@@ -65,30 +67,36 @@ export function define(cli: Cli) {
           await cli.env.terminal.write(await format.text(headers ? asList(rows) : (rows[0] ?? {})));
         else
           await cli.print(
-            eventTable(rows, { headers, withNamespace: where === undefined, nowMs: cli.env.clock.now() }),
+            eventTable(rows, { headers, withNamespace: listNamespace === undefined, nowMs: cli.env.clock.now() }),
           );
       };
       if (found.length > 0) await show(found, flags.headers);
       else if (flags.watch !== true)
-        await cli.warn(where === undefined ? "No events found." : `No events found in ${where} namespace.`);
+        await cli.warn(
+          listNamespace === undefined ? "No events found." : `No events found in ${listNamespace} namespace.`,
+        );
       if (flags.watch !== true) return;
       const selection = query({ fieldSelector, resourceVersion });
-      const coming = watchEvents(api, { method: "GET", path: resourcePath(eventKind, where), query: selection });
-      for await (const { type, object } of coming) {
+      const changes = watchEvents(api, {
+        method: "GET",
+        path: resourcePath(eventKind, listNamespace),
+        query: selection,
+      });
+      for await (const { type, object } of changes) {
         // Sound: this is a watch on Events.
         const event = object as Observed<Event>;
-        if ((type === "ADDED" || type === "MODIFIED") && isWanted(event)) await show([event], false);
+        if ((type === "ADDED" || type === "MODIFIED") && matchesType(event)) await show([event], false);
       }
     });
 }
 
 /** Parses a duration. Also accepts days, which Kubernetes durations do not support. */
-function pastMs(text: string): number {
+function durationWithDaysMs(text: string): number {
   const [, days] = /^(\d+)d$/.exec(text) ?? [];
   return days === undefined ? durationMs(text) : Number(days) * 86_400_000;
 }
 
-function same(a: string, b: string): boolean {
+function equalsIgnoreCase(a: string, b: string): boolean {
   return a.toLowerCase() === b.toLowerCase();
 }
 
@@ -101,6 +109,13 @@ function eventTable(
     const cells = [eventAge(event, options.nowMs), event.type, reason, `${involvedObject.kind}/${involvedObject.name}`];
     return [...(options.withNamespace ? [metadata.namespace] : []), ...cells, message.trim()].join("\t");
   });
-  const titles = [...(options.withNamespace ? ["NAMESPACE"] : []), "LAST SEEN", "TYPE", "REASON", "OBJECT", "MESSAGE"];
-  return alignTabs([...(options.headers ? [titles.join("\t")] : []), ...rows].join("\n"), tableStops);
+  const columnNames = [
+    ...(options.withNamespace ? ["NAMESPACE"] : []),
+    "LAST SEEN",
+    "TYPE",
+    "REASON",
+    "OBJECT",
+    "MESSAGE",
+  ];
+  return alignTabs([...(options.headers ? [columnNames.join("\t")] : []), ...rows].join("\n"), tableStops);
 }

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const ref = (name: string) => ({ allOf: [{ $ref: `#/components/schemas/io.k8s.api.core.v1.${name}` }] });
-const answer: Answer = ({ path }) =>
+const respond: Responder = ({ path }) =>
   path === "/openapi/v3/api/v1"
     ? {
         components: {
@@ -10,7 +10,7 @@ const answer: Answer = ({ path }) =>
             "io.k8s.api.core.v1.Pod": {
               type: "object",
               description: "Pod is a collection of containers.",
-              properties: { spec: { ...ref("PodSpec"), description: "What it shall be." }, kind: { type: "string" } },
+              properties: { spec: { ...ref("PodSpec"), description: "The desired state." }, kind: { type: "string" } },
               "x-kubernetes-group-version-kind": [{ group: "", version: "v1", kind: "Pod" }],
             },
             "io.k8s.api.core.v1.PodSpec": {
@@ -32,9 +32,9 @@ const answer: Answer = ({ path }) =>
       }
     : undefined;
 
-const explain = async (...words: string[]) => (await wherry(["explain", ...words], { answer })).out;
+const explain = async (...args: string[]) => (await wherry(["explain", ...args], { respond })).out;
 
-test("explain shows a type's fields, and a field's meaning with that of its type", async () => {
+test("explain lists a type's fields, and describes a field together with its type", async () => {
   expect(await explain("po")).toBe(`KIND:       Pod
 VERSION:    v1
 
@@ -46,7 +46,7 @@ FIELDS:
     <no description>
 
   spec\t<PodSpec>
-    What it shall be.
+    The desired state.
 
 
 `);
@@ -57,7 +57,7 @@ FIELD: spec <PodSpec>
 
 
 DESCRIPTION:
-    What it shall be.
+    The desired state.
     PodSpec is a description of a pod.
     
 FIELDS:
@@ -72,17 +72,17 @@ FIELDS:
 `);
 });
 
-test("explain --recursive names all that is below, a type within itself only once", async () => {
+test("explain --recursive lists nested fields, and does not expand a recursive type again", async () => {
   expect(await explain("pod.spec.containers", "--recursive")).toEndWith(
     "FIELDS:\n  inner\t<Container>\n  policy\t<string>\n  enum: Always\n  since\t<string>\n\n",
   );
 });
 
-test("explain tells what it does not find", async () => {
-  expect(await wherry(["explain", "pod.sail"], { answer })).toMatchObject({
+test("explain reports an unknown field or API version, and a missing argument", async () => {
+  expect(await wherry(["explain", "pod.sail"], { respond })).toMatchObject({
     code: 1,
     err: 'error: field "sail" does not exist\n',
   });
   expect((await wherry(["explain"])).code).toBe(2);
-  expect((await wherry(["explain", "pod", "--api-version=v7"], { answer })).err).toContain("v7, Kind=Pod");
+  expect((await wherry(["explain", "pod", "--api-version=v7"], { respond })).err).toContain("v7, Kind=Pod");
 });

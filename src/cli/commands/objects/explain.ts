@@ -11,11 +11,11 @@ export function define(cli: Cli) {
     .option("--recursive", "List all nested fields, without descriptions")
     .option("--api-version <version>", "API version to explain, such as apps/v1")
     .addHelpText("after", "\nExample:\n  wherry explain pod.spec.containers")
-    .action(async (words, flags) => {
-      if (words === undefined)
+    .action(async (fieldPath, flags) => {
+      if (fieldPath === undefined)
         throw new UsageError("You must specify the type of resource to explain: such as pod or pod.spec");
-      const [word = "", ...path] = words.split(".").filter((part) => part !== "");
-      const found = kindOf(cli.kinds, word);
+      const [resourceType = "", ...path] = fieldPath.split(".").filter((part) => part !== "");
+      const found = kindOf(cli.kinds, resourceType);
       const kind = flags.apiVersion === undefined ? found : cli.kinds.byKind(flags.apiVersion, found.kind);
       if (kind === undefined)
         throw new Error(
@@ -29,7 +29,7 @@ export function define(cli: Cli) {
       let schema = schemas.ofKind(kind);
       if (schema === undefined) throw new Error(`the server publishes no OpenAPI schema for ${kind.kind}`);
       for (const name of path) {
-        const { properties = {} }: Schema = schemas.inner(schema);
+        const { properties = {} }: Schema = schemas.elementSchema(schema);
         schema = Object.hasOwn(properties, name) ? properties[name] : undefined;
         if (schema === undefined) throw new Error(`field "${name}" does not exist`);
       }

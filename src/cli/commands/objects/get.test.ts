@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const columns = [
   { name: "Name", type: "string", format: "name", priority: 0 },
@@ -20,14 +20,14 @@ const table = (...rows: object[]) => ({
   columnDefinitions: columns,
   rows,
 });
-const pods: Answer = ({ path }) =>
+const pods: Responder = ({ path }) =>
   path.startsWith("/api/v1/namespaces/default/pods?")
     ? table(row("web", "Running"), row("a-longer-name", "Pending"))
     : undefined;
 
 describe("get", () => {
-  test("prints the server's table as kubectl does, and asks for one", async () => {
-    const { code, out, requests } = await wherry(["get", "pods"], { answer: pods });
+  test("requests a Table and prints it as kubectl does", async () => {
+    const { code, out, requests } = await wherry(["get", "pods"], { respond: pods });
     expect(out).toBe(
       [
         "NAME            READY   STATUS    RESTARTS   AGE",
@@ -40,24 +40,24 @@ describe("get", () => {
     expect(requests[0]?.headers.get("accept")).toStartWith("application/json;as=Table;v=v1;g=meta.k8s.io,");
   });
 
-  test("-o wide shows the columns of priority 1, --show-labels and -L the labels, --no-headers no titles", async () => {
-    expect((await wherry(["get", "po", "-o", "wide"], { answer: pods })).out).toContain("AGE   IP\nweb ");
-    expect((await wherry(["get", "po", "--show-labels"], { answer: pods })).out).toContain("5m    app=web\n");
-    expect((await wherry(["get", "po", "-L", "app"], { answer: pods })).out).toContain("AGE   APP\n");
-    expect((await wherry(["get", "po", "--no-headers"], { answer: pods })).out).toStartWith("web ");
+  test("-o wide, --show-labels and -L add columns, and --no-headers omits the header", async () => {
+    expect((await wherry(["get", "po", "-o", "wide"], { respond: pods })).out).toContain("AGE   IP\nweb ");
+    expect((await wherry(["get", "po", "--show-labels"], { respond: pods })).out).toContain("5m    app=web\n");
+    expect((await wherry(["get", "po", "-L", "app"], { respond: pods })).out).toContain("AGE   APP\n");
+    expect((await wherry(["get", "po", "--no-headers"], { respond: pods })).out).toStartWith("web ");
   });
 
   test("-A adds the namespace", async () => {
-    const answer: Answer = ({ path }) =>
+    const respond: Responder = ({ path }) =>
       path.startsWith("/api/v1/pods?") ? table(row("web", "Running", "harbour")) : undefined;
-    expect((await wherry(["get", "pods", "-A"], { answer })).out).toBe(
+    expect((await wherry(["get", "pods", "-A"], { respond })).out).toBe(
       "NAMESPACE   NAME   READY   STATUS    RESTARTS   AGE\nharbour     web    1/1     Running   0          5m\n",
     );
   });
 
-  test("two types are two tables, each name with its type", async () => {
-    const answer: Answer = ({ path }) => table(row(path.includes("pods") ? "one" : "two", "Running"));
-    expect((await wherry(["get", "pods,deployments"], { answer })).out).toBe(
+  test("prints one table per type, and prefixes each name with its type", async () => {
+    const respond: Responder = ({ path }) => table(row(path.includes("pods") ? "one" : "two", "Running"));
+    expect((await wherry(["get", "pods,deployments"], { respond })).out).toBe(
       [
         "NAME      READY   STATUS    RESTARTS   AGE",
         "pod/one   1/1     Running   0          5m",
@@ -69,53 +69,53 @@ describe("get", () => {
     );
   });
 
-  test("nothing found is told on standard error, and is no failure", async () => {
-    const answer = () => table();
-    expect(await wherry(["get", "pods"], { answer })).toMatchObject({
+  test("an empty result is reported on standard error, with exit code 0", async () => {
+    const respond = () => table();
+    expect(await wherry(["get", "pods"], { respond })).toMatchObject({
       code: 0,
       out: "",
       err: "No resources found in default namespace.\n",
     });
-    expect((await wherry(["get", "pods", "-A"], { answer })).err).toBe("No resources found\n");
-    expect((await wherry(["get", "nodes"], { answer })).err).toBe("No resources found\n");
+    expect((await wherry(["get", "pods", "-A"], { respond })).err).toBe("No resources found\n");
+    expect((await wherry(["get", "nodes"], { respond })).err).toBe("No resources found\n");
   });
 
-  test("an absent object fails with the server's word; those that are there are shown", async () => {
-    const answer: Answer = ({ path }) => (path.endsWith("/pods/web") ? table(row("web", "Running")) : undefined);
-    expect(await wherry(["get", "pod", "nobody"], { answer })).toMatchObject({
+  test("a missing object fails with the server's error, and the other objects are still printed", async () => {
+    const respond: Responder = ({ path }) => (path.endsWith("/pods/web") ? table(row("web", "Running")) : undefined);
+    expect(await wherry(["get", "pod", "missing"], { respond })).toMatchObject({
       code: 1,
       out: "",
-      err: 'Error from server (NotFound): pods "nobody" not found\n',
+      err: 'Error from server (NotFound): pods "missing" not found\n',
     });
-    const both = await wherry(["get", "pod", "web", "nobody"], { answer });
+    const both = await wherry(["get", "pod", "web", "missing"], { respond });
     expect(both.code).toBe(1);
     expect(both.out).toContain("web    1/1");
-    expect(await wherry(["get", "pod", "nobody", "--ignore-not-found"], { answer })).toMatchObject({
+    expect(await wherry(["get", "pod", "missing", "--ignore-not-found"], { respond })).toMatchObject({
       code: 0,
       err: "",
     });
   });
 
-  test("pages are followed to the end", async () => {
-    const answer: Answer = ({ path }) =>
+  test("follows continue tokens to the last page", async () => {
+    const respond: Responder = ({ path }) =>
       path.includes("continue=more")
         ? table(row("second", "Running"))
         : { ...table(row("first", "Running")), metadata: { continue: "more" } };
-    const { out } = await wherry(["get", "pods"], { answer });
+    const { out } = await wherry(["get", "pods"], { respond });
     expect(out.split("\n").map((line) => line.split(" ")[0])).toEqual(["NAME", "first", "second", ""]);
   });
 
   test("control characters in a cell cannot move the cursor", async () => {
     const evil = { cells: ["web\u001b[2J", "1/1\nfake   row", "Running", "0", "5m", ""], object: {} };
-    const { out } = await wherry(["get", "pods"], { answer: () => table(evil) });
+    const { out } = await wherry(["get", "pods"], { respond: () => table(evil) });
     expect(out.split("\n")[1]).toBe("web[2J   1/1...   Running   0          5m");
   });
 
   const pod = { apiVersion: "v1", kind: "Pod", metadata: { name: "web", managedFields: [{}] }, spec: { text: "a<b" } };
 
-  test("-o json, yaml, name, jsonpath, custom-columns and --template of one object", async () => {
+  test("prints one object with -o json, yaml, name, jsonpath, custom-columns and --template", async () => {
     const get = async (...flags: string[]) =>
-      (await wherry(["get", "pod", "web", ...flags], { answer: () => pod })).out;
+      (await wherry(["get", "pod", "web", ...flags], { respond: () => pod })).out;
     expect(await get("-o", "json")).toBe(
       '{\n    "apiVersion": "v1",\n    "kind": "Pod",\n    "metadata": {\n        "name": "web"\n    },\n    "spec": {\n        "text": "a\\u003cb"\n    }\n}\n',
     );
@@ -127,12 +127,12 @@ describe("get", () => {
     expect(await get("-o", "json", "--show-managed-fields")).toContain("managedFields");
   });
 
-  test("custom columns obey --no-headers; columns, JSONPath and Go templates come from files too", async () => {
+  test("custom columns honour --no-headers, templates can be read from files, and jsonpath-as-json prints an array", async () => {
     const files = {
       "/home/me/cols": "NAME            TEXT\nmetadata.name   spec.text\n",
       "/home/me/t": "{{.kind}} {{len .spec}}\n",
     };
-    const get = async (...flags: string[]) => wherry(["get", "pod", "web", ...flags], { answer: () => pod, files });
+    const get = async (...flags: string[]) => wherry(["get", "pod", "web", ...flags], { respond: () => pod, files });
     expect((await get("-o", "custom-columns=N:.metadata.name", "--no-headers")).out).toBe("web\n");
     expect((await get("-o", "custom-columns-file=cols")).out).toBe("NAME   TEXT\nweb    a<b\n");
     expect((await get("-o", "go-template-file=t")).out).toBe("Pod 1\n");
@@ -145,18 +145,18 @@ describe("get", () => {
     });
   });
 
-  test("--raw prints what the server answers, and takes the query along", async () => {
-    const answer: Answer = ({ path }) => (path === "/readyz?verbose=" ? new Response("[+]ping ok\n") : undefined);
-    expect(await wherry(["get", "--raw", "/readyz?verbose"], { answer })).toMatchObject({
+  test("--raw sends the query string and prints the raw response", async () => {
+    const respond: Responder = ({ path }) => (path === "/readyz?verbose=" ? new Response("[+]ping ok\n") : undefined);
+    expect(await wherry(["get", "--raw", "/readyz?verbose"], { respond })).toMatchObject({
       code: 0,
       out: "[+]ping ok\n",
     });
-    expect((await wherry(["get", "--raw", "readyz"], { answer })).code).toBe(2);
+    expect((await wherry(["get", "--raw", "readyz"], { respond })).code).toBe(2);
   });
 
-  test("a list is a List, even with one item", async () => {
+  test("-o json wraps a list result in a List, even if it has one item", async () => {
     const { out } = await wherry(["get", "pods", "-o", "json"], {
-      answer: () => ({ items: [{ metadata: { name: "web" } }] }),
+      respond: () => ({ items: [{ metadata: { name: "web" } }] }),
     });
     expect(JSON.parse(out)).toEqual({
       apiVersion: "v1",
@@ -166,18 +166,18 @@ describe("get", () => {
     });
   });
 
-  test("an unknown output format is refused with the nearest one", async () => {
+  test("an unknown output format is rejected with a suggestion", async () => {
     expect(await wherry(["get", "pods", "-o", "yml"])).toMatchObject({ code: 2 });
     expect((await wherry(["get", "pods", "-o", "yml"])).err).toContain('did you mean "yaml"');
   });
 
-  test("-w goes on with each change, in the columns of the table before", async () => {
+  test("-w prints each change, aligned with the initial table", async () => {
     const event = (type: string, status: string) => `${JSON.stringify({ type, object: table(row("web", status)) })}\n`;
-    const answer: Answer = ({ path }) =>
+    const respond: Responder = ({ path }) =>
       path.includes("watch=true")
         ? new Response(event("MODIFIED", "Error") + event("DELETED", "Error"))
         : table(row("web", "Running"));
-    const { out, requests } = await wherry(["get", "pods", "-w"], { answer });
+    const { out, requests } = await wherry(["get", "pods", "-w"], { respond });
     expect(out).toBe(
       [
         "NAME   READY   STATUS    RESTARTS   AGE",
@@ -190,31 +190,31 @@ describe("get", () => {
     expect(requests[1]?.path).toBe("/api/v1/namespaces/default/pods?resourceVersion=7&watch=true");
   });
 
-  test("colours are for terminals only", async () => {
-    expect((await wherry(["get", "pods"], { answer: pods, terminal: true })).out).toContain(
+  test("uses colours only on a terminal", async () => {
+    expect((await wherry(["get", "pods"], { respond: pods, terminal: true })).out).toContain(
       "\u001b[32mRunning\u001b[0m",
     );
-    expect((await wherry(["get", "pods"], { answer: pods })).out).not.toContain("\u001b");
+    expect((await wherry(["get", "pods"], { respond: pods })).out).not.toContain("\u001b");
   });
 
-  test("--subresource shows a part of an object, and of no list", async () => {
-    const answer: Answer = ({ path }) =>
+  test("--subresource works for a named object, and is rejected for a list", async () => {
+    const respond: Responder = ({ path }) =>
       path.startsWith("/apis/apps/v1/namespaces/default/deployments/web/scale")
         ? { apiVersion: "autoscaling/v1", kind: "Scale", spec: { replicas: 3 } }
         : undefined;
     const scale = ["--subresource=scale", "-o", "jsonpath={.spec.replicas}"];
-    expect((await wherry(["get", "deployment/web", ...scale], { answer })).out).toBe("3");
-    expect((await wherry(["get", "deployments", ...scale], { answer })).code).toBe(2);
+    expect((await wherry(["get", "deployment/web", ...scale], { respond })).out).toBe("3");
+    expect((await wherry(["get", "deployments", ...scale], { respond })).code).toBe(2);
   });
 
-  test("without titles nothing stands between the tables of several types", async () => {
+  test("--no-headers omits the blank line between tables", async () => {
     const table = (name: string) => ({
       kind: "Table",
       columnDefinitions: [{ name: "Name" }],
       rows: [{ cells: [name] }],
     });
-    const answer: Answer = ({ path }) => table(path.includes("pods") ? "web" : "db");
-    const { out } = await wherry(["get", "pods,services", "--no-headers"], { answer });
+    const respond: Responder = ({ path }) => table(path.includes("pods") ? "web" : "db");
+    const { out } = await wherry(["get", "pods,services", "--no-headers"], { respond });
     expect(out).toBe("pod/web\nservice/db\n");
   });
 });

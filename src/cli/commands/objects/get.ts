@@ -70,21 +70,21 @@ export function define(cli: Cli) {
     .action(async (args, flags) => {
       if (flags.raw !== undefined) return printRaw(cli, args, flags.raw);
       const format = await outputFormat(cli, flags);
-      const asks = await asksOf(cli, args, flags);
-      const listed = asks.some(({ name }) => name === undefined);
-      if (listed && flags.subresource !== undefined)
+      const requests = await parseRequests(cli, args, flags);
+      const hasList = requests.some(({ name }) => name === undefined);
+      if (hasList && flags.subresource !== undefined)
         throw new UsageError("subresource cannot be used when bulk resources are specified: name an object");
       const session = await cli.session();
-      if (flags.watch === true || flags.watchOnly === true) return watch(cli, session, asks, format, flags);
-      if (format.type !== "table") return printObjects(cli, session, asks, format, flags, listed);
-      return printTables(cli, session, asks, flags, {
+      if (flags.watch === true || flags.watchOnly === true) return watch(cli, session, requests, format, flags);
+      if (format.type !== "table") return printObjects(cli, session, requests, format, flags, hasList);
+      return printTables(cli, session, requests, flags, {
         wide: format.wide,
         headers: flags.headers,
         withNamespace: flags.allNamespaces === true,
         showLabels: flags.showLabels === true,
         labelColumns: (flags.labelColumns ?? "").split(",").filter((label) => label !== ""),
         prefix: flags.showKind === true ? "yes" : "",
-        colour: colourful(cli),
+        colour: useColour(cli),
       });
     });
 }
@@ -94,19 +94,19 @@ async function printRaw(cli: Cli, args: readonly string[], raw: string): Promise
   if (!raw.startsWith("/")) throw new UsageError(`--raw requires a path such as /readyz?verbose, not "${raw}"`);
   const [path = "", ...search] = raw.split("?");
   const { api } = await cli.session();
-  const asked = [...new URLSearchParams(search.join("?"))];
-  for await (const chunk of await api.stream({ method: "GET", path, query: asked, accept: "*/*" }))
+  const params = [...new URLSearchParams(search.join("?"))];
+  for await (const chunk of await api.stream({ method: "GET", path, query: params, accept: "*/*" }))
     await cli.env.terminal.write(chunk);
 }
 
-interface WhatFlags {
+interface TargetFlags {
   readonly filename?: readonly string[] | undefined;
   readonly recursive?: true | undefined;
   readonly allNamespaces?: true | undefined;
   readonly selector?: string | undefined;
 }
 
-async function asksOf(cli: Cli, args: readonly string[], flags: WhatFlags): Promise<GetRequest[]> {
+async function parseRequests(cli: Cli, args: readonly string[], flags: TargetFlags): Promise<GetRequest[]> {
   if (flags.filename !== undefined) {
     if (args.length > 0)
       throw new UsageError(
@@ -115,21 +115,21 @@ async function asksOf(cli: Cli, args: readonly string[], flags: WhatFlags): Prom
     const { namespace } = await cli.session();
     return readManifests(cli, flags.filename, { recursive: flags.recursive === true, namespace });
   }
-  const every = flags.allNamespaces === true;
-  const asks: GetRequest[] = [];
+  const allNamespaces = flags.allNamespaces === true;
+  const requests: GetRequest[] = [];
   // Parse the arguments before connecting, so that a typo is reported even if there is no kubeconfig.
   for (const { kind, names } of parseTargets(cli.kinds, args, "get")) {
-    if (names.length > 0 && every && kind.namespaced)
+    if (names.length > 0 && allNamespaces && kind.namespaced)
       throw new UsageError("a resource cannot be retrieved by name across all namespaces");
     if (names.length > 0 && flags.selector !== undefined)
       throw new UsageError("name cannot be provided when a selector is specified");
-    const namespace = !kind.namespaced || every ? undefined : (await cli.session()).namespace;
-    for (const name of names.length > 0 ? names : [undefined]) asks.push({ kind, name, namespace });
+    const namespace = !kind.namespaced || allNamespaces ? undefined : (await cli.session()).namespace;
+    for (const name of names.length > 0 ? names : [undefined]) requests.push({ kind, name, namespace });
   }
-  return asks;
+  return requests;
 }
 
-function colourful(cli: Cli): boolean {
+function useColour(cli: Cli): boolean {
   const { NO_COLOR, TERM } = cli.env.environment;
   return cli.env.terminal.outputIsTerminal && !NO_COLOR && TERM !== "dumb";
 }
@@ -138,30 +138,31 @@ function select(flags: Flags) {
   return { labelSelector: flags.selector, fieldSelector: flags.fieldSelector };
 }
 
-function request({ kind, name, namespace }: GetRequest, flags: Flags): ApiRequest {
-  const part = flags.subresource === undefined ? [] : [flags.subresource];
-  if (name !== undefined) return { method: "GET", path: resourcePath(kind, namespace, name, ...part) };
+function apiRequest({ kind, name, namespace }: GetRequest, flags: Flags): ApiRequest {
+  const subresourcePath = flags.subresource === undefined ? [] : [flags.subresource];
+  if (name !== undefined) return { method: "GET", path: resourcePath(kind, namespace, name, ...subresourcePath) };
   return { method: "GET", path: resourcePath(kind, namespace), query: query(select(flags)) };
 }
 
-async function readTables(cli: Cli, { api }: Session, ask: GetRequest, flags: Flags): Promise<Table> {
-  const base = request(ask, flags);
+async function readTables(cli: Cli, { api }: Session, request: GetRequest, flags: Flags): Promise<Table> {
+  const base = apiRequest(request, flags);
   const age = (timestamp: string | undefined) => ageOf(timestamp, cli.env.clock.now());
   const include = query({ includeObject: flags.sortBy === undefined ? undefined : "Object" });
-  if (ask.name !== undefined) return readTable(await api.json({ ...base, accept: tableAccept, query: include }), age);
+  if (request.name !== undefined)
+    return readTable(await api.json({ ...base, accept: tableAccept, query: include }), age);
   let table: Table | undefined;
-  let more: string | undefined;
+  let continueToken: string | undefined;
   do {
-    const page = query({ limit: flags.chunkSize, continue: more });
-    const answer = await api.json({
+    const page = query({ limit: flags.chunkSize, continue: continueToken });
+    const response = await api.json({
       ...base,
       accept: tableAccept,
       query: [...(base.query ?? []), ...include, ...page],
     });
-    const next = readTable(answer, age);
+    const next = readTable(response, age);
     table = table === undefined ? next : { ...table, rows: [...table.rows, ...next.rows], metadata: next.metadata };
-    more = next.metadata.continue;
-  } while (more !== undefined && more !== "");
+    continueToken = next.metadata.continue;
+  } while (continueToken !== undefined && continueToken !== "");
   if (flags.sortBy !== undefined) table = { ...table, rows: sortRows(table.rows, flags.sortBy) };
   return table;
 }
@@ -175,15 +176,20 @@ function sortRows(rows: Table["rows"], path: string): Table["rows"] {
 }
 
 /** Runs every request and collects the failures. `finish` prints them after the results, and fails the command. */
-async function readEach<T>(cli: Cli, asks: readonly GetRequest[], flags: Flags, read: (ask: GetRequest) => Promise<T>) {
-  const results: { readonly ask: GetRequest; readonly result: T }[] = [];
+async function readEach<T>(
+  cli: Cli,
+  requests: readonly GetRequest[],
+  flags: Flags,
+  read: (request: GetRequest) => Promise<T>,
+) {
+  const results: { readonly request: GetRequest; readonly result: T }[] = [];
   const failures: string[] = [];
-  for (const ask of asks) {
+  for (const request of requests) {
     try {
-      results.push({ ask, result: await read(ask) });
+      results.push({ request, result: await read(request) });
     } catch (error) {
       if (isNotFound(error) && flags.ignoreNotFound === true) continue;
-      if (asks.length === 1) throw error;
+      if (requests.length === 1) throw error;
       failures.push(formatError(error));
     }
   }
@@ -199,18 +205,20 @@ async function readEach<T>(cli: Cli, asks: readonly GetRequest[], flags: Flags, 
 async function printTables(
   cli: Cli,
   session: Session,
-  asks: readonly GetRequest[],
+  requests: readonly GetRequest[],
   flags: Flags,
   tableOptions: TableOptions,
 ): Promise<void> {
-  const kinds = new Set(asks.map(({ kind }) => kind));
-  const { results, finish } = await readEach(cli, asks, flags, (ask) => readTables(cli, session, ask, flags));
+  const kinds = new Set(requests.map(({ kind }) => kind));
+  const { results, finish } = await readEach(cli, requests, flags, (request) =>
+    readTables(cli, session, request, flags),
+  );
   const tables: { kind: AnyKind; table: Table }[] = [];
-  for (const { ask, result } of results) {
+  for (const { request, result } of results) {
     if (result.rows.length === 0) continue;
     const last = tables.at(-1);
-    if (last?.kind === ask.kind) last.table = { ...last.table, rows: [...last.table.rows, ...result.rows] };
-    else tables.push({ kind: ask.kind, table: result });
+    if (last?.kind === request.kind) last.table = { ...last.table, rows: [...last.table.rows, ...result.rows] };
+    else tables.push({ kind: request.kind, table: result });
   }
   for (const [index, { kind, table }] of tables.entries()) {
     const prefix = kinds.size > 1 || tableOptions.prefix !== "" ? shortName(kind, "") : "";
@@ -219,9 +227,9 @@ async function printTables(
       tableText(table, { ...tableOptions, prefix, withNamespace: tableOptions.withNamespace && kind.namespaced }),
     );
   }
-  if (tables.length === 0 && (results.length > 0 || asks.length === 0) && flags.ignoreNotFound !== true) {
-    const everywhere = asks.some(({ kind, namespace }) => !kind.namespaced || namespace === undefined);
-    await cli.warn(everywhere ? "No resources found" : `No resources found in ${session.namespace} namespace.`);
+  if (tables.length === 0 && (results.length > 0 || requests.length === 0) && flags.ignoreNotFound !== true) {
+    const isClusterWide = requests.some(({ kind, namespace }) => !kind.namespaced || namespace === undefined);
+    await cli.warn(isClusterWide ? "No resources found" : `No resources found in ${session.namespace} namespace.`);
   }
   await finish();
 }
@@ -229,14 +237,15 @@ async function printTables(
 async function printObjects(
   cli: Cli,
   { api }: Session,
-  asks: readonly GetRequest[],
+  requests: readonly GetRequest[],
   format: Exclude<OutputFormat, { type: "table" }>,
   flags: Flags,
-  listed: boolean,
+  hasList: boolean,
 ): Promise<void> {
-  const { results, finish } = await readEach(cli, asks, flags, async (ask): Promise<readonly AnyObject[]> => {
-    if (ask.name === undefined) return (await readAnyList(api, ask.kind, ask.namespace, select(flags))).items;
-    return [anyObject(await api.json(request(ask, flags)))];
+  const { results, finish } = await readEach(cli, requests, flags, async (request): Promise<readonly AnyObject[]> => {
+    if (request.name === undefined)
+      return (await readAnyList(api, request.kind, request.namespace, select(flags))).items;
+    return [anyObject(await api.json(apiRequest(request, flags)))];
   });
   const objects = results.flatMap(({ result }) => [...result]);
   if (flags.sortBy !== undefined) {
@@ -246,9 +255,9 @@ async function printObjects(
     );
   }
   if (format.type === "name") {
-    for (const { ask, result } of results)
-      for (const object of result) await cli.print(shortName(ask.kind, object.metadata?.name ?? ""));
-  } else if (listed || asks.length > 1) await cli.env.terminal.write(await format.text(asList(objects)));
+    for (const { request, result } of results)
+      for (const object of result) await cli.print(shortName(request.kind, object.metadata?.name ?? ""));
+  } else if (hasList || requests.length > 1) await cli.env.terminal.write(await format.text(asList(objects)));
   else if (objects[0] !== undefined) await cli.env.terminal.write(await format.text(objects[0]));
   await finish();
 }
@@ -256,7 +265,7 @@ async function printObjects(
 async function watch(
   cli: Cli,
   session: Session,
-  asks: readonly GetRequest[],
+  requests: readonly GetRequest[],
   format: OutputFormat,
   flags: Flags & {
     readonly headers: boolean;
@@ -265,20 +274,20 @@ async function watch(
     readonly allNamespaces?: true | undefined;
   },
 ): Promise<void> {
-  const [ask, ...others] = asks;
-  if (ask === undefined || others.length > 0)
+  const [request, ...others] = requests;
+  if (request === undefined || others.length > 0)
     throw new UsageError(
       "watch is only supported on individual resources and resource collections - more than 1 resource was found",
     );
-  const table = await readTables(cli, session, ask, flags);
+  const table = await readTables(cli, session, request, flags);
   let tableOptions: TableOptions = {
     wide: format.type === "table" && format.wide,
     headers: flags.headers,
-    withNamespace: flags.allNamespaces === true && ask.kind.namespaced,
+    withNamespace: flags.allNamespaces === true && request.kind.namespaced,
     showLabels: flags.showLabels === true,
     labelColumns: [],
     prefix: "",
-    colour: colourful(cli),
+    colour: useColour(cli),
   };
   const printed: Table["rows"] = [];
   let columns = table.columnDefinitions;
@@ -302,24 +311,24 @@ async function watch(
   if (format.type === "table") {
     if (flags.watchOnly !== true) await show(table.rows);
   } else if (flags.watchOnly !== true)
-    await printObjects(cli, session, [ask], format, flags, false).catch((error: unknown) => {
+    await printObjects(cli, session, [request], format, flags, false).catch((error: unknown) => {
       if (!isNotFound(error)) throw error;
     });
   const selectors = {
     ...select(flags),
-    ...(ask.name === undefined ? {} : { fieldSelector: `metadata.name=${ask.name}` }),
+    ...(request.name === undefined ? {} : { fieldSelector: `metadata.name=${request.name}` }),
     resourceVersion:
       table.metadata.resourceVersion ?? String(rowObject(table.rows[0] ?? {}).metadata?.resourceVersion ?? ""),
   };
   const events = watchEvents(session.api, {
     method: "GET",
-    path: resourcePath(ask.kind, ask.namespace),
+    path: resourcePath(request.kind, request.namespace),
     query: query(selectors),
     accept: format.type === "table" ? tableAccept : "application/json",
   });
   for await (const { type, object } of events) {
     if (type === "BOOKMARK") continue;
-    if (format.type === "name") await cli.print(shortName(ask.kind, anyObject(object).metadata?.name ?? ""));
+    if (format.type === "name") await cli.print(shortName(request.kind, anyObject(object).metadata?.name ?? ""));
     else if (format.type === "text") await cli.env.terminal.write(await format.text(anyObject(object)));
     else {
       const change = readTable(object, (timestamp) => ageOf(timestamp, cli.env.clock.now()));

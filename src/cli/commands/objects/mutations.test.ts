@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 /** A stateless server that echoes each created or patched object. */
-const echo: Answer = ({ method, body, path }) => {
+const echo: Responder = ({ method, body, path }) => {
   if (method === "POST") return body;
   if (method === "PATCH" || method === "GET") return { apiVersion: "apps/v1", kind: "Deployment", ...deployment(path) };
   return { kind: "Status", status: "Success", details: { uid: "u1" } };
@@ -20,7 +20,7 @@ describe("create", () => {
     const { out, requests } = await wherry(
       ["create", "deployment", "web", "--image=team/nginx:1", "--port=80", "--replicas=3"],
       {
-        answer: echo,
+        respond: echo,
       },
     );
     expect(out).toBe("deployment.apps/web created\n");
@@ -45,8 +45,8 @@ describe("create", () => {
     });
   });
 
-  test("a Job comes of an image, or of a CronJob that it belongs to", async () => {
-    const job = await wherry(["create", "job", "sum", "--image=busybox", "--", "expr", "1"], { answer: echo });
+  test("a Job is created from an image, or from a CronJob that then owns it", async () => {
+    const job = await wherry(["create", "job", "sum", "--image=busybox", "--", "expr", "1"], { respond: echo });
     expect(job.requests[0]?.body).toMatchObject({
       apiVersion: "batch/v1",
       spec: {
@@ -61,7 +61,7 @@ describe("create", () => {
     const spec = { template: { spec: { containers: [{ name: "backup", image: "busybox" }] } } };
     const source = { metadata: { name: "backup", uid: "u" }, spec: { schedule: "0 2 * * *", jobTemplate: { spec } } };
     const now = await wherry(["create", "job", "now", "--from=cj/backup"], {
-      answer: (request) => (request.method === "GET" ? source : echo(request)),
+      respond: (request) => (request.method === "GET" ? source : echo(request)),
     });
     expect(now.requests[1]?.body).toMatchObject({
       metadata: {
@@ -74,24 +74,24 @@ describe("create", () => {
     expect(await wherry(["create", "job", "x"])).toMatchObject({ code: 2 });
   });
 
-  test("a budget takes a number or a part, and one of the two", async () => {
+  test("a PodDisruptionBudget takes a number or a percentage, and requires one of the two limits", async () => {
     const pdb = ["create", "pdb", "web", "--selector=app=web"];
-    const { requests } = await wherry([...pdb, "--min-available=2"], { answer: echo });
+    const { requests } = await wherry([...pdb, "--min-available=2"], { respond: echo });
     expect(requests[0]?.body).toMatchObject({ spec: { minAvailable: 2, selector: { matchLabels: { app: "web" } } } });
-    const part = await wherry([...pdb, "--max-unavailable=50%"], { answer: echo });
-    expect(part.requests[0]?.body).toMatchObject({ spec: { maxUnavailable: "50%" } });
+    const percentage = await wherry([...pdb, "--max-unavailable=50%"], { respond: echo });
+    expect(percentage.requests[0]?.body).toMatchObject({ spec: { maxUnavailable: "50%" } });
     expect(await wherry(pdb)).toMatchObject({ code: 2 });
   });
 
-  test("--dry-run=client asks no server, --dry-run=server asks it to keep nothing", async () => {
+  test("--dry-run=client sends no request, and --dry-run=server sends dryRun=All", async () => {
     const client = await wherry(["create", "ns", "harbour", "--dry-run=client"]);
     expect(client).toMatchObject({ out: "namespace/harbour created (dry run)\n", requests: [] });
-    const server = await wherry(["create", "ns", "harbour", "--dry-run=server"], { answer: echo });
+    const server = await wherry(["create", "ns", "harbour", "--dry-run=server"], { respond: echo });
     expect(server.out).toBe("namespace/harbour created (server dry run)\n");
     expect(server.requests[0]?.path).toContain("dryRun=All");
   });
 
-  test("a configmap takes literals, files, folders and env files; what is no text goes into binaryData", async () => {
+  test("a ConfigMap takes literals, files, directories and env files", async () => {
     const files = {
       "/home/me/conf/a": "A",
       "/home/me/conf/b": "B",
@@ -99,11 +99,11 @@ describe("create", () => {
       "/home/me/raw": "z",
     };
     const args = ["--from-literal=k=v=w", "--from-file=conf", "--from-file=named=raw", "--from-env-file=vars"];
-    const { requests } = await wherry(["create", "configmap", "settings", ...args], { answer: echo, files });
+    const { requests } = await wherry(["create", "configmap", "settings", ...args], { respond: echo, files });
     expect(requests[0]?.body).toMatchObject({ data: { k: "v=w", a: "A", b: "B", named: "z", X: "1" } });
   });
 
-  test("a key twice is refused", async () => {
+  test("rejects a duplicate key", async () => {
     const { code, err } = await wherry(["create", "cm", "x", "--from-literal=a=1", "--from-literal=a=2"]);
     expect({ code, err }).toEqual({
       code: 2,
@@ -112,12 +112,12 @@ describe("create", () => {
   });
 
   test("a secret's values are base64", async () => {
-    const { requests } = await wherry(["create", "secret", "generic", "s", "--from-literal=p=é"], { answer: echo });
+    const { requests } = await wherry(["create", "secret", "generic", "s", "--from-literal=p=é"], { respond: echo });
     expect(requests[0]?.body).toMatchObject({ data: { p: "w6k=" } });
   });
 
-  test("--dry-run=client -o yaml has the empty parts that kubectl's has; of a file it has what stands there", async () => {
-    const shown = async (...words: string[]) => (await wherry([...words, "--dry-run=client", "-o", "yaml"])).out;
+  test("--dry-run=client -o yaml adds kubectl's empty fields, except to objects from a file", async () => {
+    const shown = async (...argv: string[]) => (await wherry([...argv, "--dry-run=client", "-o", "yaml"])).out;
     expect(await shown("create", "ns", "x")).toBe(
       "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: x\nspec: {}\nstatus: {}\n",
     );
@@ -128,12 +128,12 @@ describe("create", () => {
     expect(file.out).not.toContain("status");
   });
 
-  test("secrets for TLS and for a registry, and a Service outside of the cluster, are kubectl's", async () => {
+  test("TLS Secrets, registry Secrets and ExternalName Services match kubectl's", async () => {
     const files = {
       "/home/me/c": "-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n",
       "/home/me/k": "-----BEGIN RSA PRIVATE KEY-----\nx\n-----END RSA PRIVATE KEY-----\n",
     };
-    const create = (...words: string[]) => wherry(["create", ...words], { answer: echo, files });
+    const create = (...argv: string[]) => wherry(["create", ...argv], { respond: echo, files });
     const tls = await create("secret", "tls", "t", "--cert=c", "--key=k");
     expect(tls.requests[0]?.body).toMatchObject({
       type: "kubernetes.io/tls",
@@ -148,23 +148,23 @@ describe("create", () => {
         ".dockerconfigjson": "eyJhdXRocyI6eyJhIjp7InVzZXJuYW1lIjoiYiIsInBhc3N3b3JkIjoiYyIsImF1dGgiOiJZanBqIn19fQ==",
       },
     });
-    const outside = await create("svc", "externalname", "db", "--external-name=a.b");
-    expect(outside.requests[0]?.body).toMatchObject({ spec: { type: "ExternalName", externalName: "a.b" } });
+    const externalName = await create("svc", "externalname", "db", "--external-name=a.b");
+    expect(externalName.requests[0]?.body).toMatchObject({ spec: { type: "ExternalName", externalName: "a.b" } });
   });
 
-  test("-f creates each document of a file; one that fails does not keep the others back", async () => {
+  test("-f creates each document of a file, and continues after a failure", async () => {
     const files = {
       "/home/me/two.yaml":
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: bad}\n---\napiVersion: v1\nkind: ConfigMap\nmetadata: {name: good}\n",
     };
-    const answer: Answer = ({ body }) =>
+    const respond: Responder = ({ body }) =>
       JSON.stringify(body).includes("bad")
         ? Response.json(
             { kind: "Status", reason: "AlreadyExists", message: "there already", code: 409 },
             { status: 409 },
           )
         : body;
-    expect(await wherry(["create", "-f", "two.yaml"], { answer, files })).toMatchObject({
+    expect(await wherry(["create", "-f", "two.yaml"], { respond, files })).toMatchObject({
       code: 1,
       out: "configmap/good created\n",
       err: 'Error from server (AlreadyExists): error when creating "two.yaml": there already\n',
@@ -173,10 +173,10 @@ describe("create", () => {
 });
 
 describe("run and expose", () => {
-  test("what stands after -- is the container's arguments, or with --command its command", async () => {
+  test("arguments after -- become the container's args, or its command with --command", async () => {
     const container = async (...flags: string[]) => {
       const { requests } = await wherry(["run", "a", "--image=busybox", ...flags, "--", "sleep", "-x", "5"], {
-        answer: echo,
+        respond: echo,
       });
       return requests[0]?.body;
     };
@@ -184,7 +184,7 @@ describe("run and expose", () => {
     expect(await container("--command")).toMatchObject({ spec: { containers: [{ command: ["sleep", "-x", "5"] }] } });
   });
 
-  test("--expose prints two YAML documents, and an image that can be none is refused", async () => {
+  test("--expose prints two YAML documents, and an invalid image name is rejected", async () => {
     const flags = ["--image=x", "--expose", "--port=80", "--dry-run=client", "-o", "yaml"];
     const documents = (await wherry(["run", "x", ...flags])).out.split("---\n");
     expect(documents.map((text) => /kind: (\w+)/.exec(text)?.[1])).toEqual(["Service", "Pod"]);
@@ -193,26 +193,28 @@ describe("run and expose", () => {
 
   test("expose takes the deployment's selector, labels and ports", async () => {
     const { out, requests } = await wherry(["expose", "deployment", "web", "--port=8080", "--target-port=80"], {
-      answer: echo,
+      respond: echo,
     });
     expect(out).toBe("service/web exposed\n");
     expect(requests[1]?.body).toMatchObject({
       metadata: { name: "web", labels: { app: "web" } },
       spec: { selector: { app: "web" }, ports: [{ port: 8080, protocol: "TCP", targetPort: 80 }] },
     });
-    const byContainer = await wherry(["expose", "deployment/web", "--name=n", "--type=NodePort"], { answer: echo });
+    const byContainer = await wherry(["expose", "deployment/web", "--name=n", "--type=NodePort"], { respond: echo });
     expect(byContainer.requests[1]?.body).toMatchObject({
       metadata: { name: "n" },
       spec: { type: "NodePort", ports: [{ port: 80, protocol: "TCP", targetPort: 80 }] },
     });
   });
 
-  test("expose --host leads a name to a Service, with a certificate if --tls says from whom", async () => {
+  test("expose --host creates an Ingress, and --tls requests a certificate", async () => {
     const service = { kind: "Service", metadata: { name: "web" }, spec: { ports: [{ port: 8080 }] } };
-    const made = { reason: "CertificateMade", message: "for shop.example.com", metadata: { name: "x" } };
-    const answer: Answer = ({ method, path, body }) =>
-      method === "POST" ? body : path.includes("/events") ? { items: [made] } : service;
-    const { out, err, requests } = await wherry(["expose", "web", "--host=shop.example.com", "--tls=auto"], { answer });
+    const event = { reason: "CertificateMade", message: "for shop.example.com", metadata: { name: "x" } };
+    const respond: Responder = ({ method, path, body }) =>
+      method === "POST" ? body : path.includes("/events") ? { items: [event] } : service;
+    const { out, err, requests } = await wherry(["expose", "web", "--host=shop.example.com", "--tls=auto"], {
+      respond,
+    });
     expect(out).toBe("ingress.networking.k8s.io/web exposed\n");
     expect(err).toContain("CertificateMade: for shop.example.com");
     const backend = { service: { name: "web", port: { number: 8080 } } };
@@ -220,10 +222,10 @@ describe("run and expose", () => {
       metadata: { name: "web", annotations: { "wherry.io/tls": "auto" } },
       spec: { rules: [{ host: "shop.example.com", http: { paths: [{ path: "/", pathType: "Prefix", backend }] } }] },
     });
-    expect((await wherry(["expose", "deployment", "web", "--tls=auto"], { answer })).code).toBe(2);
+    expect((await wherry(["expose", "deployment", "web", "--tls=auto"], { respond })).code).toBe(2);
   });
 
-  test("expose --tls adds a certificate to a host that is already exposed, or says how", async () => {
+  test("expose --tls adds a certificate to an already exposed host, or explains why it cannot", async () => {
     const spec = { selector: { app: "web" }, ports: [{ port: 80 }] };
     const service = { kind: "Service", metadata: { name: "web" }, spec };
     const deployment = {
@@ -238,13 +240,13 @@ describe("run and expose", () => {
       const ingress = { ...type, metadata, spec: { rules: [{ host: "a.test", http }], ...more } };
       const exists = { kind: "Status", status: "Failure", reason: "AlreadyExists", code: 409, message: "exists" };
       const events = [{ reason: "CertificateWaits", message: "earlier", metadata: { name: "old" } }];
-      const answer: Answer = ({ method, path }) => {
+      const respond: Responder = ({ method, path }) => {
         if (method === "POST") return Response.json(exists, { status: 409 });
         if (method === "PATCH") events.push({ reason: "CertificateMade", message: "now", metadata: { name: "new" } });
         if (path.includes("/events")) return { items: events };
         return path.includes("/ingresses/") ? ingress : path.includes("/deployments/") ? deployment : service;
       };
-      return wherry(["expose", ...args.split(" ")], { answer });
+      return wherry(["expose", ...args.split(" ")], { respond });
     };
     for (const target of ["web", "deployment/web --port=80"]) {
       const { code, out, err, requests } = await expose(`${target} --host=a.test --tls=internal`);
@@ -256,13 +258,13 @@ describe("run and expose", () => {
     }
     const again = await expose("web --host=a.test --tls=auto", {}, { "wherry.io/tls": "auto" });
     expect([again.code, again.out]).toEqual([0, "ingress.networking.k8s.io/web unchanged\n"]);
-    const refusals = [
+    const rejections = [
       ["web --host=b.test --tls=auto", {}, "wherry edit ingress web"],
       ["web --host=a.test", {}, "use --tls"],
       ["web --host=a.test --tls=auto", { tls: [{ secretName: "own" }] }, "has its own certificate"],
       ["web --host=a.test --tls=auto", { rules: [{ host: "a.test", http }, { host: "b.test" }] }, "wherry annotate"],
     ] as const;
-    for (const [args, more, advice] of refusals) {
+    for (const [args, more, advice] of rejections) {
       const { code, err, requests } = await expose(args, more);
       expect([code, err]).toEqual([1, expect.stringContaining(advice)]);
       expect(requests.map(({ method }) => method)).not.toContain("PATCH");
@@ -271,17 +273,17 @@ describe("run and expose", () => {
 });
 
 describe("apply", () => {
-  const postOnly: Answer = ({ method, body }) => (method === "POST" ? body : undefined);
+  const postOnly: Responder = ({ method, body }) => (method === "POST" ? body : undefined);
   const manifest = (value: string) =>
     `apiVersion: v1\nkind: ConfigMap\nmetadata: {name: settings}\ndata: {value: "${value}"}\n`;
 
-  test("creates what is absent, patches what differs, leaves alone what is the same", async () => {
+  test("creates a missing object, patches a changed one, and skips an unchanged one", async () => {
     let stored: unknown;
-    const answer: Answer = ({ method, body }) => {
+    const respond: Responder = ({ method, body }) => {
       if (method === "POST") stored = body;
       return stored;
     };
-    const apply = (value: string) => wherry(["apply", "-f", "-"], { answer, input: manifest(value) });
+    const apply = (value: string) => wherry(["apply", "-f", "-"], { respond, input: manifest(value) });
     expect((await apply("one")).out).toBe("configmap/settings created\n");
     expect((await apply("one")).out).toBe("configmap/settings unchanged\n");
     const changed = await apply("two");
@@ -291,19 +293,19 @@ describe("apply", () => {
     expect(patch?.body).toMatchObject({ data: { value: "two" } });
   });
 
-  test("a conflict is tried again from a fresh read", async () => {
+  test("retries after a conflict", async () => {
     let conflicts = 2;
-    const answer: Answer = ({ method }) => {
+    const respond: Responder = ({ method }) => {
       if (method === "PATCH" && conflicts-- > 0)
         return Response.json({ kind: "Status", reason: "Conflict", message: "x", code: 409 }, { status: 409 });
       return { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "settings" } };
     };
-    const { code, out, requests } = await wherry(["apply", "-f", "-"], { answer, input: manifest("one") });
+    const { code, out, requests } = await wherry(["apply", "-f", "-"], { respond, input: manifest("one") });
     expect({ code, out }).toEqual({ code: 0, out: "configmap/settings configured\n" });
     expect(requests.filter(({ method }) => method === "PATCH")).toHaveLength(3);
   });
 
-  test("an unknown kind, a file that is no YAML and one that is absent are told with the file", async () => {
+  test("reports an unknown kind, invalid YAML and a missing file", async () => {
     const apply = (text: string) => wherry(["apply", "-f", "f.yaml"], { files: { "/home/me/f.yaml": text } });
     expect((await apply("apiVersion: v1\nkind: Foo\nmetadata: {name: x}\n")).err).toContain(
       'no matches for kind "Foo" in version "v1"',
@@ -312,35 +314,35 @@ describe("apply", () => {
     expect((await wherry(["apply", "-f", "absent.yaml"])).err).toBe('error: the path "absent.yaml" does not exist\n');
   });
 
-  test("a broken file or document does not keep the others back, and is told", async () => {
+  test("reports an invalid file or document, and applies the others", async () => {
     const files = {
       "/home/me/d/a.yaml": manifest("one"),
       "/home/me/d/b.yaml": "a: {b",
       "/home/me/d/c.yaml": `${manifest("two").replace("settings", "more")}---\nkind: Foo\napiVersion: v1\nmetadata: {name: x}\n`,
     };
-    const { code, out, err } = await wherry(["apply", "-f", "d"], { answer: postOnly, files });
+    const { code, out, err } = await wherry(["apply", "-f", "d"], { respond: postOnly, files });
     expect({ code, out }).toEqual({ code: 1, out: "configmap/settings created\nconfigmap/more created\n" });
     expect(err).toMatch(/^error: error parsing d\/b\.yaml: .+ at line 1, column 6\nerror: .+no matches for kind "Foo"/);
-    const created = await wherry(["create", "-f", "d"], { answer: postOnly, files });
+    const created = await wherry(["create", "-f", "d"], { respond: postOnly, files });
     expect(created).toMatchObject({ code: 1, out: "configmap/settings created\nconfigmap/more created\n" });
   });
 
-  test("--validate chooses what becomes of unknown fields; -k says what to do instead", async () => {
+  test("--validate sets fieldValidation, and -k suggests an alternative", async () => {
     const apply = (...flags: string[]) =>
-      wherry(["apply", "-f", "-", ...flags], { answer: postOnly, input: manifest("one") });
-    for (const [flag, asked] of [
+      wherry(["apply", "-f", "-", ...flags], { respond: postOnly, input: manifest("one") });
+    for (const [flag, expected] of [
       ["--validate=false", "Ignore"],
       ["--validate=warn", "Warn"],
       ["--validate", "Strict"],
     ] as const)
-      expect((await apply(flag)).requests.at(-1)?.path).toContain(`fieldValidation=${asked}`);
+      expect((await apply(flag)).requests.at(-1)?.path).toContain(`fieldValidation=${expected}`);
     expect((await apply("--validate=perhaps")).code).toBe(2);
     const kustomize = await wherry(["apply", "-k", "overlay"]);
     expect(kustomize.code).toBe(2);
     expect(kustomize.err).toContain("kustomize build overlay | wherry apply -f -");
   });
 
-  test("-n against another namespace in the file is refused", async () => {
+  test("rejects -n if the manifest has a different namespace", async () => {
     const input = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x, namespace: a}\n";
     const { code, err } = await wherry(["apply", "-n", "b", "-f", "-"], { input });
     expect(code).toBe(1);
@@ -349,47 +351,47 @@ describe("apply", () => {
 });
 
 describe("delete", () => {
-  test("tells what it deletes, asks for background deletion and waits until that object is gone", async () => {
+  test("requests background deletion, prints the object's name and waits until it is gone", async () => {
     const object = { metadata: { name: "web", uid: "u1", resourceVersion: "7" } };
-    const answer: Answer = ({ method, path }) => {
+    const respond: Responder = ({ method, path }) => {
       if (method === "DELETE") return { kind: "Status", status: "Success", details: { uid: "u1" } };
       if (!path.includes("watch=true")) return object;
       return new Response(["MODIFIED", "DELETED"].map((type) => JSON.stringify({ type, object })).join("\n"));
     };
-    const { code, out, requests } = await wherry(["delete", "deployment", "web"], { answer });
+    const { code, out, requests } = await wherry(["delete", "deployment", "web"], { respond });
     expect({ code, out }).toEqual({ code: 0, out: 'deployment.apps "web" deleted from default namespace\n' });
     expect(requests[0]?.body).toEqual({ propagationPolicy: "Background" });
     expect(requests.at(-1)?.path).toContain("fieldSelector=metadata.name=web&resourceVersion=7&watch=true");
   });
 
   test("does not wait for another object of the same name, nor with --wait=false", async () => {
-    const answer: Answer = ({ method }) =>
+    const respond: Responder = ({ method }) =>
       method === "DELETE" ? { kind: "Status", details: { uid: "old" } } : { metadata: { name: "web", uid: "new" } };
-    expect((await wherry(["delete", "pod", "web"], { answer })).requests).toHaveLength(2);
-    expect((await wherry(["delete", "pod", "web", "--wait=false"], { answer })).requests).toHaveLength(1);
+    expect((await wherry(["delete", "pod", "web"], { respond })).requests).toHaveLength(2);
+    expect((await wherry(["delete", "pod", "web", "--wait=false"], { respond })).requests).toHaveLength(1);
   });
 
   test("gives up waiting after --timeout", async () => {
-    const answer: Answer = () => ({ metadata: { name: "web", uid: "u1" } });
-    const { code, err } = await wherry(["delete", "pod", "web", "--timeout=5s"], { answer });
+    const respond: Responder = () => ({ metadata: { name: "web", uid: "u1" } });
+    const { code, err } = await wherry(["delete", "pod", "web", "--timeout=5s"], { respond });
     expect({ code, err }).toEqual({ code: 1, err: "error: timed out waiting for the condition on pods/web\n" });
   });
 
-  test("everything is deleted only when it is said", async () => {
+  test("deleting all objects of a type requires --all", async () => {
     expect(await wherry(["delete", "pods"])).toMatchObject({ code: 2, requests: [] });
-    const answer: Answer = ({ method, path }) =>
+    const respond: Responder = ({ method, path }) =>
       method === "GET" && path.includes("pods?")
         ? { items: [{ metadata: { name: "a" } }, { metadata: { name: "b" } }] }
         : method === "DELETE"
           ? {}
           : undefined;
-    expect((await wherry(["delete", "pods", "--all"], { answer })).out).toBe(
+    expect((await wherry(["delete", "pods", "--all"], { respond })).out).toBe(
       'pod "a" deleted from default namespace\npod "b" deleted from default namespace\n',
     );
   });
 
-  test("--force deletes at once and warns; without it no grace of 0 seconds", async () => {
-    const forced = await wherry(["delete", "pod", "web", "--force"], { answer: () => ({}) });
+  test("--force deletes immediately with a warning, and --grace-period=0 requires it", async () => {
+    const forced = await wherry(["delete", "pod", "web", "--force"], { respond: () => ({}) });
     expect(forced.out).toBe('pod "web" force deleted from default namespace\n');
     expect(forced.err).toStartWith("Warning: Immediate deletion does not wait");
     expect(forced.requests[0]?.body).toMatchObject({ gracePeriodSeconds: 0 });
@@ -399,7 +401,7 @@ describe("delete", () => {
 
 describe("scale, set image, label", () => {
   test("scale patches the scale subresource", async () => {
-    const { out, requests } = await wherry(["scale", "deployment/web", "--replicas=3"], { answer: echo });
+    const { out, requests } = await wherry(["scale", "deployment/web", "--replicas=3"], { respond: echo });
     expect(out).toBe("deployment.apps/web scaled\n");
     expect(requests[1]).toMatchObject({
       method: "PATCH",
@@ -408,18 +410,18 @@ describe("scale, set image, label", () => {
     });
   });
 
-  test("set image patches the containers named, and refuses one that is not there", async () => {
-    const { out, requests } = await wherry(["set", "image", "deployment/web", "nginx=nginx:1.27"], { answer: echo });
+  test("set image patches the named containers, and rejects an unknown container", async () => {
+    const { out, requests } = await wherry(["set", "image", "deployment/web", "nginx=nginx:1.27"], { respond: echo });
     expect(out).toBe("deployment.apps/web image updated\n");
     expect(requests[1]?.body).toEqual({
       spec: { template: { spec: { containers: [{ name: "nginx", image: "nginx:1.27" }] } } },
     });
-    const absent = await wherry(["set", "image", "deployment/web", "foo=x"], { answer: echo });
+    const absent = await wherry(["set", "image", "deployment/web", "foo=x"], { respond: echo });
     expect(absent).toMatchObject({ code: 1, err: 'error: unable to find container named "foo"\n' });
   });
 
-  test("label sets, takes away, and replaces only with --overwrite", async () => {
-    const label = (...words: string[]) => wherry(["label", "deployment", "web", ...words], { answer: echo });
+  test("label adds and removes labels, and replaces a value only with --overwrite", async () => {
+    const label = (...argv: string[]) => wherry(["label", "deployment", "web", ...argv], { respond: echo });
     expect((await label("tier=front")).out).toBe("deployment.apps/web labeled\n");
     const removed = await label("app-");
     expect(removed.out).toBe("deployment.apps/web unlabeled\n");
@@ -432,12 +434,12 @@ describe("scale, set image, label", () => {
 });
 
 describe("create from flags", () => {
-  const shown = async (...words: string[]) => {
-    const { code, out, err } = await wherry(["create", ...words, "--dry-run=client", "-o", "json"]);
+  const shown = async (...argv: string[]) => {
+    const { code, out, err } = await wherry(["create", ...argv, "--dry-run=client", "-o", "json"]);
     return code === 0 ? JSON.parse(out) : err;
   };
 
-  test("an ingress has a rule for each host, and a certificate for all that name it", async () => {
+  test("an Ingress has one rule per host and one TLS entry per Secret", async () => {
     const rules = [
       "a.io/=web:http",
       "a.io/x*=api:80,tls=cert",
@@ -482,27 +484,27 @@ describe("create from flags", () => {
     expect(await shown("ingress", "web", "--default-backend=web")).toContain("format servicename:serviceport");
   });
 
-  test("a quota has limits and scopes, a priority class its value", async () => {
+  test("a ResourceQuota gets its limits and scopes, and a PriorityClass gets its value", async () => {
     const { spec } = await shown("quota", "small", "--hard=cpu=0.5,memory=1024Mi,pods=2", "--scopes=BestEffort");
     expect(spec).toEqual({ hard: { cpu: "500m", memory: "1Gi", pods: "2" }, scopes: ["BestEffort"] });
     expect(await shown("quota", "small", "--hard=cpu")).toContain("Invalid argument syntax cpu");
     expect(await shown("quota", "small", "--hard=cpu=much")).toContain('"much" is not a valid quantity for cpu');
     const plain = { preemptionPolicy: "PreemptLowerPriority", value: 5 };
     expect(await shown("pc", "high", "--value=5")).toMatchObject(plain);
-    const words = ["--value=-1", "--global-default=true", "--description=all others", "--preemption-policy=Never"];
-    const said = { value: -1, globalDefault: true, description: "all others", preemptionPolicy: "Never" };
-    expect(await shown("priorityclass", "low", ...words)).toMatchObject(said);
+    const argv = ["--value=-1", "--global-default=true", "--description=all others", "--preemption-policy=Never"];
+    const expected = { value: -1, globalDefault: true, description: "all others", preemptionPolicy: "Never" };
+    expect(await shown("priorityclass", "low", ...argv)).toMatchObject(expected);
     expect(await shown("priorityclass", "low", "--value=high")).toContain("It must be a whole number");
   });
 });
 
 describe("patch", () => {
   const object = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "settings" }, data: { a: "1" } };
-  const answer: Answer = ({ method, body }) =>
+  const respond: Responder = ({ method, body }) =>
     method === "PATCH" ? { ...object, ...(Array.isArray(body) ? {} : (body as object)) } : object;
 
-  test("sends JSON, or YAML as JSON, as the type of patch that is said; tells when nothing is new", async () => {
-    const strategic = await wherry(["patch", "cm", "settings", "-p", "data: {a: '2'}"], { answer });
+  test("sends a JSON or YAML patch with the content type of --type, and reports if nothing changed", async () => {
+    const strategic = await wherry(["patch", "cm", "settings", "-p", "data: {a: '2'}"], { respond });
     expect(strategic.out).toBe("configmap/settings patched\n");
     expect(strategic.requests[1]).toMatchObject({
       path: "/api/v1/namespaces/default/configmaps/settings?fieldManager=kubectl-patch",
@@ -510,40 +512,40 @@ describe("patch", () => {
     });
     expect(strategic.requests[1]?.headers.get("content-type")).toBe("application/strategic-merge-patch+json");
     const files = { "/home/me/patch.json": '[{"op":"test","path":"/data/a","value":"1"}]' };
-    const json = await wherry(["patch", "cm/settings", "--type=json", "--patch-file=patch.json"], { answer, files });
+    const json = await wherry(["patch", "cm/settings", "--type=json", "--patch-file=patch.json"], { respond, files });
     expect(json.out).toBe("configmap/settings patched (no change)\n");
     expect(json.requests[1]?.headers.get("content-type")).toBe("application/json-patch+json");
   });
 
-  test("a part of the object by --subresource; --dry-run=client shows what would come of it", async () => {
+  test("--subresource patches a subresource, and --dry-run=client prints the patched object", async () => {
     const scale = { apiVersion: "autoscaling/v1", kind: "Scale", metadata: { name: "web" }, spec: { replicas: 1 } };
-    const words = ["patch", "deploy/web", "--subresource=scale", "--type=merge", "-p", '{"spec":{"replicas":2}}'];
-    const { out, requests } = await wherry(words, {
-      answer: ({ method }) => (method === "GET" ? scale : { ...scale, spec: { replicas: 2 } }),
+    const argv = ["patch", "deploy/web", "--subresource=scale", "--type=merge", "-p", '{"spec":{"replicas":2}}'];
+    const { out, requests } = await wherry(argv, {
+      respond: ({ method }) => (method === "GET" ? scale : { ...scale, spec: { replicas: 2 } }),
     });
     expect(out).toBe("scale.autoscaling/web patched\n");
     expect(requests[1]?.path).toStartWith("/apis/apps/v1/namespaces/default/deployments/web/scale?");
     const dry = ["patch", "cm/settings", "-p", '{"data":{"b":"2"}}', "--dry-run=client", "-o", "jsonpath={.data.b}"];
-    const shown = await wherry(dry, { answer });
+    const shown = await wherry(dry, { respond });
     expect(shown.out).toBe("2");
     expect(shown.requests[1]?.path).toContain("dryRun=All");
   });
 
-  test("--local changes what files say, each way of patching, and asks no server", async () => {
+  test("--local applies each patch type to a file without contacting the server", async () => {
     const containers = "spec: {containers: [{name: web, image: nginx}]}";
     const files = { "/home/me/pod.yaml": `{apiVersion: v1, kind: Pod, metadata: {name: web}, ${containers}}` };
-    const local = async (type: string, patch: string, ...words: string[]) => {
+    const local = async (type: string, patch: string, ...argv: string[]) => {
       const { code, out, err, requests } = await wherry(
-        ["patch", "--local", "-f", "pod.yaml", `--type=${type}`, "-p", patch, ...words],
+        ["patch", "--local", "-f", "pod.yaml", `--type=${type}`, "-p", patch, ...argv],
         { files },
       );
       expect(requests).toEqual([]);
       return [code, out || err];
     };
     const images = "-o=jsonpath={.metadata.namespace}{.spec.containers[*].image}";
-    const beside = '{"spec":{"containers":[{"name":"log","image":"busybox"}]}}';
-    expect(await local("strategic", beside, images)).toEqual([0, "busybox nginx"]);
-    expect(await local("merge", beside, images)).toEqual([0, "busybox"]);
+    const sidecarPatch = '{"spec":{"containers":[{"name":"log","image":"busybox"}]}}';
+    expect(await local("strategic", sidecarPatch, images)).toEqual([0, "busybox nginx"]);
+    expect(await local("merge", sidecarPatch, images)).toEqual([0, "busybox"]);
     const replace = '[{"op":"replace","path":"/spec/containers/0/image","value":"nginx:2"}]';
     expect(await local("json", replace, images)).toEqual([0, "nginx:2"]);
     expect(await local("merge", '{"metadata":{"name":"web"}}')).toEqual([0, "pod/web patched (no change)\n"]);
@@ -554,7 +556,7 @@ describe("patch", () => {
     ]);
   });
 
-  test("without a patch, or with a broken one, no server is asked", async () => {
+  test("rejects a missing or invalid patch without contacting the server", async () => {
     const none = await wherry(["patch", "cm/settings"]);
     expect(none).toMatchObject({ code: 2, requests: [] });
     expect(none.err).toContain("must specify --patch or --patch-file");

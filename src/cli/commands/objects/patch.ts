@@ -48,15 +48,15 @@ export function define(cli: Cli) {
         const recursive = flags.recursive === true;
         for (const { kind, object } of await readManifests(cli, flags.filename, { recursive, namespace: undefined })) {
           const patched = patchLocally(kind, object, flags.type, patch);
-          const word = sameValue(object, patched) ? "patched (no change)" : "patched";
-          await printChange(cli, patched, word, { output: flags.output });
+          const operation = sameValue(object, patched) ? "patched (no change)" : "patched";
+          await printChange(cli, patched, operation, { output: flags.output });
         }
         return;
       }
       await patchEach(cli, args, "patch", flags, flags.fieldManager, (before) => ({
         contentType: contentTypes[flags.type],
         patch,
-        word: (after) => (sameValue(before, after) ? "patched (no change)" : "patched"),
+        operation: (after) => (sameValue(before, after) ? "patched (no change)" : "patched"),
       }));
     });
 }

@@ -58,20 +58,26 @@ export function define(cli: Cli) {
       if (force !== true && (flags.gracePeriod >= 0 || flags.timeout > 0))
         throw new UsageError("--grace-period and --timeout require --force");
       if (force === true && dryRun !== "none") throw new UsageError("--dry-run can not be used when --force is set");
-      const written = { fieldManager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" };
+      const writeParams = { fieldManager: flags.fieldManager, fieldValidation: flags.validate ?? "Strict" };
       await forEachManifest(cli, { filename, recursive }, errorWhen("replacing"), async (manifest) => {
         const object =
           flags.saveConfig === true ? withLastApplied(manifest.object) : updateLastApplied(manifest.object);
         if (force === true) {
           await deleteExisting(cli, manifest, flags);
-          await createObject(cli, manifest.kind, withoutVersion(object), { output }, { word: "replaced", ...written });
+          await createObject(
+            cli,
+            manifest.kind,
+            withoutVersion(object),
+            { output },
+            { operation: "replaced", ...writeParams },
+          );
           return;
         }
         const replaced =
           dryRun === "client"
             ? object
             : await put(cli, { ...manifest, object }, flags.subresource, {
-                ...written,
+                ...writeParams,
                 dryRun: dryRun === "server" ? "All" : undefined,
               });
         await printChange(cli, replaced, "replaced", { output, dryRun });
@@ -84,14 +90,14 @@ async function put(
   cli: Cli,
   { kind, namespace, name, object }: Manifest,
   subresource: string | undefined,
-  written: Readonly<Record<string, string | undefined>>,
+  writeParams: Readonly<Record<string, string | undefined>>,
 ): Promise<AnyObject> {
   const { api } = await cli.session();
   const path = resourcePath(kind, namespace, name, ...(subresource === undefined ? [] : [subresource]));
   const resourceVersion =
     object.metadata?.resourceVersion || anyObject(await api.json({ method: "GET", path })).metadata?.resourceVersion;
   const body = { ...object, metadata: { ...object.metadata, resourceVersion } };
-  return anyObject(await api.json({ method: "PUT", path, query: query(written), body }));
+  return anyObject(await api.json({ method: "PUT", path, query: query(writeParams), body }));
 }
 
 interface DeletionFlags {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const deployment = (updatedReplicas: number, availableReplicas: number, replicas = 2, more: object = {}) => ({
   apiVersion: "apps/v1",
@@ -32,8 +32,8 @@ const replicaSet = (revision: number, image: string, owner = "d") => ({
 });
 
 describe("rollout status", () => {
-  const answer =
-    (...states: object[]): Answer =>
+  const respond =
+    (...states: object[]): Responder =>
     ({ path }) =>
       path.includes("watch=true")
         ? new Response(
@@ -44,9 +44,9 @@ describe("rollout status", () => {
           )
         : states[0];
 
-  test("follows the deployment in kubectl's words until it is done", async () => {
+  test("prints kubectl's progress messages until the Deployment is rolled out", async () => {
     const states = [deployment(0, 0), deployment(1, 1), deployment(2, 1, 3), deployment(2, 1), deployment(2, 2)];
-    expect(await wherry(["rollout", "status", "deployment/web"], { answer: answer(...states) })).toMatchObject({
+    expect(await wherry(["rollout", "status", "deployment/web"], { respond: respond(...states) })).toMatchObject({
       code: 0,
       out: [
         'Waiting for deployment "web" rollout to finish: 0 out of 2 new replicas have been updated...',
@@ -63,11 +63,11 @@ describe("rollout status", () => {
     const late = deployment(0, 0, 2, {
       conditions: [{ type: "Progressing", status: "False", reason: "ProgressDeadlineExceeded" }],
     });
-    const { code, err } = await wherry(["rollout", "status", "deployment", "web"], { answer: answer(late) });
+    const { code, err } = await wherry(["rollout", "status", "deployment", "web"], { respond: respond(late) });
     expect({ code, err }).toEqual({ code: 1, err: 'error: deployment "web" exceeded its progress deadline\n' });
   });
 
-  test("tells of a StatefulSet how many pods are not ready, and how many are new", async () => {
+  test("reports the unready and updated pods of a StatefulSet", async () => {
     const set = (readyReplicas: number, updatedReplicas: number, updateStrategy: object) => ({
       apiVersion: "apps/v1",
       kind: "StatefulSet",
@@ -77,7 +77,7 @@ describe("rollout status", () => {
     });
     const partition = { type: "RollingUpdate", rollingUpdate: { partition: 1 } };
     const states = [set(3, 0, partition), set(2, 1, partition), set(3, 2, partition)];
-    expect((await wherry(["rollout", "status", "sts/db"], { answer: answer(...states) })).out).toBe(
+    expect((await wherry(["rollout", "status", "sts/db"], { respond: respond(...states) })).out).toBe(
       [
         "Waiting for partitioned roll out to finish: 0 out of 2 new pods have been updated...",
         "Waiting for 1 pods to be ready...",
@@ -85,17 +85,17 @@ describe("rollout status", () => {
         "",
       ].join("\n"),
     );
-    const whole = { ...set(3, 3, { type: "RollingUpdate" }) };
-    const done = { ...whole, status: { ...whole.status, updateRevision: "db-1" } };
-    expect((await wherry(["rollout", "status", "sts/db"], { answer: answer(done) })).out).toBe(
+    const unpartitioned = { ...set(3, 3, { type: "RollingUpdate" }) };
+    const done = { ...unpartitioned, status: { ...unpartitioned.status, updateRevision: "db-1" } };
+    expect((await wherry(["rollout", "status", "sts/db"], { respond: respond(done) })).out).toBe(
       "statefulset rolling update complete 3 pods at revision db-1...\n",
     );
     expect(
-      await wherry(["rollout", "status", "sts/db"], { answer: answer(set(3, 0, { type: "OnDelete" })) }),
+      await wherry(["rollout", "status", "sts/db"], { respond: respond(set(3, 0, { type: "OnDelete" })) }),
     ).toMatchObject({ code: 1, err: "error: rollout status is only available for RollingUpdate strategy type\n" });
   });
 
-  test("tells of a DaemonSet on how many nodes the new pods are", async () => {
+  test("reports the updated and available pods of a DaemonSet", async () => {
     const set = (updatedNumberScheduled: number, numberAvailable: number) => ({
       apiVersion: "apps/v1",
       kind: "DaemonSet",
@@ -104,7 +104,7 @@ describe("rollout status", () => {
       status: { observedGeneration: 2, desiredNumberScheduled: 2, updatedNumberScheduled, numberAvailable },
     });
     const states = [set(1, 1), set(2, 1), set(2, 2)];
-    expect((await wherry(["rollout", "status", "ds/agent"], { answer: answer(...states) })).out).toBe(
+    expect((await wherry(["rollout", "status", "ds/agent"], { respond: respond(...states) })).out).toBe(
       [
         'Waiting for daemon set "agent" rollout to finish: 1 out of 2 new pods have been updated...',
         'Waiting for daemon set "agent" rollout to finish: 1 of 2 updated pods are available...',
@@ -114,7 +114,7 @@ describe("rollout status", () => {
     );
   });
 
-  test("what has no rollout is wrong usage", async () => {
+  test("a kind without rollouts is a usage error", async () => {
     const { code, err } = await wherry(["rollout", "status", "pod/web"]);
     expect(code).toBe(2);
     expect(err).toContain("a Pod has no rollout");
@@ -122,28 +122,28 @@ describe("rollout status", () => {
 });
 
 describe("rollout history and undo", () => {
-  const answer: Answer = ({ method, path }) => {
+  const respond: Responder = ({ method, path }) => {
     if (path.includes("/replicasets"))
       return {
-        items: [replicaSet(3, "c"), replicaSet(1, "a"), replicaSet(2, "b"), replicaSet(9, "x", "somebody else")],
+        items: [replicaSet(3, "c"), replicaSet(1, "a"), replicaSet(2, "b"), replicaSet(9, "x", "other-owner")],
       };
     return method === "PATCH" || method === "GET" ? deployment(2, 2) : undefined;
   };
 
   test("history lists the revisions of this deployment, oldest first", async () => {
-    expect((await wherry(["rollout", "history", "deployment/web"], { answer })).out).toBe(
+    expect((await wherry(["rollout", "history", "deployment/web"], { respond })).out).toBe(
       "deployment.apps/web \nREVISION  CHANGE-CAUSE\n1         <none>\n2         faster\n3         <none>\n\n",
     );
   });
 
-  test("history of one revision shows its pods, with tabs as kubectl does", async () => {
-    const { out } = await wherry(["rollout", "history", "deployment/web", "--revision=2"], { answer });
+  test("history --revision prints the pod template with tabs, as kubectl does", async () => {
+    const { out } = await wherry(["rollout", "history", "deployment/web", "--revision=2"], { respond });
     expect(out).toStartWith("deployment.apps/web with revision #2\nPod Template:\n  Labels:\t");
     expect(out).toContain("\n    Image:\t");
   });
 
-  test("undo goes to the revision before: its template without the hash, its annotations, the deployment's own kept", async () => {
-    const { out, requests } = await wherry(["rollout", "undo", "deployment/web"], { answer });
+  test("undo restores the previous revision's template, without the hash label, and its change cause", async () => {
+    const { out, requests } = await wherry(["rollout", "undo", "deployment/web"], { respond });
     expect(out).toBe("deployment.apps/web rolled back\n");
     const patch = requests.at(-1);
     expect(patch?.headers.get("content-type")).toBe("application/json-patch+json");
@@ -160,22 +160,22 @@ describe("rollout history and undo", () => {
   test("undo warns that a Compose service's changed secrets are not rolled back", async () => {
     const metadata = { annotations: { "compose.wherry.io/files": "earlier" } };
     const earlier = { ...replicaSet(2, "b"), spec: { template: { ...template("b"), metadata } } };
-    const withFiles: Answer = (request) =>
-      request.path.includes("/replicasets") ? { items: [earlier, replicaSet(3, "c")] } : answer(request);
-    const undo = async (answer: Answer) => (await wherry(["rollout", "undo", "deployment/web"], { answer })).err;
-    expect([await undo(answer), await undo(withFiles)]).toEqual(["", expect.stringContaining("are not rolled back")]);
+    const withFiles: Responder = (request) =>
+      request.path.includes("/replicasets") ? { items: [earlier, replicaSet(3, "c")] } : respond(request);
+    const undo = async (respond: Responder) => (await wherry(["rollout", "undo", "deployment/web"], { respond })).err;
+    expect([await undo(respond), await undo(withFiles)]).toEqual(["", expect.stringContaining("are not rolled back")]);
   });
 
-  test("undo to the revision that runs, or to one that is not there", async () => {
+  test("undo skips the current revision, and fails for an unknown revision", async () => {
     const undo = (revision: number) =>
-      wherry(["rollout", "undo", "deployment/web", `--to-revision=${revision}`], { answer });
+      wherry(["rollout", "undo", "deployment/web", `--to-revision=${revision}`], { respond });
     expect((await undo(3)).out).toBe(
       "deployment.apps/web skipped rollback (current template already matches revision 3)\n",
     );
     expect(await undo(7)).toMatchObject({ code: 1, err: "error: unable to find specified revision 7 in history\n" });
   });
 
-  test("a StatefulSet's history is its ControllerRevisions, and their data takes it back", async () => {
+  test("a StatefulSet's history and undo use its ControllerRevisions", async () => {
     const set = {
       apiVersion: "apps/v1",
       kind: "StatefulSet",
@@ -187,19 +187,19 @@ describe("rollout history and undo", () => {
       data: { spec: { template: { ...template(image), $patch: "replace" } } },
       revision: number,
     });
-    const items = [revision(3, "new"), revision(2, "old"), revision(4, "other", "somebody else")];
-    const sets: Answer = ({ path }) => (path.includes("/controllerrevisions") ? { items } : set);
-    expect((await wherry(["rollout", "history", "sts/db"], { answer: sets })).out).toBe(
+    const items = [revision(3, "new"), revision(2, "old"), revision(4, "other", "other-owner")];
+    const sets: Responder = ({ path }) => (path.includes("/controllerrevisions") ? { items } : set);
+    expect((await wherry(["rollout", "history", "sts/db"], { respond: sets })).out).toBe(
       "statefulset.apps/db \nREVISION  CHANGE-CAUSE\n2         <none>\n3         <none>\n\n",
     );
-    const { out, requests } = await wherry(["rollout", "undo", "sts/db"], { answer: sets });
+    const { out, requests } = await wherry(["rollout", "undo", "sts/db"], { respond: sets });
     expect(out).toBe("statefulset.apps/db rolled back\n");
     expect(requests.at(-1)?.headers.get("content-type")).toBe("application/strategic-merge-patch+json");
     expect(requests.at(-1)?.body).toEqual(revision(2, "old").data);
-    const dry = await wherry(["rollout", "undo", "sts/db", "--dry-run=client"], { answer: sets });
+    const dry = await wherry(["rollout", "undo", "sts/db", "--dry-run=client"], { respond: sets });
     expect(dry.out).toStartWith("statefulset.apps/db will roll back to Pod Template:\n");
     items.splice(1, 1);
-    expect((await wherry(["rollout", "undo", "sts/db"], { answer: sets })).err).toBe(
+    expect((await wherry(["rollout", "undo", "sts/db"], { respond: sets })).err).toBe(
       "error: no last revision to roll back to\n",
     );
   });
@@ -211,7 +211,7 @@ describe("logs", () => {
     spec: { containers: containers.map((container) => ({ name: container })) },
     status: { phase: "Running" },
   });
-  const log: Answer = ({ path }) => {
+  const log: Responder = ({ path }) => {
     if (path.includes("/log?"))
       return new Response(`${/pods\/(\w+)\/log/.exec(path)?.[1]}: ${/container=(\w+)/.exec(path)?.[1]}\n`);
     if (path.includes("/pods?")) return { items: [pod("b", "2026-01-02T00:00:00Z"), pod("a", "2026-01-01T00:00:00Z")] };
@@ -219,31 +219,33 @@ describe("logs", () => {
     return pod("a", "2026-01-01T00:00:00Z", ["nginx", "side"]);
   };
 
-  test("of a pod are its first container's, said when there are more", async () => {
+  test("defaults to the first container, and reports that if the pod has several", async () => {
     const { out, err, requests } = await wherry(["logs", "a", "--tail=3", "--since=2m", "--timestamps"], {
-      answer: log,
+      respond: log,
     });
     expect({ out, err }).toEqual({ out: "a: nginx\n", err: 'Defaulted container "nginx" out of: nginx, side\n' });
     expect(requests.at(-1)?.path).toEndWith("?container=nginx&timestamps=true&tailLines=3&sinceSeconds=120");
   });
 
-  test("--all-containers, one after the other, and --prefix", async () => {
-    expect((await wherry(["logs", "a", "--all-containers"], { answer: log })).out).toBe("a: nginx\na: side\n");
-    expect((await wherry(["logs", "a", "-c", "side", "--prefix"], { answer: log })).out).toBe("[pod/a/side] a: side\n");
+  test("--all-containers prints the logs in sequence, and --prefix labels each line", async () => {
+    expect((await wherry(["logs", "a", "--all-containers"], { respond: log })).out).toBe("a: nginx\na: side\n");
+    expect((await wherry(["logs", "a", "-c", "side", "--prefix"], { respond: log })).out).toBe(
+      "[pod/a/side] a: side\n",
+    );
   });
 
-  test("of a deployment are its oldest pod's; of labels every pod's last lines", async () => {
-    const { out, err } = await wherry(["logs", "deployment/web"], { answer: log });
+  test("reads a Deployment's oldest pod, and with -l the last lines of every matching pod", async () => {
+    const { out, err } = await wherry(["logs", "deployment/web"], { respond: log });
     expect({ out, err }).toEqual({ out: "a: nginx\n", err: "Found 2 pods, using pod/a\n" });
-    const labelled = await wherry(["logs", "-l", "app=web"], { answer: log });
+    const labelled = await wherry(["logs", "-l", "app=web"], { respond: log });
     expect(labelled.out).toBe("b: nginx\na: nginx\n");
     expect(labelled.requests.at(-1)?.path).toContain("tailLines=10");
-    const all = await wherry(["logs", "-l", "app=web", "--tail=-1"], { answer: log });
+    const all = await wherry(["logs", "-l", "app=web", "--tail=-1"], { respond: log });
     expect(all.requests.at(-1)?.path).not.toContain("tailLines");
   });
 
-  test("--all-pods tells the pods apart", async () => {
-    const { out, err } = await wherry(["logs", "deployment/web", "--all-pods"], { answer: log });
+  test("--all-pods prefixes each line with its pod and container", async () => {
+    const { out, err } = await wherry(["logs", "deployment/web", "--all-pods"], { respond: log });
     expect({ out, err }).toEqual({ out: "[pod/a/nginx] a: nginx\n[pod/b/nginx] b: nginx\n", err: "" });
   });
 });
@@ -256,16 +258,16 @@ describe("wait", () => {
     status: { phase, conditions: [{ type: "Ready", status: ready, observedGeneration: 2, ...more }] },
   });
   const changes =
-    (first: object | undefined, ...events: readonly (readonly [type: string, object: object])[]): Answer =>
+    (first: object | undefined, ...events: readonly (readonly [type: string, object: object])[]): Responder =>
     ({ path }) =>
       path.includes("watch=true")
         ? new Response(events.map(([type, object]) => `${JSON.stringify({ type, object })}\n`).join(""))
         : first;
 
-  test("follows an object until it has the condition, whatever the case of its letters", async () => {
-    const answer = changes(pod("Pending", "False"), ["MODIFIED", pod("Running", "True")]);
+  test("watches an object until it has the condition, which is matched case-insensitively", async () => {
+    const respond = changes(pod("Pending", "False"), ["MODIFIED", pod("Running", "True")]);
     const { code, out, requests } = await wherry(["wait", "pod/web", "--for=condition=ready", "--timeout=-1s"], {
-      answer,
+      respond,
     });
     expect({ code, out }).toEqual({ code: 0, out: "pod/web condition met\n" });
     expect(requests[1]?.path).toBe(
@@ -273,18 +275,18 @@ describe("wait", () => {
     );
   });
 
-  test("a condition that was seen of an older generation does not count", async () => {
-    const answer = changes(pod("Running", "True", { observedGeneration: 1 }));
-    expect(await wherry(["wait", "pod/web", "--for=condition=Ready", "--timeout=0"], { answer })).toMatchObject({
+  test("ignores a condition from an older generation", async () => {
+    const respond = changes(pod("Running", "True", { observedGeneration: 1 }));
+    expect(await wherry(["wait", "pod/web", "--for=condition=Ready", "--timeout=0"], { respond })).toMatchObject({
       code: 1,
       err: "error: condition not met for pods/web\n",
     });
   });
 
-  test("for a value at a JSONPath, or for any there", async () => {
-    const answer = changes(pod("Running", "True"));
+  test("waits for a JSONPath to have a given value, or any value", async () => {
+    const respond = changes(pod("Running", "True"));
     const met = async (condition: string) =>
-      (await wherry(["wait", "pod/web", `--for=jsonpath=${condition}`, "--timeout=0"], { answer })).code;
+      (await wherry(["wait", "pod/web", `--for=jsonpath=${condition}`, "--timeout=0"], { respond })).code;
     expect(await met("{.status.phase}=Running")).toBe(0);
     expect(await met(".status.phase='Running'")).toBe(0);
     expect(await met("{.status.phase}=Failed")).toBe(1);
@@ -294,38 +296,38 @@ describe("wait", () => {
     expect(await met("{.status.phase}=")).toBe(2);
   });
 
-  test("for an object to come and to go; what was never there is gone", async () => {
-    const come = changes(undefined, ["ADDED", pod("Pending", "False")]);
-    expect((await wherry(["wait", "pod/web", "--for=create", "--timeout=-1"], { answer: come })).out).toBe(
+  test("waits for creation and deletion, and treats a missing object as deleted", async () => {
+    const creation = changes(undefined, ["ADDED", pod("Pending", "False")]);
+    expect((await wherry(["wait", "pod/web", "--for=create", "--timeout=-1"], { respond: creation })).out).toBe(
       "pod/web condition met\n",
     );
-    const go = changes(pod("Running", "True"), ["DELETED", pod("Running", "True")]);
-    expect((await wherry(["wait", "pod/web", "--for=delete", "--timeout=-1"], { answer: go })).out).toBe(
+    const deletion = changes(pod("Running", "True"), ["DELETED", pod("Running", "True")]);
+    expect((await wherry(["wait", "pod/web", "--for=delete", "--timeout=-1"], { respond: deletion })).out).toBe(
       "pod/web condition met\n",
     );
     expect(await wherry(["wait", "pod/web", "--for=delete"])).toMatchObject({ code: 0, out: "", err: "" });
   });
 
-  test("goes on when the server is away for a while, but not when it was never there", async () => {
-    let turn = 0;
-    const answer: Answer = ({ path }) => {
+  test("survives a temporary server outage, but fails if the first request cannot connect", async () => {
+    let requestCount = 0;
+    const respond: Responder = ({ path }) => {
       if (path.includes("watch=true"))
         return new Response(new ReadableStream({ start: (stream) => stream.error(new Error("socket closed")) }));
-      turn++;
-      if (turn === 2) throw new Error("ECONNREFUSED");
-      return turn === 1 ? pod("Pending", "False") : pod("Running", "True");
+      requestCount++;
+      if (requestCount === 2) throw new Error("ECONNREFUSED");
+      return requestCount === 1 ? pod("Pending", "False") : pod("Running", "True");
     };
-    const words = ["wait", "pod/web", "--for=condition=Ready", "--timeout=-1"];
-    expect(await wherry(words, { answer })).toMatchObject({ code: 0, out: "pod/web condition met\n", err: "" });
-    const away: Answer = () => {
+    const args = ["wait", "pod/web", "--for=condition=Ready", "--timeout=-1"];
+    expect(await wherry(args, { respond })).toMatchObject({ code: 0, out: "pod/web condition met\n", err: "" });
+    const unreachable: Responder = () => {
       throw new Error("ECONNREFUSED");
     };
-    expect((await wherry(words, { answer: away })).err).toContain("was refused");
+    expect((await wherry(args, { respond: unreachable })).err).toContain("was refused");
   });
 
-  test("gives up after --timeout; what is absent or unknown is told at once", async () => {
-    const answer = changes(pod("Pending", "False"));
-    expect(await wherry(["wait", "pod/web", "--for=condition=Ready", "--timeout=2s"], { answer })).toMatchObject({
+  test("fails after --timeout, and immediately for a missing object or an unknown condition", async () => {
+    const respond = changes(pod("Pending", "False"));
+    expect(await wherry(["wait", "pod/web", "--for=condition=Ready", "--timeout=2s"], { respond })).toMatchObject({
       code: 1,
       err: "error: timed out waiting for the condition on pods/web\n",
     });
@@ -352,13 +354,13 @@ describe("events", () => {
     event("late", "Warning", "2026-11-23T11:59:00Z", { count: 3 }),
     event("early", "Normal", "2026-11-23T11:55:00Z"),
   ];
-  const answer: Answer = ({ path }) =>
+  const respond: Responder = ({ path }) =>
     path.includes("watch=true")
       ? new Response(`${JSON.stringify({ type: "ADDED", object: event("new", "Normal", "2026-11-23T12:00:00Z") })}\n`)
       : { items, metadata: { resourceVersion: "8" } };
 
-  test("are listed oldest first, with how often they came", async () => {
-    const { out, requests } = await wherry(["events", "--for", "po/web"], { answer });
+  test("lists events oldest first, with their counts", async () => {
+    const { out, requests } = await wherry(["events", "--for", "po/web"], { respond });
     expect(out).toBe(
       [
         "LAST SEEN           TYPE      REASON   OBJECT    MESSAGE",
@@ -370,15 +372,15 @@ describe("events", () => {
     expect(requests[0]?.path).toContain("fieldSelector=involvedObject.kind=Pod,involvedObject.name=web");
   });
 
-  test("of one type, of every namespace, and as they come", async () => {
-    const { out, requests } = await wherry(["events", "-A", "--types=normal", "-w", "--no-headers"], { answer });
+  test("supports --types, -A and --watch", async () => {
+    const { out, requests } = await wherry(["events", "-A", "--types=normal", "-w", "--no-headers"], { respond });
     expect(out).toBe(
       "default   5m    Normal   Pulled   Pod/web   early\ndefault   0s    Normal   Pulled   Pod/web   new\n",
     );
     expect(requests[1]?.path).toContain("resourceVersion=8&watch=true");
   });
 
-  test("events --since tells what Kubernetes has forgotten, in the same words", async () => {
+  test("--since lists expired events from the history, in the same format", async () => {
     const event = (name: string, type: string) => ({
       metadata: { name, namespace: "default", uid: name },
       involvedObject: { kind: "Pod", name },
@@ -389,17 +391,17 @@ describe("events", () => {
       firstTimestamp: "2026-11-20T12:00:00Z",
       lastTimestamp: "2026-11-21T12:00:00Z",
     });
-    const answer: Answer = ({ path }) =>
+    const respond: Responder = ({ path }) =>
       path === "/wherry/v1/history?namespace=default&since=2026-11-20T12:00:00.000Z"
         ? { items: [event("web", "Warning"), event("db", "Warning"), event("web", "Normal")] }
         : undefined;
-    const { out } = await wherry(["events", "--since=3d", "--for=pod/web", "--types=Warning"], { answer });
+    const { out } = await wherry(["events", "--since=3d", "--for=pod/web", "--types=Warning"], { respond });
     expect(out.split("\n").slice(1).join()).toMatch(/^2d .*Warning +Unhealthy +Pod\/web +of web,$/);
     expect(await wherry(["events", "--since=3d", "-w"])).toMatchObject({ code: 2 });
   });
 
-  test("none are told as none; what is no type or no object is wrong usage", async () => {
-    const none = await wherry(["events"], { answer: () => ({ items: [] }) });
+  test("reports an empty result, and rejects an invalid --types or --for", async () => {
+    const none = await wherry(["events"], { respond: () => ({ items: [] }) });
     expect(none).toMatchObject({ code: 0, out: "", err: "No events found in default namespace.\n" });
     expect((await wherry(["events", "--types=Odd"])).err).toContain("valid --types are Normal or Warning");
     expect((await wherry(["events", "--for=web"])).err).toContain("--for must be in resource/name form");

@@ -45,12 +45,18 @@ export function define(cli: Cli) {
       const { clock } = cli.env;
       const condition = parseWaitCondition(flags.for);
       const deadlineMs = clock.monotonicMs() + flags.timeout;
-      const leftMs = () => Math.max(0, deadlineMs - clock.monotonicMs());
-      const chosen = await chosenInTime(cli, args, flags, condition, leftMs);
+      const remainingMs = () => Math.max(0, deadlineMs - clock.monotonicMs());
+      const targets = await selectWithRetry(cli, args, flags, condition, remainingMs);
       let failed = false;
-      for (const target of chosen) {
+      for (const target of targets) {
         try {
-          const object = await waitFor(cli, target, condition, flags.timeout === 0 ? 0 : leftMs(), flags.timeout === 0);
+          const object = await waitFor(
+            cli,
+            target,
+            condition,
+            flags.timeout === 0 ? 0 : remainingMs(),
+            flags.timeout === 0,
+          );
           if (object !== undefined) await printChange(cli, object, "condition met", { output: flags.output });
         } catch (error) {
           failed = true;
@@ -62,19 +68,19 @@ export function define(cli: Cli) {
 }
 
 /** Selects the objects. With --for=create, retries until an object matches the selector or the timeout expires. */
-async function chosenInTime(
+async function selectWithRetry(
   cli: Cli,
   args: readonly string[],
   flags: SelectionFlags,
   { type }: WaitCondition,
-  leftMs: () => number,
+  remainingMs: () => number,
 ): Promise<readonly SelectedObject[]> {
   for (;;) {
-    const chosen = await selectObjects(cli, args, "wait", flags);
-    if (chosen.length > 0 || type === "delete") return chosen;
+    const targets = await selectObjects(cli, args, "wait", flags);
+    if (targets.length > 0 || type === "delete") return targets;
     if (type !== "create") throw new Error("no matching resources found");
-    if (leftMs() === 0) throw new Error("timed out waiting for the condition");
-    await sleep(cli.env.clock, Math.min(500, leftMs()));
+    if (remainingMs() === 0) throw new Error("timed out waiting for the condition");
+    await sleep(cli.env.clock, Math.min(500, remainingMs()));
   }
 }
 
@@ -89,11 +95,11 @@ async function waitFor(
   const { kind, name } = target;
   let last: AnyObject | undefined;
   const isMet = (object: AnyObject | undefined): boolean => {
-    const first = last;
+    const previous = last;
     last = object ?? last;
     if (condition.type === "create") return object !== undefined;
     if (condition.type === "delete")
-      return object === undefined || (first !== undefined && object.metadata?.uid !== first.metadata?.uid);
+      return object === undefined || (previous !== undefined && object.metadata?.uid !== previous.metadata?.uid);
     if (last === undefined) throw notFound(kind, name);
     return object !== undefined && condition.met(object);
   };

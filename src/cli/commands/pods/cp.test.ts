@@ -2,18 +2,18 @@ import { describe, expect, test } from "bun:test";
 import type { WebSocketClientConnection } from "../../../env/http.ts";
 import type { LocalFiles } from "../../../env/local_files.ts";
 import { readTar, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const pod = {
   metadata: { name: "web", namespace: "default" },
   spec: { containers: [{ name: "nginx" }] },
   status: { phase: "Running" },
 };
-const answer: Answer = ({ path }) => (path.endsWith("/pods/web") ? pod : undefined);
+const respond: Responder = ({ path }) => (path.endsWith("/pods/web") ? pod : undefined);
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 /** A fake local file system that has a directory with two files, and records writes. */
-function machine() {
+function fakeFiles() {
   const written: Record<string, string> = {};
   const files: LocalFiles = {
     kindOf: async (path) => (path === "/home/me/ship" ? "directory" : path === "/home/me/log" ? "file" : undefined),
@@ -40,7 +40,7 @@ function machine() {
     link: () => Promise.reject(new Error("cp creates no links")),
     removeLink: () => Promise.reject(new Error("cp removes no links")),
     makeDirectory: async (path) => {
-      written[path] ??= "folder";
+      written[path] ??= "directory";
     },
   };
   return { written, files };
@@ -50,22 +50,22 @@ function machine() {
  * A fake container in which `test -d` succeeds for `directories`. Any other command prints `output`, and its standard
  * input is recorded.
  */
-function container(folders: readonly string[], output: readonly Uint8Array[] = [], exitCode = 0) {
+function container(directories: readonly string[], output: readonly Uint8Array[] = [], exitCode = 0) {
   const commands: string[] = [];
-  const heard: Uint8Array[] = [];
+  const stdin: Uint8Array[] = [];
   const webSocket = (url: string): WebSocketClientConnection => {
-    const words = new URL(url).searchParams;
-    const command = words.getAll("command");
+    const params = new URL(url).searchParams;
+    const command = params.getAll("command");
     commands.push(command.join(" "));
-    let ended: () => void = () => undefined;
-    const input = words.has("stdin") ? new Promise<void>((resolve) => (ended = resolve)) : Promise.resolve();
-    const code = command[0] !== "test" ? exitCode : folders.includes(command[2] ?? "") ? 0 : 1;
+    let closeInput: () => void = () => undefined;
+    const input = params.has("stdin") ? new Promise<void>((resolve) => (closeInput = resolve)) : Promise.resolve();
+    const code = command[0] !== "test" ? exitCode : directories.includes(command[2] ?? "") ? 0 : 1;
     return {
       protocol: "v5.channel.k8s.io",
       closed: Promise.resolve({ code: 1000, reason: "" }),
       send: async (frame) => {
-        if (frame[0] === 255) ended();
-        else heard.push(frame.slice(1));
+        if (frame[0] === 255) closeInput();
+        else stdin.push(frame.slice(1));
       },
       messages: (async function* () {
         await input;
@@ -75,7 +75,7 @@ function container(folders: readonly string[], output: readonly Uint8Array[] = [
       close: () => undefined,
     };
   };
-  return { commands, heard, webSocket };
+  return { commands, stdin, webSocket };
 }
 const failure = (code: number) => ({
   status: "Failure",
@@ -83,7 +83,7 @@ const failure = (code: number) => ({
   details: { causes: [{ reason: "ExitCode", message: String(code) }] },
 });
 
-async function listed(chunks: readonly Uint8Array[]): Promise<string[]> {
+async function archivePaths(chunks: readonly Uint8Array[]): Promise<string[]> {
   const paths: string[] = [];
   async function* all() {
     yield* chunks;
@@ -99,64 +99,64 @@ const entry = (path: string, text: string) => [
 ];
 
 describe("cp", () => {
-  test("into a folder that is there the copy keeps its name, else it gets the one that was said", async () => {
-    const { files: localFiles } = machine();
-    const there = container(["/srv"]);
-    const kept = await wherry(["cp", "ship", "web:/srv"], { answer, localFiles, webSocket: there.webSocket });
+  test("keeps the source's name if the destination is an existing directory, and otherwise renames it", async () => {
+    const { files: localFiles } = fakeFiles();
+    const existing = container(["/srv"]);
+    const kept = await wherry(["cp", "ship", "web:/srv"], { respond, localFiles, webSocket: existing.webSocket });
     expect(kept).toMatchObject({ code: 0, out: "", err: "" });
-    expect(there.commands).toEqual(["test -d /srv", "tar -xmf - -C /srv"]);
-    expect(await listed(there.heard)).toEqual(["ship/", "ship/log", "ship/deck/rope"]);
+    expect(existing.commands).toEqual(["test -d /srv", "tar -xmf - -C /srv"]);
+    expect(await archivePaths(existing.stdin)).toEqual(["ship/", "ship/log", "ship/deck/rope"]);
     const fresh = container([]);
-    await wherry(["cp", "ship", "web:/srv/boat", "--no-preserve"], { answer, localFiles, webSocket: fresh.webSocket });
+    await wherry(["cp", "ship", "web:/srv/boat", "--no-preserve"], { respond, localFiles, webSocket: fresh.webSocket });
     expect(fresh.commands[1]).toBe("tar --no-same-permissions --no-same-owner -xmf - -C /srv");
-    expect(await listed(fresh.heard)).toEqual(["boat/", "boat/log", "boat/deck/rope"]);
+    expect(await archivePaths(fresh.stdin)).toEqual(["boat/", "boat/log", "boat/deck/rope"]);
   });
 
-  test("out of a container files come where they were wanted, and nowhere else", async () => {
+  test("copies from a container, skips symlinks and rejects entries outside the requested path", async () => {
     const link = tarHeader({ path: "srv/ship/link", type: "symlink", mode: 0, size: 0, target: "/etc" });
     const good = [...entry("srv/ship/log", "ahoy"), link, ...entry("srv/ship/deck/rope", "hemp"), tarEnd];
-    const { files: localFiles, written } = machine();
+    const { files: localFiles, written } = fakeFiles();
     const { webSocket, commands } = container([], good);
-    const { code, err } = await wherry(["cp", "web:/srv/ship", "boat"], { answer, localFiles, webSocket });
+    const { code, err } = await wherry(["cp", "web:/srv/ship", "boat"], { respond, localFiles, webSocket });
     expect({ code, err }).toEqual({ code: 0, err: 'warning: skipping symlink: "boat/link" -> "/etc"\n' });
     expect(commands).toEqual(["tar cf - /srv/ship"]);
     expect(written).toMatchObject({ "/home/me/boat/log": "ahoy", "/home/me/boat/deck/rope": "hemp" });
 
     for (const path of ["srv/ship/../../etc/passwd", "etc/passwd"]) {
-      const evil = machine();
+      const evil = fakeFiles();
       const bad = container([], [...entry(path, "root"), tarEnd]);
-      const refused = await wherry(["cp", "web:/srv/ship", "boat"], {
-        answer,
+      const rejected = await wherry(["cp", "web:/srv/ship", "boat"], {
+        respond,
         localFiles: evil.files,
         webSocket: bad.webSocket,
       });
-      expect(refused.err).toContain("tar contents corrupted");
+      expect(rejected.err).toContain("tar contents corrupted");
       expect(evil.written).toEqual({});
     }
   });
 
-  test("of a container without tar it says so, and nothing of an archive", async () => {
-    const { files: localFiles, written } = machine();
-    const said =
+  test("reports that the container has no tar, instead of an archive error", async () => {
+    const { files: localFiles, written } = fakeFiles();
+    const expected =
       "command terminated with exit code 126\nerror: wherry cp requires tar in the container, but this container does not have it\n";
-    for (const words of [
+    for (const args of [
       ["web:/srv", "boat"],
       ["log", "web:/srv"],
     ]) {
       const { webSocket } = container([], [bytes("exec failed: no such file")], 126);
-      const { code, err } = await wherry(["cp", ...words], { answer, localFiles, webSocket });
-      expect({ code, err }).toEqual({ code: 126, err: said });
+      const { code, err } = await wherry(["cp", ...args], { respond, localFiles, webSocket });
+      expect({ code, err }).toEqual({ code: 126, err: expected });
     }
     expect(written).toEqual({});
   });
 
-  test("wants one side here and one in a pod", async () => {
-    const told = async (...words: string[]) => (await wherry(["cp", ...words], { answer })).err;
-    expect(await told("a")).toContain("source and destination are required");
-    expect(await told("a", "b")).toContain("must be a remote file");
-    expect(await told("web:a", "web:b")).toContain("must be a local file");
-    expect(await told("a", "web:")).toContain("filepath can not be empty");
-    expect(await told("a", "x/y/web:b")).toContain("[[namespace/]pod:]file/path");
-    expect(await told("nothing", "web:/srv")).toBe("error: nothing doesn't exist in local filesystem\n");
+  test("requires one local path and one path in a pod", async () => {
+    const stderrOf = async (...args: string[]) => (await wherry(["cp", ...args], { respond })).err;
+    expect(await stderrOf("a")).toContain("source and destination are required");
+    expect(await stderrOf("a", "b")).toContain("must be a remote file");
+    expect(await stderrOf("web:a", "web:b")).toContain("must be a local file");
+    expect(await stderrOf("a", "web:")).toContain("filepath can not be empty");
+    expect(await stderrOf("a", "x/y/web:b")).toContain("[[namespace/]pod:]file/path");
+    expect(await stderrOf("nothing", "web:/srv")).toBe("error: nothing doesn't exist in local filesystem\n");
   });
 });

@@ -69,8 +69,8 @@ export async function copyIn(
   const { files, terminal, workingDirectory } = cli.env;
   const from = absolutePath(workingDirectory, source);
   if ((await files.kindOf(from)) === undefined) throw new Error(`${source} doesn't exist in local filesystem`);
-  const where = { container: flags.container, namespace };
-  const isDirectory = await streamPod(cli, "exec", pod, { ...where, quiet: true }, ["test", "-d", path]).then(
+  const containerFlags = { container: flags.container, namespace };
+  const isDirectory = await streamPod(cli, "exec", pod, { ...containerFlags, quiet: true }, ["test", "-d", path]).then(
     () => true,
     (error: unknown) => {
       if (error instanceof ExitError) return false;
@@ -87,13 +87,13 @@ export async function copyIn(
       for await (const { read, ...entry } of files.walk(from)) {
         yield tarHeader({ ...entry, path: [baseName(to), entry.path].filter((part) => part !== "").join("/") });
         if (entry.type !== "file") continue;
-        let left = entry.size;
+        let remaining = entry.size;
         for await (const chunk of read()) {
           // If the file has grown, truncate it to the size in its tar header.
-          yield chunk.subarray(0, left);
-          left -= Math.min(left, chunk.length);
+          yield chunk.subarray(0, remaining);
+          remaining -= Math.min(remaining, chunk.length);
         }
-        if (left > 0) throw new Error(`${source} shrank while it was being read`);
+        if (remaining > 0) throw new Error(`${source} shrank while it was being read`);
         yield tarPadding(entry.size);
       }
       yield tarEnd;
@@ -103,17 +103,19 @@ export async function copyIn(
     }
   }
   const directoryArgs = to.includes("/") ? ["-C", to.slice(0, Math.max(1, to.lastIndexOf("/")))] : [];
-  const plain = flags.preserve ? [] : ["--no-same-permissions", "--no-same-owner"];
-  const unpack = ["tar", ...plain, "-xmf", "-", ...directoryArgs];
-  await runTar(cli, pod, { ...where, stdin: true }, unpack, { ...terminal, input: archive }).catch((error: unknown) => {
-    throw failure ?? error;
-  });
+  const preserveArgs = flags.preserve ? [] : ["--no-same-permissions", "--no-same-owner"];
+  const unpack = ["tar", ...preserveArgs, "-xmf", "-", ...directoryArgs];
+  await runTar(cli, pod, { ...containerFlags, stdin: true }, unpack, { ...terminal, input: archive }).catch(
+    (error: unknown) => {
+      throw failure ?? error;
+    },
+  );
   if (failure !== undefined) throw failure;
 }
 
 /** An archive entry. `relativeParts` is its path relative to the copied path, split at "/". No part is "..". */
 export type CopiedEntry = ReadEntry & {
-  readonly inside: readonly string[];
+  readonly relativeParts: readonly string[];
   /** For a hard link: the `relativeParts` of the earlier entry that has its content. */
   readonly original?: readonly string[];
 };
@@ -163,11 +165,11 @@ export async function runTar(
   cli: Cli,
   pod: string,
   flags: StreamFlags,
-  words: readonly string[],
+  command: readonly string[],
   terminal: Terminal,
 ): Promise<void> {
   try {
-    await streamPod(cli, "exec", pod, flags, words, terminal);
+    await streamPod(cli, "exec", pod, flags, command, terminal);
   } catch (error) {
     if (error instanceof ExitError && (error.code === 126 || error.code === 127))
       await cli.warn("error: wherry cp requires tar in the container, but this container does not have it");
@@ -178,24 +180,24 @@ export async function runTar(
 export async function* entriesWithin(archive: AsyncIterable<Uint8Array>, path: string): AsyncGenerator<CopiedEntry> {
   const root = path.split("/").filter((part) => part !== "" && part !== ".");
   const partsOf = (text: string) => text.split("/").filter((part) => part !== "" && part !== ".");
-  const earlier = new Map<string, Pick<CopiedEntry, "type" | "target" | "inside">>();
+  const earlier = new Map<string, Pick<CopiedEntry, "type" | "target" | "relativeParts">>();
   for await (const entry of readTar(archive, { hardLinks: true })) {
     const parts = partsOf(entry.path);
-    const inside = parts.slice(root.length);
+    const relativeParts = parts.slice(root.length);
     // The container is untrusted: reject entries outside the requested path.
-    if (root.some((part, at) => parts[at] !== part) || inside.includes(".."))
+    if (root.some((part, at) => parts[at] !== part) || relativeParts.includes(".."))
       throw new Error(`tar contents corrupted: "${entry.path}" is not within ${path}`);
     earlier.delete(parts.join("/"));
-    let copied: CopiedEntry = { ...entry, inside };
+    let copied: CopiedEntry = { ...entry, relativeParts };
     if (entry.isHardLink) {
       const first = earlier.get(partsOf(entry.target ?? "").join("/"));
       if (first === undefined || first.type === "directory")
         throw new Error(
           `tar contents corrupted: "${entry.path}" links to "${entry.target}", which is not a copied file`,
         );
-      copied = { ...copied, type: first.type, target: first.target ?? "", original: first.inside };
+      copied = { ...copied, type: first.type, target: first.target ?? "", original: first.relativeParts };
     }
-    earlier.set(parts.join("/"), { type: copied.type, target: copied.target ?? "", inside });
+    earlier.set(parts.join("/"), { type: copied.type, target: copied.target ?? "", relativeParts });
     yield copied;
   }
 }
@@ -205,10 +207,10 @@ async function unpackEntries(cli: Cli, entries: AsyncIterable<CopiedEntry>, dest
   const { files, workingDirectory } = cli.env;
   const to = absolutePath(workingDirectory, destination);
   for await (const entry of entries) {
-    const { inside } = entry;
-    const target = [to, ...inside].join("/");
+    const { relativeParts } = entry;
+    const target = [to, ...relativeParts].join("/");
     if (entry.type === "symlink")
-      await cli.warn(`warning: skipping symlink: "${[destination, ...inside].join("/")}" -> "${entry.target}"`);
+      await cli.warn(`warning: skipping symlink: "${[destination, ...relativeParts].join("/")}" -> "${entry.target}"`);
     else if (entry.type === "directory") await files.makeDirectory(target);
     else {
       if ((await files.kindOf(target)) === "directory") throw new Error(`open ${destination}: is a directory`);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { WebSocketClientConnection } from "../../../env/http.ts";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const path = "/api/v1/namespaces/default/pods";
 const pod = {
@@ -8,19 +8,20 @@ const pod = {
   spec: { containers: [{ name: "nginx" }], ephemeralContainers: [{ name: "debugger" }] },
   status: { phase: "Running", ephemeralContainerStatuses: [{ name: "debugger-2", state: { running: {} } }] },
 };
-const answer: Answer = ({ method, path: asked, body }) => {
-  if (asked === "/api/v1/nodes/boat") return { metadata: { name: "boat" } };
-  if (method === "POST" && asked === path) return { ...(body as object), metadata: { name: "node-debugger-boat-x" } };
-  return asked.startsWith(`${path}/web`) ? pod : undefined;
+const respond: Responder = ({ method, path: requestPath, body }) => {
+  if (requestPath === "/api/v1/nodes/boat") return { metadata: { name: "boat" } };
+  if (method === "POST" && requestPath === path)
+    return { ...(body as object), metadata: { name: "node-debugger-boat-x" } };
+  return requestPath.startsWith(`${path}/web`) ? pod : undefined;
 };
 
 describe("debug", () => {
-  test("adds a container to a running pod, under a name that is free", async () => {
-    const words = ["debug", "web", "--image=busybox", "--target=nginx", "--env=A=b", "--", "sh", "-c", "ps"];
-    const { err, requests } = await wherry(words, { answer });
+  test("adds an ephemeral container with an unused name", async () => {
+    const args = ["debug", "web", "--image=busybox", "--target=nginx", "--env=A=b", "--", "sh", "-c", "ps"];
+    const { err, requests } = await wherry(args, { respond });
     expect(err).toBe("Defaulting debug container name to debugger-2.\n");
-    const { method, path: asked, body } = requests.at(-1) ?? {};
-    expect([method, asked]).toEqual(["PATCH", `${path}/web/ephemeralcontainers`]);
+    const { method, path: requestPath, body } = requests.at(-1) ?? {};
+    expect([method, requestPath]).toEqual(["PATCH", `${path}/web/ephemeralcontainers`]);
     const added = {
       name: "debugger-2",
       image: "busybox",
@@ -32,7 +33,7 @@ describe("debug", () => {
     expect(body).toEqual({ spec: { ephemeralContainers: [added] } });
   });
 
-  test("with -i it joins the container once that runs", async () => {
+  test("-i attaches to the container once it is running", async () => {
     const urls: string[] = [];
     const webSocket = (url: string): WebSocketClientConnection => {
       urls.push(url);
@@ -47,13 +48,15 @@ describe("debug", () => {
         close: () => undefined,
       };
     };
-    const { code, out } = await wherry(["debug", "web", "--image=busybox", "-i", "-q"], { answer, webSocket });
+    const { code, out } = await wherry(["debug", "web", "--image=busybox", "-i", "-q"], { respond, webSocket });
     expect([code, out]).toEqual([0, "ahoy\n"]);
     expect(urls[0]).toContain("/pods/web/attach?container=debugger-2&stdin=true");
   });
 
-  test("a node is seen by a pod that has its files and its processes", async () => {
-    const { err, requests } = await wherry(["debug", "node/boat", "--image=busybox", "--profile=sysadmin"], { answer });
+  test("debugs a node with a pod that has the host's files and PID namespace", async () => {
+    const { err, requests } = await wherry(["debug", "node/boat", "--image=busybox", "--profile=sysadmin"], {
+      respond,
+    });
     expect(err).toContain("Creating debugging pod node-debugger-boat-x with container debugger on node boat.");
     expect(requests.at(-1)?.body).toMatchObject({
       metadata: { generateName: "node-debugger-boat-" },
@@ -65,11 +68,11 @@ describe("debug", () => {
     });
   });
 
-  test("says what is missing, taken or not there", async () => {
-    const told = async (...words: string[]) => (await wherry(["debug", ...words], { answer })).err;
-    expect(await told()).toContain("NAME or TYPE/NAME is required");
-    expect(await told("web")).toContain("you must specify --image");
-    expect(await told("web", "--image=x", "-c", "nginx")).toContain('already has a container "nginx"');
-    expect(await told("web", "--image=x", "--target=db")).toContain('no container "db" for --target; it has nginx');
+  test("rejects missing arguments, a container name in use and an unknown --target", async () => {
+    const stderrOf = async (...args: string[]) => (await wherry(["debug", ...args], { respond })).err;
+    expect(await stderrOf()).toContain("NAME or TYPE/NAME is required");
+    expect(await stderrOf("web")).toContain("you must specify --image");
+    expect(await stderrOf("web", "--image=x", "-c", "nginx")).toContain('already has a container "nginx"');
+    expect(await stderrOf("web", "--image=x", "--target=db")).toContain('no container "db" for --target; it has nginx');
   });
 });

@@ -55,7 +55,7 @@ export function define(cli: Cli) {
     .action(async (target, command, { image, env, profile, ...flags }) => {
       if (target === undefined) throw new UsageError("NAME or TYPE/NAME is required for debug");
       if (image === undefined) throw new UsageError("you must specify --image");
-      const say = async (line: string) => (flags.quiet === true ? undefined : cli.warn(line));
+      const report = async (line: string) => (flags.quiet === true ? undefined : cli.warn(line));
       const { kind, name } = parsePodOwner(cli.kinds, target, "debug");
       const securityContext = profiles[profile];
       const container = {
@@ -67,44 +67,51 @@ export function define(cli: Cli) {
         ...(flags.stdin === true ? { stdin: true, stdinOnce: flags.tty !== true } : {}),
         ...(flags.tty === true ? { tty: true } : {}),
       };
-      const made =
+      const debugContainer =
         kind === nodeKind
-          ? await debugNode(cli, name, { name: flags.container ?? "debugger", ...container }, say)
-          : await debugPod(cli, target, flags, container, say);
+          ? await debugNode(cli, name, { name: flags.container ?? "debugger", ...container }, report)
+          : await debugPod(cli, target, flags, container, report);
       if (flags.attach !== true && flags.stdin !== true) return;
-      const ended = (pod: Observed<Pod>) => containerState(pod, made.container)?.terminated !== undefined;
+      const ended = (pod: Observed<Pod>) => containerState(pod, debugContainer.container)?.terminated !== undefined;
       const tty = flags.tty === true && (await usableTty(cli));
-      await attachWhenRunning(cli, { ...made, ended }, { stdin: flags.stdin === true, tty });
+      await attachWhenRunning(cli, { ...debugContainer, ended }, { stdin: flags.stdin === true, tty });
     });
 }
 
-type Made = { readonly namespace: string; readonly pod: string; readonly container: string };
-type Say = (line: string) => Promise<void>;
+type DebugContainer = { readonly namespace: string; readonly pod: string; readonly container: string };
+type Report = (line: string) => Promise<void>;
 
 /** Adds an ephemeral container. It cannot be removed from the pod's spec, and runs at most as long as the pod. */
 async function debugPod(
   cli: Cli,
   target: string,
-  { container: named, target: of }: { readonly container?: string | undefined; readonly target?: string | undefined },
+  {
+    container: requestedName,
+    target: targetContainer,
+  }: { readonly container?: string | undefined; readonly target?: string | undefined },
   container: object,
-  say: Say,
-): Promise<Made> {
+  report: Report,
+): Promise<DebugContainer> {
   const session = await cli.session();
   const pod = await findPod(cli.kinds, session, target, "debug");
   const { initContainers = [], containers, ephemeralContainers = [] } = pod.spec;
-  const taken = new Set([...initContainers, ...containers, ...ephemeralContainers].map(({ name }) => name));
-  if (of !== undefined && !containers.some(({ name }) => name === of))
+  const usedNames = new Set([...initContainers, ...containers, ...ephemeralContainers].map(({ name }) => name));
+  if (targetContainer !== undefined && !containers.some(({ name }) => name === targetContainer))
     throw new UsageError(
-      `the pod ${pod.metadata.name} has no container "${of}" for --target; it has ${containers.map(({ name }) => name).join(", ")}`,
+      `the pod ${pod.metadata.name} has no container "${targetContainer}" for --target; it has ${containers.map(({ name }) => name).join(", ")}`,
     );
-  if (named !== undefined && taken.has(named))
+  if (requestedName !== undefined && usedNames.has(requestedName))
     throw new UsageError(
-      `the pod ${pod.metadata.name} already has a container "${named}": choose another name with -c`,
+      `the pod ${pod.metadata.name} already has a container "${requestedName}": choose another name with -c`,
     );
-  let name = named ?? "debugger";
-  for (let number = 2; named === undefined && taken.has(name); number++) name = `debugger-${number}`;
-  if (named === undefined) await say(`Defaulting debug container name to ${name}.`);
-  const added = { name, ...container, ...(of === undefined ? {} : { targetContainerName: of }) };
+  let name = requestedName ?? "debugger";
+  for (let number = 2; requestedName === undefined && usedNames.has(name); number++) name = `debugger-${number}`;
+  if (requestedName === undefined) await report(`Defaulting debug container name to ${name}.`);
+  const added = {
+    name,
+    ...container,
+    ...(targetContainer === undefined ? {} : { targetContainerName: targetContainer }),
+  };
   const { namespace } = session;
   const podName = pod.metadata.name;
   await session.api.json({
@@ -117,7 +124,12 @@ async function debugPod(
 }
 
 /** Creates a pod in the host's namespaces, with the host's root at /host. The user must delete the pod afterwards. */
-async function debugNode(cli: Cli, node: string, container: { readonly name: string }, say: Say): Promise<Made> {
+async function debugNode(
+  cli: Cli,
+  node: string,
+  container: { readonly name: string },
+  report: Report,
+): Promise<DebugContainer> {
   const { api, namespace } = await cli.session();
   await readObject(api, nodeKind, undefined, node);
   const body = {
@@ -135,8 +147,8 @@ async function debugNode(cli: Cli, node: string, container: { readonly name: str
       containers: [{ ...container, volumeMounts: [{ name: "host-root", mountPath: "/host" }] }],
     },
   };
-  const made = anyObject(await api.json({ method: "POST", path: resourcePath(podKind, namespace), body }));
-  const pod = made.metadata?.name ?? "";
-  await say(`Creating debugging pod ${pod} with container ${container.name} on node ${node}.`);
+  const created = anyObject(await api.json({ method: "POST", path: resourcePath(podKind, namespace), body }));
+  const pod = created.metadata?.name ?? "";
+  await report(`Creating debugging pod ${pod} with container ${container.name} on node ${node}.`);
   return { namespace, pod, container: container.name };
 }

@@ -40,14 +40,17 @@ export function define(cli: Cli) {
         throw new UsageError("expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'");
       if (target !== undefined && flags.selector !== undefined)
         throw new UsageError("only a selector (-l) or a POD name is allowed");
-      const named = flags.container ?? container;
-      if (named !== undefined && flags.allContainers === true)
-        throw new UsageError(`--all-containers=true should not be specified with container name ${named}`);
+      const containerName = flags.container ?? container;
+      if (containerName !== undefined && flags.allContainers === true)
+        throw new UsageError(`--all-containers=true should not be specified with container name ${containerName}`);
       const prefixed = flags.prefix === true || flags.allPods === true;
       const pods = await podsToRead(cli, target, flags);
       const sources = await Promise.all(
         pods.map((pod) =>
-          sourcesOf(cli, pod, named, { every: flags.allContainers === true, quiet: flags.allPods === true }),
+          sourcesOf(cli, pod, containerName, {
+            allContainers: flags.allContainers === true,
+            quiet: flags.allPods === true,
+          }),
         ),
       );
       const all = sources.flat();
@@ -74,9 +77,9 @@ export function define(cli: Cli) {
       const { api } = await cli.session();
       const copy = async (source: Source) => {
         const stream = await api.stream(request(source));
-        const whole = !prefixed && (all.length === 1 || flags.follow !== true);
+        const isRaw = !prefixed && (all.length === 1 || flags.follow !== true);
         // Copy raw bytes, unless lines need a prefix or several streams could interleave within a line.
-        if (whole) for await (const chunk of stream) await cli.env.terminal.write(chunk);
+        if (isRaw) for await (const chunk of stream) await cli.env.terminal.write(chunk);
         else {
           const prefix = prefixed ? `[pod/${source.pod.metadata.name}/${source.container}] ` : "";
           for await (const line of readLines(stream)) await cli.print(prefix + line);
@@ -111,14 +114,14 @@ async function podsToRead(
 async function sourcesOf(
   cli: Cli,
   pod: Observed<Pod>,
-  named: string | undefined,
-  { every, quiet }: { readonly every: boolean; readonly quiet: boolean },
+  containerName: string | undefined,
+  { allContainers, quiet }: { readonly allContainers: boolean; readonly quiet: boolean },
 ): Promise<Source[]> {
   const { initContainers = [], containers } = pod.spec;
-  if (every) return [...initContainers, ...containers].map(({ name }) => ({ pod, container: name }));
-  const container = chooseContainer(pod, named);
+  if (allContainers) return [...initContainers, ...containers].map(({ name }) => ({ pod, container: name }));
+  const container = chooseContainer(pod, containerName);
   const all = [...containers, ...initContainers.map(({ name }) => ({ name: `${name} (init)` }))];
-  if (named === undefined && all.length > 1 && !quiet)
+  if (containerName === undefined && all.length > 1 && !quiet)
     await cli.warn(`Defaulted container "${container}" out of: ${all.map(({ name }) => name).join(", ")}`);
   return [{ pod, container }];
 }

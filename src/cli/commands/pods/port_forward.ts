@@ -21,19 +21,19 @@ export function define(cli: Cli) {
     .argument("[port...]", "LOCAL:REMOTE, PORT for the same port on both sides, or :REMOTE for any free local port")
     .option("--address <addresses>", "Addresses to listen on (default: localhost)", collect)
     .addHelpText("after", "\nExample:\n  wherry port-forward service/web 8080:80")
-    .action(async (target, words, flags) => {
-      if (target === undefined || words.length === 0)
+    .action(async (target, portSpecs, flags) => {
+      if (target === undefined || portSpecs.length === 0)
         throw new UsageError("TYPE/NAME and list of ports are required for port-forward");
       const session = await cli.session();
       const { kind, name } = parsePodOwner(cli.kinds, target, "port-forward");
       const service =
         kind === serviceKind ? await readObject(session.api, serviceKind, session.namespace, name) : undefined;
       const pod = await findPod(cli.kinds, session, target, "port-forward");
-      const ports = words.map((word) => forwardedPort(word, pod, service));
+      const ports = portSpecs.map((spec) => forwardedPort(spec, pod, service));
       if (pod.status.phase !== "Running")
         throw new Error(`unable to forward port because pod is not running. Current status=${pod.status.phase}`);
       const path = resourcePath(podKind, pod.metadata.namespace, pod.metadata.name, "portforward");
-      await new Promise<never>((_, lost) => {
+      await new Promise<never>((_, reject) => {
         const forward = async (connection: RawConnection, { local, remote }: ForwardedPort) => {
           await cli.print(`Handling connection for ${local}`);
           try {
@@ -42,10 +42,10 @@ export function define(cli: Cli) {
           } catch (error) {
             connection.close();
             await cli.warn(`error: an error occurred forwarding ${local} -> ${remote}: ${describeError(error)}`);
-            if (isNotFound(error)) lost(new Error("lost connection to pod"));
+            if (isNotFound(error)) reject(new Error("lost connection to pod"));
           }
         };
-        listen(cli, ports, flags.address, forward).catch(lost);
+        listen(cli, ports, flags.address, forward).catch(reject);
       });
     });
 }

@@ -24,7 +24,7 @@ export function define(cli: Cli) {
         return {
           contentType: "application/strategic-merge-patch+json",
           patch: { spec: { paused: true } },
-          word: "paused",
+          operation: "paused",
         };
       }),
     );

@@ -6,7 +6,7 @@ import { collect, dryRunOption, outputOption, selectorOption } from "../../flags
 import { patchEach } from "../../objects/patch_each.ts";
 
 /** The kinds whose controllers replace pods when the pod template changes. */
-const restarted = new Set(["Deployment", "DaemonSet", "StatefulSet"]);
+const restartableKinds = new Set(["Deployment", "DaemonSet", "StatefulSet"]);
 
 export function define(cli: Cli) {
   return new Command()
@@ -20,7 +20,7 @@ export function define(cli: Cli) {
     .action((args, flags) => {
       const restartedAt = rfc3339(cli.env.clock.now());
       return patchEach(cli, args, "rollout restart", flags, "kubectl-rollout", (object, kind) => {
-        if (kind.group !== "apps" || !restarted.has(kind.kind))
+        if (kind.group !== "apps" || !restartableKinds.has(kind.kind))
           throw new Error(`${qualifiedResource(kind)} "${object.metadata?.name}" restarting is not supported`);
         // Sound: the server has validated the spec. Only a Deployment has `paused`.
         const spec = object.spec as { readonly paused?: boolean } | undefined;
@@ -32,7 +32,7 @@ export function define(cli: Cli) {
         return {
           contentType: "application/strategic-merge-patch+json",
           patch: { spec: { template: { metadata: { annotations } } } },
-          word: "restarted",
+          operation: "restarted",
         };
       });
     });

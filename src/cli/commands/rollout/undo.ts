@@ -32,8 +32,8 @@ export function define(cli: Cli) {
       const session = await cli.session();
       const target = chosenRevision(workload, await rolloutHistory(session, workload), toRevision);
       if (goJson(target.ownTemplate) === goJson(object.spec.template)) {
-        const word = `skipped rollback (current template already matches revision ${target.number})`;
-        return printChange(cli, anyObject(object), word, { output, dryRun });
+        const operation = `skipped rollback (current template already matches revision ${target.number})`;
+        return printChange(cli, anyObject(object), operation, { output, dryRun });
       }
       // Compose's secrets, configs and copied files keep their names when their contents change.
       const filesOf = ({ metadata }: RolloutRevision["template"]) => metadata?.annotations?.[filesAnnotation];
@@ -43,8 +43,8 @@ export function define(cli: Cli) {
         );
       if (dryRun === "client") {
         const pods = ["Pod Template:", ...podTemplateLines(target.template, "  "), ""].join("\n");
-        const word = type === "Deployment" ? pods : `will roll back to ${pods}`;
-        return printChange(cli, anyObject(object), word, { output, dryRun });
+        const operation = type === "Deployment" ? pods : `will roll back to ${pods}`;
+        return printChange(cli, anyObject(object), operation, { output, dryRun });
       }
       const { contentType, body } = target.undo;
       const changed = await session.api.json({

@@ -42,7 +42,7 @@ export function define(cli: Cli) {
       const resolver = resolve === true ? new VariableResolver(cli) : undefined;
       if (list !== true && from === undefined && set.length + remove.size === 0)
         throw new UsageError("at least one environment variable must be provided: NAME=VALUE, NAME- or --from");
-      const wanted = [...(from === undefined ? [] : await referredTo(cli, { ...flags, from })), ...set];
+      const wanted = [...(from === undefined ? [] : await variablesFrom(cli, { ...flags, from })), ...set];
       await patchEach(cli, targets, "set env", flags, "kubectl-set", async (object, kind) => {
         const { name = "" } = object.metadata ?? {};
         const containers = selectContainers(object, kind, flags.containers);
@@ -51,10 +51,10 @@ export function define(cli: Cli) {
             ? [`Warning: ${kind.kind}/${name} does not have any containers matching "${flags.containers}"`]
             : [];
         if (list === true) {
-          const complaints: string[] = [];
+          const warnings: string[] = [];
           for (const container of containers) {
             notes.push(`# ${kind.kind} ${name}, container ${container.name}`);
-            const unknown: string[] = [];
+            const unresolved: string[] = [];
             for (const variable of container.env ?? [])
               try {
                 const value = await resolver?.valueOf(variable, container, object);
@@ -62,18 +62,18 @@ export function define(cli: Cli) {
               } catch (error) {
                 if (!(error instanceof UnresolvedVariableError)) throw error;
                 notes.push(variableText(variable));
-                unknown.push(`error retrieving reference for ${variable.name}: ${error.message}`);
+                unresolved.push(`error retrieving reference for ${variable.name}: ${error.message}`);
               }
-            complaints.push(...unknown.sort());
+            warnings.push(...unresolved.sort());
           }
-          return { ...containersPatch(object, kind, [], ""), notes, complaints };
+          return { ...containersPatch(object, kind, [], ""), notes, warnings };
         }
         const changed = containers.map((container) => {
           const { env = [] } = container;
-          const there = env.find((one) => wanted.some((other) => other.name === one.name));
-          if (overwrite === false && there !== undefined)
+          const existing = env.find((one) => wanted.some((other) => other.name === one.name));
+          if (overwrite === false && existing !== undefined)
             throw new Error(
-              `${kind.plural}/${name} '${there.name}' already has a value (${there.value ?? ""}), and --overwrite is false`,
+              `${kind.plural}/${name} '${existing.name}' already has a value (${existing.value ?? ""}), and --overwrite is false`,
             );
           const kept = env.map((one) => wanted.find((other) => other.name === one.name) ?? one);
           const added = wanted.filter((one) => !env.some((other) => other.name === one.name));
@@ -84,21 +84,21 @@ export function define(cli: Cli) {
     });
 }
 
-function parseVariables(words: readonly string[]): { set: Variable[]; remove: ReadonlySet<string> } {
+function parseVariables(args: readonly string[]): { set: Variable[]; remove: ReadonlySet<string> } {
   const set = new Map<string, Variable>();
   const remove = new Set<string>();
-  for (const word of words) {
-    const equals = word.indexOf("=");
-    const [name, value] = [word.slice(0, equals), word.slice(equals + 1)];
+  for (const arg of args) {
+    const equals = arg.indexOf("=");
+    const [name, value] = [arg.slice(0, equals), arg.slice(equals + 1)];
     if (equals > 0 && !/^[-._a-zA-Z][-._a-zA-Z0-9]*$/.test(name))
       throw new UsageError(
         `"${name}" is not a valid key name: it may contain only letters, digits, '_', '-' and '.', and must not start with a digit`,
       );
     if (equals > 0) set.set(name, { name, ...(value === "" ? {} : { value }) });
-    else if (equals < 0 && word.length > 1 && word.endsWith("-")) remove.add(word.slice(0, -1));
+    else if (equals < 0 && arg.length > 1 && arg.endsWith("-")) remove.add(arg.slice(0, -1));
     else
       throw new UsageError(
-        `"${word}" is not a valid environment variable: use NAME=VALUE, or NAME- to remove a variable`,
+        `"${arg}" is not a valid environment variable: use NAME=VALUE, or NAME- to remove a variable`,
       );
   }
   if ([...remove].some((name) => set.has(name)))
@@ -107,7 +107,7 @@ function parseVariables(words: readonly string[]): { set: Variable[]; remove: Re
 }
 
 /** Returns one variable per key of a ConfigMap or Secret. The variables refer to the values and do not copy them. */
-async function referredTo(
+async function variablesFrom(
   cli: Cli,
   {
     from,

@@ -20,10 +20,10 @@ export function define(cli: Cli) {
       const { targets, changes } =
         flags.filename === undefined ? splitChanges(args) : { targets: [], changes: [...args] };
       const images = new Map(
-        changes.map((word) => {
-          const equals = word.indexOf("=");
-          if (equals < 1 || equals === word.length - 1) throw new UsageError(`"${word}" is not CONTAINER=IMAGE`);
-          return [word.slice(0, equals), word.slice(equals + 1)];
+        changes.map((arg) => {
+          const equals = arg.indexOf("=");
+          if (equals < 1 || equals === arg.length - 1) throw new UsageError(`"${arg}" is not CONTAINER=IMAGE`);
+          return [arg.slice(0, equals), arg.slice(equals + 1)];
         }),
       );
       if (images.size === 0) throw new UsageError("at least one image update is required: CONTAINER=IMAGE");
@@ -45,11 +45,11 @@ export function define(cli: Cli) {
           ...(containers.length > 0 ? { containers } : {}),
           ...(initContainers.length > 0 ? { initContainers } : {}),
         };
-        const nothing = containers.length + initContainers.length === 0;
+        const isUnchanged = containers.length + initContainers.length === 0;
         return {
           contentType: "application/strategic-merge-patch+json",
-          patch: nothing ? undefined : { spec: object.kind === "Pod" ? podSpec : { template: { spec: podSpec } } },
-          word: nothing ? undefined : "image updated",
+          patch: isUnchanged ? undefined : { spec: object.kind === "Pod" ? podSpec : { template: { spec: podSpec } } },
+          operation: isUnchanged ? undefined : "image updated",
         };
       });
     });

@@ -15,18 +15,18 @@ export function define(cli: Cli) {
     .addOption(outputOption)
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry set serviceaccount deployment/web deployer")
-    .action(async (words, flags) => {
-      const account = words.at(-1);
-      if (account === undefined || account.includes("/") || (words.length < 2 && flags.filename === undefined))
+    .action(async (args, flags) => {
+      const account = args.at(-1);
+      if (account === undefined || account.includes("/") || (args.length < 2 && flags.filename === undefined))
         throw new UsageError("serviceaccount is required: specify TYPE/NAME, then the ServiceAccount name");
-      await patchEach(cli, words.slice(0, -1), "set serviceaccount", flags, "kubectl-set", (object, kind) => {
+      await patchEach(cli, args.slice(0, -1), "set serviceaccount", flags, "kubectl-set", (object, kind) => {
         if (podSpecOf(object) === undefined || object.kind === "Pod")
           throw new Error(`${kind.plural}/${object.metadata?.name} the object does not have a pod template`);
         const spec = { serviceAccountName: account, serviceAccount: account };
         return {
           contentType: "application/strategic-merge-patch+json",
           patch: { spec: { template: { spec } } },
-          word: "serviceaccount updated",
+          operation: "serviceaccount updated",
         };
       });
     });

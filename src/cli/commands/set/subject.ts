@@ -29,12 +29,12 @@ export function define(cli: Cli) {
           throw new Error(
             `${kind.plural}/${object.metadata?.name} setting subjects is only supported for RoleBinding/ClusterRoleBinding`,
           );
-        const present: readonly unknown[] = Array.isArray(object.subjects) ? object.subjects : [];
-        const added = subjects.filter((subject) => !present.some((one) => sameValue(one, subject)));
+        const existing: readonly unknown[] = Array.isArray(object.subjects) ? object.subjects : [];
+        const added = subjects.filter((subject) => !existing.some((one) => sameValue(one, subject)));
         return {
           contentType: "application/merge-patch+json",
-          patch: added.length === 0 ? undefined : { subjects: [...present, ...added] },
-          word: added.length === 0 ? undefined : "subjects updated",
+          patch: added.length === 0 ? undefined : { subjects: [...existing, ...added] },
+          operation: added.length === 0 ? undefined : "subjects updated",
         };
       });
     });

@@ -53,7 +53,7 @@ export function define(cli: Cli) {
         };
         const object = { metadata: { name: flags.name ?? name, ...(flags.filename ? { namespace } : {}) }, spec };
         await createObject(cli, horizontalPodAutoscalerKind, object, flags, {
-          word: "autoscaled",
+          operation: "autoscaled",
           fieldManager: "kubectl-autoscale",
         });
       }
@@ -62,14 +62,14 @@ export function define(cli: Cli) {
 
 function metricOf(name: string, amount: string | undefined) {
   if (amount === undefined) return [];
-  const share = /^(\d+)%$/.exec(amount)?.[1];
-  if (share === undefined && tryParseQuantity(amount) === undefined)
+  const percent = /^(\d+)%$/.exec(amount)?.[1];
+  if (percent === undefined && tryParseQuantity(amount) === undefined)
     throw new UsageError(
       `invalid --${name} ${amount}: use a percentage such as 70%, or a quantity such as 500m or 200Mi`,
     );
   const target =
-    share === undefined
+    percent === undefined
       ? { type: "AverageValue", averageValue: amount }
-      : { type: "Utilization", averageUtilization: Number(share) };
+      : { type: "Utilization", averageUtilization: Number(percent) };
   return [{ type: "Resource", resource: { name, target } }];
 }

@@ -58,8 +58,8 @@ Examples:
     .action(async (args, flags) => {
       const { api, namespace } = await cli.session();
       if (flags.host === undefined && flags.tls !== undefined) throw new UsageError("--tls needs --host");
-      const words = flags.host === undefined ? args : await resolveExposeTarget(api, namespace, args);
-      const { kind, name } = parseOne(cli.kinds, words, "expose");
+      const targetArgs = flags.host === undefined ? args : await resolveExposeTarget(api, namespace, args);
+      const { kind, name } = parseOne(cli.kinds, targetArgs, "expose");
       const object = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
       if (flags.host !== undefined && object.kind === "Service") {
         await exposeHost(cli, object, flags.host, flags);
@@ -109,7 +109,7 @@ Examples:
           },
         },
         flags,
-        { word: "exposed", fieldManager: "kubectl-expose" },
+        { operation: "exposed", fieldManager: "kubectl-expose" },
       );
       if (flags.host !== undefined) await exposeHost(cli, service, flags.host, flags);
     });

@@ -38,9 +38,9 @@ export function define(cli: Cli) {
           if (currentReplicas !== undefined) {
             const scale = anyObject(await api.json({ method: "GET", path: `${path}/scale` }));
             // Sound: the subresource returns a Scale.
-            const now = (scale.spec as { replicas?: number } | undefined)?.replicas ?? 0;
-            if (now !== currentReplicas)
-              throw new Error(`Expected replicas to be ${currentReplicas}, was ${now}: "${name}" is not scaled`);
+            const current = (scale.spec as { replicas?: number } | undefined)?.replicas ?? 0;
+            if (current !== currentReplicas)
+              throw new Error(`Expected replicas to be ${currentReplicas}, was ${current}: "${name}" is not scaled`);
           }
           await warnOfDataLoss(cli, object, replicas);
           if (dryRun !== "client")

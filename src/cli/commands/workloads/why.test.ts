@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const controlledBy = (kind: string, uid: string) => [{ apiVersion: "apps/v1", kind, name: uid, uid, controller: true }];
 const template = {
@@ -40,7 +40,7 @@ const pod = {
   },
 };
 /** The event history of a Deployment that was deleted two days ago. */
-const past = {
+const history = {
   items: [
     {
       metadata: { ...metadata("crash"), annotations: { "wherry.io/last-lines": "panic: no database" } },
@@ -67,28 +67,28 @@ const lists: Readonly<Record<string, readonly object[]>> = {
     { metadata: metadata("shop-7", { ownerReferences: controlledBy("Deployment", "shop") }), spec: { template } },
   ],
 };
-const answer: Answer = ({ path }) => {
+const respond: Responder = ({ path }) => {
   if (path.endsWith("/deployments/shop")) return deployment;
   if (path.includes("/pods/shop-7-x/log?")) return new Response("starting\n\u001b[2Jsh: shopd: not found\n");
   if (path.endsWith("/secrets/login")) return { metadata: metadata("login") };
   // The user may read the application but not the nodes.
   if (path.startsWith("/api/v1/nodes")) {
-    const refused = {
+    const forbidden = {
       kind: "Status",
       status: "Failure",
       reason: "Forbidden",
       message: "nodes is forbidden",
       code: 403,
     };
-    return Response.json(refused, { status: 403 });
+    return Response.json(forbidden, { status: 403 });
   }
-  if (path.startsWith("/wherry/v1/history?namespace=default&")) return past;
+  if (path.startsWith("/wherry/v1/history?namespace=default&")) return history;
   const [list = ""] = path.split("?");
   return path.includes("limit=") ? { items: lists[list] ?? [] } : undefined;
 };
 
-test("why finds an application by its name, and tells its end, its last lines and what to do", async () => {
-  const { code, out, err, requests } = await wherry(["why", "shop"], { answer });
+test("why finds an application by name, and prints its exit code, last log lines and a next step", async () => {
+  const { code, out, err, requests } = await wherry(["why", "shop"], { respond });
   expect([code, err]).toEqual([0, ""]);
   expect(out).toStartWith(
     "deployment/shop in default: 0 of 1 pods ready\n\nWhy: The process in the container app exited:",
@@ -103,30 +103,30 @@ test("why finds an application by its name, and tells its end, its last lines an
   ]);
 });
 
-test("why finds a pod by the start of its name, and answers programs in JSON", async () => {
-  const { out } = await wherry(["why", "shop-7", "-o", "json"], { answer });
+test("why finds a pod by name prefix, and supports -o json", async () => {
+  const { out } = await wherry(["why", "shop-7", "-o", "json"], { respond });
   expect(JSON.parse(out)).toMatchObject({ subject: "pod/shop-7-x", healthy: false, causes: [{ id: "Crash" }] });
 });
 
 test("why -o json has the timeline and the log lines under their current and earlier names", async () => {
-  const found = JSON.parse((await wherry(["why", "shop", "-o", "json"], { answer })).out);
+  const found = JSON.parse((await wherry(["why", "shop", "-o", "json"], { respond })).out);
   expect(found.timeline).not.toBeEmpty();
   expect(found.lastLogLines).not.toBeEmpty();
   expect([found.story, found.lastWords]).toEqual([found.timeline, found.lastLogLines]);
 });
 
-test("why says where it looked for what is not there, and what it can be asked about", async () => {
+test("why rejects a missing or unsupported target, and names the namespace that it searched", async () => {
   expect(await wherry(["why"])).toMatchObject({ code: 2, err: expect.stringContaining("wherry why APP, POD or NODE") });
-  const { code, err } = await wherry(["why", "ship"], { answer });
+  const { code, err } = await wherry(["why", "ship"], { respond });
   expect([code, err]).toEqual([
     1,
     expect.stringContaining('no application, pod or node "ship" in the namespace default'),
   ]);
-  expect(await wherry(["why", "secret/login"], { answer })).toMatchObject({ code: 2 });
+  expect(await wherry(["why", "secret/login"], { respond })).toMatchObject({ code: 2 });
 });
 
-test("why tells of an application that is gone what is remembered of it", async () => {
-  const { code, out } = await wherry(["why", "till"], { answer });
+test("why explains a deleted application from the event history", async () => {
+  const { code, out } = await wherry(["why", "till"], { respond });
   expect(code).toBe(0);
   expect(out).toStartWith("till in default: no longer exists");
   expect(out).toContain("2d ago  the container app exited: exit code 2 (9 times)");
@@ -148,12 +148,12 @@ test("why dates a rollback by the change of the Deployment, not by the ReplicaSe
     { time, fieldsV1: { "f:spec": { "f:template": {} } } },
     { time: "2026-11-23T11:55:00Z", fieldsV1: { "f:status": {} } },
   ];
-  const rolledBack: Answer = (request) =>
+  const rolledBack: Responder = (request) =>
     request.path.endsWith("/deployments/shop")
       ? { ...deployment, metadata: metadata("shop", { managedFields }) }
       : request.path.includes("/replicasets?")
         ? { items: [replicaSet(2, "2026-11-23T11:10:00Z"), replicaSet(3, "2026-11-23T11:00:00Z")] }
-        : answer(request);
-  const { timeline } = JSON.parse((await wherry(["why", "shop", "-o", "json"], { answer: rolledBack })).out);
+        : respond(request);
+  const { timeline } = JSON.parse((await wherry(["why", "shop", "-o", "json"], { respond: rolledBack })).out);
   expect(timeline).toContainEqual({ atMs: Date.parse(time), text: expect.stringContaining("revision 3"), count: 1 });
 });

@@ -20,24 +20,24 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExamples:\n  wherry why web\n  wherry why pod/web-0 -n shop\n  wherry why node/n1")
     .action(async (args, { output }) => {
       if (args.length === 0) throw new UsageError("specify what to diagnose: wherry why APP, POD or NODE");
-      const found = await findTarget(cli, args).then(
+      const diagnosis = await findTarget(cli, args).then(
         async (subject) => diagnose(await observe(cli, subject)),
-        async (absent: unknown) => {
-          if (absent instanceof UsageError || absent instanceof StatusError) throw absent;
+        async (error: unknown) => {
+          if (error instanceof UsageError || error instanceof StatusError) throw error;
           const { api, namespace } = await cli.session();
           const name = args.at(-1)?.split("/").at(-1) ?? "";
           const nowMs = cli.env.clock.now();
           const volumes = await readList(api, persistentVolumeKind, undefined).catch(() => []);
-          const gone =
+          const deleted =
             diagnoseSavedPod(name, namespace, volumes) ??
             diagnoseDeleted(name, namespace, await pastEvents(api, namespace, nowMs), nowMs);
-          if (gone === undefined) throw absent;
-          return gone;
+          if (deleted === undefined) throw error;
+          return deleted;
         },
       );
       // Existing scripts read two fields under their earlier names.
-      const earlierNames = { story: found.timeline, lastWords: found.lastLogLines };
-      if (output === "json") return cli.print(JSON.stringify({ ...found, ...earlierNames }, null, 4));
-      await cli.print(whyText(found, cli.env.clock.now(), textWidth(cli.env.terminal)));
+      const earlierNames = { story: diagnosis.timeline, lastWords: diagnosis.lastLogLines };
+      if (output === "json") return cli.print(JSON.stringify({ ...diagnosis, ...earlierNames }, null, 4));
+      await cli.print(whyText(diagnosis, cli.env.clock.now(), textWidth(cli.env.terminal)));
     });
 }

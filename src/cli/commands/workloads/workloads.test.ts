@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const env = [
   { name: "COLOUR", value: "blue" },
@@ -21,24 +21,24 @@ const deployment = {
     },
   },
 };
-const answer: Answer = ({ path }) => {
+const respond: Responder = ({ path }) => {
   if (path.includes("/deployments/web")) return deployment;
   if (path.endsWith("/configmaps/settings")) return { data: { "ship.name": "Ann", size: "2" } };
   return path.includes("/configmaps/") ? { kind: "ConfigMap", metadata: { name: "other" } } : undefined;
 };
 /** Runs `wherry set`, and returns its output and the containers in its patch. */
-async function set(...words: string[]) {
-  const { out, err, code, requests } = await wherry(["set", ...words], { answer });
+async function set(...args: string[]) {
+  const { out, err, code, requests } = await wherry(["set", ...args], { respond });
   const patch = requests.find(({ method }) => method === "PATCH")?.body;
   const { spec } = (patch ?? {}) as { spec?: { template: { spec: { containers: unknown } } } };
-  return { code, said: out + err, containers: spec?.template.spec.containers };
+  return { code, output: out + err, containers: spec?.template.spec.containers };
 }
 
 describe("set env", () => {
-  test("sets and takes away in the containers that are chosen, and keeps the rest", async () => {
+  test("sets and removes variables in the selected containers, and keeps the others", async () => {
     expect(await set("env", "deploy/web", "COLOUR=red", "KEY-", "-c", "ngi*")).toEqual({
       code: 0,
-      said: "deployment.apps/web env updated\n",
+      output: "deployment.apps/web env updated\n",
       containers: [
         {
           name: "nginx",
@@ -55,14 +55,14 @@ describe("set env", () => {
     ]);
   });
 
-  test("what is so already changes nothing, and says nothing", async () => {
+  test("sends and prints nothing if the value is unchanged", async () => {
     const same = await set("env", "deploy/web", "COLOUR=blue", "-c", "nginx");
-    expect(same).toEqual({ code: 0, said: "", containers: undefined });
+    expect(same).toEqual({ code: 0, output: "", containers: undefined });
   });
 
-  test("--from refers to the keys of a ConfigMap, by names that a variable may have", async () => {
-    const { said, containers } = await set("env", "deploy/web", "--from=cm/settings", "--prefix=MY_", "-c", "log");
-    expect(said).toContain("Warning: key ship.name transferred to SHIP_NAME\n");
+  test("--from adds references to a ConfigMap's keys, with valid variable names", async () => {
+    const { output, containers } = await set("env", "deploy/web", "--from=cm/settings", "--prefix=MY_", "-c", "log");
+    expect(output).toContain("Warning: key ship.name transferred to SHIP_NAME\n");
     expect(containers).toMatchObject([
       {
         name: "log",
@@ -74,13 +74,13 @@ describe("set env", () => {
     ]);
   });
 
-  test("--list shows what there is, without what is secret", async () => {
-    expect((await set("env", "deploy/web", "--list")).said).toBe(
+  test("--list prints the variables without Secret values", async () => {
+    expect((await set("env", "deploy/web", "--list")).output).toBe(
       "# Deployment web, container nginx\nCOLOUR=blue\n# KEY from secret login, key key\n# Deployment web, container log\n",
     );
   });
 
-  test("--resolve shows values, and why one cannot be told", async () => {
+  test("--resolve prints the values, and reports references that it cannot resolve", async () => {
     const from = (name: string, valueFrom: object) => ({ name, valueFrom });
     const web = {
       apiVersion: "v1",
@@ -110,7 +110,7 @@ describe("set env", () => {
       },
     };
     const { code, out, err, requests } = await wherry(["set", "env", "pod/web", "--list", "--resolve"], {
-      answer: ({ path }) => {
+      respond: ({ path }) => {
         if (path.endsWith("/pods/web")) return web;
         if (path.endsWith("/secrets/login")) return { data: { key: btoa("swordfish") } };
         return path.endsWith("/configmaps/settings") ? { data: { size: "2" } } : undefined;
@@ -141,44 +141,44 @@ describe("set env", () => {
     expect([code, requests.length]).toEqual([0, 4]);
   });
 
-  test("refuses what contradicts itself, what would replace, and what has no containers", async () => {
-    const told = async (...words: string[]) => (await set("env", ...words)).said;
-    expect(await told("deploy/web", "A=1", "A-")).toContain("can not both modify and remove");
-    expect(await told("deploy/web", "1A=1")).toContain('"1A" is not a valid key name');
-    expect(await told("deploy/web")).toContain("at least one environment variable");
-    expect(await told("deploy/web", "COLOUR=red", "--overwrite=false")).toBe(
+  test("rejects conflicting or invalid arguments, a forbidden overwrite, and objects without containers", async () => {
+    const errorOf = async (...args: string[]) => (await set("env", ...args)).output;
+    expect(await errorOf("deploy/web", "A=1", "A-")).toContain("can not both modify and remove");
+    expect(await errorOf("deploy/web", "1A=1")).toContain('"1A" is not a valid key name');
+    expect(await errorOf("deploy/web")).toContain("at least one environment variable");
+    expect(await errorOf("deploy/web", "COLOUR=red", "--overwrite=false")).toBe(
       "error: deployments/web 'COLOUR' already has a value (blue), and --overwrite is false\n",
     );
-    expect(await told("cm/other", "A=1")).toContain("does not have a pod template");
+    expect(await errorOf("cm/other", "A=1")).toContain("does not have a pod template");
   });
 });
 
 describe("set resources", () => {
-  test("changes the amounts that are said, and keeps the others", async () => {
+  test("changes the given resources, and keeps the others", async () => {
     expect(await set("resources", "deploy/web", "--limits=cpu=2", "-c=nginx")).toEqual({
       code: 0,
-      said: "deployment.apps/web resource requirements updated\n",
+      output: "deployment.apps/web resource requirements updated\n",
       containers: [{ name: "nginx", resources: { limits: { cpu: "2" } } }],
     });
   });
 
-  test("refuses what is no amount, and containers that are not there", async () => {
-    expect((await set("resources", "deploy/web")).said).toContain("you must specify an update to requests or limits");
-    expect((await set("resources", "deploy/web", "--limits=cpu")).said).toContain("expected <resource>=<value>");
-    expect((await set("resources", "deploy/web", "--limits=cpu=fast")).said).toContain(
+  test("rejects invalid quantities and unknown containers", async () => {
+    expect((await set("resources", "deploy/web")).output).toContain("you must specify an update to requests or limits");
+    expect((await set("resources", "deploy/web", "--limits=cpu")).output).toContain("expected <resource>=<value>");
+    expect((await set("resources", "deploy/web", "--limits=cpu=fast")).output).toContain(
       '"fast" is not a valid quantity for cpu',
     );
-    expect((await set("resources", "deploy/web", "--limits=cpu=1", "-c=db")).said).toContain(
+    expect((await set("resources", "deploy/web", "--limits=cpu=1", "-c=db")).output).toContain(
       "unable to find container",
     );
   });
 });
 
 describe("autoscale", () => {
-  test("makes an autoscaler of the object's name, by shares or by amounts", async () => {
-    const words = ["autoscale", "deploy", "web", "--min=2", "--max=5", "--cpu=70%", "--memory=200Mi"];
-    const { out, requests } = await wherry(words, {
-      answer: (request) => (request.method === "POST" ? request.body : answer(request)),
+  test("creates an autoscaler named after the workload, with percentage or quantity targets", async () => {
+    const args = ["autoscale", "deploy", "web", "--min=2", "--max=5", "--cpu=70%", "--memory=200Mi"];
+    const { out, requests } = await wherry(args, {
+      respond: (request) => (request.method === "POST" ? request.body : respond(request)),
     });
     expect(out).toBe("horizontalpodautoscaler.autoscaling/web autoscaled\n");
     expect(requests.at(-1)?.body).toMatchObject({
@@ -196,38 +196,38 @@ describe("autoscale", () => {
     });
   });
 
-  test("refuses bounds that contradict each other, absent objects and what has no replicas", async () => {
-    const told = async (...words: string[]) => (await wherry(["autoscale", ...words], { answer })).err;
-    expect(await told("deploy", "web", "--min=5", "--max=3")).toContain("must be larger or equal to --min=MINPODS");
-    expect(await told("deploy", "web", "--max=3", "--cpu=much")).toContain("invalid --cpu much");
-    expect(await told("deploy", "no", "--max=3")).toContain('deployments "no" not found');
-    expect(await told("cm", "settings", "--max=3")).toContain("cannot autoscale a ConfigMap");
+  test("rejects invalid bounds and targets, missing objects and kinds that cannot be scaled", async () => {
+    const errorOf = async (...args: string[]) => (await wherry(["autoscale", ...args], { respond })).err;
+    expect(await errorOf("deploy", "web", "--min=5", "--max=3")).toContain("must be larger or equal to --min=MINPODS");
+    expect(await errorOf("deploy", "web", "--max=3", "--cpu=much")).toContain("invalid --cpu much");
+    expect(await errorOf("deploy", "no", "--max=3")).toContain('deployments "no" not found');
+    expect(await errorOf("cm", "settings", "--max=3")).toContain("cannot autoscale a ConfigMap");
   });
 });
 
-test("rollout restart replaces the pods of StatefulSets and DaemonSets too, and of nothing else", async () => {
+test("rollout restart supports StatefulSets and rejects ConfigMaps, and pause rejects StatefulSets", async () => {
   const set = { apiVersion: "apps/v1", kind: "StatefulSet", metadata: { name: "db" }, spec: {} };
-  const { out, requests } = await wherry(["rollout", "restart", "sts/db"], { answer: () => set });
+  const { out, requests } = await wherry(["rollout", "restart", "sts/db"], { respond: () => set });
   expect(out).toBe("statefulset.apps/db restarted\n");
   expect(JSON.stringify(requests[1]?.body)).toContain("kubectl.kubernetes.io/restartedAt");
-  expect(await wherry(["rollout", "restart", "cm/other"], { answer })).toMatchObject({
+  expect(await wherry(["rollout", "restart", "cm/other"], { respond })).toMatchObject({
     code: 1,
     err: 'error: configmaps "other" restarting is not supported\n',
   });
-  expect((await wherry(["rollout", "pause", "sts/db"], { answer: () => set })).err).toBe(
+  expect((await wherry(["rollout", "pause", "sts/db"], { respond: () => set })).err).toBe(
     'error: statefulsets.apps "db" pausing is not supported\n',
   );
 });
 
-test("set serviceaccount changes whose rights a workload's pods have", async () => {
-  const { out, requests } = await wherry(["set", "sa", "deployment/web", "robot"], { answer });
+test("set serviceaccount patches the pod template", async () => {
+  const { out, requests } = await wherry(["set", "sa", "deployment/web", "robot"], { respond });
   expect(out).toBe("deployment.apps/web serviceaccount updated\n");
   const spec = { serviceAccountName: "robot", serviceAccount: "robot" };
   expect(requests.at(-1)).toMatchObject({ method: "PATCH", body: { spec: { template: { spec } } } });
-  expect((await wherry(["set", "sa", "deployment/web"], { answer })).code).toBe(2);
+  expect((await wherry(["set", "sa", "deployment/web"], { respond })).code).toBe(2);
 });
 
-test("set subject gives a role to more, and to nobody twice", async () => {
+test("set subject adds subjects to a binding without duplicates", async () => {
   const joe = { apiGroup: "rbac.authorization.k8s.io", kind: "User", name: "joe" };
   const binding = {
     apiVersion: "rbac.authorization.k8s.io/v1",
@@ -235,8 +235,9 @@ test("set subject gives a role to more, and to nobody twice", async () => {
     metadata: { name: "crew", namespace: "default" },
     subjects: [joe],
   };
-  const bound: Answer = ({ path }) => (path.includes("/rolebindings/crew") ? binding : undefined);
-  const add = (...who: string[]) => wherry(["set", "subject", "rolebinding", "crew", ...who], { answer: bound });
+  const bound: Responder = ({ path }) => (path.includes("/rolebindings/crew") ? binding : undefined);
+  const add = (...subjectFlags: string[]) =>
+    wherry(["set", "subject", "rolebinding", "crew", ...subjectFlags], { respond: bound });
   const { out, requests } = await add("--user=joe", "--serviceaccount=default:robot");
   expect(out).toBe("rolebinding.rbac.authorization.k8s.io/crew subjects updated\n");
   const robot = { kind: "ServiceAccount", name: "robot", namespace: "default" };

@@ -14,7 +14,7 @@ test("import looks for the project in the node's Docker, whatever the shell uses
   // The test's clock lets the first request time out at once.
   await wherry(["compose", "import", "shop", "--dry-run"], {
     programs,
-    answer: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).answer,
+    respond: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).respond,
     runningNode: "/data",
     environment: {
       KUBECONFIG: "/home/me/config",
