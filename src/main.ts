@@ -1,4 +1,7 @@
-/** Dispatches the command line. Modules load on demand, so that a node does not load the CLI, nor the CLI a server. */
+/**
+ * Dispatches the command line. Modules load on demand, so that a node does not load the CLI and the CLI does not load
+ * the server.
+ */
 import type { Log, LogLevel } from "./env/log.ts";
 import { version } from "./server/version.ts";
 
@@ -13,7 +16,7 @@ async function run(): Promise<number> {
     case "data-plane":
       return dataPlane(rest);
     case "relay-thread":
-      // Hidden, and no process: the data plane starts a thread with this file.
+      // Hidden: the entry point of a worker thread that the data plane starts from this file.
       await (await import("./proxy/dataplane/relay/thread/thread_main.ts")).runRelayThread();
       return 0;
     case "thaw-containers":
@@ -28,7 +31,7 @@ async function run(): Promise<number> {
   }
 }
 
-/** Hidden: the data plane, started by `wherry up` and outliving it. */
+/** Hidden: the data plane process. `wherry up` starts it, and it keeps running after `wherry up` exits. */
 async function dataPlane([flag, directory]: readonly string[]): Promise<number> {
   if (flag !== "--directory" || directory === undefined) {
     process.stderr.write(
@@ -66,7 +69,7 @@ async function netnsHelper([path]: readonly string[]): Promise<number> {
   return 0;
 }
 
-/** Hidden: run by the guard of a backup if Wherry exits or hangs while containers are frozen. */
+/** Hidden: a backup's watchdog process runs this if Wherry exits or hangs while containers are frozen. */
 async function thaw([dockerHost, ...containerIds]: readonly string[]): Promise<number> {
   if (dockerHost === undefined) {
     process.stderr.write("error: wherry thaw-containers is an internal command that wherry up starts\n");
@@ -77,7 +80,7 @@ async function thaw([dockerHost, ...containerIds]: readonly string[]): Promise<n
   return 0;
 }
 
-/** On standard error. */
+/** Creates a logger that writes text to standard error. */
 async function textLog(level: LogLevel): Promise<Log> {
   const { realClock } = await import("./env/real/clock.ts");
   const { createLog } = await import("./env/real/log.ts");
@@ -110,7 +113,7 @@ async function commandLine(): Promise<number> {
     terminal: realTerminal(),
     httpClient: realHttpClient,
     webSocketClient: {
-      // Loaded for exec and attach alone.
+      // Only exec and attach load this module.
       connect: async (url, options) =>
         (await import("./env/real/http/websocket_client.ts")).commandWebSocketClient.connect(url, options),
     },

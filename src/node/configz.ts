@@ -1,4 +1,6 @@
-/** The kubelet's `/configz`: the node's settings as a KubeletConfiguration. Fields without an equivalent are omitted. */
+/**
+ * The kubelet's `/configz`: the node's settings as a KubeletConfiguration. Fields without an equivalent are omitted.
+ */
 import { formatQuantity, quantityOf } from "../kinds/machinery/quantity.ts";
 import type { RuntimeVersion } from "./container/runtime.ts";
 import type { Amount, Threshold } from "./eviction/thresholds.ts";
@@ -15,7 +17,7 @@ export interface ConfigzSources {
 const bytesText = (bytes: number) => formatQuantity(quantityOf(bytes, "BinarySI"));
 const amountText = (amount: Amount) => ("percent" in amount ? `${amount.percent}%` : bytesText(amount.quantity));
 
-/** As Go prints a duration of whole seconds. */
+/** Formats whole seconds like Go's `Duration.String`. */
 function durationText(ms: number): string {
   const [hours, minutes] = [Math.floor(ms / 3_600_000), Math.floor(ms / 60_000) % 60];
   return `${hours > 0 ? `${hours}h` : ""}${ms >= 60_000 ? `${minutes}m` : ""}${(ms % 60_000) / 1000}s`;

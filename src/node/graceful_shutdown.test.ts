@@ -34,7 +34,7 @@ test("a machine that is shut down waits for its pods, the critical ones last, an
   expect(node.isReady("vital")).toBe(true);
   await node.until(() => node.pod("vital")?.status.phase === "Failed", "the end of a critical pod");
   await node.until(() => node.power.isReleased, "a machine that may go");
-  // Whoever does not listen has the time of its group, not its own.
+  // A pod that ignores SIGTERM gets its group's grace period instead of its own.
   expect(node.pod("deaf")?.status.reason).toBe("Terminated");
   expect(node.clock.monotonicMs() - beganMs).toBeLessThan(31_000);
 });

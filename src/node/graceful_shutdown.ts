@@ -11,9 +11,12 @@ import type { ShutdownInhibitor } from "./host.ts";
 import type { Verdict } from "./pod/status.ts";
 
 export interface ShutdownSettings {
-  /** For all pods together; 0: pods are left to the engine, and begin again with the machine. */
+  /**
+   * The total grace period for all pods. If it is 0, Docker stops the containers, and the pods restart after the next
+   * boot.
+   */
   readonly graceSeconds: number;
-  /** The last part of it is for critical pods alone. */
+  /** The final part of `graceSeconds`, which is reserved for critical pods. */
   readonly criticalSeconds: number;
 }
 
@@ -24,15 +27,15 @@ export interface ShutdownOptions {
   readonly log: Log;
   pods(): readonly Observed<Pod>[];
   finish(uid: string, verdict: Verdict): void;
-  /** The node is ready no more, or again. */
+  /** Called when `problem` has changed, which affects the node's readiness. */
   changed(): void;
 }
 
-/** From here on a pod is critical, as system-cluster-critical and system-node-critical make it. */
+/** The minimum priority of a critical pod (system-cluster-critical and system-node-critical). */
 const criticalPriority = 2_000_000_000;
 const message = "Pod was terminated in response to imminent node shutdown.";
 const lookMs = 200;
-/** So long after the pods' end the machine should be off; if it is not, somebody thought better of it. */
+/** If the host is still running this long after the pods have terminated, the shutdown was cancelled. */
 const powerOffTimeoutMs = 60_000;
 
 const isOver = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
@@ -45,12 +48,12 @@ export class GracefulShutdown {
     this.#options = options;
   }
 
-  /** Why the node takes no pods; undefined: the machine stays on. */
+  /** Why the node accepts no pods, or undefined if the host is not shutting down. */
   get problem(): string | undefined {
     return this.#isEnding ? "node is shutting down" : undefined;
   }
 
-  /** Until `signal` is aborted. Never rejects. */
+  /** Runs until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     const { power, settings, clock, log } = this.#options;
     if (settings.graceSeconds === 0) return;
@@ -97,7 +100,7 @@ export class GracefulShutdown {
         });
       await this.#untilOver(living, clock.monotonicMs() + seconds * 1000, signal);
     }
-    // Who took all of its time may still have to be told of.
+    // Pods that used their entire grace period may still need time to report their status.
     const rest = () => this.#options.pods().filter((pod) => !isOver(pod));
     await this.#untilOver(rest, startMs + graceSeconds * 1000, signal);
   }

@@ -4,47 +4,50 @@
  */
 
 export interface PodFile {
-  /** Relative to its folder. */
+  /** Relative to the volume's directory. */
   readonly path: string;
   readonly content: Uint8Array;
   readonly mode: number;
-  /** The user's number; root if not given. */
+  /** The owner's UID (default: root). */
   readonly owner?: number;
 }
 
 export interface PodFiles {
-  /** Replaces the file atomically; folders above are made (mode 0755). `group` owns it when given. */
+  /** Replaces the file atomically, and creates parent directories with mode 0755. `group` sets the file's GID. */
   writeFile(path: string, content: Uint8Array, mode: number, group?: number): Promise<void>;
   /** Replaces a file that only root may read. When it resolves, the file survives a power failure. */
   writeDurably(path: string, content: Uint8Array): Promise<void>;
-  /** A symbolic link at `path`, in the place of what was there; folders above are made. */
+  /** Creates or replaces a symlink at `path`, and creates parent directories. */
   link(path: string, target: string): Promise<void>;
-  /** Makes the folder and those above; the last one gets `mode` whatever the umask is, and `group` when given. */
+  /** Like `mkdir -p`. The last directory gets `mode` regardless of the umask, and `group` if it is given. */
   makeDirectory(path: string, mode: number, group?: number): Promise<void>;
   /**
-   * Makes the folder hold these files and no others, all at once: who reads it sees the old ones or the new ones. Programs
-   * that watch it hear of it only when something is different.
+   * Atomically replaces the directory's contents with these files, so a reader sees either the old set or the new one.
+   * If nothing has changed, nothing is written, so file watchers are not triggered.
    */
   writeDirectory(path: string, files: readonly PodFile[], mode: number, group?: number): Promise<void>;
-  /** The first `limit` bytes; undefined when there is no such file. */
+  /** Reads the first `limit` bytes. Undefined if the file does not exist. */
   readFile(path: string, limit: number): Promise<Uint8Array | undefined>;
   /**
-   * Reads a file below `base`, which containers may change meanwhile. Undefined if it does not exist. Rejects if a link
-   * leads out of `base`, or if it is not a regular file of at most `limit` bytes.
+   * Reads a file below `base`, which containers may change concurrently. Undefined if it does not exist. Rejects if a
+   * symlink points outside `base`, or if it is not a regular file of at most `limit` bytes.
    */
   readInside(base: string, path: string, limit: number): Promise<Uint8Array | undefined>;
-  /** Names in a folder; none when it does not exist. */
+  /** Lists the names in a directory. Empty if the directory does not exist. */
   list(path: string): Promise<readonly string[]>;
   /** The path with its symbolic links resolved. The parts that do not exist are kept. */
   resolve(path: string): Promise<string>;
   kindOf(path: string): Promise<"file" | "directory" | "socket" | "characterDevice" | "blockDevice" | undefined>;
-  /** A file system in memory over the folder `path`, with its mode and group, at most `sizeBytes` large; no error when it is mounted already. */
+  /**
+   * Mounts a tmpfs of at most `sizeBytes` on the directory, preserving its mode and group. Does nothing if it is
+   * already mounted.
+   */
   mountMemory(path: string, sizeBytes: number | undefined): Promise<void>;
-  /** The same with huge pages. */
+  /** Like `mountMemory`, but mounts a hugetlbfs. */
   mountHugePages(path: string, pageBytes: number, sizeBytes: number): Promise<void>;
   /**
-   * Mounts a file system of the network at `target`, which is made; no error when something is mounted there already. Rejects with
-   * what `mount` says, or that the machine lacks the program for this type.
+   * Creates `target` and mounts a network file system on it. Does nothing if something is already mounted there.
+   * Rejects with the output of `mount`, or if the host lacks the mount helper for this type.
    */
   mountNetwork(type: "nfs", source: string, target: string, options: readonly string[]): Promise<void>;
   /**
@@ -52,30 +55,34 @@ export interface PodFiles {
    * that directory is already mounted there. After a failure `target` does not exist.
    */
   bindMount(source: string, target: string, options: readonly string[]): Promise<void>;
-  /** Whether something is mounted at the very path. */
+  /** Whether `path` itself is a mount point. */
   isMounted(path: string): Promise<boolean>;
   /**
-   * All files below belong to the group, which may read and write them, and so will new ones. `lazily`: nothing is done when that is true of `path`
-   * itself, as volumes may hold millions of files.
+   * Recursively gives the group ownership and read-write access, which new files inherit. With `onRootMismatch`, does
+   * nothing if `path` itself already matches, because a volume may hold millions of files.
    */
   applyFsGroup(path: string, group: number, lazily: boolean): Promise<void>;
-  /** Unmounts `path` and removes the empty folder or file that is left; never what is in it. No error when it is absent. */
+  /** Unmounts `path` and removes the mount point, but never any contents. A missing path is not an error. */
   unmount(path: string): Promise<void>;
   /**
-   * Mounts what lies at `path` below `base` at `target`, in the place of what was mounted there. Containers may change `base` meanwhile:
-   * rejects when a link leads out of it. Folders that are missing are made, open to whom `base` is open to.
+   * Bind-mounts `path` below `base` at `target`, replacing any earlier mount. Containers may change `base`
+   * concurrently, so this rejects if a symlink points outside it. Missing directories are created with the mode of
+   * `base`.
    */
   mountInside(base: string, path: string, target: string): Promise<void>;
   /**
-   * From now on what is mounted in the folder is so for the machine and for all containers that ask for it (mount propagation), whoever
-   * mounts it; also where the machine's own root does not hand mounts on.
+   * Makes the directory a shared mount, so that mounts below it propagate between the host and containers. This works
+   * even if the host's root mount is private.
    */
   shareMounts(path: string): Promise<void>;
-  /** Whether a container that mounts the path can see what is mounted below it later. */
+  /** Whether later mounts below the path can propagate into a container that mounts it. */
   canFollowMounts(path: string): Promise<boolean>;
-  /** Moves a folder with all that is mounted in it. No error when there is none. */
+  /** Moves a directory together with the mounts below it. A missing directory is not an error. */
   moveDirectory(from: string, to: string): Promise<void>;
-  /** Unmounts what is mounted below, then removes everything; no error when it is absent. Does not follow links. */
+  /**
+   * Unmounts everything below `path`, then removes it recursively. A missing path is not an error. Does not follow
+   * symlinks.
+   */
   removeTree(path: string): Promise<void>;
 }
 
@@ -83,57 +90,58 @@ export interface PodFiles {
 export interface Connection {
   readonly input: AsyncIterable<Uint8Array>;
   write(bytes: Uint8Array): Promise<void>;
-  /** Half-close. */
+  /** Closes the writing side of the connection. */
   end(): void;
   close(): void;
 }
 
 export interface GrpcResponse {
-  /** gRPC's: 0 is success. */
+  /** The gRPC status code; 0 is OK. */
   readonly code: number;
   readonly message: string;
   readonly body: Uint8Array;
 }
 
 export interface Dialer {
-  /** Rejects with a text that says why: "dial tcp 10.42.0.7:80: connect: connection refused". */
+  /** Rejects with a message in Go's format: "dial tcp 10.42.0.7:80: connect: connection refused". */
   connect(address: string, port: number, signal: AbortSignal): Promise<Connection>;
-  /** The same to a loopback address of another network, that of the process `pid`. */
+  /** Like `connect`, but to the loopback address in the network namespace of the process `pid`. */
   connectInside(pid: number, port: number, signal: AbortSignal): Promise<Connection>;
   /** One unary gRPC call without TLS; `method` is "/SERVICE/METHOD". Rejects as `connect` does. */
   callGrpc(address: string, port: number, method: string, body: Uint8Array, signal: AbortSignal): Promise<GrpcResponse>;
 }
 
-/** When the machine is shut down, and a delay of that. */
+/** Detects and delays a host shutdown. */
 export interface ShutdownInhibitor {
   /**
-   * Resolves when the machine begins to end; it waits for `release`, so many seconds at most. undefined: nobody tells of that here, or `signal`
-   * is aborted. The result's `seconds` is the delay that was granted, which can be shorter.
+   * Resolves when the host starts to shut down, and delays the shutdown until `release`, for at most `seconds`. The
+   * result's `seconds` is the granted delay, which can be shorter. Resolves to undefined if the host does not announce
+   * shutdowns, or if `signal` is aborted.
    */
   shutdown(seconds: number, signal: AbortSignal): Promise<{ readonly seconds: number; release(): void } | undefined>;
 }
 
-/** As they were at the start, but for resolvConf. */
+/** Host information, read once at startup. Only `resolvConf` is also read again later. */
 export interface HostInfo {
   readonly cpus: number;
   readonly memoryBytes: number;
-  /** Of the file system that holds the data directory. */
+  /** The size of the file system that holds the data directory. */
   readonly storageBytes: number;
   /** The pool of each page size. It is part of `memoryBytes`. */
   readonly hugePages?: readonly { readonly pageBytes: number; readonly count: number }[];
-  /** The kernel confines programs by AppArmor profiles. */
+  /** True if AppArmor is enabled in the kernel. */
   readonly hasAppArmor: boolean;
-  /** Go's name: "amd64". */
+  /** A GOARCH value, such as "amd64". */
   readonly architecture: string;
-  /** "Debian GNU/Linux 12 (bookworm)" */
+  /** For example "Debian GNU/Linux 12 (bookworm)". */
   readonly osImage: string;
   readonly kernelVersion: string;
   readonly machineId: string;
   readonly systemUuid: string;
   readonly bootId: string;
   readonly hostName: string;
-  /** The node's resolv.conf whose servers a pod can reach (not a loopback stub). */
+  /** The text of a resolv.conf whose nameservers pods can reach, which excludes a loopback stub resolver. */
   readonly resolvConf: string;
-  /** /etc/hosts, for pods on the node's network. */
+  /** The text of /etc/hosts, for host-network pods. */
   readonly hosts: string;
 }

@@ -21,7 +21,7 @@ describe("a pod that is bound to the node", () => {
     await node.createPod("web", { containers: [web] });
     const before = node.clock.monotonicMs();
     await node.until(() => node.isReady("web"), "a ready pod");
-    // Sandbox and container, the rest overlapped: not more than the time of two starts.
+    // The other steps overlap, so the pod takes no longer than one sandbox start and one container start.
     expect(node.clock.monotonicMs() - before).toBeLessThan(350);
     const status = node.pod("web")?.status;
     expect(status?.phase).toBe("Running");
@@ -89,7 +89,7 @@ describe("a pod that is bound to the node", () => {
     await node.until(() => node.isReady("web"), "a ready pod");
     const wired = [...node.network.attached];
     expect(wired.length).toBe(1);
-    // As a kill between the start of the sandbox and the wiring leaves it.
+    // Simulate a kubelet that was killed after starting the sandbox and before attaching its network.
     await node.stop();
     node.network.attached.clear();
     node.engine.kill(node.containerOf("web"));
@@ -103,7 +103,7 @@ describe("a pod that is bound to the node", () => {
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     const wired = [...node.network.attached];
-    // As a bridge that somebody deleted.
+    // Simulate a deleted bridge.
     await node.stop();
     node.network.attached.clear();
     node.start();
@@ -130,7 +130,7 @@ describe("a pod that is bound to the node", () => {
       300_000,
     );
     const pauses = starts.slice(1).map((at, index) => Math.round((at - (starts[index] ?? 0)) / 1000));
-    // Each run takes a second; the pauses are 0, 10, 20 and 40 seconds.
+    // Each run takes a second, and the back-off delays are 0, 10, 20 and 40 seconds.
     expect(pauses).toEqual([1, 11, 21, 41]);
     const [status] = node.pod("crash")?.status.containerStatuses ?? [];
     expect(status?.lastState?.terminated).toMatchObject({ exitCode: 3, reason: "Error" });
@@ -144,7 +144,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.events("crash").join("\n")).toContain(
       "Warning BackOff: Back-off restarting failed container main in pod",
     );
-    // Of the ended ones only the last two are kept.
+    // Only the last two exited instances are retained.
     expect(node.containers()).toEqual(["main/3 exited", "main/4 exited"]);
   });
 
@@ -265,7 +265,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toContain("first/0 running");
     const before = node.clock.monotonicMs();
     await node.until(() => node.pod("side")?.status.phase === "Succeeded", "the end of the pod");
-    // The second one took the whole grace period.
+    // The second sidecar used up the grace period.
     expect(node.clock.monotonicMs() - before).toBeLessThan(3000);
     expect(node.containers().filter((container) => container.endsWith("running"))).toEqual([]);
   });
@@ -291,7 +291,7 @@ describe("a pod that is bound to the node", () => {
     await node.until(() => condition("PodResizePending") !== undefined, "the refusal");
     expect(condition("PodResizePending")).toMatchObject({ status: "True", reason: "Infeasible" });
     expect(condition("PodResizePending")?.message).toContain("cpu, requested: 1000000, capacity: ");
-    // Neither a restarted kubelet nor a restarted container changes what it has.
+    // The allocated resources survive restarts of the kubelet and of the container.
     await node.stop();
     node.start();
     node.engine.kill(node.containerOf("main"));
@@ -326,7 +326,7 @@ describe("a pod that is bound to the node", () => {
     await node.until(() => pending("a") !== undefined && pending("b") !== undefined, "both to wait");
     const amounts = `cpu, requested: 2000, used: ${(cpus - 1) * 1000}, capacity: ${cpus * 1000}`;
     expect(pending("a")).toMatchObject({ reason: "Deferred", message: `Node didn't have enough resource: ${amounts}` });
-    // Also for a kubelet that did not see how it came to that.
+    // A restarted kubelet also defers both resizes.
     await node.stop();
     node.start();
     await node.clock.advance(5000);
@@ -351,7 +351,7 @@ describe("a pod that is bound to the node", () => {
     await node.until(() => node.containers().includes("main/1 running") && node.isReady("web"), "the next instance");
     expect(node.containers()).toContain("main/0 exited");
 
-    // A kubelet that ends in between has told it, and the next one goes on.
+    // If the kubelet restarts after reporting the exit, it still starts the next instance.
     await node.resize("web", sized("48Mi"));
     const waits = () => node.pod("web")?.status.containerStatuses?.[0]?.state?.waiting !== undefined;
     await node.until(() => node.containers().includes("main/1 exited") && waits(), "the end that is told");
@@ -520,7 +520,7 @@ describe("a pod that is bound to the node", () => {
     await node.until(() => file("needed/shape") === "round", "the other settings", 61_000);
     expect([file("needed/colour"), file("later/key")]).toEqual([undefined, "value"]);
 
-    // What a container reads is not taken from it because its source is gone, and an optional volume is emptied.
+    // If the source is deleted, a required volume keeps its files and an optional volume is emptied.
     await change(node.client.delete(configMapKind, settings));
     await change(node.client.delete(secretKind, { namespace: "default", name: "later" }));
     await node.until(() => file("later/key") === undefined, "the end of the secret", 61_000);

@@ -33,7 +33,7 @@ export class NodeInTest {
   readonly engine: SimDocker;
   readonly network: SimPodNetwork;
   readonly files = new SimPodFiles();
-  /** The machine's own. */
+  /** The host's resolv.conf. */
   resolvConf = simHostInfo.resolvConf;
   readonly plugins = new SimPlugins(this.clock);
   readonly pki = new SimulatedPki(this.clock);
@@ -41,11 +41,10 @@ export class NodeInTest {
   readonly kernelFiles: SimKernelFiles;
   readonly diskStats = new SimDiskStats();
   readonly logLines: string[] = [];
-  /** Those of the log's lines. */
+  /** The messages that were logged as warnings. */
   readonly warnings: string[] = [];
-  /** HTTP answers by URL; anything else is refused. */
+  /** HTTP status codes by URL. Requests to other URLs fail with ConnectionRefused. */
   readonly http = new Map<string, number>();
-  /** What the proxy says; by default it is quick. */
   readonly power = new SimPower();
   settings: NodeSettings = defaultNodeSettings;
   gate: EndpointGate = { withdrawn: () => Promise.resolve() };
@@ -124,7 +123,7 @@ export class NodeInTest {
     this.#running = Promise.all([this.kubelet.run(signal), pods.run(signal)]).then(() => undefined);
   }
 
-  /** Ends the kubelet; what runs on the engine stays. */
+  /** Stops the kubelet, and leaves its containers running. */
   async stop(): Promise<void> {
     this.#stop.abort();
     await this.clock.complete(this.#running, 120_000, "the end of the kubelet");
@@ -140,7 +139,7 @@ export class NodeInTest {
     return created.metadata.uid;
   }
 
-  /** Deletes the pod, and resolves when nothing of it is left. */
+  /** Deletes the pod, and resolves when it has been cleaned up. */
   async deletePod(name: string): Promise<void> {
     await this.clock.complete(this.client.delete(podKind, { namespace: "default", name }), 1000);
     await this.until(() => this.pod(name) === undefined, "the end of the pod");
@@ -154,7 +153,7 @@ export class NodeInTest {
     }));
   }
 
-  /** Gives all containers of the pod these resources. */
+  /** Sets these resources on all containers of the pod. */
   resize(name: string, resources: ResourceRequirements): Promise<void> {
     return this.#change(name, ({ containers }) => ({ containers: containers.map((each) => ({ ...each, resources })) }));
   }
@@ -197,7 +196,7 @@ export class NodeInTest {
     return this.clock.runUntil(condition, limitMs, what);
   }
 
-  /** Containers on the engine, as "name/attempt state". */
+  /** Lists the containers in Docker as "name/attempt state". */
   containers(): string[] {
     return [...this.engine.containers.values()]
       .map(({ config, state }) => `${config.name}/${config.attempt} ${state}`)

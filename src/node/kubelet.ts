@@ -72,7 +72,7 @@ export interface KubeletOptions {
   readonly client: Client;
   /** Only on a server: an administrator's client, which may set the Node's role and any label or taint. */
   readonly serverClient?: Client | undefined;
-  /** Of this node. Whoever gives it starts it. */
+  /** An informer for this node's pods. The caller must run it. */
   readonly pods: Informer<Pod>;
   readonly runtime: ContainerRuntime;
   /** The last monotonic time at which the fence had the pod frozen. Probes do not kill a frozen pod. */
@@ -90,24 +90,26 @@ export interface KubeletOptions {
   /** Built-in CSI drivers. */
   readonly storagePlugins?: readonly StoragePlugin[];
   readonly hostInfo: HostInfo;
-  /** The node's resolv.conf as it is now: networks change it. */
+  /** Reads the node's current resolv.conf, which changes with the host's network. */
   readonly resolvConf: () => Promise<string>;
   readonly kernelFiles: KernelFiles;
   readonly disks: DiskStats;
   readonly gate: EndpointGate;
-  /** Absent: nobody carries NetworkPolicies out. */
+  /** Absent if NetworkPolicies are not enforced. */
   readonly policies?: PolicyGate;
-  /** Absent: there are no other nodes to ask. */
+  /** Absent if there are no other nodes to fetch images from. */
   readonly imagePeers?: ImagePeers;
   /** Shared with backups. */
   readonly imageOrigins?: ImageOrigins;
-  /** Sees all nodes, which a node itself may not: for the routes to their pods. */
+  /**
+   * A client that may watch all Nodes, which the node's own client may not. It is used for the routes to their pods.
+   */
   readonly networkClient: Client;
   readonly nodeName: string;
   readonly nodeIp: string;
-  /** Pods' files go under DATA-DIR/kubelet/pods. */
+  /** Pod files are stored under DATA-DIR/kubelet/pods. */
   readonly dataDir: string;
-  /** This node's share of the cluster CIDR: "10.42.0.0/24". */
+  /** This node's part of the cluster CIDR, such as "10.42.0.0/24". */
   readonly podCidr: string;
   readonly clusterCidr: string;
   readonly serviceCidr: string;
@@ -115,38 +117,38 @@ export interface KubeletOptions {
   /** True on an agent, which may be behind NAT. */
   readonly mayRoam?: boolean;
   readonly mtu?: number;
-  /** The address of the cluster's DNS; absent while there is none. */
+  /** The IP of the cluster DNS, if there is one. */
   readonly clusterDns?: string;
   readonly clusterDomain: string;
   readonly settings: NodeSettings;
   readonly power: ShutdownInhibitor;
-  /** What its clients have asked of the API, for its metrics. */
+  /** Metrics about the API requests of the kubelet's clients. */
   readonly requestMetrics: () => readonly Family[] | Promise<readonly Family[]>;
-  /** Who calls whom on this node; absent: nobody counts. */
+  /** Statistics of the connections between this node's pods. Absent if they are not collected. */
   readonly traffic?: KubeletTraffic;
-  /** Where its metrics are. */
+  /** The port that serves the kubelet's metrics. */
   readonly kubeletPort: number;
-  /** "v1.37.0+wherry.0.1.0" */
+  /** For example "v1.37.0+wherry.0.1.0". */
   readonly kubeletVersion: string;
 }
 
 type KubeletTraffic = (() => Promise<NodeTraffic>) | undefined;
 
 export interface Kubelet {
-  /** Runs until `signal` is aborted, and leaves all containers as they are then. Never rejects. */
+  /** Runs until `signal` is aborted, and leaves all containers running. Never rejects. */
   run(signal: AbortSignal): Promise<void>;
-  /** For the API server. */
+  /** Serves the API server's logs, exec, attach and port-forward requests. */
   readonly link: PodLink;
-  /** For the other servers. */
+  /** Serves this node's images to other nodes. */
   readonly images: ImageExchange;
-  /** Resolves when the API says that this node is ready. */
+  /** Resolves when the Node is ready in the API. */
   readonly ready: Promise<void>;
   /** Deletes the usage history of a namespace that no longer exists. */
   readonly forgetUsage: (namespace: string) => void;
 }
 
 const networkRetryMs = 1000;
-/** So long static pods wait at the start for what the API says of them. */
+/** How long static pods wait at startup for their mirror pods to be listed. */
 const mirrorsMs = 2000;
 
 export function createKubelet(options: KubeletOptions): Kubelet {
@@ -175,7 +177,7 @@ class NodeKubelet implements Kubelet {
   #runtimeProblem: string | undefined = "container runtime is down: it has not responded yet";
   #networkProblem: string | undefined = "container runtime network not ready: the pod network is being set up";
   #network: Promise<void> = Promise.resolve();
-  /** Workers may start: the engine was listed once, so that nothing is made a second time. */
+  /** True once workers may start. The containers must have been listed first, so that none is created twice. */
   #open = false;
   #signal: AbortSignal = AbortSignal.abort();
   readonly #static: StaticPods;
@@ -416,24 +418,24 @@ class NodeKubelet implements Kubelet {
         await this.#observed.refresh();
         break;
       } catch {
-        // Reported by availability(); the node is not ready meanwhile.
+        // The availability callback reports the error, and the node is not ready meanwhile.
         await sleep(this.#options.clock, 250, signal);
       }
     }
     await directory;
     await this.#devices.loaded;
     const synced = Promise.race([this.#pods.synced.then(() => true), aborted(signal).then(() => false)]);
-    // Their mirrors tell how they were; but they wait for no API.
+    // Static pods restore their status from their mirror pods, but must also start without the API.
     await Promise.race([synced, sleep(this.#options.clock, mirrorsMs, signal)]);
     const following = this.#static.run(signal);
     this.#running.add(following);
     if (!(await synced) || signal.aborted) return;
     while (!this.#static.isKnown && !signal.aborted) await sleep(this.#options.clock, networkRetryMs, signal);
     this.#open = true;
-    // All of them before the first worker begins, lest it takes for its pod what another one has.
+    // Restore all allocations before any worker starts, so that no pod takes resources that another one has.
     const pods = this.#pods.list().filter((pod) => !isMirrorPod(pod));
     for (const pod of pods) this.#context.allocations.hold(pod.metadata.uid, reportedAllocation(pod));
-    // After a power cut all of them start: what matters most comes first.
+    // After a reboot all pods start at once, so start them in order of priority.
     const priority = ({ spec }: Observed<Pod>) => spec.priority ?? 0;
     for (const pod of pods.sort((a, b) => priority(b) - priority(a))) this.#add(pod);
     await this.#sweep();
@@ -450,7 +452,7 @@ class NodeKubelet implements Kubelet {
     }
   }
 
-  /** Ends what runs without a pod, and removes files of pods that are gone. */
+  /** Terminates orphaned containers, and removes the files of pods that no longer exist. */
   async #sweep(): Promise<void> {
     for (const { uid } of this.#observed.pods()) this.#changed(uid);
     const { files } = this.#options;
@@ -482,7 +484,7 @@ class NodeKubelet implements Kubelet {
     if (over) this.#log.debug("retaining a terminated pod for its logs", { pod: pod.metadata.name });
   }
 
-  /** All that run here or are to, each once. */
+  /** The pods that are assigned to this node. Static pods are listed in place of their mirror pods. */
   #ownPods(): Observed<Pod>[] {
     return [...this.#pods.list().filter((pod) => !isMirrorPod(pod)), ...this.#static.pods()];
   }
@@ -522,7 +524,7 @@ class NodeKubelet implements Kubelet {
     this.#runtimeProblem = reachable ? undefined : `container runtime is down: ${why}`;
     if (reachable) {
       this.#log.info("the container runtime is reachable");
-      // An engine that was started anew may have closed FORWARD, and its containers may be gone.
+      // A Docker restart may have reset the FORWARD chain and stopped containers.
       this.#prepareNetwork();
       this.#stats.forgetDockerRoot();
       for (const worker of this.#workers.values()) worker.retry();
@@ -537,7 +539,7 @@ class NodeKubelet implements Kubelet {
     return runNodeRoutes({ ...this.#options, log: this.#log, own, mode, prepared: () => this.#network }, signal);
   }
 
-  /** Tries until it is there; workers that need it wait for that. */
+  /** Sets up the pod network, and retries until that succeeds. Workers that need the network wait for it. */
   #prepareNetwork(): void {
     const { podNetwork, podCidr, clusterCidr, serviceCidr, mtu, clock } = this.#options;
     const before = this.#network;

@@ -100,7 +100,7 @@ describe("a machine that fails", () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    // As an Engine does while it shuts down.
+    // Starts fail like this while Docker shuts down.
     node.engine.fail("start", 1);
     node.engine.restart();
     const tried = () => node.events("web").filter((line) => line.includes("FailedCreatePodSandBox")).length > 0;
@@ -119,7 +119,7 @@ describe("a machine that fails", () => {
 
   test("tries a pod whose sandbox cannot be started after pauses that grow, whatever a try stirs up on the engine", async () => {
     await started();
-    // The containers are made while the sandbox starts.
+    // The containers are created while the sandbox starts.
     node.engine.fail("start", 1, "StartFailed", 200);
     await node.createPod("web", { containers: [web] });
     await node.clock.advance(300_000);
@@ -140,7 +140,7 @@ describe("a machine that fails", () => {
     const isReady = () => node.pod("web")?.status.containerStatuses?.find(({ name }) => name === "web")?.ready;
     await node.until(() => isReady() === true, "a ready container");
     node.engine.fail("remove", 1, "Unavailable");
-    // The pauses between its tries are at their longest.
+    // Let the retry delay grow to its maximum.
     await node.clock.advance(300_000);
     for (const [code, ready] of [
       [500, false],
@@ -216,7 +216,7 @@ describe("a machine that fails", () => {
     node.engine.becomeUnavailable();
     await until(2);
     node.engine.comeBack();
-    // The second NodeReady raises the count of the first.
+    // The second NodeReady only increments the count of the first event.
     await node.until(() => node.nodeReady(), "a ready node");
     const cordon = (unschedulable: boolean) =>
       node.client.patch(nodeKind, { name: "boat" }, "application/merge-patch+json", { spec: { unschedulable } });

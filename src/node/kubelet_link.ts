@@ -31,9 +31,9 @@ export interface LinkOptions extends KubeletApiSources {
   readonly dialer: Dialer;
   readonly attachGate: AttachGate;
   readonly clock: Clock;
-  /** What a pod of the API is called here: another uid, if it is the mirror of one that this node runs by itself. */
+  /** Maps a mirror pod's UID to its static pod's UID. Other UIDs are returned unchanged. */
   localUid(uid: string): string;
-  /** A pod of this node by its uid. */
+  /** Finds a pod of this node by its UID. */
   pod(uid: string): Observed<Pod> | undefined;
 }
 
@@ -85,7 +85,7 @@ export class PodLink {
     return { ...pod, uid: this.#options.localUid(pod.uid) };
   }
 
-  /** Instances of the container, newest first. Throws StatusError when pod or container are not of this node. */
+  /** The container's instances, newest first. Throws StatusError if this node has no such pod or container. */
   #instances(pod: PodIdentity, container: string): ObservedContainer[] {
     const known = this.#options.pod(pod.uid);
     const instances = instancesOf(this.#options.observed.of(pod.uid), container);
@@ -117,7 +117,7 @@ export class PodLink {
     return badRequest(waitingText(container, pod.name, reason));
   }
 
-  /** The run that the pod's status calls the last: while a container waits for its next one, that is the newest. */
+  /** The instance in the status's `lastState`. While a container waits to restart, that is its newest instance. */
   #previous(
     pod: PodIdentity,
     container: string,
@@ -198,7 +198,7 @@ export class PodLink {
     const limit = abortAfter(clock, dialLimitMs);
     try {
       return await dialer.connect(podIP, port, limit.signal).catch((error: unknown) => {
-        // It may listen for itself alone, as databases and admin pages do.
+        // The application may listen only on the loopback address, as databases and admin pages often do.
         const sandbox = runningSandbox(observed.of(pod.uid));
         if (!sandbox?.pid || limit.signal.aborted) throw error;
         return dialer.connectInside(sandbox.pid, port, limit.signal);

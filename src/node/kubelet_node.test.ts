@@ -105,7 +105,7 @@ describe("the node", () => {
     expect(node.engine.containers.get(node.containerOf("debug"))?.config.processesOf).toBe(node.containerOf("web"));
     const debugId = node.containerOf("debug");
     await node.until(() => state()?.terminated?.exitCode === 3, "its end");
-    // Nor does a kubelet that is started again run it again, also when somebody has removed it.
+    // A restarted kubelet does not run it again either, even if the container was removed.
     node.engine.removeByHand(debugId);
     await node.stop();
     node.start();

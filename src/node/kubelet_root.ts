@@ -8,18 +8,18 @@ import type { PodFiles } from "./host.ts";
 const knownPath = "/var/lib/kubelet";
 
 export class KubeletRoot {
-  /** On this machine. */
+  /** The root directory's path on this host. */
   readonly path: string;
   readonly pods: string;
-  /** Drivers' sockets, and volumes as they are before they are given to pods. */
+  /** Holds the CSI drivers' sockets and the staged volumes. */
   readonly plugins: string;
-  /** Where drivers say that they are there. */
+  /** Holds the plugins' registration sockets. */
   readonly registry: string;
   readonly devicePlugins: string;
   readonly podResources: string;
   /** The contents of image volumes. */
   readonly images: string;
-  /** What the API says in volumes, Secrets among it: in memory, one file system for all pods. */
+  /** One tmpfs for all pods' volumes with content from the API, including Secrets. */
   readonly #memory: string;
   readonly #dataDir: string;
 
@@ -35,17 +35,20 @@ export class KubeletRoot {
     this.#memory = `${this.path}/memory`;
   }
 
-  /** Makes it, with what drivers expect in it. A driver mounts volumes from within its container, so mounts are handed on. */
+  /**
+   * Creates the root and the subdirectories that drivers expect. It becomes a shared mount, because drivers mount
+   * volumes from inside their containers.
+   */
   async make(files: PodFiles): Promise<void> {
     await files.makeDirectory(this.path, 0o755);
-    // Where earlier versions had it.
+    // Migrate the pod directories from their location in earlier versions.
     await files.moveDirectory(`${this.#dataDir}/pods`, this.pods);
-    // Secrets lie below with the modes that pods want; whoever else is on the machine must not reach them.
+    // Secret files below have the modes that pods request, so the directory itself must keep other host users out.
     await files.makeDirectory(this.pods, 0o700);
     for (const directory of [this.plugins, this.registry, this.devicePlugins, this.podResources])
       await files.makeDirectory(directory, 0o750);
     const shared = files.shareMounts(this.path);
-    // Without that drivers cannot mount, but Secrets are still kept from the disk.
+    // If sharing fails, drivers cannot mount volumes. Still mount the tmpfs, so that Secrets are not written to disk.
     await shared.catch(() => undefined);
     await files.makeDirectory(this.#memory, 0o700);
     await files.mountMemory(this.#memory, undefined);
@@ -56,24 +59,24 @@ export class KubeletRoot {
     return `${this.#memory}/${podUid}`;
   }
 
-  /** Uids of the pods that have files here. */
+  /** The UIDs of the pods that have a directory. */
   async podsWithFiles(files: PodFiles): Promise<Set<string>> {
     return new Set([...(await files.list(this.pods)), ...(await files.list(this.#memory))]);
   }
 
-  /** Nothing of the pod runs any more, and its storage was let go. */
+  /** Removes a pod's directories. Its containers must have stopped, and its volumes must be released. */
   async removePod(files: PodFiles, podUid: string): Promise<void> {
     await files.removeTree(this.memoryOf(podUid));
     await files.removeTree(`${this.pods}/${podUid}`);
   }
 
-  /** Where a path that a chart or a driver names lies on this machine. */
+  /** Translates a path below /var/lib/kubelet to its location on this host. Other paths are returned unchanged. */
   onHost(path: string): string {
     const clean = path.replace(/\/+/g, "/");
     return clean === knownPath || clean.startsWith(`${knownPath}/`) ? this.path + clean.slice(knownPath.length) : path;
   }
 
-  /** How a driver's container calls a path in this folder. */
+  /** Translates a host path inside the root to the path that a driver's container sees. */
   inContainers(path: string): string {
     if (!path.startsWith(`${this.path}/`)) throw new Error(`${path} is not inside ${this.path}`);
     return knownPath + path.slice(this.path.length);

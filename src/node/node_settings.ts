@@ -11,15 +11,15 @@ export interface Reserved {
 
 /** Pod settings of one node, from the flags of `wherry up` that the Kubernetes kubelet also has. */
 export interface NodeSettings {
-  /** Pods may set these beside the safe ones; "net.core.*" stands for all that begin so. */
+  /** Sysctls that pods may set in addition to the safe ones. A trailing "*" matches a prefix, as in "net.core.*". */
   readonly allowedUnsafeSysctls: readonly string[];
-  /** Containers that name no seccomp profile get the engine's own; else they are unconfined. */
+  /** If true, containers without a seccomp profile get Docker's default profile. Otherwise they are unconfined. */
   readonly seccompDefault: boolean;
-  /** A folder of files with pods that this node runs by itself. */
+  /** The directory of static pod manifests. */
   readonly podManifestPath?: string | undefined;
-  /** How long the machine waits for its pods when it is shut down. */
+  /** How long a host shutdown waits for the pods to terminate. */
   readonly shutdown: ShutdownSettings;
-  /** When the node is short of something, and what goes then. */
+  /** The eviction thresholds and image garbage collection settings. */
   readonly eviction: EvictionSettings;
   readonly reserved: Reserved;
   /** The two parts of `reserved`, for `/configz`. */

@@ -4,7 +4,7 @@ import { blobOf, chunksOf, classicFiles, configOf, type Files, ociFiles, tarOf }
 import { archivedImages, scanArchive, unpackFailure, verifiedArchive } from "./archive.ts";
 import { canRun } from "./platform.ts";
 
-/** What Docker would receive, and why the copy failed. */
+/** Returns the bytes that Docker would receive, and the error if the copy failed. */
 async function copy(archive: Uint8Array, architecture = "amd64") {
   const chunks: Uint8Array[] = [];
   let error: unknown;

@@ -10,7 +10,7 @@ export const blobOf = (text: string) => `blobs/${digestOf(text).replace(":", "/"
 export const configOf = (architecture: string, layers: readonly string[]) =>
   JSON.stringify({ os: "linux", architecture, rootfs: { diff_ids: layers.map(digestOf) } });
 
-/** As Docker 24 and older write it. */
+/** The files of an archive from Docker 24 or older. */
 export function classicFiles(name: string, architecture: string, layers: readonly string[]): Files {
   const paths = layers.map((layer) => `${layer}/layer.tar`);
   return new Map([
@@ -20,7 +20,10 @@ export function classicFiles(name: string, architecture: string, layers: readonl
   ]);
 }
 
-/** As the containerd store writes it, with an attestation. `manifest.json` names the first architecture. */
+/**
+ * The files of an archive from the containerd store, with an attestation. `manifest.json` lists only the first
+ * architecture.
+ */
 export function ociFiles(name: string, layersByArchitecture: Readonly<Record<string, readonly string[]>>): Files {
   const files: Files = new Map();
   const add = (text: string) => {

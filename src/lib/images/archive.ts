@@ -21,7 +21,7 @@ export class ArchiveError extends Error {
   }
 }
 
-/** What was found in an archive. A blob that does not match its digest counts as absent. */
+/** The files found in an archive. A blob that does not match its digest counts as absent. */
 export interface ArchiveContents {
   readonly sizes: Map<string, number>;
   readonly links: Map<string, string>;
@@ -204,7 +204,10 @@ export function archivedImages(contents: ArchiveContents, architecture?: string)
   return described.map((image) => selectVariant(contents, image, architecture));
 }
 
-/** A `manifest.json` with which the classic store loads these images. Undefined if the archive's own does that. */
+/**
+ * Builds a `manifest.json` from which the classic store loads these images. Returns undefined if the archive's manifest
+ * already lists them.
+ */
 export function replacementManifest(contents: ArchiveContents, images: readonly ArchivedImage[]) {
   const key = ({ config, layers }: Omit<ArchivedImage, "names">) => [config, ...layers].join();
   const listed = new Set(classicImages(contents).flatMap(({ variants }) => variants.map(key)));
@@ -218,7 +221,7 @@ export function replacementManifest(contents: ArchiveContents, images: readonly 
 }
 
 export interface VerifyOptions {
-  /** Of the node that loads the archive. */
+  /** The architecture of the node that loads the archive. */
   readonly architecture?: string;
   /** Layers to leave out of the copy, because the node has them. They must still be in the original. */
   readonly omitted?: ReadonlySet<string>;

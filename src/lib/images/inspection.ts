@@ -46,12 +46,12 @@ export function contentOf({ Os, Architecture, RootFS, Config }: ImageInspection)
 }
 
 /**
- * The repositories from which Docker pulled the image, or to which it pushed it. Empty if the image was built or loaded.
- * Undefined if the inspection does not tell. `reportsIdentity` is true for API 1.53 and later.
+ * The repositories from which Docker pulled the image, or to which it pushed it. Empty if the image was built or
+ * loaded. Undefined if the inspection does not show the origin. `reportsIdentity` is true for API 1.53 and later.
  */
 export function sourcesOf(image: ImageInspection, reportsIdentity: boolean): readonly string[] | undefined {
   const { Id, RepoDigests, Descriptor, Identity, Parent } = image;
-  // The containerd store makes a RepoDigests entry from every name and the ID, so those entries prove nothing.
+  // The containerd store derives a RepoDigests entry from every name and the ID, so those entries prove nothing.
   const isContainerd = Descriptor || Identity || RepoDigests.some((reference) => reference.endsWith(`@${Id}`));
   if (!isContainerd) return RepoDigests.map((reference) => reference.replace(/@.*/, ""));
   // A registry's response has no annotations, but an archive's index and BuildKit's result do.

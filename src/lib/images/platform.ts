@@ -1,6 +1,6 @@
-/** Which container images a node can run. */
+/** Determines which container images a node can run. */
 
-/** In Go's terms, as image configurations and Node labels have them. An empty field is unspecified. */
+/** Uses GOOS and GOARCH values, like image configurations and Node labels. An empty field is unspecified. */
 export interface Platform {
   readonly os: string;
   readonly architecture: string;
@@ -10,7 +10,7 @@ const aliases: Readonly<Record<string, string>> = { x86_64: "amd64", "x86-64": "
 /** The 32-bit architecture that Docker also accepts on a 64-bit host. */
 const compatible: Readonly<Record<string, string>> = { amd64: "386", arm64: "arm" };
 
-/** Go's name for an architecture that may have uname's name, as in `docker info`. */
+/** Converts an architecture name from uname or `docker info` to its GOARCH value. */
 export const goArchitecture = (name: string): string => aliases[name] ?? name;
 
 export const platformName = ({ os, architecture }: Platform): string => `${os || "linux"}/${architecture}`;

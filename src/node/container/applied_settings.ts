@@ -28,7 +28,7 @@ export function appliedSettings(container: ObservedContainer | undefined): Appli
   return text === undefined ? undefined : AppliedSettings.safeParse(JSON.parse(text)).data;
 }
 
-/** The same from the pod's last status, for a container that was removed with its labels. */
+/** Reads the settings from the pod's last status, for a container that was removed together with its labels. */
 export function reportedSettings(status: DeepReadonly<PodStatus>, containerID: string): AppliedSettings | undefined {
   const { containerStatuses = [], initContainerStatuses = [], ephemeralContainerStatuses = [] } = status;
   const all = [...containerStatuses, ...initContainerStatuses, ...ephemeralContainerStatuses];

@@ -2,7 +2,7 @@
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { RuntimeStream } from "./runtime.ts";
 
-/** After this time the client is taken to be gone, and the container starts as a detached one would. */
+/** If no client attaches within this time, the container starts detached. */
 const attachTimeoutMs = 60_000;
 
 export class AttachGate {
@@ -21,7 +21,10 @@ export class AttachGate {
     this.#waiting.delete(key);
   }
 
-  /** Undefined if the container does not wait. The output begins with an empty chunk, which confirms the attachment. */
+  /**
+   * Returns undefined if the container is not waiting for a client. The output begins with an empty chunk, which
+   * confirms the attachment.
+   */
   async attach(
     podUid: string,
     container: string,

@@ -17,19 +17,19 @@ export class BackOff {
     this.#longestMs = longestMs;
   }
 
-  /** The pause that holds now for something that failed at `failedMs`; 0 when it may be repeated. */
+  /** The remaining delay before a failure at `failedMs` may be retried; 0 if it may be retried now. */
   waitMs(key: string, failedMs: number, nowMs: number): number {
     const entry = this.#entries.get(key);
     if (entry === undefined || failedMs - entry.updatedMs > this.#resetMs) return 0;
     return Math.min(Math.max(0, failedMs + entry.delayMs - nowMs), entry.delayMs);
   }
 
-  /** The whole of the pause that follows the last repetition; 0 when there was none. */
+  /** The full delay that follows the last retry; 0 if the key has never been retried. */
   delayMs(key: string): number {
     return this.#entries.get(key)?.delayMs ?? 0;
   }
 
-  /** It is being repeated: the next pause is twice as long. */
+  /** Records a retry, which doubles the next delay. */
   repeated(key: string, failedMs: number, nowMs: number): void {
     const entry = this.#entries.get(key);
     const fresh = entry === undefined || failedMs - entry.updatedMs > this.#resetMs;
@@ -42,10 +42,10 @@ export class BackOff {
   }
 }
 
-/** As Docker restarts containers: within a minute at most, and at once after a run of ten seconds. */
+/** Docker's restart back-off: the delay is at most a minute, and is reset if the container ran for ten seconds. */
 export const dockerBackOff = () => new BackOff(1000, 60_000, 10_000);
 
-/** "1m20s", as Go prints a duration of whole seconds. */
+/** Formats whole seconds like Go's `Duration.String`: "1m20s". */
 export function goSeconds(milliseconds: number): string {
   const seconds = Math.round(milliseconds / 1000);
   const minutes = Math.floor(seconds / 60);

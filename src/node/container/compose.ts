@@ -15,9 +15,9 @@ import { hostnameOf } from "./config.ts";
 import { type AnyContainer, ConfigError } from "./environment.ts";
 import type { ContainerConfig, Mount, ObservedContainer, ObservedImage } from "./runtime.ts";
 
-/** On a container: the health check of its image, so that a restarted kubelet goes on probing it. */
+/** A container label that holds the image's health check, so that a restarted kubelet continues to probe it. */
 const healthCheckLabel = "io.wherry.health-check";
-/** On a container: the ports that its image exposes, for the pod's status. */
+/** A container label that holds the image's exposed ports, for the pod's status. */
 const imagePortsLabel = "io.wherry.image-ports";
 const maxImagePorts = 32;
 const HealthCheck = HealthTiming.extend({ command: z.array(z.string()) });
@@ -56,7 +56,7 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     const volume = pod.spec.volumes?.find(({ name }) => name === wanted?.name);
     if (volume === undefined || wanted?.subPath || wanted?.subPathExpr) return [mount];
     const permissions = settings.devices?.[containerPath];
-    // Only a hostPath can be a device, so that Pod Security still decides who gets one.
+    // Only a hostPath can be a device, so that Pod Security still controls access to devices.
     if (permissions !== undefined && volume.hostPath !== undefined) {
       devices.push({ hostPath, containerPath, permissions });
       return [];
@@ -107,7 +107,10 @@ function withinSpec(options: readonly string[], { readOnly }: Mount, sizeLimit: 
   ];
 }
 
-/** Many programs take KUBERNETES_SERVICE_HOST as the sign to use the API, for which the container has no token. */
+/**
+ * Removes the API's Service variables if the pod has no token. Many applications try to use the API whenever
+ * KUBERNETES_SERVICE_HOST is set.
+ */
 function withoutApiVariables(env: ContainerConfig["env"], { pod, container }: ComposeInput): ContainerConfig["env"] {
   if (pod.spec.automountServiceAccountToken !== false) return env;
   const isDeclared = (name: string) => container.env?.some((variable) => variable.name === name) === true;

@@ -30,20 +30,20 @@ export function identityOf(pod: Observed<Pod>): { namespace: string; name: strin
   return { namespace: pod.metadata.namespace ?? "default", name: pod.metadata.name, uid: pod.metadata.uid };
 }
 
-/** What `hostname` says in the pod: spec.hostname, else the pod's name, cut to what Linux takes. */
+/** The pod's hostname: `hostnameOverride`, `hostname` or the pod's name, truncated to 63 characters. */
 export function hostnameOf(pod: Observed<Pod>): string {
   const name = pod.spec.hostnameOverride ?? pod.spec.hostname ?? pod.metadata.name;
   return name.length <= 63 ? name : name.slice(0, 63).replace(/[-.]+$/, "");
 }
 
-/** undefined: it has no subdomain. */
+/** The pod's FQDN, or undefined if it has no subdomain. */
 export function qualifiedNameOf(pod: Observed<Pod>, clusterDomain: string): string | undefined {
   const { subdomain } = pod.spec;
   if (!subdomain) return undefined;
   return `${hostnameOf(pod)}.${subdomain}.${pod.metadata.namespace ?? "default"}.svc.${clusterDomain}`;
 }
 
-/** What Linux takes. */
+/** Linux's HOST_NAME_MAX. */
 const longestHostname = 64;
 
 function shownHostname(pod: Observed<Pod>, clusterDomain: string): string {
@@ -85,7 +85,7 @@ export function sandboxConfig(
 
 const quotaOf = (cpuLimit: string) => Math.max(1000, milliValue(parseQuantity(cpuLimit)) * 100);
 
-/** Of the pod as a whole (KEP-2837). */
+/** Pod-level resource limits (KEP-2837). */
 function podLimits(spec: Observed<Pod>["spec"]): Pick<SandboxConfig, "limits"> {
   const { cpu, memory } = spec.resources?.limits ?? {};
   // Docker cannot limit a container's huge pages, so the pod's cgroup has the sum.
@@ -100,7 +100,7 @@ function podLimits(spec: Observed<Pod>["spec"]): Pick<SandboxConfig, "limits"> {
   };
 }
 
-/** A container without a limit of its own has the pod's. */
+/** A container without a limit inherits the pod-level limit. */
 export function resourcesOf(container: AnyContainer, pod: Observed<Pod>, nodeMemoryBytes: number): ContainerResources {
   const limits = { ...pod.spec.resources?.limits, ...container.resources?.limits };
   const { requests } = container.resources ?? {};
@@ -117,7 +117,7 @@ export function resourcesOf(container: AnyContainer, pod: Observed<Pod>, nodeMem
   };
 }
 
-/** Who is ended first when memory runs out: best effort first, then who uses more than it asked for. */
+/** The `oom_score_adj`. The OOM killer picks BestEffort containers first, then those that exceed their request. */
 function oomScore(container: AnyContainer, qosClass: string | undefined, nodeMemoryBytes: number): number {
   if (qosClass === "Guaranteed") return -997;
   if (qosClass === "BestEffort") return 1000;
@@ -166,9 +166,9 @@ export interface ContainerConfigInput {
   readonly mounts: readonly Mount[];
   readonly devices: NonNullable<ContainerConfig["devices"]>;
   readonly nodeMemoryBytes: number;
-  /** Where localhost seccomp profiles lie. */
+  /** The directory of Localhost seccomp profiles. */
   readonly profileRoot: string;
-  /** Who names no profile gets the engine's own. */
+  /** If true, a container that specifies no seccomp profile gets Docker's default profile. */
   readonly seccompDefault: boolean;
   /** The image's USER. */
   readonly imageUser: string;
@@ -179,11 +179,11 @@ export interface ContainerConfigInput {
   readonly accounts: ImageAccounts | undefined;
   readonly runtimeHandler?: string | undefined;
   readonly hasAppArmor: boolean;
-  /** The container whose processes it sees, by its id. */
+  /** The ID of the container whose PID namespace this container joins. */
   readonly processesOf?: string | undefined;
 }
 
-/** Throws ConfigError where the pod forbids what the image would do. */
+/** Throws ConfigError if the pod's security context cannot be satisfied, for example runAsNonRoot with a root image. */
 export function containerConfig(input: ContainerConfigInput): ContainerConfig {
   const { pod, container } = input;
   const variables = new Map(input.env.map(({ name, value }) => [name, value]));
@@ -221,7 +221,10 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
   };
 }
 
-/** Settings that Docker would ignore. Checked for each container, because ephemeral ones are added after admission. */
+/**
+ * Rejects settings that Docker would ignore. Each container is checked, because ephemeral containers are added after
+ * admission.
+ */
 function refuseUnenforced({ container, hasAppArmor }: ContainerConfigInput): void {
   const { appArmorProfile, procMount, windowsOptions } = container.securityContext ?? {};
   if (!hasAppArmor && appArmorProfile !== undefined && appArmorProfile.type !== "Unconfined")

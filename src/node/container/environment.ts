@@ -15,7 +15,10 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 export type AnyContainer = DeepReadonly<Container>;
 export type TokenProjection = DeepReadonly<ServiceAccountTokenProjection>;
 
-/** What a container refers to and does not find; the pod waits with CreateContainerConfigError. The text reaches clients. */
+/**
+ * The container's configuration is invalid or refers to something missing. The container waits with
+ * CreateContainerConfigError, and the message appears in its status.
+ */
 export class ConfigError extends Error {
   override readonly name = "ConfigError";
 }
@@ -27,14 +30,14 @@ export type CertificateFiles =
 
 export interface EnvironmentSources {
   readonly pod: Observed<Pod>;
-  /** Undefined where the cluster has none of that name in the pod's namespace. */
+  /** Returns undefined if the pod's namespace has no ConfigMap with that name. */
   configMap(name: string): Observed<ConfigMap> | undefined;
   secret(name: string): Observed<Secret> | undefined;
-  /** Of the pod's ServiceAccount, for a volume. */
+  /** Returns the pod's service account token for a projected volume. */
   token(projection: TokenProjection): string;
-  /** By `sourceKey`. */
+  /** Keyed by `sourceKey`. */
   readonly certificates?: ReadonlyMap<string, CertificateFiles>;
-  /** `kubernetes` of the namespace default, and those of the pod's own if it wants to know of them. */
+  /** The Service `default/kubernetes`, plus the Services in the pod's namespace if `enableServiceLinks` is true. */
   readonly services: readonly Observed<Service>[];
   readonly podIp: string;
   readonly nodeIp: string;
@@ -58,14 +61,14 @@ export function environmentReferences(container: AnyContainer): { configMaps: st
 
 const decodeBase64 = (text: string) => Buffer.from(text, "base64").toString("utf8");
 
-/** Replaces $(NAME); $$(NAME) stands for itself, and a name that is not defined stays as it is. */
+/** Replaces $(NAME) with its value. $$(NAME) is an escape for $(NAME), and undefined names are left unchanged. */
 export function expand(text: string, variables: ReadonlyMap<string, string>): string {
   return text.replace(/\$\$|\$\(([^)]*)\)/g, (whole, name: string | undefined) =>
     name === undefined ? "$" : (variables.get(name) ?? whole),
   );
 }
 
-/** The same where every name must stand for something. Throws ConfigError. */
+/** Like `expand`, but throws ConfigError if a variable is undefined or empty. */
 export function expandStrict(text: string, variables: ReadonlyMap<string, string>): string {
   const names = [...text.matchAll(/\$\$|\$\(([^)]*)\)/g)].flatMap(([, name]) => name ?? []);
   const missing = [...new Set(names)].filter((name) => !variables.get(name)).sort();
@@ -143,7 +146,7 @@ function valueFrom(container: AnyContainer, from: ValueFrom, sources: Environmen
   throw new ConfigError("an environment variable has an unsupported valueFrom source");
 }
 
-/** The downward API's fields. Throws ConfigError for one that it does not know. */
+/** Resolves a downward API field. Throws ConfigError if the path is not supported. */
 export function fieldOf(
   pod: Observed<Pod>,
   path: string,
@@ -186,7 +189,7 @@ export function fieldOf(
   }
 }
 
-/** A limit or request in units of `divisor`, rounded up; a limit that is not set is what the node has. */
+/** A limit or request in units of `divisor`, rounded up. An unset limit defaults to the node's allocatable amount. */
 export function resourceOf(
   container: AnyContainer,
   resource: string,
@@ -211,7 +214,7 @@ export function resourceOf(
   return String(Math.ceil(amount / Math.max(per, 1)));
 }
 
-/** Docker-link style variables of a Service, as Kubernetes has them. */
+/** Adds a Service's Docker-link style variables, as Kubernetes does. */
 function addService(service: Observed<Service>, into: Map<string, string>): void {
   const { clusterIP: ip, ports = [] } = service.spec;
   const first = ports[0];

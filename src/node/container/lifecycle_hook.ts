@@ -6,7 +6,7 @@ import type { AnyContainer } from "./environment.ts";
 /** Hooks have no timeout field, but a hung hook must not block its pod for ever. */
 export const hookTimeoutMs = 600_000;
 
-/** Runs a postStart or preStop hook of a container; `message` says why it is not `ok`. */
+/** Runs a container's postStart or preStop hook. If the hook fails, `message` gives the reason. */
 export async function runHook(
   { context }: PodContext,
   hook: NonNullable<NonNullable<AnyContainer["lifecycle"]>["postStart"]>,

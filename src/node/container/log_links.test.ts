@@ -20,7 +20,7 @@ const container = (id: string, attempt: number): ObservedContainer => ({
 const pod = "/var/log/pods/shop_web-1_u1";
 const link = (id: string) => `/var/log/containers/web-1_shop_app-${id}.log`;
 
-/** Links that lead nowhere have no kind, as on a machine. */
+/** Resolves symlinks like stat(2): `kindOf` returns undefined for a dangling symlink. */
 class LinkedFiles extends SimPodFiles {
   readonly engine = new Set<string>();
   override async kindOf(path: string): Promise<"file" | "directory" | undefined> {

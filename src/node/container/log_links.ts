@@ -12,7 +12,7 @@ const containersDir = "/var/log/containers";
 
 type LinkFiles = Pick<PodFiles, "link" | "list" | "kindOf" | "removeTree">;
 
-/** Links by their path, to what they lead to. `dockerRootDir`: where the engine keeps its containers. */
+/** Maps the path of each symlink to its target. `dockerRootDir` is Docker's data root. */
 export function logLinks(containers: readonly ObservedContainer[], dockerRootDir: string): Map<string, string> {
   const links = new Map<string, string>();
   for (const { id, name, attempt, pod, state } of containers) {
@@ -30,7 +30,7 @@ export class LogLinks {
   readonly #files: LinkFiles;
   readonly #log: Log;
   readonly #dockerRootDir: () => Promise<string | undefined>;
-  /** By the pod's uid: what was linked. */
+  /** The symlinks that were created, by pod UID. */
   readonly #made = new Map<string, ReadonlyMap<string, string>>();
   #last: Promise<void> = Promise.resolve();
 
@@ -40,7 +40,7 @@ export class LogLinks {
     this.#log = log;
   }
 
-  /** Brings the pod's links up to date, after those that were asked for before. Never rejects: no pod waits for its links. */
+  /** Updates the pod's symlinks. Calls run in order. Never rejects, because a failure must not block the pod. */
   follow(podUid: string, containers: readonly ObservedContainer[]): Promise<void> {
     this.#last = this.#last
       .then(() => this.#settle(podUid, containers))
@@ -66,7 +66,10 @@ export class LogLinks {
   }
 }
 
-/** Takes away what leads nowhere: links of containers that went while nobody looked. Those of others that lead somewhere stay. */
+/**
+ * Removes dangling symlinks, which remain if a container is removed while the kubelet is down. Valid symlinks stay,
+ * including those of other software.
+ */
 export async function removeBrokenLogLinks(files: LinkFiles): Promise<void> {
   const isBroken = async (path: string) => (await files.kindOf(path)) === undefined;
   for (const name of await files.list(containersDir))

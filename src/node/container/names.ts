@@ -14,7 +14,7 @@ export const labels = {
   podUid: "io.kubernetes.pod.uid",
   containerName: "io.kubernetes.container.name",
   type: "io.kubernetes.docker.type",
-  /** The cluster's uid: only containers that carry ours are listed, stopped or removed. */
+  /** The cluster's UID. Only containers with this cluster's UID are listed, stopped or removed. */
   cluster: "io.wherry.cluster",
   attempt: "io.wherry.attempt",
   sandbox: "io.wherry.sandbox",
@@ -22,9 +22,9 @@ export const labels = {
   podAddress: "io.wherry.pod-address",
   image: "io.wherry.image",
   shareProcesses: "io.wherry.share-processes",
-  /** On the sandbox of a pod that shares its containerd shim with other pods. */
+  /** Marks the sandbox of a pod that shares its containerd shim with other pods. */
   sharedShim: "io.wherry.shared-shim",
-  /** On a short-lived container through which files of an image are read. */
+  /** Marks a short-lived container that is used to read files from an image. */
   imageReader: "io.wherry.image-reader",
 } as const;
 

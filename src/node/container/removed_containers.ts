@@ -11,15 +11,15 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type PodObservation, runningSandbox } from "../pod/actions.ts";
 import type { ObservedContainer } from "./runtime.ts";
 
-/** Kubernetes' words for a container whose end nobody saw. */
+/** Kubernetes' reason for a container whose exit was not observed. */
 export const lostReason = "ContainerStatusUnknown";
 const lostMessage = "The container could not be located when the pod was inspected. The container used to be Running";
-/** Killed, as far as one can tell. */
+/** The exit code for SIGKILL, which Kubernetes also assumes for such a container. */
 const lostExitCode = 137;
 
 const prefix = "docker://";
 
-/** What is observed, and beside it an ended instance of each container that ran, as the status says, and is not there. */
+/** Adds an exited instance to `observed` for each container that ran according to the status but no longer exists. */
 export function withRemovedContainers(pod: Observed<Pod>, observed: PodObservation): PodObservation {
   const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = pod.status;
   const statuses = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
@@ -38,7 +38,7 @@ function vanishedOf(
   observed: PodObservation,
 ): ObservedContainer | undefined {
   const { running, waiting } = status.state ?? {};
-  // One that waits for its next instance says of the last how it ended.
+  // A container that is waiting to restart has its last exit in `lastState`.
   const ended = status.state?.terminated ?? (waiting ? status.lastState?.terminated : undefined);
   const id = ended?.containerID ?? status.containerID;
   if (!id?.startsWith(prefix) || (!running && !ended)) return undefined;
@@ -48,7 +48,7 @@ function vanishedOf(
   const sandbox = runningSandbox(observed);
   return {
     id: id.slice(prefix.length),
-    // What began before this sandbox was made ran in another one.
+    // A container that started before this sandbox was created ran in an earlier sandbox.
     sandboxId: sandbox !== undefined && startedAtMs >= secondsOf(sandbox.createdAtMs) ? sandbox.id : "",
     pod: { namespace: pod.metadata.namespace ?? "", name: pod.metadata.name, uid: pod.metadata.uid },
     name: status.name,
@@ -67,7 +67,7 @@ function vanishedOf(
   };
 }
 
-/** A status tells times in whole seconds. */
+/** Truncates to whole seconds, which is the precision of timestamps in a status. */
 const secondsOf = (ms: number) => Math.floor(ms / 1000) * 1000;
 
 function timeMs(text: string | null | undefined): number | undefined {

@@ -7,12 +7,17 @@ import type { PodContext } from "../pod/worker_context.ts";
 import { resourcesOf } from "./config.ts";
 import { type ObservedContainer, RuntimeError } from "./runtime.ts";
 
-/** A container that uses more memory than it shall have may use less by then. */
+/**
+ * The delay before a rejected resize is retried. The container's memory usage may have fallen below the new limit by
+ * then.
+ */
 const pauseMs = 10_000;
 
 export class ContainerResizes {
   readonly #podContext: PodContext;
-  /** By container, where it is not what the container was made with. An earlier life's are in the pod's status. */
+  /**
+   * The resources of resized containers, by container ID. After a kubelet restart, they are read from the pod's status.
+   */
   readonly #given = new Map<string, Resources>();
   #refusal: string | undefined;
 
@@ -27,7 +32,7 @@ export class ContainerResizes {
     return this.#given.get(container.id) ?? createdWith(container);
   }
 
-  /** What the engine said when it last refused one. */
+  /** Docker's error message, if it rejected the last resize. */
   get refusal(): string | undefined {
     return this.#refusal;
   }
@@ -36,7 +41,7 @@ export class ContainerResizes {
     this.#given.delete(containerId);
   }
 
-  /** Milliseconds after which to try again what the engine refused. */
+  /** Resolves to the retry delay in milliseconds if Docker rejected a resize. */
   async apply(pod: Observed<Pod>, resizes: readonly ContainerResize[]): Promise<number | undefined> {
     const { runtime, hostInfo } = this.#podContext.context;
     let refusal: string | undefined;
@@ -48,7 +53,7 @@ export class ContainerResizes {
         if (!(error instanceof RuntimeError) || error.code === "Unavailable") throw error;
         refusal = error.message;
       }
-    // Only now: the status must not go to and fro with each try.
+    // Set only after the attempt, so that the pod's status does not flap with each retry.
     this.#refusal = refusal;
     return refusal === undefined ? undefined : pauseMs;
   }

@@ -13,14 +13,14 @@ import type { DeviceRequest, HealthTiming, Ulimit } from "../../kinds/core/pod/c
  * - A container that was stopped or removed, or is missing from a list, has no processes left.
  */
 export interface ContainerRuntime {
-  /** Resolves when the engine answers. */
+  /** Rejects if the runtime is unreachable. */
   version(signal?: AbortSignal): Promise<RuntimeVersion>;
-  /** The same at next to no cost. */
+  /** A much cheaper way than `version` to check that the runtime responds. */
   ping(): Promise<void>;
 
   /** Creates the sandbox without starting it; its containers may be created before it is started. */
   createPodSandbox(config: SandboxConfig): Promise<string>;
-  /** Starts it; afterwards its network namespace can be reached through `pid`. */
+  /** Starts the sandbox. Its network namespace can then be entered through `pid`. */
   startPodSandbox(sandboxId: string): Promise<{ readonly pid: number }>;
   /** Kills the sandbox and every container in it. */
   stopPodSandbox(sandboxId: string): Promise<void>;
@@ -28,21 +28,27 @@ export interface ContainerRuntime {
 
   createContainer(sandboxId: string, config: ContainerConfig): Promise<string>;
   startContainer(containerId: string): Promise<void>;
-  /** SIGTERM (or the image's signal), then SIGKILL after `graceSeconds`. Resolves when it has ended. */
+  /**
+   * Sends SIGTERM (or the image's stop signal), then SIGKILL after `graceSeconds`. Resolves when the container has
+   * exited.
+   */
   stopContainer(containerId: string, graceSeconds: number): Promise<void>;
   removeContainer(containerId: string): Promise<void>;
   /**
-   * Other limits for a container that runs on; its oomScoreAdjust stays, and so does a limit that is absent here. Rejects with
-   * InvalidArgument when it uses more memory than it is to have.
+   * Changes the resources of a running container. `oomScoreAdjust` and omitted limits stay unchanged. Rejects with
+   * InvalidArgument if the container uses more memory than the new limit.
    */
   updateContainer(containerId: string, resources: ContainerResources): Promise<void>;
 
-  /** Sandboxes and containers of this cluster on this engine, running or not. With `podUids`, only of those pods. */
+  /** Lists this cluster's sandboxes and containers, running or not. `podUids` restricts the list to those pods. */
   list(podUids?: readonly string[]): Promise<{
     readonly sandboxes: readonly ObservedSandbox[];
     readonly containers: readonly ObservedContainer[];
   }>;
-  /** Tells that something changed (started, died, was removed); the consumer lists again. Ends on `signal`. */
+  /**
+   * Yields an event when a container starts, exits or is removed, so that the caller can list again. Ends when `signal`
+   * is aborted.
+   */
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent>;
 
   /** A path on the file system that holds images and writable layers, or undefined if none is known. */
@@ -51,14 +57,14 @@ export interface ContainerRuntime {
   writableLayer(containerId: string): Promise<WritableLayer>;
 
   imageStatus(image: string): Promise<ObservedImage | undefined>;
-  /** Finds the `sources` that `imageStatus` left out. This reads the whole image, once for each ID. */
+  /** Finds the `sources` that `imageStatus` omitted. This reads the entire image, once for each ID. */
   imageSources(imageId: string): Promise<readonly string[] | undefined>;
-  /** Of an image that is present, by its ID. */
+  /** Reads the user and group files of a local image. */
   imageAccounts(imageId: string): Promise<ImageAccounts>;
   /** Writes the files of an image that is present into an empty directory, and syncs them to disk. */
   unpackImage(imageId: string, directory: string, signal: AbortSignal): Promise<void>;
   pullImage(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void>;
-  /** An archive of the image under that tag, for `loadImage`. Reading it fails if the archive is incomplete. */
+  /** Exports the tagged image as an archive for `loadImage`. Reading the archive fails if it is incomplete. */
   saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
   /** Rejects with InvalidArgument, and changes no tag, if the archive is incomplete or for another architecture. */
   loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
@@ -71,18 +77,18 @@ export interface ContainerRuntime {
 
   logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>>;
   exec(containerId: string, options: RuntimeExecOptions): Promise<RuntimeStream>;
-  /** Rejects with InvalidArgument if the container has exited. Docker also attaches to one that has yet to start. */
+  /** Rejects with InvalidArgument if the container has exited. Attaching before the container starts is allowed. */
   attach(containerId: string, options: { readonly stdin: boolean; readonly tty: boolean }): Promise<RuntimeStream>;
 }
 
 export interface RuntimeVersion {
-  /** "docker". */
+  /** For example "docker". */
   readonly name: string;
-  /** "20.10.24". */
+  /** For example "20.10.24". */
   readonly version: string;
   readonly operatingSystem: string;
   readonly kernelVersion: string;
-  /** Containers survive a restart of the engine. */
+  /** True if containers survive a restart of the Docker daemon. */
   readonly liveRestore: boolean;
   readonly cgroupDriver: "cgroupfs" | "systemd";
   /** The directory of the containers' logs and metadata. Images may be elsewhere: see `imageDirectory`. */
@@ -109,27 +115,27 @@ export interface ImageAccounts {
 }
 
 export interface SandboxConfig {
-  /** The pod mounts storage that outlives it, which can hang, and which backups pause the pod for. */
+  /** True if the pod mounts persistent storage. Such mounts can hang, and backups may freeze the pod. */
   readonly hasStorage?: boolean;
   readonly pod: { readonly namespace: string; readonly name: string; readonly uid: string };
   readonly attempt: number;
   readonly hostname: string;
-  /** "pod": a network of its own, wired by the kubelet; "host": the node's. */
+  /** "pod" is a separate network namespace that the kubelet configures. "host" is the node's network namespace. */
   readonly network: "pod" | "host";
   readonly hostPid: boolean;
   readonly hostIpc: boolean;
   readonly shareProcessNamespace: boolean;
-  /** "10.42.0.7/24": kept as a label, so that a restarted kubelet knows which addresses are taken. */
+  /** For example "10.42.0.7/24". It is stored as a label, so that a restarted kubelet can find the IPs in use. */
   readonly podAddress?: string;
   readonly sysctls: Readonly<Record<string, string>>;
-  /** What all its containers may have together; absent: each has its own limits, and that is all. */
+  /** Limits for the sum of the pod's containers. If absent, only the containers' own limits apply. */
   readonly limits?: PodLimits;
   readonly labels: Readonly<Record<string, string>>;
 }
 
 export interface PodLimits {
   readonly hugePages?: readonly { readonly pageBytes: number; readonly limitBytes: number }[];
-  /** Microseconds of processor time in each 100 ms. */
+  /** Microseconds of CPU time per 100 ms period. */
   readonly cpuQuotaMicros?: number;
   readonly memoryBytes?: number;
 }
@@ -137,22 +143,22 @@ export interface PodLimits {
 export interface ContainerConfig {
   readonly pod: { readonly namespace: string; readonly name: string; readonly uid: string };
   readonly name: string;
-  /** How often this container of this pod has been started before. */
+  /** The number of earlier starts of this container in this pod. */
   readonly attempt: number;
   readonly image: string;
   /** The image's ENTRYPOINT and CMD are kept where these are absent. An empty command leaves only CMD. */
   readonly command?: readonly string[];
   readonly args?: readonly string[];
   readonly workingDir?: string;
-  /** Absent: the image's STOPSIGNAL. */
+  /** Defaults to the image's STOPSIGNAL. */
   readonly stopSignal?: string;
-  /** The name of a RuntimeHandler; absent: the default one. Sandboxes always use the default one. */
+  /** The name of a RuntimeHandler, or absent for the default handler. Sandboxes always use the default handler. */
   readonly runtimeHandler?: string;
   readonly env: readonly { readonly name: string; readonly value: string }[];
   readonly mounts: readonly Mount[];
   /** Docker volumes by name. Unlike an image's anonymous volumes, they are not removed with the container. */
   readonly namedVolumes?: readonly { readonly name: string; readonly containerPath: string }[];
-  /** Device nodes of the host. `permissions` is a part of "rwm", and all of it by default. */
+  /** Device nodes of the host. `permissions` is a subset of "rwm" (default: "rwm"). */
   readonly devices?: readonly (Pick<Mount, "hostPath" | "containerPath"> & { readonly permissions?: string })[];
   /** Names in the Container Device Interface, such as "nvidia.com/gpu=0". */
   readonly cdiDevices?: readonly string[];
@@ -169,9 +175,9 @@ export interface ContainerConfig {
   readonly tty: boolean;
   readonly resources: ContainerResources;
   readonly security: ContainerSecurity;
-  /** The container whose processes it sees, by its id. */
+  /** The ID of the container whose PID namespace this container joins. */
   readonly processesOf?: string;
-  /** Kept as labels: restartCount, the hash of the container's spec, what a restarted kubelet must know. */
+  /** State that a restarted kubelet needs, such as the grace period and the applied settings. */
   readonly labels: Readonly<Record<string, string>>;
 }
 
@@ -179,11 +185,13 @@ export interface Mount {
   readonly hostPath: string;
   readonly containerPath: string;
   readonly readOnly: boolean;
-  /** Mounts below a read-only mount are read-only too. Absent: they stay as they are on the host. */
+  /**
+   * Makes the submounts of a read-only mount read-only too. If absent, they keep the mode that they have on the host.
+   */
   readonly recursiveReadOnly?: true;
   /** Mounts below a read-only mount are read-only too if the runtime supports that, as with `docker run`. */
   readonly defaultReadOnly?: true;
-  /** Absent: what is mounted on either side later stays there. */
+  /** If absent, later mounts propagate in neither direction (rprivate). */
   readonly propagation?: "rslave" | "rshared";
   /** If `hostPath` is empty, it first gets the files, owner and mode that the image has at `containerPath`. */
   readonly fillFromImage?: true;
@@ -193,7 +201,7 @@ export interface Mount {
 
 export interface ContainerResources {
   readonly cpuShares?: number;
-  /** Microseconds of processor time in each 100 ms. */
+  /** Microseconds of CPU time per 100 ms period. */
   readonly cpuQuotaMicros?: number;
   readonly memoryLimitBytes?: number;
   readonly oomScoreAdjust: number;
@@ -210,9 +218,9 @@ export interface ContainerSecurity {
   readonly dropCapabilities: readonly string[];
   readonly noNewPrivileges: boolean;
   readonly seccompProfile: "unconfined" | "default" | { readonly localhost: string };
-  /** The name of a profile that the kernel has; absent: the engine's own, where the machine has AppArmor. */
+  /** The name of a loaded profile. If absent, Docker applies its default profile on hosts with AppArmor. */
   readonly appArmorProfile?: string;
-  /** Parts of its SELinux label: "level:s0:c1,c2". Of no effect on a machine without SELinux. */
+  /** Parts of the SELinux label, such as "level:s0:c1,c2". Ignored on hosts without SELinux. */
   readonly seLinuxLabel: readonly string[];
 }
 
@@ -234,18 +242,24 @@ export interface ObservedContainer {
   readonly name: string;
   readonly attempt: number;
   readonly state: "created" | "running" | "exited";
-  /** What the pod asked for, and what the engine resolved it to. */
+  /** The image reference from the pod's spec. `imageId` is the ID that the runtime resolved it to. */
   readonly image: string;
   readonly imageId: string;
   readonly exitCode?: number;
   readonly oomKilled?: boolean;
-  /** The engine's message when it could not start. */
+  /** The runtime's error message, if the container could not start. */
   readonly error?: string;
-  /** Nobody saw its end: it was removed while it ran. Never said by an engine (removed_containers.ts). */
+  /**
+   * The container was removed while running, so its exit was not observed. Set by removed_containers.ts, never by a
+   * runtime.
+   */
   readonly lost?: boolean;
-  /** The kubelet ended it to start another, whatever the pod's policy says of its exit code. Never said by an engine (worker_context.ts). */
+  /**
+   * The kubelet killed the container to restart it, regardless of the restart policy. Set by pod/worker_context.ts,
+   * never by a runtime.
+   */
   readonly replaced?: boolean;
-  /** Its Compose restart policy leaves it exited. Never set by a runtime (pod/final_exits.ts). */
+  /** The container's Compose restart policy does not restart it. Set by pod/final_exits.ts, never by a runtime. */
   readonly isFinal?: boolean;
   readonly createdAtMs: number;
   readonly startedAtMs?: number;
@@ -256,7 +270,7 @@ export interface ObservedContainer {
 export interface RuntimeEvent {
   readonly type: "started" | "died" | "removed" | "other";
   readonly podUid: string;
-  /** Which container or sandbox; absent where the event is about none. */
+  /** The ID of the container or sandbox, if the event concerns one. */
   readonly containerId?: string;
 }
 
@@ -270,7 +284,7 @@ export interface ObservedImage {
   readonly sources?: readonly string[];
   /** Its references of the form REPOSITORY@DIGEST. The containerd store has them for local images too. */
   readonly digests?: readonly string[];
-  /** In Go's terms, such as "arm64". `listImages` does not report it. */
+  /** A GOARCH value, such as "arm64". `listImages` does not report it. */
   readonly architecture?: string;
   /** The image's USER: a number, a name, or "". */
   readonly user: string;
@@ -279,13 +293,13 @@ export interface ObservedImage {
   readonly healthCheck?: HealthTiming & { readonly command: readonly string[] };
 }
 
-/** Who pulls, where a registry asks. */
+/** Credentials for pulling from a private registry. */
 export interface RegistryCredentials {
   readonly username: string;
   readonly password: string;
-  /** In place of a password, where the registry gave one. */
+  /** Replaces the password, if the registry issued a token. */
   readonly identityToken?: string;
-  /** As the login names it: "https://index.docker.io/v1/". */
+  /** The registry as the Docker config names it, such as "https://index.docker.io/v1/". */
   readonly serverAddress: string;
 }
 
@@ -308,7 +322,7 @@ export interface RuntimeExecOptions {
   readonly command: readonly string[];
   readonly stdin: boolean;
   readonly tty: boolean;
-  /** For probes: the process is given up after this long, and `exitCode` rejects with Timeout. */
+  /** Used by probes. After this time the process is abandoned, and `exitCode` rejects with Timeout. */
   readonly timeoutMs?: number;
 }
 

@@ -13,27 +13,27 @@ import {
   type SandboxConfig,
 } from "./runtime.ts";
 
-/** Programs that the runtime under test can run; a real one takes a shell's words, the simulated one its own. */
+/** Commands for the runtime under test: shell commands for Docker, and scripted commands for the simulated runtime. */
 export interface Programs {
   readonly image: string;
-  /** Runs until it is told to end, and then ends. */
+  /** Runs until it receives SIGTERM. */
   readonly forever: readonly string[];
-  /** Runs on, whatever signal it gets short of SIGKILL. */
+  /** Ignores SIGTERM, and runs until it receives SIGKILL. */
   readonly ignoresSigterm: readonly string[];
-  /** Writes `out` and `err` and ends with `code`. */
+  /** Writes `out` to standard output and `err` to standard error, then exits with `code`. */
   tell(out: string, err: string, code: number): readonly string[];
-  /** Copies standard input to standard output until its end. */
+  /** Copies standard input to standard output until EOF. */
   readonly copy: readonly string[];
-  /** Cannot be started. */
+  /** A command that does not exist. */
   readonly absent: readonly string[];
 }
 
 export interface RuntimeUnderTest {
   readonly runtime: ContainerRuntime;
-  /** The same engine, seen by another cluster. */
+  /** A runtime for a different cluster on the same Docker daemon. */
   readonly stranger: ContainerRuntime;
   readonly programs: Programs;
-  /** Unique in this run. */
+  /** Returns a pod UID that is unique in this test run. */
   newUid(): string;
 }
 
@@ -127,7 +127,7 @@ export function containerRuntimeContract(name: string, make: () => Promise<Runti
       expect(await under.runtime.writableLayer(id)).toEqual({ directory: expect.stringMatching(/^\//) });
     });
 
-    /** Lists again at each event of the runtime until the container is as wanted. */
+    /** Lists the containers after each runtime event until the container satisfies the predicate. */
     async function containerThat(
       id: string,
       wanted: (container: ObservedContainer) => boolean,

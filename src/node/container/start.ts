@@ -53,8 +53,9 @@ export class ContainerStarts {
   }
 
   /**
-   * Creates the container; or says when to try again; or neither, when only a change of the pod can help. Rejects as `sandbox` does when
-   * that cannot be started: the container's own failure follows from it, and is not told.
+   * Creates the container. Otherwise resolves to a retry delay, or to undefined if only a change to the pod can help.
+   * If the sandbox fails to start, rejects with the sandbox's error and does not report the container's resulting
+   * error.
    */
   async prepare(
     pod: Observed<Pod>,
@@ -105,7 +106,7 @@ export class ContainerStarts {
     const event = (type: "Normal" | "Warning", reason: string, message: string) =>
       this.#podContext.event(type, reason, message, name);
     const beganMs = clock.monotonicMs();
-    // A server of storage that does not answer holds up the start, not the end.
+    // An unresponsive storage server may block the pod's start, but must not block its termination.
     const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.givenUp]);
     const [outcome, { volumeStorage: storage, sources: prepared, readAtMs }] = await Promise.all([
       puller.ensure(identity.uid, container, event, starting, (image) => readPullCredentials(client, pod, image)),
@@ -134,7 +135,8 @@ export class ContainerStarts {
     }
     const handlers = container.volumeMounts?.some(wantsRecursiveReadOnly) ? (await runtime.version()).handlers : [];
     const canRecurse = handlers.find((one) => one.name === (runtimeHandler ?? ""))?.recursiveReadOnly ?? false;
-    // Every container starts with the current ConfigMaps and Secrets: after a restart, an init container or a pull.
+    // Every container starts with the current ConfigMaps and Secrets, even after a restart, an init container or a
+    // pull.
     const isCurrent = readAtMs >= beganMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
     if (!isCurrent) await this.#directory.checkHolds(pod);
     const sources = isCurrent ? prepared : await this.#directory.reload(pod, podIp);
@@ -187,7 +189,10 @@ export class ContainerStarts {
     return "image" in outcome ? context.unpackedImages.setUp(identity.uid, name, outcome.image.id, starting) : outcome;
   }
 
-  /** Undefined if they cannot be read: most containers can start without them. */
+  /**
+   * Returns undefined if the image's user and group files cannot be read, because most containers can start without
+   * them.
+   */
   async #accounts(imageId: string, container: string): Promise<ImageAccounts | undefined> {
     try {
       return await this.#podContext.context.runtime.imageAccounts(imageId);
@@ -198,7 +203,7 @@ export class ContainerStarts {
     }
   }
 
-  /** The id of the container whose processes an ephemeral one is to see. */
+  /** The ID of an ephemeral container's target, whose PID namespace it joins. */
   #target({ ephemeral }: ContainerStart): string | undefined {
     if (!ephemeral?.target) return undefined;
     const [latest] = instancesOf(this.#podContext.observation(), ephemeral.target);
@@ -223,7 +228,7 @@ export class ContainerStarts {
       // The next sync discards this container, and reports the same error before it creates another.
       if (error instanceof ConfigError)
         return this.#podContext.log.debug("container not started", { why: error.message });
-      // An end like any other: the engine keeps why, and the back-off comes next.
+      // A failed start counts as an exit: Docker records the reason, and the restart back-off applies.
       if (error instanceof RuntimeError && error.code === "StartFailed") {
         const why = `failed to start container "${container.name}": Error response from daemon: ${dockerMessage(error)}`;
         event("Warning", "Failed", `Error: ${why}`);
@@ -242,7 +247,7 @@ export class ContainerStarts {
   }
 }
 
-/** What the engine said, without what was tried. */
+/** Docker's error message without the "Cannot ...:" prefix. */
 function dockerMessage(error: RuntimeError): string {
   return error.message.replace(/^Cannot [^:]*: /, "");
 }

@@ -7,9 +7,9 @@ import { graceLabel } from "./config.ts";
 import type { AnyContainer } from "./environment.ts";
 import { runHook } from "./lifecycle_hook.ts";
 
-/** Kubernetes gives so long even after a hook that took all of the grace period. */
+/** The minimum time between SIGTERM and SIGKILL after a preStop hook, even if the hook used up the grace period. */
 const afterHookMs = 2000;
-/** And so long when those before it took all. */
+/** The minimum grace period of a sidecar, even if the containers that stopped before it used up the pod's. */
 const leastSeconds = 2;
 
 export async function stopContainer(
@@ -32,7 +32,7 @@ export async function stopContainer(
   await runtime.stopContainer(id, Math.ceil(leftMs / 1000));
 }
 
-/** Ends what runs: main containers, then sidecars one by one, the last one first. The grace period is that of all together. */
+/** Stops the main containers, then the sidecars one at a time in reverse order. They all share one grace period. */
 export async function stopContainers(
   podContext: PodContext,
   pod: Observed<Pod> | undefined,

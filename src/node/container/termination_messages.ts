@@ -9,7 +9,7 @@ const longestMessage = 4096;
 const longestOfLogs = 2048;
 const logLimitMs = 10_000;
 
-/** `root`: where the pod's files lie. */
+/** `root` is the pod's directory. */
 export function terminationFile(root: string, container: string, attempt: number): string {
   return `${root}/containers/${container}/termination-${attempt}`;
 }
@@ -30,7 +30,7 @@ export class TerminationMessages {
     this.#messages.delete(containerId);
   }
 
-  /** Reads those of containers that have ended since. */
+  /** Reads the messages of the containers that have exited since the last call. */
   async read(pod: Observed<Pod>): Promise<void> {
     const { root, context } = this.#podContext;
     for (const { id, name, attempt, state, exitCode } of this.#podContext.observation().containers) {
@@ -49,7 +49,7 @@ export class TerminationMessages {
     const options = { follow: false, timestamps: false, tailLines: 80, stdout: true, stderr: true };
     const decoder = new TextDecoder();
     let text = "";
-    // A log file that is damaged can hang the engine's answer; the pod does not wait for it.
+    // A corrupt log file can make Docker's response hang, which must not block the pod.
     const limit = abortAfter(clock, logLimitMs);
     try {
       for await (const { bytes } of await runtime.logs(containerId, options, limit.signal))

@@ -22,7 +22,10 @@ async function start(imageUser: string, securityContext: PodSecurityContext, isR
 
 const strict = { supplementalGroupsPolicy: "Strict" };
 
-/** `request`: the user, group and added groups for Docker, which adds the image's groups only without a group. */
+/**
+ * `request` is the user, group and extra groups passed to Docker. Docker adds the image's groups only if it gets no
+ * group.
+ */
 test.each([
   ["alice", { supplementalGroups: [7] }, [undefined, undefined, [7]], [1000, 100, [100, 500, 7]]],
   ["alice", { runAsGroup: 3000, fsGroup: 7 }, [1000, 3000, [500, 7]], [1000, 3000, [3000, 500, 7]]],

@@ -16,7 +16,7 @@ export interface UserInput {
   readonly container: AnyContainer;
   /** The image's USER: "", "app", "1000" or "app:staff". */
   readonly imageUser: string;
-  /** Of a Compose service. If it names a user, `imageUser` is that user. */
+  /** A Compose service's `user` and `group_add`. If it specifies a user, `imageUser` is that user. */
   readonly overrides?:
     | { readonly user?: string | undefined; readonly groups?: readonly string[] | undefined }
     | undefined;
@@ -25,9 +25,9 @@ export interface UserInput {
 }
 
 export interface ResolvedUser {
-  /** What the runtime is asked for. */
+  /** The IDs to pass to the runtime. */
   readonly request: Pick<ContainerSecurity, "runAsUser" | "runAsGroup" | "supplementalGroups">;
-  /** What the process gets, for the container's status. Absent if it is not known. */
+  /** The IDs that the process gets, for the container's status. Absent if they are unknown. */
   readonly user?: ContainerUser;
 }
 

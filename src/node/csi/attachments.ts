@@ -19,7 +19,7 @@ export interface AttachmentsOptions {
   readonly client: Client;
   readonly clock: Clock;
   readonly nodeName: string;
-  /** What pods had when the kubelet began, by the names that a Node has for it. */
+  /** Lists the volumes that pods were using when the kubelet started, named as in `status.volumesInUse`. */
   inUse(): Promise<readonly string[]>;
 }
 
@@ -28,7 +28,7 @@ export interface AttachableVolume {
   readonly handle: string;
 }
 
-/** After so long a pod's events say that it waits; as in Kubernetes' kubelet. */
+/** After this time, a pod event reports that the volume is not attached. The value matches the Kubernetes kubelet's. */
 const limitMs = 123_000;
 const firstPauseMs = 50;
 const longestPauseMs = 1000;
@@ -43,8 +43,9 @@ export class Attachments {
   }
 
   /**
-   * Resolves to what the driver said when it attached the volume, which nobody detaches from then on until `release`. Rejects with
-   * VolumeError after two minutes, and when `signal` is aborted. `name`: as the pod calls the volume.
+   * Marks the volume as in use, waits until it is attached, and resolves to the driver's publish context. The volume is
+   * not detached until `release`. Rejects with VolumeError after two minutes, or if `signal` is aborted. `name` is the
+   * volume's name in the pod.
    */
   async wait({ driver, handle }: AttachableVolume, name: string, signal: AbortSignal): Promise<StringMap> {
     const { client, clock, nodeName } = this.#options;
@@ -64,13 +65,13 @@ export class Attachments {
     }
   }
 
-  /** The node uses it no more. Rejects while the API cannot be told. */
+  /** Removes the volume from `status.volumesInUse`. Rejects if the Node cannot be updated. */
   async release({ driver, handle }: AttachableVolume): Promise<void> {
     (await this.#known()).delete(attachedVolumeName(driver, handle));
     await this.tell();
   }
 
-  /** Brings what the Node says to what is true. */
+  /** Writes the volumes in use to the Node's status, if they differ. */
   tell(): Promise<void> {
     const { client, nodeName } = this.#options;
     const told = this.#telling.then(async () => {

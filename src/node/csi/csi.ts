@@ -27,7 +27,10 @@ export interface CsiOptions {
 
 export interface Csi {
   readonly storage: StoragePlugin;
-  /** Once the kubelet's folder is there. Never rejects; returns after `signal`, and leaves volumes as they are. */
+  /**
+   * Requires the kubelet root directory to exist. Runs until `signal` is aborted, and leaves volumes mounted. Never
+   * rejects.
+   */
   run(signal: AbortSignal): Promise<void>;
 }
 

@@ -8,9 +8,9 @@ import type { NodeInTest } from "../kubelet.test_support.ts";
 import { KubeletRoot } from "../kubelet_root.ts";
 import { csiNode, nodeCapabilities, pluginRegistration, type StringMap, toEntries } from "./csi_messages.ts";
 
-/** What a driver does to its machine. Paths are those that its container has. */
+/** The driver's mount operations on the host. Paths are as the driver's container sees them. */
 export interface DriverMounts {
-  /** `device`: for a volume of mode Block. */
+  /** `device` is true for a volume with `volumeMode: Block`. */
   mount(source: string, target: string, device: boolean): Promise<void>;
   unmount(target: string): Promise<void>;
 }
@@ -29,13 +29,13 @@ type Name = keyof typeof csiNode;
 
 export class TestDriver {
   readonly name: string;
-  /** Every request of the Node service but getInfo and getCapabilities, in order. */
+  /** The requests to the Node service in order, except getInfo and getCapabilities. */
   readonly calls: { readonly method: Name; readonly request: Readonly<Record<string, unknown>> }[] = [];
-  /** Methods that fail, with what they say; `notFound`: the driver does not know the volume. */
+  /** The methods that fail, with their error messages. The message "notFound" results in the gRPC code NotFound. */
   readonly failing = new Map<Name, string>();
-  /** Every call takes so long. */
+  /** The duration of every call. */
   delayMs = 0;
-  /** What the registrar was told by the kubelet. */
+  /** The registration statuses that the kubelet sent to the registrar. */
   readonly told: { readonly pluginRegistered: boolean; readonly error: string }[] = [];
   supportedVersions: readonly string[] = ["1.0.0"];
   readonly #options: DriverOptions;
@@ -45,7 +45,7 @@ export class TestDriver {
     this.name = options.name ?? "boats.example.com";
   }
 
-  /** As its container names it. */
+  /** The socket's path in the driver's container. */
   get socket(): string {
     return `/var/lib/kubelet/plugins/${this.name}/csi.sock`;
   }
@@ -143,7 +143,7 @@ export class TestDriver {
   }
 }
 
-/** On a simulated node, whose folder lies in /data. */
+/** A TestDriver on a simulated node whose data directory is /data. */
 export class DriverOnNode extends TestDriver {
   readonly #node: NodeInTest;
   readonly #directory = new KubeletRoot("/data");
@@ -162,18 +162,18 @@ export class DriverOnNode extends TestDriver {
     return `${this.#directory.registry}/${this.name}-reg.sock`;
   }
 
-  /** Driver and side-car begin, as their pod does. */
+  /** Starts the driver and its registrar sidecar. */
   begin(): void {
     this.#node.plugins.serve(this.#directory.onHost(this.socket), this.driver);
     this.#node.plugins.serve(this.#registration, this.registrar);
   }
 
-  /** The driver hangs up; its side-car and the sockets' files stay. */
+  /** Kills the driver. The sidecar keeps running, and the socket files remain. */
   die(): void {
     this.#node.plugins.kill(this.#directory.onHost(this.socket));
   }
 
-  /** As its pod ends. */
+  /** Stops the driver and its sidecar, and removes their sockets. */
   end(): void {
     this.#node.plugins.remove(this.#registration);
     this.#node.plugins.remove(this.#directory.onHost(this.socket));

@@ -5,16 +5,16 @@ import type { FileSystemStats } from "../metrics/disk_stats.ts";
 import { csiNode, fromEntries, nodeCapabilities, type StringMap, usageUnits } from "./csi_messages.ts";
 import { type Call, callPlugin } from "./plugin_call.ts";
 
-/** For whatever a driver does: staging may make a file system first. As Kubernetes' kubelet has it. */
+/** The Kubernetes kubelet's timeout. It is long because staging may create a file system. */
 const callMs = 120_000;
-/** Somebody waits for all figures of the node. */
+/** Short, because a client is waiting for the node's stats summary. */
 const statsTimeoutMs = 1000;
 
 export interface NodeInfo {
   readonly nodeId: string;
-  /** 0: it does not say. */
+  /** 0 if the driver reports no limit. */
   readonly maxVolumes: number;
-  /** Where the node is, in the driver's words: labels of the node. */
+  /** The node's topology according to the driver, which becomes Node labels. */
   readonly topology: StringMap;
 }
 
@@ -68,12 +68,12 @@ export class CsiDriver {
     await this.#call(csiNode.unpublishVolume, { volumeId, targetPath });
   }
 
-  /** Resolves to the size that the volume has then, in bytes. */
+  /** Resolves to the volume's new size in bytes. */
   async expand(request: Input<typeof csiNode.expandVolume>): Promise<number> {
     return (await this.#call(csiNode.expandVolume, request)).capacityBytes;
   }
 
-  /** What the volume holds and can hold; undefined where the driver does not say it in bytes. */
+  /** The volume's usage and capacity. Undefined if the driver does not report them in bytes. */
   async stats(volumeId: string, volumePath: string, stagingTargetPath: string): Promise<FileSystemStats | undefined> {
     const request = { volumeId, volumePath, stagingTargetPath };
     const { usage } = await this.#call(csiNode.getVolumeStats, request, statsTimeoutMs);

@@ -24,11 +24,11 @@ export interface CsiDriversOptions {
   readonly nodeName: string;
   readonly directory: KubeletRoot;
   readonly plugins: PluginLink;
-  /** Takes the device plugins that appear in the registry. It notices by itself when one exits. */
+  /** Registers the device plugins that appear in the registry directory. It detects their exits itself. */
   readonly devices?:
     | { register(resource: string, socket: string, versions: readonly string[]): Promise<void> }
     | undefined;
-  /** Called in each round, when the Node is there: what else the API is to know. */
+  /** Called at the end of each sync, when the Node exists, to publish further state. */
   looked(): Promise<void>;
 }
 
@@ -36,19 +36,19 @@ const lookMs = 10_000;
 const firstRetryMs = 500;
 const retryMs = 2000;
 const longestRetryMs = 60_000;
-/** A registrar answers from memory. */
+/** The timeout is short because a registrar responds from memory. */
 const registrarMs = 10_000;
 
-/** One socket of the registry, and how far it has come. */
+/** The registration state of one socket in the registry directory. */
 interface Registration {
   readonly socket: PluginSocket;
   driver: CsiDriver | undefined;
-  /** What the driver said of this node. */
+  /** The driver's NodeGetInfo response. */
   info: NodeInfo | undefined;
   isDevicePlugin?: true;
   isInProgress: boolean;
   failures: number;
-  /** Monotonic. */
+  /** The earliest time of the next attempt, on the monotonic clock. */
   notBeforeMs: number;
 }
 
@@ -57,7 +57,7 @@ export class CsiDrivers {
   readonly #log: Log;
   readonly #record: CsiNodeRecord;
   readonly #registrations = new Map<string, Registration>();
-  /** Writes of the API, one after the other. */
+  /** Serialises API writes. */
   #writing: Promise<void> = Promise.resolve();
   #wake: () => void = () => undefined;
 
@@ -67,13 +67,13 @@ export class CsiDrivers {
     this.#record = new CsiNodeRecord(options.client, options.nodeName);
   }
 
-  /** Undefined: it is not registered, or its side-car is gone. */
+  /** Returns undefined if the driver is not registered, or its sidecar has exited. */
   find(name: string): CsiDriver | undefined {
     for (const { driver } of this.#registrations.values()) if (driver?.name === name) return driver;
     return undefined;
   }
 
-  /** Never rejects; returns after `signal`. Volumes stay as they are. */
+  /** Runs until `signal` is aborted, and leaves volumes mounted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, plugins, directory } = this.#options;
     const stopWatching = plugins.watch(directory.registry, () => this.#wake());
@@ -88,7 +88,7 @@ export class CsiDrivers {
         pauseMs = await this.#look();
         isFailing = false;
       } catch (error) {
-        // Without a quorum that may go on for hours: once is enough. At a first start there is no Node yet.
+        // Warn only once, because a loss of quorum may last for hours. NotFound is expected before the Node exists.
         const level = isFailing || isNotFound(error) ? "debug" : "warn";
         this.#log[level]("cannot sync CSI driver registrations; retrying", { error: describeError(error) });
         pauseMs = isFailing ? retryMs : firstRetryMs;
@@ -101,7 +101,7 @@ export class CsiDrivers {
     for (const { driver } of this.#registrations.values()) driver?.close();
   }
 
-  /** Resolves to how long nothing is to be done. */
+  /** Resolves to the delay until the next sync. */
   async #look(): Promise<number> {
     const { plugins, directory, clock } = this.#options;
     const found = new Map((await plugins.sockets(directory.registry)).map((socket) => [socket.path, socket]));
@@ -127,7 +127,7 @@ export class CsiDrivers {
       if (waitMs > 0) pauseMs = Math.min(pauseMs, waitMs);
       else void this.#register(registration);
     }
-    // It may have been removed meanwhile, with its Node.
+    // The CSINode may have been deleted with its Node since the last sync.
     const listed = new Set((await this.#record.ensure()).spec.drivers?.map(({ name }) => name));
     for (const { driver, info } of this.#registrations.values())
       if (driver !== undefined && info !== undefined && !listed.has(driver.name))
@@ -139,7 +139,7 @@ export class CsiDrivers {
   #forget(driver: CsiDriver, isGone: boolean): void {
     driver.close();
     this.#log.info("CSI driver deregistered", { driver: driver.name });
-    // One that is made anew says soon what is true of it.
+    // If the socket was replaced, the driver is about to register again and update its entry.
     if (!isGone) return;
     this.#write(() => this.#record.remove(driver.name)).catch((error: unknown) => {
       this.#log.warn("cannot remove a deregistered CSI driver from CSINode", {
@@ -157,7 +157,7 @@ export class CsiDrivers {
     const registrar = plugins.connect(path);
     try {
       const driver = await this.#meet(registration, registrar).catch(async (error: unknown) => {
-        // It ends then, and is started again.
+        // The registrar exits when it receives an error, and is then restarted.
         const told = { pluginRegistered: false, error: describeError(error) };
         await callPlugin(registrar, pluginRegistration.notify, told, registrarMs).catch(() => undefined);
         throw error;
@@ -169,7 +169,7 @@ export class CsiDrivers {
     } catch (error) {
       registration.notBeforeMs =
         clock.monotonicMs() + backoffDelayMs(registration.failures, firstRetryMs, longestRetryMs);
-      // A socket that a dead side-car left behind is no news.
+      // Warn only once, because a dead sidecar leaves its socket behind.
       const level = registration.failures++ === 0 ? "warn" : "debug";
       this.#log[level]("cannot register a plugin; retrying", {
         socket: path,
@@ -182,7 +182,7 @@ export class CsiDrivers {
     }
   }
 
-  /** The driver that the registrar speaks for, once the API knows of it. Undefined for a device plugin. */
+  /** Connects to the registrar's driver and publishes it in the API. Returns undefined for a device plugin. */
   async #meet(registration: Registration, registrar: GrpcChannel): Promise<CsiDriver | undefined> {
     const { plugins, directory, devices } = this.#options;
     const { type, name, endpoint, supportedVersions } = await callPlugin(

@@ -8,7 +8,7 @@ import { type CSINode, type CSINodeDriver, csiNodeKind } from "../../kinds/stora
 import type { NodeInfo } from "./csi_driver.ts";
 
 const nodeIdAnnotation = "csi.volume.kubernetes.io/nodeid";
-/** What int32 holds. */
+/** The largest int32. */
 const maxVolumes = 2 ** 31 - 1;
 const tries = 8;
 
@@ -21,7 +21,7 @@ export class CsiNodeRecord {
     this.#nodeName = nodeName;
   }
 
-  /** Sees to it that the object is there, also without drivers: schedulers and provisioners look for it. */
+  /** Creates the CSINode if it is missing. Schedulers and provisioners expect it even on a node without drivers. */
   async ensure(): Promise<Observed<CSINode>> {
     const name = this.#nodeName;
     try {
@@ -39,9 +39,9 @@ export class CsiNodeRecord {
     }
   }
 
-  /** Rejects when the node is somewhere else by another driver's account. */
+  /** Rejects if the driver's topology conflicts with the node's existing labels. */
   async add(driver: string, info: NodeInfo): Promise<void> {
-    // First the Node: whoever finds the driver in CSINode looks for its labels.
+    // Update the Node first, because clients that find the driver in CSINode expect its topology labels.
     await this.#changeNode((ids, labels) => {
       for (const [key, value] of Object.entries(info.topology)) {
         const known = labels[key];
@@ -66,7 +66,7 @@ export class CsiNodeRecord {
     });
   }
 
-  /** Its labels stay: volumes that were made for this place still are here. */
+  /** The topology labels stay, because the node affinity of existing volumes refers to them. */
   async remove(driver: string): Promise<void> {
     await this.#changeDrivers((drivers) =>
       drivers.some(({ name }) => name === driver) ? drivers.filter(({ name }) => name !== driver) : drivers,
@@ -79,7 +79,7 @@ export class CsiNodeRecord {
       const found = editable(await this.ensure());
       const before = found.spec.drivers ?? [];
       const after = change(before);
-      // A driver's entry cannot be changed, only taken away and added.
+      // A driver's entry is immutable, so a change is a removal followed by an addition.
       const kept = after.filter((driver) => before.includes(driver));
       if (kept.length < before.length)
         await this.#client.update(csiNodeKind, { ...found, spec: { drivers: [...kept] } }).then((written) => {

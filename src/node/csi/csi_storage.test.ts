@@ -18,7 +18,7 @@ afterEach(() => node.stop());
 
 const quickly = <T>(promise: Promise<T>) => node.clock.complete(promise, 1000);
 
-/** A ready node, the driver on it, and what the API knows of it. */
+/** Starts a node, creates the CSIDriver object and registers the driver. */
 async function start(
   spec: CSIDriverSpec = { attachRequired: false },
   options: Omit<DriverOptions, "mounts" | "clock"> = {},
@@ -35,7 +35,7 @@ async function start(
 
 type VolumeSpec = NonNullable<PersistentVolume["spec"]>;
 
-/** A claim, bound to a volume of the same name. */
+/** Creates a claim that is bound to a volume with the same name. */
 async function bind(name: string, source: Partial<VolumeSpec["csi"]> = {}, more: Partial<VolumeSpec> = {}) {
   const csi = { driver: "boats.example.com", volumeHandle: `handle-${name}`, ...source };
   const claimName = { namespace: "default", name };
@@ -65,7 +65,7 @@ test("a volume is staged once for the node, published for each pod, and given ba
   await bind("data", { fsType: "ext4", volumeAttributes: { deck: "lower" } }, { mountOptions: ["noatime"] });
   const uid = await createPod("one", claimed("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
-  // The folder is named by the handle's SHA-256.
+  // The directory's name is the SHA-256 of the volume handle.
   const hash = "85f0971b5a2a1eca4229d46364a426fa1ab6f54a174e6f3b654e0a45a3bb1a58";
   const stagingTargetPath = `/var/lib/kubelet/plugins/kubernetes.io/csi/boats.example.com/${hash}/globalmount`;
   const [staged, published] = driver.calls;
@@ -132,7 +132,7 @@ test("a driver hears of pod, secrets and tokens what it asks for, and how the vo
   expect(JSON.parse(String(about("serviceAccount.tokens")))).toEqual({
     harbour: { token: "token-of-sailor", expirationTimestamp: expect.any(String) },
   });
-  // It sees to the group itself.
+  // The driver applies the fsGroup itself.
   expect(node.files.groups.size).toBe(0);
 });
 
@@ -212,7 +212,7 @@ test("after a restart volumes are given back that an earlier life mounted, once 
   await node.until(() => node.nodeReady(), "a ready node");
   await quickly(node.client.delete(podKind, { namespace: "default", name: "one" }));
   await node.clock.advance(60_000);
-  // Its storage may still be written to: nobody else may have it yet.
+  // The pod must remain, because its volume is still mounted and no other node may use it yet.
   expect(node.pod("one")).toBeDefined();
   expect(node.files.mounts.size).toBe(2);
   driver.begin();

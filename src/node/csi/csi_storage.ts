@@ -45,13 +45,13 @@ export interface CsiStorageOptions extends ExpansionOptions {
 
 type DriverSpec = DeepReadonly<CSIDriver["spec"]> | undefined;
 
-/** One volume on its way to one pod. */
+/** The inputs for mounting one volume in one pod. */
 interface Work {
   readonly wanted: VolumeRequest;
   readonly volume: CsiVolume;
-  /** What the API knows of the driver; undefined: nothing. */
+  /** The spec of the CSIDriver object, or undefined if there is none. */
   readonly about: DriverSpec;
-  /** What the driver said when it attached the volume. */
+  /** The driver's response to ControllerPublishVolume. */
   readonly publishContext: StringMap;
 }
 
@@ -66,7 +66,7 @@ export class CsiStorage implements StoragePlugin {
   readonly source = "csi";
   readonly #options: CsiStorageOptions;
   readonly #locks = new KeyedMutex();
-  /** By where pods have them, since this life of the kubelet began. */
+  /** The volumes that were set up since the kubelet started, by target path. */
   readonly #volumes = new Map<string, CsiVolume>();
 
   constructor(options: CsiStorageOptions) {
@@ -88,7 +88,7 @@ export class CsiStorage implements StoragePlugin {
     const { root, pod } = wanted;
     const target = targetPath(directory, volume, { uid: pod.metadata.uid, root });
     this.#volumes.set(target, volume);
-    // As when a container is started again: the driver need not be there for that.
+    // The volume is already mounted if a container restarts. That must work while the driver is down.
     if (await files.isMounted(target)) return target;
     const about = await this.#about(volume.driver);
     let note: VolumeData = {
@@ -122,7 +122,9 @@ export class CsiStorage implements StoragePlugin {
     return target;
   }
 
-  /** A volume that has grown, and one whose driver wants to be asked again and again, as for new tokens. */
+  /**
+   * Finishes a pending expansion, and republishes the volume if the driver requires it, for example to get new tokens.
+   */
   refresh(wanted: VolumeRequest): Promise<void> {
     const volume = csiVolumeOf(wanted);
     return this.#locks.take(attachedVolumeName(volume.driver, volume.handle), async () => {
@@ -171,13 +173,13 @@ export class CsiStorage implements StoragePlugin {
     );
   }
 
-  /** Resolves to what the driver said when it attached the volume to the node. */
+  /** Waits until the volume is attached, and resolves to its publish context. */
   async #attached(wanted: VolumeRequest, volume: CsiVolume, about: DriverSpec): Promise<StringMap> {
     if (!isAttachable(volume, about)) return {};
     return this.#options.attachments.wait(volume, wanted.volume.name, wanted.signal);
   }
 
-  /** Throws what the real kubelet says of a driver that is not there. */
+  /** Throws the Kubernetes kubelet's error message if the driver is not registered. */
   #driverFor({ driver, name, isInline }: CsiVolume): CsiDriver {
     const found = this.#options.drivers.find(driver);
     if (found !== undefined) return found;
@@ -213,7 +215,7 @@ export class CsiStorage implements StoragePlugin {
   async #publish(driver: CsiDriver, work: Work, staging: string, target: string): Promise<void> {
     const { client, files, directory } = this.#options;
     const { wanted, volume, about, publishContext } = work;
-    // The driver makes the last part itself: a folder, or a file for a device.
+    // The driver creates the target itself: a directory, or a file for a block device.
     await files.makeDirectory(target.slice(0, target.lastIndexOf("/")), directoryMode);
     const { context, secrets } = await podContext(client, wanted.pod, volume, about);
     await driver.publish({
@@ -228,7 +230,7 @@ export class CsiStorage implements StoragePlugin {
     });
   }
 
-  /** Files belong to the pod's fsGroup, where nobody else sees to that. */
+  /** Applies the pod's fsGroup to the volume's files, unless the driver does so or its policy forbids it. */
   async #own(driver: CsiDriver, { wanted, volume, about }: Work, target: string): Promise<void> {
     const group = fsGroupOf(wanted.pod);
     if (
@@ -252,7 +254,7 @@ export class CsiStorage implements StoragePlugin {
       [target, isLast ? staging : undefined].map((path) => path && files.isMounted(path)),
     );
     const driver = this.#options.drivers.find(driverName);
-    // After the machine went down nothing is mounted any more; a driver that is gone too need not hold the pod up.
+    // A missing driver blocks the pod only while something is mounted. After a reboot, nothing is.
     if (driver === undefined && mounted.includes(true))
       throw new Error(
         `UnmountVolume.TearDown failed for volume "${note.specVolID}": driver name ${driverName} not found in the list of registered CSI drivers`,
@@ -273,12 +275,12 @@ export class CsiStorage implements StoragePlugin {
     await notes.remove(pod.root, note);
   }
 
-  /** The folder that was made for what lay at `path`; it stays while other pods have something in it. */
+  /** Removes the parent directory of `path`, unless other pods still have entries in it. */
   async #removeEmpty(path: string): Promise<void> {
     await this.#options.files.unmount(path.slice(0, path.lastIndexOf("/"))).catch(() => undefined);
   }
 
-  /** The same volume in other pods of the node. */
+  /** The data files of other pods on this node that use the same volume. */
   async #others(pod: PodLocation, { driverName, volumeHandle }: VolumeData): Promise<VolumeData[]> {
     const all = await this.#options.notes.listAll(this.#options.directory.pods);
     return all.flatMap(({ root, note }) =>
@@ -299,7 +301,7 @@ async function as<T>(step: string, { name }: CsiVolume, work: () => Promise<T>):
   }
 }
 
-/** A volume that its driver does not have any more is given back: what is still mounted of it, the kubelet unmounts. */
+/** Treats NotFound from the driver as success. The kubelet then unmounts whatever is still mounted. */
 async function unlessGone(call: Promise<void> | undefined): Promise<void> {
   try {
     await call;

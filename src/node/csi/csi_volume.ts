@@ -18,7 +18,7 @@ export interface SecretName {
 export interface CsiVolume {
   readonly driver: string;
   readonly handle: string;
-  /** The PersistentVolume's name, or the volume's in the pod. */
+  /** The PersistentVolume's name, or the name in the pod for an inline volume. */
   readonly name: string;
   readonly isInline: boolean;
   readonly isBlock: boolean;
@@ -79,7 +79,7 @@ export function csiVolumeOf({ pod, volume, name, persistent }: VolumeRequest): C
   };
 }
 
-/** `tellsWriters`: the driver knows modes for one writer and several on a node. */
+/** `supportsWriterModes` is true if the driver has the SINGLE_NODE_MULTI_WRITER capability. */
 export function driverAccessMode(mode: string, supportsWriterModes: boolean): keyof typeof csiAccessModes {
   if (mode === "ReadOnlyMany") return "multiNodeReaderOnly";
   if (mode === "ReadWriteMany") return "multiNodeMultiWriter";
@@ -87,7 +87,7 @@ export function driverAccessMode(mode: string, supportsWriterModes: boolean): ke
   return mode === "ReadWriteOncePod" ? "singleNodeSingleWriter" : "singleNodeMultiWriter";
 }
 
-/** Whether the kubelet gives the volume's files to the pod's fsGroup, by the driver's policy. */
+/** Whether the kubelet applies the pod's fsGroup to the volume, according to the driver's `fsGroupPolicy`. */
 export function kubeletAppliesFsGroup(
   { isInline, fsType, accessModes }: CsiVolume,
   policy: string | undefined,
@@ -105,7 +105,7 @@ export function stagingPath(directory: KubeletRoot, { driver, handle, name, isBl
     : `${base}/${driver}/${stagingDirectory(handle)}/globalmount`;
 }
 
-/** Where a pod gets it. */
+/** The path at which a volume is published for one pod. */
 export function targetPath(directory: KubeletRoot, { name, isBlock }: CsiVolume, pod: { uid: string; root: string }) {
   return isBlock
     ? `${directory.plugins}/kubernetes.io/csi/volumeDevices/publish/${name}/${pod.uid}`

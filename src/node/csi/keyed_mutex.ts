@@ -2,7 +2,7 @@
 export class KeyedMutex {
   readonly #last = new Map<string, Promise<unknown>>();
 
-  /** Settles as `work` does, which begins when all that came before under this name has ended, however it did. */
+  /** Runs `work` after all earlier operations with this key have settled, and returns its result. */
   take<T>(name: string, work: () => Promise<T>): Promise<T> {
     const before = this.#last.get(name) ?? Promise.resolve();
     const taken = before.then(work, work);

@@ -8,7 +8,7 @@ export interface Call<Input, Answer> {
   readonly answer: Message<Answer, never>;
 }
 
-/** As Go's gRPC prints codes. */
+/** The names of the status codes in grpc-go. */
 const codeNames = new Map<GrpcCode, string>(
   Object.entries(grpcCodes).map(([name, code]) => [
     code,
@@ -20,7 +20,7 @@ const codeNames = new Map<GrpcCode, string>(
   ]),
 );
 
-/** What a driver answered, or that it did not: "rpc error: code = Internal desc = the disk is gone". */
+/** A failed or timed-out call, for example "rpc error: code = Internal desc = the disk is gone". */
 export class DriverError extends Error {
   override readonly name = "DriverError";
   readonly code: GrpcCode;

@@ -6,16 +6,16 @@ import type { GrpcChannel, GrpcMethods } from "../../protocols/grpc/grpc.ts";
 
 export interface PluginSocket {
   readonly path: string;
-  /** Another one when the socket was made anew under the same name. */
+  /** Changes if the socket is re-created at the same path. */
   readonly id: string;
 }
 
 export interface PluginLink {
-  /** All sockets in the folder and below it. */
+  /** Lists the sockets in the directory, recursively. */
   sockets(directory: string): Promise<readonly PluginSocket[]>;
-  /** Calls back when the folder's content may be different. What it returns ends that. */
+  /** Calls `changed` when the directory's contents may have changed. Returns a function that stops the watch. */
   watch(directory: string, changed: () => void): () => void;
-  /** Connects with the first call. Whoever opens the channel closes it. */
+  /** Returns a channel that connects on its first call. The caller must close it. */
   connect(socket: string): GrpcChannel;
   /** Serves gRPC on a socket, which must not exist yet. `close` never rejects. */
   listen(socket: string, methods: GrpcMethods): Promise<{ close(): Promise<void> }>;

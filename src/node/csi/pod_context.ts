@@ -11,7 +11,7 @@ import type { CsiVolume, SecretName } from "./csi_volume.ts";
 const tokensKey = "csi.storage.k8s.io/serviceAccount.tokens";
 const defaultSeconds = 3600;
 
-/** None for no name. Rejects when there is no such Secret. */
+/** Returns an empty map if `name` is undefined. Rejects if the Secret does not exist. */
 export async function readSecret(client: Client, name: SecretName | undefined): Promise<StringMap> {
   if (name === undefined) return {};
   const { data = {} } = await client.get(secretKind, name);
@@ -20,7 +20,7 @@ export async function readSecret(client: Client, name: SecretName | undefined): 
   );
 }
 
-/** By what the driver asks for in its CSIDriver object. */
+/** Builds the volume context and secrets that the driver requests in its CSIDriver object. */
 export async function podContext(
   client: Client,
   pod: Observed<Pod>,

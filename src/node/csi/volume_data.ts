@@ -13,7 +13,9 @@ const noteSchema = z.looseObject({
   volumeLifecycleMode: z.enum(["Persistent", "Ephemeral"]),
   attachmentID: z.string().optional(),
   nodeName: z.string(),
-  /** Wherry's own: the node says that it is in use; where the driver was asked to stage it, and to give it to the pod. */
+  /**
+   * This and the next two fields are specific to Wherry. If true, the volume is listed in the Node's `volumesInUse`.
+   */
   isAttachable: z.boolean(),
   stagingPath: z.string().optional(),
   targetPath: z.string().optional(),
@@ -37,13 +39,14 @@ export class VolumeDataFiles {
     await this.#files.writeFile(`${directoryOf(root)}/${note.specVolID}/vol_data.json`, content, 0o600);
   }
 
-  /** Of one pod. Rejects when one cannot be read: then nobody knows what is to be given back. */
+  /** Lists one pod's volumes. Rejects if a file cannot be read, because its volume could then not be released. */
   async list(root: string): Promise<VolumeData[]> {
     const notes: VolumeData[] = [];
     for (const name of await this.#files.list(directoryOf(root))) {
       const path = `${directoryOf(root)}/${name}/vol_data.json`;
       const content = await this.#files.readFile(path, maxBytes);
-      // The note is not written yet or already removed, or the machine went down before it was on the disk: then nothing is mounted.
+      // Nothing is mounted if the file is missing or empty: it was not written yet, was already removed, or was lost in
+      // a power failure.
       if (content === undefined || content.length === 0) continue;
       try {
         notes.push(noteSchema.parse(JSON.parse(decoder.decode(content))));
@@ -54,14 +57,14 @@ export class VolumeDataFiles {
     return notes;
   }
 
-  /** Of all pods whose folders lie in `pods`. */
+  /** Lists the volumes of all pods whose directories are in `pods`. */
   async listAll(pods: string): Promise<{ readonly root: string; readonly note: VolumeData }[]> {
     const roots = (await this.#files.list(pods)).map((uid) => `${pods}/${uid}`);
     const found = await Promise.all(roots.map(async (root) => (await this.list(root)).map((note) => ({ root, note }))));
     return found.flat();
   }
 
-  /** The volume's folder goes too. Rejects when anything but the note is in it. */
+  /** Removes the data file and the volume's directory. Rejects if the directory contains anything else. */
   async remove(root: string, { specVolID }: VolumeData): Promise<void> {
     const directory = `${directoryOf(root)}/${specVolID}`;
     await this.#files.removeTree(`${directory}/vol_data.json`);

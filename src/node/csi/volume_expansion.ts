@@ -18,7 +18,7 @@ export interface ExpansionOptions {
 
 const resizing: readonly string[] = ["FileSystemResizePending", "Resizing", "NodeResizeError", "ControllerResizeError"];
 
-/** The size in bytes that the node is to bring the volume to; undefined: there is nothing to do. */
+/** The size in bytes to which the node must expand the volume, or undefined if no expansion is pending. */
 export function dueExpansion({ persistent }: VolumeRequest): number | undefined {
   if (persistent === undefined) return undefined;
   const { status } = persistent.claim;
@@ -32,7 +32,7 @@ export function dueExpansion({ persistent }: VolumeRequest): number | undefined 
   return integerValue(parseQuantity(wanted));
 }
 
-/** Has the driver do it, and says so in the claim. Rejects with VolumeError. */
+/** Calls `expand`, then records the new size in the claim's status. Rejects with VolumeError. */
 export async function finishExpansion(
   { client, events, nodeName }: ExpansionOptions,
   { pod, persistent, name }: VolumeRequest,

@@ -5,7 +5,7 @@ import type { PodFiles } from "../host.ts";
 
 const paths = { hostPath: z.string(), containerPath: z.string() };
 
-/** The devices of one resource that one container has, and what the plugin requires for them. */
+/** One container's devices of one resource, and the plugin's Allocate response for them. */
 const Assignment = z.object({
   podUid: z.string(),
   container: z.string(),

@@ -26,7 +26,7 @@ export interface Candidates {
   readonly free: readonly string[];
 }
 
-/** `assignments` are all those of the resource. */
+/** `assignments` must be all assignments of the resource. */
 export function candidatesFor(
   pod: { readonly uid: string; readonly spec: DeepReadonly<PodSpec> },
   container: string,

@@ -7,7 +7,7 @@ import { devicePlugin, register } from "./messages.ts";
 export const widget = "example.com/widget";
 
 export class TestPlugin {
-  /** Such as "Allocate a,b". */
+  /** The calls received, such as "Allocate a,b". */
   readonly calls: string[] = [];
   options = { preStartRequired: false, hasPreferences: false };
   cdiDevices: string[] = [];

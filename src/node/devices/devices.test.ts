@@ -29,7 +29,7 @@ class Rig extends NodeInTest {
     return this.clock.complete(registered, 60_000);
   }
 
-  /** Capacity and allocatable, such as "2/1". */
+  /** Waits until the Node reports this capacity and allocatable count, such as "2/1". */
   offers(counts: string, limitMs?: number): Promise<void> {
     const now = () => `${this.node()?.status.capacity?.[widget]}/${this.node()?.status.allocatable?.[widget]}`;
     return this.until(() => now() === counts, `${counts} widgets`, limitMs);

@@ -1,4 +1,4 @@
-/** The devices of one node: what the kubelet calls, and the sockets for plugins and monitoring agents. */
+/** Manages one node's devices for the kubelet, and serves the sockets for plugins and monitoring agents. */
 import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import type { Clock } from "../../env/clock.ts";
@@ -32,7 +32,7 @@ export interface NodeDevicesOptions {
   readonly plugins: PluginLink;
   /** This node's pods that are not deleted. */
   pods(): readonly Observed<Pod>[];
-  /** The node's capacity may have changed. */
+  /** Called when the node's capacity may have changed. */
   changed(): void;
 }
 
@@ -79,7 +79,7 @@ export class NodeDevices {
     await Promise.all(servers.map((server) => server?.close()));
   }
 
-  /** For a plugin that the plugin watcher has found. Rejects with the message for the plugin. */
+  /** Registers a plugin that the plugin watcher has found. If it rejects, the error message is sent to the plugin. */
   async register(resource: string, socket: string, versions: readonly string[]): Promise<void> {
     await this.loaded;
     await this.#plugins.register(resource, socket, versions);
@@ -90,7 +90,7 @@ export class NodeDevices {
     return this.#checkpoint.state.resources;
   }
 
-  /** For the Node's status, whose `capacity` is given. */
+  /** The device counts for the Node's status. `capacity` is the Node's current capacity. */
   async counts(capacity: Readonly<Record<string, string>>): Promise<DeviceCounts> {
     await this.loaded;
     const isGone = (name: string) =>
@@ -168,7 +168,7 @@ export class NodeDevices {
     return new Map([[register.path, { kind: "unary", handle }]]);
   }
 
-  /** Removes all sockets in the directory first, which tells the plugins to register again. */
+  /** Removes all sockets in the directory first, which makes the plugins register again. */
   async #listen(directory: string, methods: GrpcMethods) {
     const { plugins } = this.#options;
     const socket = `${directory}/kubelet.sock`;
@@ -189,7 +189,7 @@ export class NodeDevices {
     this.#log[type === "Warning" ? "warn" : "info"](message.charAt(0).toLowerCase() + message.slice(1));
     client.get(nodeKind, { name: nodeName }).then(
       (node) => events.report(node, type, reason, message),
-      // Without the API, the log has to do.
+      // If the API is unavailable, the message is only logged.
       () => undefined,
     );
   }

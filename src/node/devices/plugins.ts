@@ -1,4 +1,4 @@
-/** Registers device plugins, and follows the devices that they list. See DESIGN.md for the states of a resource. */
+/** Registers device plugins, and watches the devices that they list. See DESIGN.md for the states of a resource. */
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { isExtendedResource } from "../../kinds/core/pod/resource_validation.ts";
@@ -18,7 +18,7 @@ export interface DevicePlugin {
   readonly channel: GrpcChannel;
   readonly preStartRequired: boolean;
   readonly hasPreferences: boolean;
-  /** The last list that it sent. */
+  /** The last list that the plugin sent. */
   devices: readonly Device[];
   state: "registered" | "connected" | "disconnected";
   readonly stop: AbortController;
@@ -28,7 +28,7 @@ export interface DevicePluginsOptions {
   readonly plugins: PluginLink;
   readonly clock: Clock;
   readonly checkpoint: Checkpoint;
-  /** The node's capacity may have changed. */
+  /** Called when the node's capacity may have changed. */
   changed(): void;
   report(type: "Normal" | "Warning", reason: string, message: string): void;
 }
@@ -54,7 +54,7 @@ export class DevicePlugins {
     return this.#byResource.get(resource);
   }
 
-  /** Replaces an earlier plugin for the same resource. Rejects with the message for the plugin. */
+  /** Replaces an earlier plugin for the same resource. If it rejects, the error message is sent to the plugin. */
   async register(resource: string, socket: string, versions: readonly string[]): Promise<void> {
     try {
       if (!versions.includes(apiVersion))
@@ -80,7 +80,8 @@ export class DevicePlugins {
     const channel = plugins.connect(socket);
     try {
       const options = await this.#optionsOf(channel);
-      // Before the Node advertises the resource, so that no restart can mistake it for one that needs no plugin.
+      // Record the resource before the Node advertises it. Otherwise a restarted kubelet could treat it as an extended
+      // resource that needs no plugin.
       if (!checkpoint.state.resources.includes(resource))
         await checkpoint.add((state) => ({ ...state, resources: [...new Set([...state.resources, resource])] }));
       if (this.#isClosed) throw new Error("the kubelet is shutting down");

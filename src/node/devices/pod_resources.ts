@@ -1,4 +1,4 @@
-/** The pod-resources service, from which monitoring agents learn which container has which device. */
+/** The pod-resources service, which reports each container's devices to monitoring agents. */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { GrpcError, type GrpcMethods, grpcCodes, type UnaryMethod } from "../../protocols/grpc/grpc.ts";

@@ -1,6 +1,6 @@
 import { RuntimeError, type RuntimeErrorCode } from "../container/runtime.ts";
 
-/** What dockerode throws: a status code when the Engine answered, none when it did not. */
+/** An error from dockerode. It has a status code only if Docker responded. */
 interface DockerFailure {
   readonly message: string;
   readonly statusCode?: number;
@@ -9,7 +9,7 @@ interface DockerFailure {
 function asFailure(error: unknown): DockerFailure {
   if (!(error instanceof Error)) return { message: String(error) };
   const statusCode = "statusCode" in error && typeof error.statusCode === "number" ? error.statusCode : undefined;
-  // dockerode wraps the Engine's own words: "(HTTP code 404) no such container - No such container: x ".
+  // Strip dockerode's prefix from Docker's message: "(HTTP code 404) no such container - No such container: x ".
   const message = error.message.replace(/^\(HTTP code \d+\) [^-]*- /, "").trim();
   return statusCode === undefined ? { message } : { message, statusCode };
 }
@@ -33,7 +33,7 @@ export function dockerError(action: string, error: unknown, phase: "start" | "ot
     return "Unknown";
   })();
   const why = statusCode === undefined ? `Docker is not responding: ${message}` : message;
-  // The Engine's words are in the message: as a cause they would be said twice.
+  // The message already includes Docker's error, so a cause would print it twice.
   return new RuntimeError(code, `Cannot ${action}: ${why}`);
 }
 

@@ -12,9 +12,9 @@ export type TarEntry =
   | { readonly path: string; readonly type: "symlink"; readonly target: string };
 
 export interface ImageConfig {
-  /** "nginx:latest" */
+  /** For example "nginx:latest". */
   readonly tags: readonly string[];
-  /** Go's name of the processor: "amd64". */
+  /** A GOARCH value, such as "amd64". */
   readonly architecture: string;
   readonly entrypoint?: readonly string[];
   readonly command?: readonly string[];
@@ -27,7 +27,7 @@ export interface ImageConfig {
 
 const encoder = new TextEncoder();
 
-/** Entries in the order given, owned by root, dated 1970; a folder must come before what is in it. */
+/** Writes the entries in order, owned by root and dated 1970. A directory must precede its contents. */
 export function tar(entries: readonly TarEntry[]): Uint8Array {
   const parts = entries.flatMap((entry) => {
     if (entry.type !== "file") return [tarHeader({ mode: 0o777, ...entry, size: 0 })];
@@ -39,7 +39,7 @@ export function tar(entries: readonly TarEntry[]): Uint8Array {
 
 const sha256 = (bytes: Uint8Array | string) => createHash("sha256").update(bytes).digest("hex");
 
-/** One image of one layer, as `docker load` takes it. `id` is what the Engine will call it, without "sha256:". */
+/** Builds a single-layer image for `docker load`. `id` is the image ID that Docker will assign, without "sha256:". */
 export function imageArchive(config: ImageConfig, layer: readonly TarEntry[]): { id: string; bytes: Uint8Array } {
   const layerBytes = tar(layer);
   const layerDigest = sha256(layerBytes);

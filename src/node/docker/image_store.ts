@@ -7,7 +7,7 @@ export interface StoreSwitch {
   readonly to: ImageStore;
 }
 
-/** From `DriverStatus` of `GET /info`. */
+/** Detects the store from the `DriverStatus` field of `GET /info`. */
 export function imageStoreOf(driverStatus: readonly (readonly string[])[] | null | undefined): ImageStore {
   const usesSnapshotter = driverStatus?.some(([key, value]) => key === "driver-type" && value?.includes("containerd"));
   return usesSnapshotter ? "containerd" : "classic";

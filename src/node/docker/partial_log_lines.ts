@@ -1,17 +1,17 @@
 import type { LogChunk } from "../container/runtime.ts";
 
-/** In so many bytes the Engine cuts a line that is longer; each piece but the last has no end of line. */
+/** Docker splits longer lines into pieces of this size. Only the last piece ends with a newline. */
 const pieceBytes = 16_384;
-/** "2026-12-23T03:31:15.895998857Z " */
+/** The length of a timestamp and its trailing space: "2026-12-23T03:31:15.895998857Z ". */
 const stampBytes = 31;
 const newline = 10;
 
 interface Line {
   /** Bytes left of the timestamp that is being read. */
   stampLeft: number;
-  /** It stands within a line, and says nothing new. */
+  /** True if this piece continues a line, so its timestamp is dropped. */
   isInner: boolean;
-  /** Bytes of the piece until now. */
+  /** The number of bytes of the piece that have been read. */
   length: number;
 }
 

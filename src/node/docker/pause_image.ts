@@ -5,7 +5,9 @@
  */
 import { imageArchive } from "./image_archive.ts";
 
-/** A new program or configuration needs a new tag: sandboxes that run keep the old image. */
+/**
+ * Change the tag whenever the binary or its configuration changes, because running sandboxes still use the old image.
+ */
 export const pauseImage = "wherry/pause:1";
 
 const x86 = `
@@ -90,7 +92,7 @@ const machines: Readonly<Record<string, { readonly elfMachine: number; readonly 
   arm64: { elfMachine: 183, listing: arm64 },
 };
 
-/** The program as a static ELF file: header, one loadable segment, code. */
+/** Builds the pause binary as a static ELF file: header, one loadable segment, code. */
 export function pauseProgram(architecture: string): Uint8Array {
   const machine = machines[architecture];
   if (machine === undefined)
@@ -120,7 +122,7 @@ export function pauseProgram(architecture: string): Uint8Array {
   return file;
 }
 
-/** For `docker load`. */
+/** Builds the image's archive for `docker load`. */
 export function pauseArchive(architecture: string): Uint8Array {
   return imageArchive(
     {

@@ -23,27 +23,30 @@ function identityLabels(pod: PodIdentity, container: string, clusterUid: string)
   };
 }
 
-/** What of the machine bounds a request. */
+/** Host properties that restrict what a request to Docker may contain. */
 export interface DockerLimits {
-  /** Lowest oom_score_adj that may be set: without CAP_SYS_RESOURCE nothing below that of the Engine starts. */
+  /**
+   * The lowest usable oom_score_adj. Without CAP_SYS_RESOURCE, a container with a lower score than Docker's fails to
+   * start.
+   */
   readonly lowestOomScore: number;
-  /** Rights of root that the machine itself does not have: "SYS_RESOURCE". */
+  /** The capabilities that even root lacks on this host, such as "SYS_RESOURCE". */
   readonly missingCapabilities: readonly string[];
   /** Docker 23 and later leave the missing capabilities out of "ALL", and reject a request that names them. */
   readonly knowsMissingCapabilities?: boolean;
-  /** What a privileged container gets where such a right is missing. */
+  /** The host devices to pass to a privileged container if a capability is missing. */
   readonly devices?: readonly string[];
-  /** The kernel has IPv6, so that a setting of it can be made. */
+  /** True if the kernel supports IPv6, so its sysctls exist. */
   readonly hasIpv6: boolean;
 }
 
 /**
- * Pods have IPv4 addresses only: a neighbour's router advertisement must not give them a route. The link that they get later takes after
- * `default`; programs that listen on ::1 find it.
+ * Pods have only IPv4 addresses, and must not get a route from a router advertisement. `default` applies to the veth
+ * that is added later. IPv6 stays enabled on loopback for applications that listen on ::1.
  */
 const ipv6AtHome = { "net.ipv6.conf.default.disable_ipv6": "1", "net.ipv6.conf.lo.disable_ipv6": "0" };
 
-/** `cgroupParent`: of a pod that has limits as a whole. */
+/** `cgroupParent` is the pod's cgroup, if it has one. */
 export function sandboxBody(
   config: SandboxConfig,
   clusterUid: string,
@@ -52,9 +55,9 @@ export function sandboxBody(
 ): Record<string, unknown> {
   return {
     Image: pauseImage,
-    // The containers of the pod take this name over; on the host's network it is the host's.
-    // We wire the namespace. Docker's own network code would only cost: it starts a process for each new namespace, a third
-    // of a pod's start. The Engine makes one without that too, and containers join it.
+    // The pod's containers inherit this hostname. The kubelet configures the network namespace itself, so Docker's
+    // networking is disabled: it would start a process for each namespace, which takes a third of a pod's start time.
+    // Docker still creates the namespace.
     ...(config.network === "pod" ? { Hostname: config.hostname, NetworkDisabled: true } : {}),
     Labels: {
       ...config.labels,
@@ -72,10 +75,10 @@ export function sandboxBody(
       LogConfig: { Type: "none" },
       RestartPolicy: { Name: "no" },
       ReadonlyRootfs: true,
-      // Of a process that only waits nothing need be filtered, and a filter costs its time at each start.
+      // The pause process only waits, so it needs no seccomp filter, which would slow down every start.
       SecurityOpt: ["no-new-privileges", "seccomp=unconfined"],
       CapDrop: ["ALL"],
-      // The sandbox holds the pod's namespaces: the kernel shall take it last.
+      // The sandbox holds the pod's namespaces, so the OOM killer must pick it last.
       OomScoreAdj: Math.max(-998, limits.lowestOomScore),
       CpuShares: 2,
       ...(cgroupParent === undefined ? {} : { CgroupParent: cgroupParent }),
@@ -84,12 +87,12 @@ export function sandboxBody(
   };
 }
 
-/** What the namespaces of a pod's containers follow from. */
+/** The sandbox settings that determine the namespaces and cgroup of a pod's containers. */
 export interface SandboxNamespaces {
   readonly hostPid: boolean;
   readonly hostIpc: boolean;
   readonly shareProcessNamespace: boolean;
-  /** The cgroup of the pod as a whole, where it has one. */
+  /** The pod-level cgroup, if the pod has one. */
   readonly cgroupParent?: string;
   /** The shim that the pod shares with other pods; undefined if it has a dedicated one. */
   readonly sharedShim?: string | undefined;
@@ -126,7 +129,7 @@ function deviceRequestsBody({ cdiDevices = [], deviceRequests = [] }: ContainerC
   return requests.length === 0 ? {} : { DeviceRequests: requests };
 }
 
-/** The whole body of an update. */
+/** The resource fields of HostConfig, which are also the complete body of an update request. */
 export function limitsBody(resources: ContainerResources): Record<string, number> {
   const { cpuShares, cpuQuotaMicros, memoryLimitBytes } = resources;
   return {
@@ -146,8 +149,8 @@ function securityOptions(security: ContainerSecurity, seccomp: string | undefine
 }
 
 /**
- * A privileged container has all rights of the machine's root. Where the machine lacks one (a container, a small VM), the Engine starts none that is asked for by
- * that word: then it gets all that there are, one by one.
+ * A privileged container gets all of root's capabilities. If the host lacks one, as in some containers and VMs, Docker
+ * fails to start containers with `Privileged: true`. The available privileges are then granted individually.
  */
 function privileges(limits: DockerLimits, { devices = [], security }: ContainerConfig): Record<string, unknown> {
   if (limits.missingCapabilities.length === 0) return { Privileged: true };
@@ -169,7 +172,7 @@ function privileges(limits: DockerLimits, { devices = [], security }: ContainerC
   };
 }
 
-/** `seccomp`: "unconfined" or the profile's JSON; undefined is the Engine's default profile. */
+/** `seccomp` is "unconfined", the profile's JSON, or undefined for Docker's default profile. */
 export function containerBody(
   sandboxId: string,
   namespaces: SandboxNamespaces,
@@ -198,7 +201,7 @@ export function containerBody(
     OpenStdin: config.stdin,
     StdinOnce: config.stdinOnce,
     Tty: config.tty,
-    // Probes are the kubelet's.
+    // The kubelet runs the probes itself.
     Healthcheck: { Test: ["NONE"] },
     Labels: {
       ...config.labels,

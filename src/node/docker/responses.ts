@@ -28,9 +28,9 @@ export const Info = z.object({
   /** The storage driver, or containerd's snapshotter. */
   Driver: z.string().default(""),
   DriverStatus: z.array(z.array(z.string())).nullish(),
-  /** From API 1.46. */
+  /** Present since API 1.46. */
   Containerd: z.object({ Address: z.string().optional() }).nullish(),
-  /** "name=apparmor", "name=seccomp,profile=default", "name=selinux". */
+  /** For example "name=apparmor", "name=seccomp,profile=default" or "name=selinux". */
   SecurityOptions: z.array(z.string()).nullish(),
   DefaultRuntime: z.string().default("runc"),
   Runtimes: z.record(z.string(), z.object({ status: z.record(z.string(), z.string()).nullish() })).nullish(),
@@ -69,7 +69,7 @@ export const Inspected = z.object({
 });
 export type Inspected = z.infer<typeof Inspected>;
 
-/** What the list tells of a container that was created: all but why it could not be started, if it could not. */
+/** Builds an inspection from the list entry of a created container. It lacks only the error of a failed start. */
 export function inspectedFrom({ Id, State, Image, ImageID, Created: seconds, Labels }: Summary): Inspected {
   const never = "0001-01-01T00:00:00Z";
   return {
@@ -158,11 +158,13 @@ export function observedContainer(inspected: Inspected): ObservedContainer {
   const { State: state } = inspected;
   const own = inspected.Config.Labels;
   const createdAtMs = Date.parse(inspected.Created);
-  // A container that could not be started stays "created" with an exit code and a message: for the kubelet it has ended.
+  // Docker leaves a container that failed to start in "created", with an exit code and an error. The kubelet treats it
+  // as exited.
   const failedToStart = state.Status === "created" && state.Error !== "";
   const ended = failedToStart || stateOf(state.Status) === "exited";
   const startedAtMs = timeMs(state.StartedAt);
-  // The end is told by containerd, the start noted by Docker after it has answered: a short life can seem to end before it began.
+  // containerd records the exit, but Docker records the start afterwards, so a short run can appear to finish before it
+  // started.
   const endMs = timeMs(state.FinishedAt) ?? startedAtMs ?? createdAtMs;
   const finishedAtMs = ended ? Math.max(endMs, startedAtMs ?? endMs) : undefined;
   return {

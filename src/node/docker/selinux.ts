@@ -1,11 +1,11 @@
 /** Handles SELinux options when Docker runs without SELinux. Pure. */
 
-/** Types that stand for "not confined". */
+/** The SELinux types that disable confinement. */
 const unconfined = new Set(["type:spc_t", "type:unconfined_t"]);
 
 /**
- * Whether a label ("type:spc_t", "level:s0:c1,c2") asks for a protection, which an Engine without SELinux would leave out without a word. Agents and storage
- * drivers name one only to be rid of theirs: that wish is met everywhere.
+ * Whether a label (such as "level:s0:c1,c2") requests confinement, which Docker without SELinux would silently ignore.
+ * Node agents and storage drivers often set a label only to disable confinement, and that works on every host.
  */
 export function confines(label: readonly string[]): boolean {
   if (label.some((part) => unconfined.has(part))) return false;

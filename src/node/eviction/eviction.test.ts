@@ -7,7 +7,7 @@ import type { NodeSettings } from "../node_settings.ts";
 let node: NodeInTest;
 afterEach(() => node.stop());
 
-/** What the machine has left, whatever its containers use. */
+/** Sets the host's free memory, regardless of what its containers use. */
 function freeMemory(mebibytes: number): void {
   const text = `MemTotal: ${simHostInfo.memoryBytes / 1024} kB\nMemFree: ${mebibytes * 1024} kB\nInactive(file): 0 kB\n`;
   node.kernelFiles.texts.set("/proc/meminfo", text);
@@ -37,7 +37,7 @@ test("short of memory the Node says so, one pod ends for the others, and the con
   node.kernelFiles.use("modest", { cores: 0, memoryBytes: 900 * 2 ** 20 });
   freeMemory(50);
   await node.until(() => node.pod("greedy")?.status.phase === "Failed", "the end of the greedy pod");
-  // What it used is free again.
+  // The evicted pod's memory is free again.
   freeMemory(550);
   const status = node.pod("greedy")?.status;
   expect(status?.reason).toBe("Evicted");
@@ -76,7 +76,7 @@ test("a disk that is full loses what has ended and images that pods brought firs
   await node.until(() => node.pod("tool") === undefined, "its end");
   const tags = () => node.engine.images().flatMap((image) => image.tags);
   expect(tags()).toContain("tool:1");
-  // It is the image that fills the disk.
+  // The disk is full for as long as the image exists.
   const stats = node.diskStats.stats;
   const full = { ...stats, availableBytes: stats.sizeBytes / 100 };
   node.diskStats.fileSystem = async () => (tags().includes("tool:1") ? full : stats);

@@ -47,27 +47,27 @@ export interface EvictionOptions {
   /** Empties the volume trash as far as the threshold requires. Never rejects. */
   readonly emptyTrash?: ((threshold: Threshold) => Promise<void>) | undefined;
   pods(): readonly Observed<Pod>[];
-  /** Ends the pod for good. */
+  /** Terminates the pod permanently. */
   finish(uid: string, verdict: Verdict): void;
-  /** The conditions are other than before. */
+  /** Called when the pressure conditions have changed. */
   changed(): void;
 }
 
 const paceMs = 10_000;
-/** Where memory is nearly short, ten seconds are long. */
+/** The shorter interval that applies while memory is close to a threshold. */
 const hurriedPaceMs = 1000;
 const imagePaceMs = 300_000;
 const repeatWarningMs = 1_800_000;
 const cleanupLimitMs = 30_000;
 const promptGraceSeconds = 1;
-/** So old may the figures of disks be by which pods are chosen. */
+/** The maximum age of the disk usage data that eviction decisions use. */
 const diskAgeMs = 15_000;
 
 export class Eviction {
   readonly #options: EvictionOptions;
   #state: PressureState = noPressure;
   #conditions: readonly PressureCondition[] = [];
-  /** Nothing could be done about the last shortage. */
+  /** True if the last shortage found no pod to evict. */
   #hasNoCandidate = false;
   /** When each warning was last reported. */
   readonly #warned = new Map<string, number>();
@@ -80,7 +80,7 @@ export class Eviction {
     return this.#conditions;
   }
 
-  /** Until `signal` is aborted. Never rejects. */
+  /** Runs until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     await Promise.all([this.#watch(signal), this.#collectImages(signal)]);
   }
@@ -122,7 +122,7 @@ export class Eviction {
         : {}),
       ...(node && {
         "nodefs.available": { available: node.availableBytes, capacity: node.sizeBytes },
-        // Some file systems make them as they are needed.
+        // File systems that allocate inodes dynamically report a total of 0.
         ...(node.inodes > 0 ? { "nodefs.inodesFree": { available: node.freeInodes, capacity: node.inodes } } : {}),
       }),
       ...(images && {
@@ -134,7 +134,7 @@ export class Eviction {
     };
   }
 
-  /** Reports why, if it cannot be measured while containers run. Never rejects. */
+  /** Measures the image file system. Reports a warning if that fails while containers run. Never rejects. */
   async #imageFileSystem(): Promise<FileSystemStats | undefined> {
     const { runtime, disks, observed } = this.#options;
     let why = "its directory is not visible to Wherry";
@@ -175,7 +175,7 @@ export class Eviction {
     );
   }
 
-  /** Resolves to the uids of pods that were told to end. */
+  /** Updates the conditions and reclaims resources. Resolves to the UIDs of the pods that were evicted. */
   async #look(observations: Observations): Promise<string[]> {
     const { settings, clock, changed } = this.#options;
     const judge = (observed: Observations) =>
@@ -215,7 +215,7 @@ export class Eviction {
     return [first.pod.metadata.uid];
   }
 
-  /** What is left of pods that are over, with their logs. */
+  /** Removes the exited containers of terminated pods, with their logs. */
   async #removeEnded(): Promise<void> {
     const { pods, observed, runtime } = this.#options;
     const over = pods().filter(({ status }) => status.phase === "Succeeded" || status.phase === "Failed");
@@ -279,7 +279,7 @@ export class Eviction {
     });
   }
 
-  /** Only then is it known what their end has brought. */
+  /** Waits until the evicted pods have stopped, because only then can the freed resources be measured. */
   async #cleanedUp(uids: readonly string[], signal: AbortSignal): Promise<void> {
     const { clock, observed } = this.#options;
     const endsAtMs = clock.monotonicMs() + cleanupLimitMs;
@@ -304,7 +304,7 @@ export class Eviction {
     }
   }
 
-  /** As kubelets name it in events: by its name also where a uid stands. */
+  /** The Node as an event subject. Like the Kubernetes kubelet, this uses the node's name as its UID. */
   get #node(): EventSubject {
     const { nodeName } = this.#options;
     return { apiVersion: "v1", kind: "Node", metadata: { name: nodeName, uid: nodeName } };

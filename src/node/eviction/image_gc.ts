@@ -9,12 +9,12 @@ import type { ImageOrigins } from "../images/origins.ts";
 import type { FileSystemStats } from "../metrics/disk_stats.ts";
 
 export interface ImageSettings {
-  /** Per cent of the disk in use from which images go, and down to which. */
+  /** Collection starts when disk usage reaches `highPercent`, and frees space down to `lowPercent`. */
   readonly highPercent: number;
   readonly lowPercent: number;
-  /** None goes sooner after it came. */
+  /** An image is not removed to free space until it is this old. */
   readonly minAgeMs: number;
-  /** Unused for so long it goes in any case; 0: never for that. */
+  /** An image that is unused for this long is always removed. 0 disables this. */
   readonly maxAgeMs: number;
 }
 
@@ -25,7 +25,7 @@ export interface KnownImage {
   readonly usedAtMs: number;
 }
 
-/** What is to go, in order. `freeBytes`: how much room is wanted; more goes only for its age. Pure. */
+/** Selects the images to remove, in order: enough to free `freeBytes`, plus those that exceed `maxAgeMs`. Pure. */
 export function imagesToRemove(
   unused: readonly KnownImage[],
   { minAgeMs, maxAgeMs }: Pick<ImageSettings, "minAgeMs" | "maxAgeMs">,
@@ -43,7 +43,7 @@ export function imagesToRemove(
     });
 }
 
-/** Bytes that must be free again; 0: there is room. Pure. */
+/** The number of bytes to free, or 0 if usage is below the high threshold. Pure. */
 export function bytesToFree({ highPercent, lowPercent }: ImageSettings, disk: FileSystemStats): number {
   const used = disk.sizeBytes - disk.availableBytes;
   if (disk.sizeBytes === 0 || (100 * used) / disk.sizeBytes < highPercent) return 0;
@@ -66,7 +66,10 @@ export class ImageGc {
     this.#options = options;
   }
 
-  /** `disk`: where images lie. Resolves to what was wanted and what went; rejects when the engine does not answer. */
+  /**
+   * `disk` is the image file system. Resolves to the bytes that had to be freed and those that were. Rejects if Docker
+   * is unreachable.
+   */
   async collect(disk: FileSystemStats | undefined): Promise<{ readonly wanted: number; readonly freed: number }> {
     const { settings, clock } = this.#options;
     const wanted = disk === undefined ? 0 : bytesToFree(settings, disk);
@@ -74,7 +77,7 @@ export class ImageGc {
     return { wanted, freed: await this.#remove(going) };
   }
 
-  /** All that nobody uses, however young: the disk is so full that pods would have to go. Resolves to the bytes that went. */
+  /** Removes all unused images regardless of age, to avoid evicting pods. Resolves to the bytes freed. */
   async removeUnused(): Promise<number> {
     return this.#remove(await this.#unused());
   }
@@ -88,7 +91,7 @@ export class ImageGc {
     const present = new Set(images.map(({ id }) => id));
     for (const id of [...this.#seen.keys()].filter((id) => !present.has(id))) {
       this.#seen.delete(id);
-      // This also runs while the disk is full.
+      // Ignore a failed write, because this also runs while the disk is full.
       await origins.forget(id).catch(() => {});
     }
     const found: KnownImage[] = [];

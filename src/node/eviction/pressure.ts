@@ -5,7 +5,7 @@
 import { amountOf, type Observation, type Observations, type Signal, type Threshold } from "./thresholds.ts";
 
 export type PressureCondition = "MemoryPressure" | "DiskPressure" | "PIDPressure";
-/** What pods use of it, in the words of resources. */
+/** The pod resource that an eviction signal corresponds to. */
 export type StarvedResource = "memory" | "ephemeral-storage" | "inodes" | "pids";
 
 const meanings: Readonly<Record<Signal, readonly [PressureCondition, StarvedResource]>> = {
@@ -21,11 +21,11 @@ export const conditionOf = (signal: Signal) => meanings[signal][0];
 export const resourceOf = (signal: Signal) => meanings[signal][1];
 
 export interface PressureState {
-  /** Since when each threshold is met, monotonic. */
+  /** The monotonic time since which each threshold has been met. */
   readonly since: ReadonlyMap<Threshold, number>;
-  /** Those whose time was over: they hold until more than the threshold is free again. */
+  /** The thresholds whose grace period has expired. They stay met until the minimum reclaim is free as well. */
   readonly due: ReadonlySet<Threshold>;
-  /** When each condition was true last. */
+  /** When each condition was last true. */
   readonly seen: ReadonlyMap<PressureCondition, number>;
 }
 
@@ -33,9 +33,9 @@ export const noPressure: PressureState = { since: new Map(), due: new Set(), see
 
 export interface Assessment {
   readonly state: PressureState;
-  /** Kept for the transition period after they were seen last, lest pods come back and go again. */
+  /** A condition stays set for the transition period after it was last true, so that it does not flap. */
   readonly conditions: readonly PressureCondition[];
-  /** What must be seen to first; undefined: nothing. */
+  /** The most urgent threshold to act on, if any. */
   readonly starved: { readonly threshold: Threshold; readonly observation: Observation } | undefined;
 }
 
@@ -60,7 +60,7 @@ export function assess(
   const seen = new Map(before.seen);
   for (const { signal } of met) seen.set(conditionOf(signal), nowMs);
   for (const [condition, seenMs] of seen) if (nowMs - seenMs > transitionMs) seen.delete(condition);
-  // Memory first: without it nothing else can be done.
+  // Memory comes first, because reclaiming anything else needs memory.
   const [first] = [...due].sort((a, b) => rankOf(a) - rankOf(b));
   const observation = first && observations[first.signal];
   return {

@@ -9,16 +9,16 @@ import { amountOf, type Observation, type Threshold } from "./thresholds.ts";
 
 export interface Candidate {
   readonly pod: Observed<Pod>;
-  /** Bytes by container. */
+  /** Memory usage in bytes, by container name. */
   readonly memory: ReadonlyMap<string, number>;
-  /** Layers and logs. */
+  /** The size of the writable layer and logs in bytes, by container name. */
   readonly disk: ReadonlyMap<string, number>;
-  /** Volumes that end with the pod. */
+  /** The total size of the pod's ephemeral volumes. */
   readonly volumeBytes: number;
   readonly processes: number;
 }
 
-/** Pods that the system itself stands on stay, whatever they use. */
+/** Pods with this priority or higher are never evicted. */
 const systemCritical = 2_000_000_000;
 
 export function isCritical({ metadata, spec }: Observed<Pod>): boolean {
@@ -39,7 +39,10 @@ function excessOf(candidate: Candidate, resource: StarvedResource): number {
   return used - (request === undefined ? 0 : integerValue(request));
 }
 
-/** Those that use more than they asked for first, then the least important, then the one that is furthest above its request. */
+/**
+ * Orders the pods for eviction: first those that exceed their request, then by ascending priority, then by the size of
+ * the excess.
+ */
 export function ranked(candidates: readonly Candidate[], resource: StarvedResource): Candidate[] {
   const priorityOf = ({ pod }: Candidate) => pod.spec.priority ?? 0;
   return candidates

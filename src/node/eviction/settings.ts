@@ -4,9 +4,9 @@ import { parseThresholds, type Threshold, type ThresholdFlags } from "./threshol
 
 export interface EvictionSettings {
   readonly thresholds: readonly Threshold[];
-  /** A condition stays so long after it was seen last. */
+  /** How long a pressure condition stays set after it was last true. */
   readonly transitionMs: number;
-  /** The most that a pod gets to end at a soft threshold. */
+  /** The maximum grace period of a pod that is evicted at a soft threshold. */
   readonly longestGraceSeconds: number;
   readonly images: ImageSettings;
 }

@@ -7,7 +7,7 @@ import { formatQuantity, integerValue, parseQuantity } from "../../kinds/machine
 import type { PodDisk } from "../metrics/pod_disk_usage.ts";
 
 export interface Excess {
-  /** For metrics. */
+  /** The `eviction_signal` label in metrics. */
   readonly signal: "emptydirfs.limit" | "ephemeralpodfs.limit" | "ephemeralcontainerfs.limit";
   readonly message: string;
 }
@@ -15,7 +15,7 @@ export interface Excess {
 const sum = (...stats: readonly ReadonlyMap<string, number>[]) =>
   stats.flatMap((one) => [...one.values()]).reduce((total, one) => total + one, 0);
 
-/** Whether anything of the pod has to be measured. */
+/** Whether the pod has a storage limit, so that its disk usage must be measured. */
 export function hasStorageLimit({ spec }: Observed<Pod>): boolean {
   const limited = (spec.volumes ?? []).some(({ emptyDir }) => emptyDir?.sizeLimit && emptyDir.medium !== "Memory");
   return limited || spec.containers.some(({ resources }) => resources?.limits?.["ephemeral-storage"] !== undefined);

@@ -18,11 +18,11 @@ export type Amount = { readonly percent: number } | { readonly quantity: number 
 
 export interface Threshold {
   readonly signal: Signal;
-  /** Less than this is too little. */
+  /** The threshold is met if less than this is available. */
   readonly least: Amount;
-  /** So long it may last before pods have to go; 0 for a hard threshold. */
+  /** How long the threshold may be met before pods are evicted; 0 for a hard threshold. */
   readonly graceMs: number;
-  /** What must be free above the threshold before it is over. */
+  /** The minimum reclaim: how much must be free above the threshold before eviction stops. */
   readonly reclaim?: Amount;
 }
 
@@ -30,7 +30,7 @@ export interface Observation {
   readonly available: number;
   readonly capacity: number;
 }
-/** What could be measured. */
+/** Signals that could not be measured are absent. */
 export type Observations = Readonly<Partial<Record<Signal, Observation>>>;
 
 export function amountOf(amount: Amount, capacity: number): number {
@@ -38,17 +38,17 @@ export function amountOf(amount: Amount, capacity: number): number {
 }
 
 export interface ThresholdFlags {
-  /** "memory.available<100Mi,nodefs.available<10%" */
+  /** For example "memory.available<100Mi,nodefs.available<10%". */
   readonly hard: string;
-  /** The same, with a time for each in `softGracePeriod`. */
+  /** Has the same syntax as `hard`. Each signal needs an entry in `softGracePeriod`. */
   readonly soft: string;
-  /** "memory.available=1m30s" */
+  /** For example "memory.available=1m30s". */
   readonly softGracePeriod: string;
-  /** "nodefs.available=1Gi" */
+  /** For example "nodefs.available=1Gi". */
   readonly minimumReclaim: string;
 }
 
-/** Throws Error, in the kubelet's words. */
+/** Throws an Error with the Kubernetes kubelet's message if a flag is invalid. */
 export function parseThresholds(flags: ThresholdFlags): Threshold[] {
   const graces = pairsOf(flags.softGracePeriod, "=");
   const reclaims = pairsOf(flags.minimumReclaim, "=");

@@ -49,7 +49,7 @@ const rejectionMs = 15_000;
 /** Slots that were released within this time count as released together. */
 const togetherMs = 5000;
 
-/** As Docker compares mount points. */
+/** Normalises a path as Docker does when it compares mount points. */
 const cleanPath = (path: string) =>
   `/${path
     .split("/")
@@ -95,7 +95,7 @@ export class ImageVolumes {
     );
   }
 
-  /** `runtime`, with image volumes for the containers of Compose services. */
+  /** Wraps `runtime` so that the containers of Compose services get their image volumes. */
   wrap(runtime: ContainerRuntime): ContainerRuntime {
     const overrides: Partial<ContainerRuntime> = {
       createContainer: async (sandboxId, config) => {
@@ -119,7 +119,9 @@ export class ImageVolumes {
     });
   }
 
-  /** Records the volumes of existing containers, which an earlier release may have started. Call it once, at startup. */
+  /**
+   * Records the volumes of existing containers, which an earlier release may have started. Call it once, at startup.
+   */
   async adoptExisting(signal: AbortSignal): Promise<void> {
     const { pods, clock, log } = this.#options;
     await syncedOrAborted([pods.synced], signal);
@@ -249,7 +251,10 @@ export class ImageVolumes {
     return volumes;
   }
 
-  /** The pod's own slot, or else the unused one that was used last. Throws while a terminating pod is about to free that. */
+  /**
+   * Returns the pod's own slot, or else the most recently used free slot. Throws while a terminating pod still uses
+   * that slot.
+   */
   async #chooseSlot(records: readonly Recorded[], podUid: string): Promise<string | undefined> {
     const { pods, docker } = this.#options;
     const own = records.find(({ lastPod }) => lastPod === podUid);
@@ -296,7 +301,9 @@ export class ImageVolumes {
     return { volume, record };
   }
 
-  /** Creates a volume with its claim, and returns its name in Docker. Leaves nothing behind if the claim is rejected. */
+  /**
+   * Creates a volume with its claim, and returns its name in Docker. Leaves nothing behind if the claim is rejected.
+   */
   async #create(pod: Observed<Pod>, service: ComposeService, slot: string, path: string): Promise<string> {
     const { client, docker } = this.#options;
     const { volume, record } = await this.#record(pod, service, slot, path);

@@ -16,7 +16,9 @@ export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: 
   const queue = new WorkQueue(clock);
   const enqueue = ({ metadata }: { readonly metadata: { readonly name: string } }) => queue.add(metadata.name);
   volumes.on({ add: enqueue, update: enqueue });
-  /** Docker volumes whose PersistentVolume is deleted already, by its name. */
+  /**
+   * Docker volumes that remain to be removed after their PersistentVolume was deleted, by the PersistentVolume's name.
+   */
   const doomed = new Map<string, { readonly volume: Observed<PersistentVolume>; readonly dockerVolume: string }>();
 
   const reconcile = async (name: string) => {
@@ -27,7 +29,7 @@ export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: 
       const isReleased = status.phase === "Released" && Boolean(spec.claimRef?.uid);
       if (!isReleased || spec.persistentVolumeReclaimPolicy !== "Delete") return undefined;
       if ((await docker.usersOf(record.dockerVolume)).length > 0) return { requeueAfterMs: inUseRetryMs };
-      // The object goes first, and only if it is unchanged: a restore may be rebinding it.
+      // Delete the object first, and only if it is unchanged, because a restore may be rebinding it.
       const { uid, resourceVersion } = metadata;
       await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
       doomed.set(name, { volume, dockerVolume: record.dockerVolume });

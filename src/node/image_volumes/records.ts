@@ -30,7 +30,7 @@ export interface Recorded extends ImageVolume {
   readonly isLive: boolean;
 }
 
-/** Docker volumes have no size. The smallest round value spares the namespace's quota. */
+/** Docker volumes have no size, so a small nominal size is used to spare the namespace's quota. */
 const nominalSize = { storage: "1Mi" };
 const mergePatch = "application/merge-patch+json";
 
@@ -89,7 +89,7 @@ export async function dockerVolumesOn(client: Client, node: string): Promise<str
 
 const labelsOf = ({ project }: ImageVolume) => ({ [composeProjectLabel]: project, [imageVolumeKey]: "true" });
 
-/** "db.var-lib-mysql.x7k2p". The dots keep it apart from the claims that a Compose file declares. */
+/** A name such as "db.var-lib-mysql.x7k2p". The dots prevent conflicts with the claims that a Compose file declares. */
 function claimNameOf({ service, path }: ImageVolume, id: string): string {
   const slug = (path.toLowerCase().match(/[a-z0-9]+/g) ?? ["root"]).join("-").slice(0, 60).replace(/-$/, "");
   return `${service}.${slug}.${id.slice(0, 5)}`;

@@ -12,7 +12,7 @@ const clock = new VirtualClock();
 const login: RegistryCredentials = { username: "me", password: "mine", serverAddress: "docker.io" };
 type Change = (offer: PeerOffer) => PeerOffer;
 
-/** An Engine with what a kubelet has around it; it asks `others`, whose offers `change` may spoil. */
+/** A simulated Docker with a puller and an exchange. It fetches from `others`, and `change` can modify their offers. */
 function node(
   name: string,
   others: readonly { offers(image: string): Promise<PeerOffer[]> }[] = [],
@@ -72,7 +72,7 @@ test("what was built on one node, or pulled there without a login, comes from th
   for (const outcome of await clock.complete(Promise.all(all), 600_000)) expect(outcome).toHaveProperty("image");
   expect(first.given.sort()).toEqual(["built:1", "open:1"]);
   expect(second.events).toContainEqual(expect.stringMatching(/^Successfully pulled image "open:1" from the node n1 /));
-  // Only what a registry gives again is ever collected.
+  // Only an image that can be pulled again may be garbage-collected.
   expect([await second.wasAdded("open:1"), await second.wasAdded("built:1")]).toEqual([true, false]);
   const { digest } = await first.policy("open:1");
   expect(digest).toStartWith("docker.io/library/open@sha256:");
@@ -93,7 +93,7 @@ test("Always asks the registry, also for an image that another node gave, and af
   first.engine.addRegistryImage("open:1");
   await first.has("open:1");
   const second = node("n2", [first]);
-  // Its registry knows no such image.
+  // The second node's registry does not have the image.
   expect([await second.has("open:1", "Always"), await second.has("open:1", "Never")]).toEqual([false, false]);
   expect(await second.has("open:1")).toBe(true);
   second.restart();

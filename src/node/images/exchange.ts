@@ -13,7 +13,7 @@ export interface ExchangeOptions {
   readonly origins: ImageOrigins;
   readonly peers: ImagePeers;
   readonly clock: Clock;
-  /** This node's, in Go's terms. */
+  /** This node's architecture as a GOARCH value. */
   readonly architecture: string;
 }
 
@@ -22,10 +22,10 @@ export interface FetchedImage {
   readonly node: string;
 }
 
-/** An Engine packs all of an image before it sends the first byte. */
+/** The idle timeout of a transfer. It is long because Docker packs the entire image before it sends the first byte. */
 const silenceMs = 120_000;
 
-/** "docker.io/library/nginx:latest" for "nginx"; undefined for what is no name, or has a digest. */
+/** Normalises "nginx" to "docker.io/library/nginx:latest". Undefined if the reference is invalid or has a digest. */
 export function wholeName(image: string): string | undefined {
   if (image.includes("@") || imageNameProblem(image) !== undefined) return undefined;
   return normalizedName(image);
@@ -35,14 +35,14 @@ const platformOf = ({ architecture = "amd64" }: ImageOffer): Platform => ({ os: 
 
 export class ImageExchange {
   readonly #options: ExchangeOptions;
-  /** By name: pods that want the same image wait for one archive. */
+  /** The transfers in flight by image name, so that pods that need the same image share one. */
   readonly #coming = new Map<string, Promise<FetchedImage | undefined>>();
 
   constructor(options: ExchangeOptions) {
     this.#options = options;
   }
 
-  /** undefined: it is not here, or not to be given. */
+  /** Returns undefined if this node does not have the image or must not share it. */
   async offer(image: string): Promise<(ImageOffer & { readonly tag: string }) | undefined> {
     const name = wholeName(image);
     if (name === undefined) return undefined;
@@ -55,18 +55,21 @@ export class ImageExchange {
     return { id, content, architecture, isPublic, digest: isPublic ? digest : undefined, tag };
   }
 
-  /** Of what `offer` gives, while the name stands for that id. */
+  /** The archive of an image that `offer` returned. Undefined if the name no longer refers to `id`. */
   async archive(image: string, id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array> | undefined> {
     const offered = await this.offer(image);
     return offered?.id === id ? this.#options.runtime.saveImage(offered.tag, signal) : undefined;
   }
 
-  /** From another node; undefined: none gave it. `failed` is told why, where one had it. */
+  /**
+   * Fetches the image from another node. Resolves to undefined if no node served it. `failed` receives the reason if a
+   * node had the image but it could not be used.
+   */
   async take(image: string, signal: AbortSignal, failed: (why: string) => void): Promise<FetchedImage | undefined> {
     const name = wholeName(image);
     if (name === undefined) return undefined;
     for (let other = this.#coming.get(name); other !== undefined; other = this.#coming.get(name)) {
-      // Without it, its pod may have been deleted meanwhile.
+      // If the other transfer fails, try again: it may have been aborted because its pod was deleted.
       const taken = await other;
       if (taken !== undefined) return taken;
     }
@@ -118,7 +121,7 @@ export class ImageExchange {
         silence = clock.schedule(silenceMs, end);
         yield chunk;
       }
-      // The Engine unpacks now, which takes its time.
+      // Docker now unpacks the image, which can take longer than the idle timeout.
       silence.cancel();
     }
     let archive: AsyncIterable<Uint8Array>;

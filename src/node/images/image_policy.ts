@@ -7,7 +7,10 @@ import { normalizedName } from "./reference.ts";
 export interface Pull {
   readonly id: string;
   readonly content?: string | undefined;
-  /** Normalized. Absent if a later pull got another image for the name, or if an earlier release did not record it. */
+  /**
+   * The normalized name. Absent if a later pull got another image for the name, or if an earlier release did not record
+   * it.
+   */
   readonly name?: string | undefined;
   /** REPOSITORY@DIGEST in the registry. */
   readonly digest?: string | undefined;
@@ -22,7 +25,7 @@ export interface ImagePolicy {
   readonly isPullable: boolean;
   /** The image can be pulled again under each of its tags, so it may be removed. */
   readonly isRemovable: boolean;
-  /** `imagePullPolicy: Always` asks the registry for this name. */
+  /** `imagePullPolicy: Always` pulls this name from the registry. */
   readonly followsRegistry: boolean;
   /** Other nodes may get the image, because no credentials were used for it. */
   readonly isShareable: boolean;
@@ -55,7 +58,7 @@ export function imagePolicy(pulls: readonly Pull[], image: PolicyImage, name: st
   };
   const pull = pullOf(name);
   const { sources, tags } = image;
-  // Docker knows repositories but not tags, so its evidence proves nothing about a tag.
+  // Docker records repositories but not tags, so `sources` proves nothing about a tag.
   const isFromRepository = sources?.some((source) => isSourceOf(source, name)) === true;
   const isInRegistry = own.length > 0 || (sources ?? []).length > 0;
   return {

@@ -1,4 +1,4 @@
-/** The kubelet's route /wherry/v1/images, through which the CLI and deploys learn about the node's images. */
+/** The kubelet's route /wherry/v1/images, which reports the node's images to the CLI and to deploys. */
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
 import { digestsIn } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
@@ -44,7 +44,7 @@ async function recordPull(name: string, id: string | null, runtime: Runtime, ori
   const image = await inspect(name, runtime);
   if (image === undefined || image.id !== id)
     return new Response(`the name "${name}" does not refer to the image ${id} on this node\n`, { status: 409 });
-  // The Docker CLI may have used a login.
+  // Record the pull as private, because the Docker CLI may have used credentials.
   await origins.record(name, image, { isPublic: false, digest: digestsIn(name, image)[0], isAdded: false });
   return Response.json({});
 }

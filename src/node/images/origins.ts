@@ -51,12 +51,14 @@ export class ImageOrigins {
     this.#runtime = runtime;
   }
 
-  /** Does not call Docker. Unknown sources count as unknown. */
+  /** Does not call Docker, so it uses only the sources that `image` already has. */
   async policy(image: PolicyImage, name?: string): Promise<ImagePolicy> {
     return imagePolicy((await this.#load()).pulls, image, name);
   }
 
-  /** Like `policy`, but finds unknown sources if the record does not have the name. That can read the whole image. */
+  /**
+   * Like `policy`, but looks up unknown sources if the record does not have the name. That can read the entire image.
+   */
   async fullPolicy(image: ObservedImage, name: string): Promise<ImagePolicy> {
     const policy = await this.policy(image, name);
     if (policy.isPullable || image.sources !== undefined) return policy;
@@ -64,7 +66,7 @@ export class ImageOrigins {
     return sources === undefined ? policy : this.policy({ ...image, sources }, name);
   }
 
-  /** The ID of the image with this registry digest. Docker knows no digest for an image from another node. */
+  /** The ID of the image with this registry digest. Docker has no digest for an image that came from another node. */
   async idOf(digest: string): Promise<string | undefined> {
     return (await this.#load()).pulls.findLast((pull) => pull.digest === digest)?.id;
   }
@@ -100,7 +102,7 @@ export class ImageOrigins {
     return this.#change(({ added }) => void added.delete(id));
   }
 
-  /** The image is gone. If a user loads it again, that may be because the registry has lost it. */
+  /** Drops the record of a removed image. If a user loads the image again, the registry may no longer have it. */
   forget(id: string): Promise<void> {
     return this.#change((state) => {
       state.pulls = state.pulls.filter((pull) => pull.id !== id);

@@ -1,6 +1,6 @@
 /** The interface through which a node fetches images from other nodes. */
 export interface ImagePeers {
-  /** Of those that answer and give the image. Never rejects. */
+  /** The offers of the nodes that respond and may share the image. Never rejects. */
   offers(image: string): Promise<readonly PeerOffer[]>;
 }
 
@@ -10,7 +10,7 @@ export interface ImageOffer {
   readonly content?: string | undefined;
   /** It was pulled under this name without credentials. */
   readonly isPublic: boolean;
-  /** The image's. Releases that ran only on amd64 do not send it. */
+  /** The image's architecture. Releases that ran only on amd64 do not send it. */
   readonly architecture?: string | undefined;
   /** REPOSITORY@DIGEST of a public image. */
   readonly digest?: string | undefined;
@@ -18,7 +18,7 @@ export interface ImageOffer {
 
 export interface PeerOffer extends ImageOffer {
   readonly node: string;
-  /** As `docker save` writes it. */
+  /** Streams the image in the format of `docker save`. */
   archive(signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
 }
 

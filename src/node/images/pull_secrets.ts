@@ -14,7 +14,7 @@ const DockerConfig = z.object({ auths: z.record(z.string(), Entry).default({}) }
 
 const hub = "docker.io";
 
-/** "docker.io/library/nginx" for "nginx:1.27": the repository with its registry. */
+/** The image's repository with its registry: "docker.io/library/nginx" for "nginx:1.27". */
 export function repositoryOf(image: string): string {
   const [first = "", ...rest] = image.split("/");
   const isHost = rest.length > 0 && (/[.:]/.test(first) || first === "localhost");
@@ -26,14 +26,14 @@ export function repositoryOf(image: string): string {
 interface RegistryLocation {
   readonly host: string;
   readonly port: string;
-  /** Without a slash at its ends. */
+  /** Has no leading or trailing slash. */
   readonly path: string;
 }
 
 function locationOf(text: string): RegistryLocation {
   const [authority = "", ...path] = text.replace(/^https?:\/\//, "").split("/");
   const [host = "", port = ""] = authority.split(":");
-  // What a login for a registry as a whole was named after, in the days of its first two protocols.
+  // Older Docker configs append "/v1/" or "/v2/" to a key that applies to the entire registry.
   const below = path
     .join("/")
     .replace(/^v[12](\/|$)/, "")
@@ -41,13 +41,13 @@ function locationOf(text: string): RegistryLocation {
   return { host: host === "index.docker.io" || host === "registry-1.docker.io" ? hub : host, port, path: below };
 }
 
-/** A part of a host's name, where an asterisk stands for any letters. */
+/** Matches one label of a hostname against a pattern in which "*" is a wildcard. */
 function partMatches(pattern: string, part: string): boolean {
   const [first = "", ...others] = pattern.split("*").map((text) => text.replace(/[^a-zA-Z0-9-]/g, "\\$&"));
   return new RegExp(`^${[first, ...others].join(".*")}$`).test(part);
 }
 
-/** "*.example.com/team" is for "eu.example.com/team/web" and all else below, not for "a.b.example.com". */
+/** For example, the key "*.example.com/team" matches "eu.example.com/team/web", but not "a.b.example.com/team". */
 function isFor(key: string, repository: string): boolean {
   const [wanted, asked] = [locationOf(key), locationOf(repository)];
   const [patterns, parts] = [wanted.host.split("."), asked.host.split(".")];
@@ -63,7 +63,7 @@ function parse(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    // A secret that is no JSON holds no login; the pull tells.
+    // Ignore a Secret with invalid JSON. The pull then fails with an authentication error.
     return undefined;
   }
 }
@@ -81,7 +81,7 @@ function loginOf(key: string, entry: z.infer<typeof Entry>): RegistryCredentials
 const bare = (key: string) => key.replace(/^https?:\/\//, "");
 const descending = (a: string, b: string) => (a === b ? 0 : a < b ? 1 : -1);
 
-/** All logins that fit, in the order in which they are to be tried: the one that names the image most closely first. */
+/** All matching credentials in the order to try them, with the most specific key first. */
 export function credentialsFor(image: string, secrets: readonly Observed<Secret>[]): RegistryCredentials[] {
   const repository = repositoryOf(image);
   const found = secrets.flatMap(({ data = {} }) => {

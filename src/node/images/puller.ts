@@ -20,7 +20,7 @@ export type ImageEvent = (type: "Normal" | "Warning", reason: string, message: s
 
 export type ImageOutcome =
   | { readonly image: ObservedImage }
-  /** Look again after `againMs`; absent: only a change of the pod can help. */
+  /** Retry after `retryMs`. If that is absent, only a change to the pod can help. */
   | { readonly waiting: Waiting; readonly againMs?: number };
 
 const soonMs = 2000;
@@ -41,13 +41,13 @@ export class ImagePuller {
     this.#clock = clock;
   }
 
-  /** Rejects only when the engine is away. */
+  /** Rejects only if Docker is unreachable. */
   async ensure(
     podUid: string,
     container: AnyContainer,
     event: ImageEvent,
     signal: AbortSignal,
-    /** Asked only when there is something to pull; tried one after the other. */
+    /** Called only if a pull is needed. The credentials are tried in order. */
     logins: (image: string) => Promise<readonly RegistryCredentials[]>,
   ): Promise<ImageOutcome> {
     const image = container.image ?? "";
@@ -90,7 +90,7 @@ export class ImagePuller {
     return (await this.#origins.policy(image, name)).digest;
   }
 
-  /** From another node, where one gives it. */
+  /** Fetches the image from another node. Resolves to undefined if no node serves it. */
   async #take(key: string, image: string, event: ImageEvent, signal: AbortSignal): Promise<ImageOutcome | undefined> {
     const startedMs = this.#clock.monotonicMs();
     const failed = (why: string) =>
@@ -157,7 +157,9 @@ export class ImagePuller {
     }
   }
 
-  /** Without a login where there is none; else the first one that the registry takes counts, and if none does the last one's error. */
+  /**
+   * Tries each set of credentials until one works, or pulls anonymously if there are none. Rejects with the last error.
+   */
   async #pullByAny(image: string, signal: AbortSignal, logins: readonly RegistryCredentials[]): Promise<void> {
     const tries = logins.length === 0 ? [undefined] : logins;
     for (const [at, login] of tries.entries()) {
@@ -165,14 +167,14 @@ export class ImagePuller {
         return await this.#runtime.pullImage(image, signal, login);
       } catch (error) {
         const code = error instanceof RuntimeError ? error.code : "Unknown";
-        // Rate limits are per account, so another login may succeed.
+        // Rate limits are per account, so other credentials may succeed.
         const isDown = code === "RegistryUnavailable" && !isRateLimited(describeError(error));
         if (at + 1 === tries.length || code === "Unavailable" || isDown) throw error;
       }
     }
   }
 
-  /** The pod is gone. */
+  /** Drops the back-off state of a deleted pod. */
   forget(podUid: string): void {
     for (const key of [...this.#failedAtMs.keys()]) {
       if (!key.startsWith(`${podUid} `)) continue;

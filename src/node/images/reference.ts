@@ -8,7 +8,7 @@ const reference = new RegExp(
   `^(?:${host}/)?${component}(?:/${component})*(?::[\\w][\\w.-]{0,127})?(?:@[A-Za-z][A-Za-z0-9]*(?:[-_+.][A-Za-z][A-Za-z0-9]*)*:[0-9a-fA-F]{32,})?$`,
 );
 
-/** Why the name cannot be one of an image, in the words that clients of Kubernetes see; undefined when it can. */
+/** Returns Kubernetes' error message for an invalid image reference, or undefined if it is valid. */
 export function imageNameProblem(image: string): string | undefined {
   if (reference.test(image) && image.length <= 4096) return undefined;
   if (reference.test(image.toLowerCase()))
@@ -16,7 +16,10 @@ export function imageNameProblem(image: string): string | undefined {
   return `couldn't parse image name "${image}": invalid reference format`;
 }
 
-/** "docker.io/library/nginx:latest" for "nginx". With a digest, the tag is dropped, because registries ignore it. */
+/**
+ * Normalises "nginx" to "docker.io/library/nginx:latest". With a digest, the tag is dropped, because registries ignore
+ * it.
+ */
 export function normalizedName(image: string): string {
   const digest = /@.*/.exec(image)?.[0];
   return repositoryOf(image) + (digest ?? `:${/:([^/:]+)$/.exec(image)?.[1] ?? "latest"}`);

@@ -4,30 +4,36 @@
  */
 export interface AddressLink {
   /**
-   * This machine answers for exactly these from now on, and neighbours are told of each that is new. Idempotent; what an earlier life of the process
-   * held is taken over or given up.
+   * Makes this host respond for exactly these IPs, and sends gratuitous ARP for each new one. Idempotent. IPs that an
+   * earlier run of the process held are adopted or released.
    */
   hold(addresses: readonly HeldAddress[]): Promise<void>;
-  /** Tells the neighbours once more: who missed it would send to another machine. */
+  /** Sends gratuitous ARP again, because a neighbour that missed it would still send to the previous holder. */
   announce(address: string): void;
   /**
-   * What other machines have said since the last look; then it is asked anew who has each of `ask`, for the next look. With `neighbours` they and the
-   * routers are asked too, whose answer shows that this machine is on the network.
+   * Returns the ARP traffic seen since the last call, then sends a new probe for each IP in `probe`. If `neighbours` is
+   * given, they and the routers are probed too: a reply from them shows that this host is still on the network.
    */
   poll(ask: readonly string[], neighbours?: readonly string[]): Promise<ArpObservations>;
-  /** Ends the listening. Addresses stay. */
+  /** Stops listening for ARP. The IPs stay configured. */
   close(): void;
 }
 
 export interface HeldAddress {
   readonly address: string;
-  /** It is given up as soon as this process dies: another machine may take it. Others outlive the process. */
+  /**
+   * If true, the IP is released when this process dies, because another node can take it over. Other IPs outlive the
+   * process.
+   */
   readonly isShared: boolean;
 }
 
 export interface ArpObservations {
-  /** Addresses that other machines have. */
+  /** The IPs that other hosts have responded for. */
   readonly addresses: ReadonlySet<string>;
-  /** Of `ask`, those that were asked for; the rest is on no network of this machine, or nothing can be heard at all. */
+  /**
+   * The IPs for which a probe was sent. An IP is missing if it is on none of this host's networks, or if ARP cannot be
+   * received.
+   */
   readonly asked: ReadonlySet<string>;
 }

@@ -20,18 +20,21 @@ test("who may hold an address that others could have", () => {
   };
   const may = (change: Partial<AnnouncerState>) => mayHold({ ...calm, ...change });
   expect(may({ isHolding: false, silentMs: 0 })).toBe(true);
-  // Cut off from the cluster: it keeps what nobody else answers for, if it is on the network at all.
+  // Without a quorum, the holder keeps an IP that no other host responds for, provided that it is still on the network.
   expect(may({ isConnected: false })).toBe(true);
   expect(may({ isConnected: false, silentMs: 0 })).toBe(false);
   expect(may({ isConnected: false, isOnNetwork: false })).toBe(false);
-  // The stand-by takes what has been silent, and gives it back.
+  // The standby takes an IP after 800 ms without a response, and releases it if another host responds.
   const standby = { role: "standby", isHolding: false } as const;
   expect([600, 800].map((silentMs) => may({ ...standby, silentMs }))).toEqual([false, true]);
   expect(may({ role: "standby", silentMs: 0 })).toBe(false);
   expect(may({ ...standby, isConnected: false, isOnNetwork: false })).toBe(false);
 });
 
-/** Machines on one network, each with its announcer, and a cluster that is whoever says that it is. */
+/**
+ * Runs an announcer for each host on one network. Hosts in `connected` reach a quorum, and hosts in `unplugged` are off
+ * the network.
+ */
 function fleet(sim: Simulation, names: readonly string[]) {
   const { clock, log } = sim;
   const client = new Client(new FakeApi(clock, sim.random.fork()));
@@ -80,7 +83,7 @@ test("the holder's end is noticed by its stand-by within a second, whatever the 
     await become("a", 500);
     await sim.clock.advance(10_000);
     expect(holders()).toBe("a");
-    // Its cable is cut, and it was the leader: b is without a cluster for a while too.
+    // Unplug the holder. It was also the Raft leader, so the other nodes lose the quorum for a while.
     for (const name of ["a", "b", "c"]) connected.delete(name);
     away.add("a");
     await sim.clock.runUntil(() => holders().includes("b"), 1100, "the stand-by");
@@ -113,7 +116,7 @@ test("of two servers each takes over from the other, without a majority", () =>
     connected.clear();
     away.add("a");
     await become("b", 2500);
-    // It is back, and the cluster with it: what was agreed on last counts.
+    // The quorum returns with the first node, so the last Lease applies again.
     away.delete("a");
     connected.add("a").add("b");
     await become("a", 1500);
@@ -129,7 +132,7 @@ test("a planned change leaves no gap, and a clean end gives up at once what anot
     machines[1]?.stop.abort();
     await become("", 100);
     await become("a", 1200);
-    // Nobody else could have it: it outlives the process, as pods do.
+    // An IP without a standby outlives the process, as pods do.
     await post({ holder: "a" });
     await sim.clock.advance(1000);
     machines[0]?.stop.abort();

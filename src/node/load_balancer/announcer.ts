@@ -20,41 +20,48 @@ export interface AddressAnnouncerOptions {
   readonly random: Random;
   readonly log: Log;
   readonly nodeName: string;
-  /** Resolves when most of the servers have agreed that this one is with them. May take long, and may reject. */
+  /** Resolves when a quorum of servers has confirmed this one's membership. It may hang or reject. */
   readonly askCluster: () => Promise<unknown>;
-  /** Addresses of the other servers: whoever hears one of them is on the network still. */
+  /** The IPs of the other servers. An ARP reply from any of them shows that this host is still on the network. */
   readonly neighbours: () => readonly string[];
 }
 
-/** So often the network is asked who has an address. */
+/** The interval between ARP probes. */
 const tickMs = 200;
-/** Nobody has answered for so long: the holder is gone. Two that take an address at once would both give it up again, so they take turns. */
+/**
+ * If no host responds for an IP for this long, its holder is considered down. The roles use different delays, because
+ * two nodes that took an IP at the same moment would both release it again.
+ */
 const silentMs = { holder: 600, standby: 800 };
-/** Each time costs a round of messages between the servers. */
+/** Each quorum check costs a round of messages between the servers. */
 const askClusterEveryMs = 800;
-/** Without an answer of the cluster for so long it is asked whether anybody is there at all. */
+/** After this long without a quorum, the neighbours are probed to check this host's own connectivity. */
 const doubtMs = 1200;
-/** Who has heard nothing of the cluster for so long is cut off from it; and who has heard of no machine is from the network. */
+/**
+ * The node counts as cut off from the cluster after this long without a quorum, and from the network after this long
+ * without any ARP reply.
+ */
 const cutOffMs = { cluster: 1600, network: 1000 };
-/** A question that hangs is asked anew after so long. */
+/** A quorum check that hangs is repeated after this long. */
 const retryMs = 1000;
-/** Neighbours are told of an address again after so many ticks: one may have missed it. */
+/** Gratuitous ARP is repeated at these ticks after taking an IP, because a neighbour may have missed it. */
 const announceAgainAt: ReadonlySet<number> = new Set([1, 5, 25]);
 
 export interface AnnouncerState {
   readonly role: "holder" | "standby";
   readonly isHolding: boolean;
-  /** Most of the servers are with this one. */
+  /** True if this node can reach a quorum of servers. */
   readonly isConnected: boolean;
-  /** Some other machine is heard on the network. */
+  /** True if another host has recently responded to ARP. */
   readonly isOnNetwork: boolean;
-  /** How long no other machine has answered for the address; 0: one does. */
+  /** How long no other host has responded for the IP; 0 if one is responding. */
   readonly silentMs: number;
 }
 
 /**
- * Whether this node is to answer for an address that others could have too. The holder does, as long as the cluster stands behind it. Else the network
- * itself decides: who is on it may have an address for which nobody answers, and gives it up to whoever does.
+ * Whether this node should respond for an IP that has a standby. The holder does while it can reach a quorum. Otherwise
+ * ARP decides: a node that is on the network may take an IP that no other host responds for, and must release it if one
+ * does.
  */
 export function mayHold(standing: AnnouncerState): boolean {
   const { role, isHolding, isConnected, isOnNetwork } = standing;
@@ -64,8 +71,8 @@ export function mayHold(standing: AnnouncerState): boolean {
 }
 
 /**
- * Answers for the load balancers' addresses that the cluster's Leases give to this node, and stands by for others. Never rejects. At the end it gives up
- * what another node may have; the rest outlives this process.
+ * Announces the LoadBalancer IPs that Leases assign to this node, and acts as the standby for others. Never rejects. On
+ * shutdown it releases the IPs that have a standby; the others outlive this process.
  */
 export async function runAddressAnnouncer(options: AddressAnnouncerOptions, signal: AbortSignal): Promise<void> {
   const { clock, link, nodeName } = options;
@@ -88,7 +95,7 @@ export async function runAddressAnnouncer(options: AddressAnnouncerOptions, sign
       .flatMap((lease) => addressLeaseOf(lease) ?? [])
       .filter(({ holder, standby }) => holder === nodeName || standby === nodeName);
     await watch.look(posts);
-    // Who is alone has nobody to look out for.
+    // Without a standby there is no other node to monitor, so wait for a Lease to change.
     const isAlone = posts.every(({ standby }) => standby === undefined);
     await Promise.race([woken, ...(isAlone && watch.isSettled ? [] : [sleep(clock, tickMs, signal)])]);
   }
@@ -99,9 +106,9 @@ export async function runAddressAnnouncer(options: AddressAnnouncerOptions, sign
 
 class AddressWatch {
   readonly #options: AddressAnnouncerOptions;
-  /** By address: when another machine answered last, or when it was first asked for. */
+  /** By IP: when another host last responded for it, or when it was first probed. */
   readonly #answeredMs = new Map<string, number>();
-  /** By address that this machine answers for: looks since it took it. */
+  /** By IP that this host holds: the number of ticks since it took the IP. */
   readonly #held = new Map<string, number>();
   #isShared = false;
   #clusterMs = Number.NEGATIVE_INFINITY;
@@ -114,7 +121,7 @@ class AddressWatch {
     this.#options = options;
   }
 
-  /** What is to be held is held. */
+  /** True unless the last attempt to configure the IPs failed. */
   get isSettled(): boolean {
     return this.#complaint === "";
   }
@@ -122,7 +129,7 @@ class AddressWatch {
   async look(posts: readonly AddressLease[]): Promise<void> {
     const { clock, nodeName, link } = this.#options;
     const shared = posts.filter(({ standby }) => standby !== undefined);
-    // So far there was nothing to ask for; and what there is now, the cluster has just said.
+    // No quorum checks ran before the first shared IP. Receiving its Lease shows that the cluster is reachable.
     if (shared.length > 0 && !this.#isShared) this.#clusterMs = clock.monotonicMs();
     this.#isShared = shared.length > 0;
     if (this.#isShared) this.#askCluster();
@@ -142,7 +149,10 @@ class AddressWatch {
     }
   }
 
-  /** Hears what others say, and asks anew for what this node may have to take, or to give up. Resolves with the time of that. */
+  /**
+   * Records the ARP replies, and probes again for the IPs that this node may have to take or release. Resolves to the
+   * current time.
+   */
   async #listen(shared: readonly AddressLease[], isConnected: boolean): Promise<number> {
     const { clock, link, neighbours, nodeName } = this.#options;
     const known = new Set(shared.map(({ address }) => address));
@@ -155,16 +165,19 @@ class AddressWatch {
     if (heard.addresses.size > 0) this.#networkMs = nowMs;
     for (const address of known) {
       const isAnswered = heard.addresses.has(address);
-      // For what cannot be asked nobody is silent.
+      // An IP that cannot be probed never counts as silent.
       if (isAnswered || !heard.asked.has(address) || !this.#answeredMs.has(address))
         this.#answeredMs.set(address, nowMs);
-      // Another machine has it still: neighbours are told again who is right.
+      // Another host still responds for an IP that this node holds, so restart the gratuitous ARP.
       if (isAnswered && this.#held.has(address)) this.#held.set(address, 0);
     }
     return nowMs;
   }
 
-  /** Who is not answered asks no more than once a second: a question may hang for long, and the next one not. */
+  /**
+   * Starts a quorum check if one is due. A hanging check is repeated at most once a second, because a new one may
+   * succeed.
+   */
   #askCluster(): void {
     const { clock, askCluster } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -172,7 +185,7 @@ class AddressWatch {
     if (nowMs - this.#askedMs < (isAnswered ? askClusterEveryMs : retryMs)) return;
     this.#askedMs = nowMs;
     const answered = () => {
-      // It was true when it was asked.
+      // A success proves the quorum only for the time at which the check began.
       this.#clusterMs = Math.max(this.#clusterMs, nowMs);
     };
     askCluster().then(answered, () => undefined);

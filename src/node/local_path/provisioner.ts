@@ -35,9 +35,9 @@ export interface LocalPathOptions {
   readonly log: Log;
   readonly directories: StorageDirectories;
   readonly nodeName: string;
-  /** Where volumes of classes lie that name no folder of their own. */
+  /** The parent directory of volumes whose StorageClass has no `nodePath` parameter. */
   readonly baseDirectory: string;
-  /** Whether a pod on this node still has the PersistentVolume, though the API may have forgotten the pod. */
+  /** Whether a pod on this node still uses the PersistentVolume, even if the pod is gone from the API. */
   readonly isInUse: (volumeName: string) => Promise<boolean>;
   /** Moves the directory of a deleted volume to the trash. It is not an error if the directory is absent. */
   readonly discard: (path: string, volume: Observed<PersistentVolume>) => Promise<unknown>;
@@ -46,12 +46,12 @@ export interface LocalPathOptions {
 type Claim = Observed<PersistentVolumeClaim>;
 type Volume = Observed<PersistentVolume>;
 
-/** No claim or volume has this name: it stands for what is free. */
+/** The queue key for reporting free space. No claim or volume has an empty name. */
 const space = "";
 const spaceMs = 3_600_000;
-/** A pod that has just ended is cleared away within a moment. */
+/** The delay is short because a terminated pod is cleaned up quickly. */
 const inUseRetryMs = 500;
-/** The class's parameter, as the provisioner of k3s has it. */
+/** The StorageClass parameter for the base directory, as in k3s's local-path provisioner. */
 const directoryParameter = "nodePath";
 
 /**
@@ -67,7 +67,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
   const volumes = informers.of(persistentVolumeKind);
   const classes = informers.of(storageClassKind);
   const events = new EventRecorder({ client, clock, log, component: `${localPathProvisioner}_${nodeName}` });
-  // A key of a claim has a namespace, one of a volume has none.
+  // The queue holds claims as "namespace/name" and volumes as "name".
   const queue = new WorkQueue(clock);
   const enqueueClaim = (claim: Claim) => {
     if (isAskedFor(claim, nodeName) || claim.spec.volumeName) queue.add(keyOf(claim));
@@ -99,7 +99,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     );
 
   const provision = async (seen: Claim) => {
-    // The cache may be behind: nothing is made for a claim that is gone.
+    // Read the claim from the API, so that a stale cache does not provision a volume for a deleted claim.
     const claim = await client.get(persistentVolumeClaimKind, seen.metadata);
     const storageClass = classes.get(undefined, classOf(claim));
     if (storageClass === undefined || claim.metadata.uid !== seen.metadata.uid || !isAskedFor(claim, nodeName)) return;
@@ -108,7 +108,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       events.report(claim, "Warning", "ProvisioningFailed", message);
     };
     const volume = localPathVolume(claim, storageClass, nodeName, baseOf(storageClass));
-    // Its cache may not show it yet.
+    // The volume may exist already without being in the cache.
     if (await isThere(volume.metadata.name)) return;
     const refusal = refusalOf(claim, storageClass);
     if (refusal !== undefined) {
@@ -127,7 +127,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       await directories.limit(path, integerValue(parseQuantity(volume.spec?.capacity?.storage ?? "0")));
     } catch (error) {
       fail(describeError(error));
-      // Another node may do: the scheduler chooses again.
+      // Remove the selected node, so that the scheduler can choose another one.
       const copy = editable(claim);
       delete copy.metadata.annotations?.[volumeAnnotations.selectedNode];
       await client.update(persistentVolumeClaimKind, copy);
@@ -145,7 +145,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     events.report(claim, "Normal", "ProvisioningSucceeded", `Successfully provisioned volume ${volume.metadata.name}`);
   };
 
-  /** The folder grows by itself; what bounds it, and what people read, are to follow. */
+  /** Expands a volume. A directory needs no resize, so only its quota and the reported capacity are updated. */
   const expand = async (claim: Claim) => {
     const volume = volumes.get(undefined, claim.spec.volumeName ?? "");
     const place = volume && localPathLocation(volume);
@@ -182,7 +182,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     if (!isReleased(seen)) return undefined;
     const { name } = seen.metadata;
     if (await options.isInUse(name)) return { requeueAfterMs: inUseRetryMs };
-    // What the policy says now counts, not what a cache remembers.
+    // Read the current reclaim policy from the API, not from the cache.
     const volume = await client.get(persistentVolumeKind, { name });
     if (volume.metadata.uid !== seen.metadata.uid || !isReleased(volume)) return undefined;
     const { uid, resourceVersion } = volume.metadata;
@@ -195,7 +195,8 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     const place = localPathLocation(volume);
     if (place === undefined) return undefined;
     if (volume.spec.persistentVolumeReclaimPolicy === "Delete") {
-      // Refused when somebody changes the volume in this moment, such as its policy. The finalizer keeps it until the folder is gone.
+      // The preconditions fail if the volume has just changed, for example its reclaim policy. The finalizer holds the
+      // object until the directory is gone.
       if (volume.metadata.deletionTimestamp === undefined)
         await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
       try {
@@ -233,7 +234,10 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     return undefined;
   };
 
-  /** Folders that were made for a claim which went before it had its volume. They are empty, for nobody ever had them. */
+  /**
+   * Removes directories whose claim was deleted before its volume was created. They are empty, because no pod has
+   * mounted them.
+   */
   const clearLeftovers = async () => {
     for (const base of new Set([baseDirectory, ...classes.list().filter(isOurs).map(baseOf)]))
       for (const directory of await directories.list(base)) {
@@ -257,7 +261,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
   await informers.ended();
 }
 
-/** The claim waits for a volume on this node. */
+/** Whether the claim is waiting for a volume on this node. */
 function isAskedFor({ metadata, spec }: Claim, nodeName: string): boolean {
   const { [volumeAnnotations.provisioner]: provisioner, [volumeAnnotations.selectedNode]: node } =
     metadata.annotations ?? {};
@@ -274,7 +278,7 @@ const classOf = ({ metadata, spec }: Claim) =>
 
 const isOurs = ({ provisioner }: Observed<StorageClass>) => provisioner === localPathProvisioner;
 
-/** No claim has it (any more). */
+/** Whether the volume is released, or is being deleted while unbound. */
 function isReleased({ metadata, status }: Volume): boolean {
   return status.phase === "Released" || (metadata.deletionTimestamp !== undefined && status.phase !== "Bound");
 }

@@ -5,7 +5,7 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";
 
 const namespace = "kube-system";
-/** Less than that is no news: it would be written all the time. */
+/** Changes of up to this fraction are not published, to avoid constant writes. */
 const newsShare = 0.1;
 const mebibyte = 2 ** 20;
 

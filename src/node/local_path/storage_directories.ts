@@ -4,23 +4,26 @@
  */
 export interface StorageDirectories {
   /**
-   * Makes the folder, open to every user (mode 0777), and those above it, closed to others (0700) where they are new. What is there already
-   * stays as it is. When it resolves no power cut takes it away.
+   * Durably creates the directory with mode 0777, and any missing parents with mode 0700. Existing directories are left
+   * unchanged.
    */
   make(path: string): Promise<void>;
-  /** Removes the folder with all that is in it; no error when it is absent. Rejects, and removes nothing, while something is mounted there or below. */
+  /**
+   * Removes the directory recursively. A missing directory is not an error. Rejects, and removes nothing, while
+   * something is mounted at or below it.
+   */
   remove(path: string): Promise<void>;
   /** Renames a directory within its file system, durably. Rejects while something is mounted at or below it. */
   move(from: string, to: string): Promise<void>;
-  /** Removes the folder if nothing is in it; resolves to whether it is gone. */
+  /** Removes the directory if it is empty. Resolves to true if it no longer exists. */
   removeEmpty(path: string): Promise<boolean>;
-  /** Names in a folder; none when it does not exist. */
+  /** Lists the names in a directory. Empty if the directory does not exist. */
   list(path: string): Promise<readonly string[]>;
   /**
-   * Bounds what the folder may hold, where its file system has project quotas; resolves to whether it does. Rejects when it has them and
-   * they cannot be set.
+   * Limits the directory's size with a project quota. Resolves to false if the file system has no project quotas, and
+   * rejects if setting the quota fails.
    */
   limit(path: string, bytes: number): Promise<boolean>;
-  /** Bytes that are free for others than root on the file system that holds `path`, or the nearest folder above it that is there. */
+  /** The bytes available to unprivileged users on the file system of `path`, or of its nearest existing parent. */
   freeBytes(path: string): Promise<number>;
 }

@@ -17,7 +17,7 @@ const version1 = {
   "memory/PATH/memory.stat": "inactive_file 7\ntotal_inactive_file 1000000\n",
 };
 
-/** Looks at a folder of files as if the kernel had them. */
+/** Writes `files` to a temporary directory, and passes `check` a Cgroups that reads them in place of /sys/fs/cgroup. */
 async function cgroupsOf(files: Readonly<Record<string, string>>, look: (cgroups: Cgroups) => void) {
   const root = await mkdtemp(join(tmpdir(), "cgroups-"));
   try {

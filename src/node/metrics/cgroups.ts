@@ -5,13 +5,18 @@
 import type { KernelFiles } from "./kernel_files.ts";
 
 const root = "/sys/fs/cgroup";
-/** Where a walk ends: the engine itself may run in a container, whose cgroups lie below that one's. */
+/** The depth limit of a scan. It allows for Docker running inside a container, which nests the cgroups. */
 const deepest = 8;
 const containerId = /[0-9a-f]{64}/;
-/** Between two walks, when a container's cgroup was not found: it may have ended, and the next one will too. */
+/**
+ * The minimum time between scans. A missing cgroup usually belongs to an exited container, so another scan would not
+ * find it either.
+ */
 const walkAgainMs = 5000;
 
-/** Where cgroups lie: in "/system.slice/docker-ID.scope" the texts before and after the id. */
+/**
+ * The pattern of a container's cgroup path: the text before and after the ID, as in "/system.slice/docker-ID.scope".
+ */
 interface CgroupLayout {
   readonly before: string;
   readonly after: string;
@@ -23,9 +28,9 @@ const defaultLayouts: readonly CgroupLayout[] = [
 ];
 
 export interface CpuAndMemory {
-  /** Processor time since the cgroup was made. */
+  /** CPU time since the cgroup was created. */
   readonly cpuMicros: number;
-  /** Memory that the kernel cannot take back at once: what is in use, without files that nobody read lately. */
+  /** Memory usage minus the inactive file cache, which the kernel can reclaim immediately. */
   readonly workingSetBytes: number;
 }
 
@@ -33,7 +38,7 @@ export class Cgroups {
   readonly #files: KernelFiles;
   readonly #monotonicMs: () => number;
   #layouts = [...defaultLayouts];
-  /** Of the containers that were asked for, by id. */
+  /** The cached cgroup paths, by container ID. */
   readonly #paths = new Map<string, string>();
   #walkedAt = Number.NEGATIVE_INFINITY;
   #version: 1 | 2 | undefined;
@@ -43,20 +48,20 @@ export class Cgroups {
     this.#monotonicMs = monotonicMs;
   }
 
-  /** 2 only where the whole machine is on it: in the mixed form the engine's containers are in version 1. */
+  /** 2 only if the host uses the unified hierarchy. In hybrid mode, Docker's containers use cgroups v1. */
   get version(): 1 | 2 {
     this.#version ??= this.#files.read(`${root}/cgroup.controllers`) === undefined ? 1 : 2;
     return this.#version;
   }
 
-  /** undefined: it does not run. */
+  /** Undefined if the container is not running. */
   cpuUsageMicros(id: string): number | undefined {
     if (this.version === 2) return flatKeyed(this.readOf(id, "", "cpu.stat")).usage_usec;
     const nanos = this.readOf(id, "cpuacct", "cpuacct.usage");
     return nanos === undefined ? undefined : Number(nanos) / 1000;
   }
 
-  /** undefined: it does not run. */
+  /** Undefined if the container is not running. */
   cpuAndMemory(id: string): CpuAndMemory | undefined {
     const cpuMicros = this.cpuUsageMicros(id);
     const path = this.pathOf(id);
@@ -64,7 +69,10 @@ export class Cgroups {
     return cpuMicros === undefined || workingSetBytes === undefined ? undefined : { cpuMicros, workingSetBytes };
   }
 
-  /** Of the parent of the pods' cgroups, with either cgroup driver; undefined if there is none. */
+  /**
+   * The working set of the parent of all pod cgroups, with either cgroup driver. Undefined if that cgroup does not
+   * exist.
+   */
   podsWorkingSetBytes(): number | undefined {
     return this.#workingSetBytes("/wherry.slice") ?? this.#workingSetBytes("/wherry");
   }
@@ -77,23 +85,26 @@ export class Cgroups {
     return Math.max(0, Number(usage) - inactive);
   }
 
-  /** A file of the container's, in version 1 below its controller; undefined when it does not run. */
+  /**
+   * Reads a file of the container's cgroup. `controller` matters only in cgroups v1. Undefined if the container is not
+   * running.
+   */
   readOf(id: string, controller: string, file: string): string | undefined {
     const path = this.pathOf(id);
     return path === undefined ? undefined : this.read(path, controller, file);
   }
 
-  /** Containers that are not among these have ended. */
+  /** Drops the cached paths of all containers except these. */
   keep(ids: ReadonlySet<string>): void {
     for (const id of this.#paths.keys()) if (!ids.has(id)) this.#paths.delete(id);
   }
 
-  /** `path`: of a cgroup, "" for the one that holds all. */
+  /** Reads a file of the cgroup at `path`, which is "" for the root cgroup. */
   read(path: string, controller: string, file: string): string | undefined {
     return this.#files.read(`${root}${this.version === 2 ? "" : `/${controller}`}${path}/${file}`);
   }
 
-  /** Below the folder of all cgroups: "/docker/ID"; undefined when it does not run. */
+  /** The container's cgroup path, such as "/docker/ID". Undefined if the container is not running. */
   pathOf(id: string): string | undefined {
     let path = this.#paths.get(id) ?? this.#found(id);
     if (path === undefined && this.#monotonicMs() - this.#walkedAt >= walkAgainMs) {
@@ -113,7 +124,7 @@ export class Cgroups {
       .find((path) => this.read(path, "memory", "cgroup.procs") !== undefined);
   }
 
-  /** Learns of every folder where containers lie. */
+  /** Scans the hierarchy for container cgroups, and records their layouts. */
   #walk(path: string, depth: number): void {
     const directory = `${root}${this.version === 2 ? "" : "/memory"}${path}`;
     for (const name of this.#files.directories(directory)) {
@@ -128,7 +139,7 @@ export class Cgroups {
   }
 }
 
-/** The kernel's "name value" lines; those that are no number are left out. */
+/** Parses a flat keyed cgroup file ("name value" lines). Values that are not numbers are skipped. */
 export function flatKeyed(text: string | undefined): Readonly<Record<string, number>> {
   const found: Record<string, number> = {};
   for (const line of (text ?? "").split("\n")) {

@@ -25,7 +25,7 @@ const one =
 const total =
   (value: (of: ContainerStats) => number): Samples =>
   (of) => [[{ cpu: "total" }, value(of)]];
-/** Of a container without a limit there are no periods. */
+/** Omits the sample for a container without a CPU limit, which has no CFS periods. */
 const limited =
   (value: (of: ContainerStats) => number): Samples =>
   (of) =>
@@ -238,7 +238,7 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
   yield* machineMetrics(sources);
 }
 
-/** What containers are limited to. */
+/** The metrics for the containers' resource limits. */
 function* specMetrics({ pods }: MetricsSources, running: readonly { readonly labels: Labels }[]): Generator<Family> {
   const limits = new Map(
     pods().flatMap(({ metadata, spec }) =>
@@ -275,7 +275,7 @@ function* specMetrics({ pods }: MetricsSources, running: readonly { readonly lab
   };
 }
 
-/** A pod's network is its sandbox's. What the machine's end of the pair sends is what the pod receives. */
+/** A pod's traffic is read from the host's end of its veth pair, so sent and received are swapped. */
 function* networkMetrics({ files, cgroups, observed }: MetricsSources): Generator<Family> {
   const links = hostLinks(files);
   const found = [...links]

@@ -2,7 +2,7 @@
 import { type Cgroups, flatKeyed } from "./cgroups.ts";
 
 export interface DiskTraffic {
-  /** The kernel's number of the device: "254:0". */
+  /** The device's major and minor number, such as "254:0". */
   readonly device: string;
   readonly reads: number;
   readonly writes: number;
@@ -14,7 +14,7 @@ export interface ContainerStats {
   readonly cpuSeconds: number;
   readonly userSeconds: number;
   readonly systemSeconds: number;
-  /** Of a container with a limit: periods, those in which it was held up, and for how long. */
+  /** CFS statistics of a container with a CPU limit: elapsed periods, throttled periods and throttled time. */
   readonly periods: number;
   readonly throttledPeriods: number;
   readonly throttledSeconds: number;
@@ -40,7 +40,7 @@ export interface ContainerStats {
   readonly disks: readonly DiskTraffic[];
 }
 
-/** undefined: it does not run. */
+/** Undefined if the container is not running. */
 export function containerStats(cgroups: Cgroups, id: string): ContainerStats | undefined {
   const used = cgroups.cpuAndMemory(id);
   if (used === undefined) return undefined;
@@ -115,7 +115,7 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
   };
 }
 
-/** "254:0 rbytes=1 wbytes=2 rios=3 wios=4 dbytes=0 dios=0" a device. */
+/** Parses io.stat, which has one line per device: "254:0 rbytes=1 wbytes=2 rios=3 wios=4 dbytes=0 dios=0". */
 function disksOfVersion2(text: string | undefined): DiskTraffic[] {
   return (text ?? "")
     .split("\n")
@@ -129,7 +129,7 @@ function disksOfVersion2(text: string | undefined): DiskTraffic[] {
     });
 }
 
-/** "254:0 Read 3" a device and way. */
+/** Parses the blkio files, which have one line per device and operation: "254:0 Read 3". */
 function disksOfVersion1(counts: string | undefined, bytes: string | undefined): DiskTraffic[] {
   const stats = (text: string | undefined) =>
     new Map(

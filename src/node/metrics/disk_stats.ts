@@ -2,16 +2,19 @@
 export interface FileSystemStats {
   readonly sizeBytes: number;
   readonly freeBytes: number;
-  /** Of the free ones those that others than root may use. */
+  /** The free bytes that unprivileged users may use. */
   readonly availableBytes: number;
-  /** Files that it can hold; 0 where there is no limit. */
+  /** The total number of inodes, or 0 if there is no limit. */
   readonly inodes: number;
   readonly freeInodes: number;
 }
 
 export interface DiskStats {
-  /** Of the file system that holds the path; undefined when there is no such path, or it does not answer. */
+  /**
+   * The statistics of the file system that holds the path. Undefined if the path does not exist or the file system does
+   * not respond.
+   */
   fileSystem(path: string): Promise<FileSystemStats | undefined>;
-  /** Bytes that each of the paths takes with all below it, without what is mounted there. Those that are gone are left out. */
+  /** The disk usage of each path in bytes, like `du -x`. Missing paths are omitted. */
   taken(paths: readonly string[]): Promise<ReadonlyMap<string, number>>;
 }

@@ -1,10 +1,10 @@
 /** Host-wide statistics, read from /proc and /sys. */
 import type { KernelFiles } from "./kernel_files.ts";
 
-/** The kernel's unit of processor time for programs is 10 ms, whatever its own is. */
+/** /proc reports CPU time in USER_HZ ticks of 10 ms, regardless of the kernel's tick rate. */
 const microsATick = 10_000;
 
-/** Time in which processors worked; undefined where there is no such table. */
+/** The total busy time of all CPUs. Undefined if /proc/stat cannot be read. */
 export function hostCpuMicros(files: KernelFiles): number | undefined {
   const [line = ""] = (files.read("/proc/stat") ?? "").split("\n", 1);
   if (!line.startsWith("cpu ")) return undefined;
@@ -12,18 +12,18 @@ export function hostCpuMicros(files: KernelFiles): number | undefined {
   return (user + nice + system + irq + softIrq) * microsATick;
 }
 
-/** Since the epoch. */
+/** The boot time in milliseconds since the epoch. */
 export function hostStartedAtMs(files: KernelFiles): number {
   return Number(/^btime (\d+)$/m.exec(files.read("/proc/stat") ?? "")?.[1] ?? 0) * 1000;
 }
 
-/** In bytes, by the kernel's names: "MemTotal", "Inactive(file)". */
+/** The values of /proc/meminfo in bytes, by name: "MemTotal", "Inactive(file)". */
 export function hostMemory(files: KernelFiles): Readonly<Record<string, number>> {
   const lines = (files.read("/proc/meminfo") ?? "").matchAll(/^(\S+): +(\d+)(?: kB)?$/gm);
   return Object.fromEntries([...lines].map(([, name = "", count]) => [name, Number(count) * 1024]));
 }
 
-/** What the kernel cannot take back at once. */
+/** The host's memory usage minus the inactive file cache, which the kernel can reclaim immediately. */
 export function hostWorkingSetBytes(files: KernelFiles): number | undefined {
   const { MemTotal: total, MemFree: free = 0, "Inactive(file)": inactive = 0 } = hostMemory(files);
   return total === undefined ? undefined : total - free - inactive;
@@ -41,7 +41,7 @@ export interface Link {
   readonly sent: Traffic;
 }
 
-/** Network links by name, of the node's own network. */
+/** The network interfaces in the host's network namespace, by name. */
 export function hostLinks(files: KernelFiles): ReadonlyMap<string, Link> {
   const lines = (files.read("/proc/self/net/dev") ?? "").matchAll(/^ *([^:\s]+): *(.+)$/gm);
   return new Map(
@@ -52,7 +52,7 @@ export function hostLinks(files: KernelFiles): ReadonlyMap<string, Link> {
   );
 }
 
-/** Not one of those that lead to pods and containers. */
+/** False for loopback and for the virtual interfaces of pods and containers. */
 export function isHostLink(name: string): boolean {
   return !/^(lo|whr|veth|wherry|docker|br-|cni|ifb|dummy)/.test(name);
 }
@@ -61,13 +61,13 @@ function trafficOf([bytes = 0, packets = 0, errors = 0, dropped = 0]: readonly n
   return { bytes, packets, errors, dropped };
 }
 
-/** Block devices by the kernel's numbers: "254:0" is "/dev/vda". */
+/** Maps major and minor numbers to device paths, such as "254:0" to "/dev/vda". */
 export function hostBlockDevices(files: KernelFiles): ReadonlyMap<string, string> {
   const lines = (files.read("/proc/partitions") ?? "").matchAll(/^ *(\d+) +(\d+) +\d+ (\S+)$/gm);
   return new Map([...lines].map(([, major, minor, name]) => [`${major}:${minor}`, `/dev/${name}`]));
 }
 
-/** Processes of the machine, and how many there may be. */
+/** The number of processes on the host, and the kernel's limit. */
 export function hostProcesses(files: KernelFiles): { readonly present: number; readonly most: number } {
   const [, , , running = ""] = (files.read("/proc/loadavg") ?? "").split(" ");
   const threadsMax = Number(files.read("/proc/sys/kernel/threads-max")) || Number.POSITIVE_INFINITY;

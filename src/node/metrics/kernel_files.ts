@@ -1,7 +1,7 @@
 /** Reads /proc and /sys. The kernel serves them from memory in microseconds, so reads are synchronous. */
 export interface KernelFiles {
-  /** The text, at most 64 KiB of it; undefined when there is no such file (any more). */
+  /** Reads up to 64 KiB of a file. Undefined if the file does not exist. */
   read(path: string): string | undefined;
-  /** Names of the folders in a folder; none when it is not there. */
+  /** Lists the subdirectories of a directory. Empty if the directory does not exist. */
   directories(path: string): readonly string[];
 }

@@ -27,14 +27,14 @@ export class KubeletMeters {
     "Cumulative number of a liveness, readiness or startup probe for a container by result.",
   );
   readonly #clock: Clock;
-  /** When pods that do not run yet were seen first, by uid. */
+  /** When each Pending pod was first seen, by UID. */
   readonly #seen = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** The pod as it is now known; for the time until it runs. */
+  /** Records a pod update, to measure the time from Pending to Running. */
   see({ metadata, status }: Observed<Pod>): void {
     const { uid } = metadata;
     const seenAt = this.#seen.get(uid);

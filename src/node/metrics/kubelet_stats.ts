@@ -69,12 +69,12 @@ export class KubeletStats {
     };
   }
 
-  /** Docker may have restarted with another data root. */
+  /** Clears the cached data root, because Docker may have restarted with another one. */
   forgetDockerRoot(): void {
     this.#dockerRoot = undefined;
   }
 
-  /** undefined: nothing of this kind is there. */
+  /** Handles a metrics request. Resolves to undefined if the path is not a metrics route. */
   answer(url: URL): Promise<Response | undefined> {
     return handleMetricsRequest(this.#sources, url);
   }

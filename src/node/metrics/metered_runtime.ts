@@ -3,7 +3,7 @@ import type { Clock } from "../../env/clock.ts";
 import { Counter, Histogram } from "../../lib/prometheus_metrics.ts";
 import type { ContainerRuntime } from "../container/runtime.ts";
 
-/** Calls that end with what they do; events, logs and attachments go on. */
+/** The CRI operation name of each metered method. Streaming calls (events, logs and attach) are not metered. */
 const operations: Readonly<Record<string, string>> = {
   version: "version",
   createPodSandbox: "create_podsandbox",
@@ -50,7 +50,7 @@ export class RuntimeMeters {
   );
 }
 
-/** `runtime` as it is, but that `meters` count its calls. */
+/** Wraps `runtime` so that its calls are recorded in `meters`. */
 export function meteredRuntime(runtime: ContainerRuntime, clock: Clock, meters: RuntimeMeters): ContainerRuntime {
   let listedAt: number | undefined;
   const count = (operation: string, startedAt: number) => {

@@ -29,7 +29,7 @@ export class MeteredStorage extends PodStorage {
     this.#clock = clock;
   }
 
-  /** Of the pods that are here. */
+  /** The claims that this node's pods have mounted. */
   claims(): readonly MountedClaim[] {
     return [...this.#claims.values()];
   }
@@ -68,7 +68,7 @@ export class MeteredStorage extends PodStorage {
   }
 }
 
-/** "kubernetes.io/nfs". */
+/** The name of the volume's plugin in metrics, such as "kubernetes.io/nfs". */
 export function pluginOf(volume: DeepReadonly<Volume>): string {
   const { name: _, ...sources } = volume;
   const [source = ""] = Object.entries(sources).flatMap(([field, value]) => (value === undefined ? [] : [field]));

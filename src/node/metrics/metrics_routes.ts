@@ -18,11 +18,11 @@ import { type SummarySources, summary } from "./summary.ts";
 export interface MetricsRoutesSources extends KubeletMetricsSources, SummarySources {
   past(minutes: number): UsageHistoryReport;
   course(minutes: number, steps: number, namespace: string | undefined): UsageTimeSeries;
-  /** Who calls whom; absent where nobody counts. */
+  /** Statistics of the connections between pods. Absent if they are not collected. */
   readonly traffic?: (() => Promise<NodeTraffic>) | undefined;
 }
 
-/** undefined: nothing of this kind is there. */
+/** Resolves to undefined if the path is not a metrics route. */
 export async function handleMetricsRequest(sources: MetricsRoutesSources, url: URL): Promise<Response | undefined> {
   switch (url.pathname) {
     case usageReportPath:

@@ -5,7 +5,7 @@ export const maxMinutes = 1440;
 const absent = 0xffff;
 
 export interface MinuteSample {
-  /** Thousandths of a core, up to 65. */
+  /** Millicores, capped at about 65 cores. */
   readonly cpuMillis: number;
   readonly memoryBytes: number;
 }
@@ -13,11 +13,11 @@ export interface MinuteSample {
 export class MinuteSamples {
   /** The minute after the last one. */
   #end: number;
-  /** Rings, that grow until they hold all minutes that are kept. */
+  /** Ring buffers, which grow until they hold `maxMinutes` samples. */
   #cpu = new Uint16Array(16);
   #kibibytes = new Uint32Array(16);
 
-  /** `minute`: that of the first figure. */
+  /** `minute` is the minute of the first sample. */
   constructor(minute: number) {
     this.#end = minute;
     this.#cpu.fill(absent);
@@ -27,9 +27,9 @@ export class MinuteSamples {
     return this.#end;
   }
 
-  /** `minute` is not before the last one that was noted. */
+  /** Records a sample. `minute` must not be earlier than the last recorded one. */
   note(minute: number, { cpuMillis, memoryBytes }: MinuteSample): void {
-    // Minutes in which nobody looked.
+    // Mark the minutes without a sample.
     for (; this.#end < minute; this.#end++) this.#put(this.#end, absent, 0);
     this.#put(minute, Math.min(Math.round(cpuMillis), absent - 1), Math.round(memoryBytes / 1024));
     this.#end = minute + 1;

@@ -27,12 +27,12 @@ export interface PodDisksOptions {
 }
 
 export interface PodDisk {
-  /** By container. */
+  /** Bytes by container name. */
   readonly layers: ReadonlyMap<string, number>;
   readonly logs: ReadonlyMap<string, number>;
-  /** Volumes on the node's disk that end with the pod, by name. */
+  /** Bytes of the disk-backed emptyDir volumes, by name. */
   readonly volumes: ReadonlyMap<string, number>;
-  /** What could not be measured. If there is any, the sizes are a lower bound. */
+  /** Describes each part that could not be measured. If there are any, the sizes are a lower bound. */
   readonly problems: readonly string[];
 }
 
@@ -59,7 +59,7 @@ export class PodDisks {
     this.#options = options;
   }
 
-  /** By the pod's uid, at most `oldestMs` old. */
+  /** The disk usage by pod UID. A cached result is returned if it is at most `maxAgeMs` old. */
   usage(oldestMs: number): Promise<ReadonlyMap<string, PodDisk>> {
     const nowMs = this.#options.clock.monotonicMs();
     if (this.#last === undefined || nowMs - this.#last.atMs > oldestMs)

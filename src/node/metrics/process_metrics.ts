@@ -8,7 +8,7 @@ const ticksASecond = 100;
 export function* processMetrics(files: KernelFiles): Generator<Family> {
   const text = files.read("/proc/self/stat");
   if (text === undefined) return;
-  // The program's name, in brackets, may hold anything.
+  // The command name is in parentheses and may contain any character, so parse from the last ")".
   const fields = text
     .slice(text.lastIndexOf(")") + 2)
     .split(" ")

@@ -28,10 +28,10 @@ export interface SummarySources extends MetricsSources {
   usage(): UsageReport;
 }
 
-/** The kubelet looks at disks as often. */
+/** The Kubernetes kubelet measures disk usage at the same interval. */
 const diskAgeMs = 60_000;
 
-/** `onlyUsage`: processor and memory alone, which costs less. */
+/** With `onlyCpuAndMemory`, the more expensive disk and network statistics are omitted. */
 export async function summary(sources: SummarySources, onlyUsage: boolean): Promise<object> {
   const { files, cgroups, observed, clock, nodeName, disks, podDisks, storage, dataDir, dockerRootDir, hostInfo } =
     sources;

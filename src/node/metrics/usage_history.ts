@@ -9,15 +9,18 @@ export interface ContainerMinute extends MinuteSample {
   readonly container: string;
 }
 
-/** A job that runs each minute leaves so many a day; beyond that the oldest of the largest namespace go. */
+/**
+ * Enough for a day of a job that runs every minute. Above the limit, the oldest entries of the largest namespace are
+ * dropped.
+ */
 const maxContainers = 3000;
 
 export class UsageHistory {
   readonly #node = new MinuteSamples(0);
-  /** By namespace, pod and container; those that were noted last come last. */
+  /** Keyed by "namespace/pod/container", in the order of their last sample. */
   readonly #containers = new Map<string, MinuteSamples>();
 
-  /** `minute`: a number that grows by one a minute. */
+  /** Records one minute's samples. `minute` is a counter that increases by one every minute. */
   note(minute: number, node: MinuteSample | undefined, containers: readonly ContainerMinute[]): void {
     if (node !== undefined) this.#node.note(minute, node);
     for (const container of containers) {
@@ -38,7 +41,10 @@ export class UsageHistory {
     deleteNamespace(this.#containers, namespace);
   }
 
-  /** The same minutes in `steps` parts of whole minutes, with the pods of one namespace. */
+  /**
+   * A time series of the last `count` minutes in `steps` steps of whole minutes, for the node and the pods of one
+   * namespace.
+   */
   course(minute: number, count: number, steps: number, namespace: string | undefined): UsageTimeSeries {
     const parts = Math.max(1, Math.min(steps, count, maxMinutes));
     const stepMinutes = Math.ceil(Math.min(count, maxMinutes) / parts);
@@ -57,7 +63,7 @@ export class UsageHistory {
     };
   }
 
-  /** Of the last `count` minutes before `minute`. */
+  /** The averages and peaks of the `count` minutes up to `minute`. */
   report(minute: number, count: number): UsageHistoryReport {
     const from = minute - Math.min(count, maxMinutes) + 1;
     const pods = new Map<string, { readonly name: string; readonly minutes: MinuteSamples }[]>();
@@ -89,7 +95,7 @@ export class UsageHistory {
   }
 }
 
-/** The averages of `steps` parts of the last `count` minutes before `to`. */
+/** Splits the `count` minutes up to `to` into `steps` steps, and averages each step. */
 function seriesOf(all: readonly MinuteSamples[], to: number, count: number, steps: number): UsageSeries {
   const size = count / steps;
   const parts = Array.from({ length: steps }, (_, step) =>
@@ -101,7 +107,9 @@ function seriesOf(all: readonly MinuteSamples[], to: number, count: number, step
   };
 }
 
-/** Of all together; undefined: none of them was there. Both ends belong to it. */
+/**
+ * The average and peak of the summed samples from minute `from` to `to`, inclusive. Undefined if there are no samples.
+ */
 function pastOf(all: readonly MinuteSamples[], from: number, to: number): PastUsage | undefined {
   const [cpu, memory] = [
     { sum: 0, highest: 0 },

@@ -14,7 +14,7 @@ import { UsageHistory } from "./usage_history.ts";
 export interface UsageTrackerOptions {
   readonly files: KernelFiles;
   readonly clock: Clock;
-  /** Of this node's pods, sandboxes left out. */
+  /** The containers of this node's pods, without sandboxes. */
   containers(): readonly ObservedContainer[];
 }
 
@@ -29,23 +29,23 @@ interface Rate {
 }
 
 const paceMs = 15_000;
-/** A rate is taken over at least this time where an older point is known. */
+/** A rate covers at least this window if an old enough sample exists. */
 const wantedWindowMs = 10_000;
 const shortestWindowMs = 1000;
 const pointsApartMs = 5000;
-/** Who asks again so soon gets the same answer. */
+/** Requests within this time get the cached report. */
 const freshMs = 1000;
 const minuteMs = 60_000;
-/** No container has this id. */
+/** The key of the host's own samples, which no container ID can equal. */
 const machine = "";
 
 export class UsageTracker {
   readonly cgroups: Cgroups;
   readonly #options: UsageTrackerOptions;
-  /** By container, the oldest first. */
+  /** CPU samples by container ID, oldest first. */
   readonly #points = new Map<string, Point[]>();
   readonly #history = new UsageHistory();
-  /** As they were at the last whole minute. */
+  /** The CPU samples from the start of the current minute. */
   #minute = new Map<string, Point>();
   #last: { readonly atMs: number; readonly report: UsageReport } | undefined;
 
@@ -54,7 +54,7 @@ export class UsageTracker {
     this.cgroups = new Cgroups(options.files, () => options.clock.monotonicMs());
   }
 
-  /** Notes points until `signal` is aborted. Never rejects. */
+  /** Takes samples until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     let noted = -1;
     while (!signal.aborted) {
@@ -66,7 +66,7 @@ export class UsageTracker {
     }
   }
 
-  /** Of what runs for a second at least. */
+  /** The current usage of the node, and of containers that have run for at least a second. */
   report(): UsageReport {
     const { clock } = this.#options;
     const atMs = clock.monotonicMs();
@@ -87,12 +87,12 @@ export class UsageTracker {
     return report;
   }
 
-  /** Of the last `minutes`, 24 hours at most. */
+  /** The averages and peaks of the last `minutes`, up to 24 hours. */
   past(minutes: number): UsageHistoryReport {
     return this.#history.report(this.#minuteNow(), minutes);
   }
 
-  /** The same over time, in `steps` parts. */
+  /** A time series of the last `minutes` in `steps` steps. */
   course(minutes: number, steps: number, namespace: string | undefined): UsageTimeSeries {
     return this.#history.course(this.#minuteNow(), minutes, steps, namespace);
   }
@@ -111,7 +111,7 @@ export class UsageTracker {
     const atMs = clock.monotonicMs();
     const before = this.#minute;
     this.#minute = new Map();
-    /** Of the whole minute; what has begun since, or this process has, is known by its last seconds. */
+    /** The average millicores over the last minute. Without a sample from a minute ago, the current rate is used. */
     const millisOf = (id: string, cpuMicros: number, startedAtMs?: number) => {
       const since = before.get(id);
       this.#minute.set(id, { atMs, cpuMicros });
@@ -160,12 +160,12 @@ export class UsageTracker {
     const points = this.#points.get(id) ?? [];
     const latest = points.at(-1);
     if (latest !== undefined && atMs - latest.atMs < pointsApartMs) return;
-    // Of those that are old enough to take a rate from, the youngest is enough.
+    // Of the samples that are older than the window, only the newest is needed.
     const from = points.findLastIndex((point) => atMs - point.atMs >= wantedWindowMs);
     this.#points.set(id, [...points.slice(Math.max(0, from)), { atMs, cpuMicros }]);
   }
 
-  /** Since a known point; of a container that began after all of them since its start, when it had used nothing. */
+  /** The CPU rate since an earlier sample. For a new container, its start counts as a sample of zero. */
   #rate(id: string, cpuMicros: number, startedAtMs?: number): Rate | undefined {
     const { clock } = this.#options;
     const atMs = clock.monotonicMs();

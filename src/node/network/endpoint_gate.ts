@@ -1,13 +1,14 @@
 /** What the kubelet needs from the proxy before it terminates a pod, and for the Node's conditions. */
 export interface EndpointGate {
   /**
-   * Resolves when no new connection goes to `address` any more, or when waiting for that has become pointless; at once when no
-   * Service had it. `podUid` tells apart pods that share their node's address. Never rejects.
+   * Resolves when the proxies send no new connections to `address`, or when `signal` is aborted or waiting cannot help.
+   * Resolves immediately if no Service had that endpoint. `podUid` distinguishes host-network pods, which share the
+   * node's IP. Never rejects.
    */
   withdrawn(address: string, signal: AbortSignal, podUid?: string): Promise<void>;
-  /** Why Services are not served as they should be, for as long as that lasts. */
+  /** Describes a current problem with Service forwarding, if there is one. */
   problem?(): string | undefined;
 }
 
-/** For a node without a proxy: nothing sends connections to pods by a Service. */
+/** For a node without a proxy, where no Service traffic has to be drained. */
 export const noEndpointGate: EndpointGate = { withdrawn: () => Promise.resolve() };

@@ -15,7 +15,7 @@ export class IpAllocator {
     this.#held = held;
   }
 
-  /** An address ("10.42.0.7/24") for the pod, which is its own until `free`. Throws when none is left. */
+  /** Allocates an IP such as "10.42.0.7/24", which the pod holds until `free`. Throws if none is left. */
   take(podUid: string): string {
     const taken = new Set([...this.#held().keys(), ...this.#given.values()]);
     const address = nextAddress(this.#podCidr, taken, this.#last);

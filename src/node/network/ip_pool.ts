@@ -24,12 +24,12 @@ function parseNetwork(cidr: string): Network {
   return { first: Math.floor(first / size) * size, size, prefix: bits };
 }
 
-/** The bridge's address: the first one of the network. */
+/** The bridge's IP, which is the first host address of the pod CIDR. */
 export function gatewayOf(podCidr: string): string {
   return formatIpv4(parseNetwork(podCidr).first + 1);
 }
 
-/** "10.42.0.0/16" holds 10.42.3.7. */
+/** Whether the IP is inside the CIDR. */
 export function contains(cidr: string, address: string): boolean {
   const { first, size } = parseNetwork(cidr);
   const value = parseAddress(address);
@@ -37,8 +37,8 @@ export function contains(cidr: string, address: string): boolean {
 }
 
 /**
- * The next free address after `last` ("10.42.0.7/24", as a sandbox's label has it), going round; undefined when all are
- * taken. Network, gateway and broadcast addresses are never given.
+ * The next free IP after `last`, wrapping around. Both have a prefix length ("10.42.0.7/24"), as in a sandbox's label.
+ * Undefined if all are taken. The network, gateway and broadcast addresses are never returned.
  */
 export function nextAddress(podCidr: string, taken: ReadonlySet<string>, last: string | undefined): string | undefined {
   const { first, size, prefix } = parseNetwork(podCidr);
@@ -53,7 +53,9 @@ export function nextAddress(podCidr: string, taken: ReadonlySet<string>, last: s
   return undefined;
 }
 
-/** A locally administered MAC that follows from the address: whoever had it cached still has the right one. */
+/**
+ * A locally administered MAC address derived from the IP, so that cached ARP entries stay valid when the IP is reused.
+ */
 export function macOf(address: string): string {
   const value = parseAddress(address.split("/")[0] ?? "");
   if (value === undefined) throw new Error(`Cannot derive a MAC address from "${address}": not an IPv4 address`);

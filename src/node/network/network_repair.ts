@@ -10,7 +10,7 @@ export interface NetworkRepairOptions {
   readonly gate: Pick<EndpointGate, "problem">;
   readonly clock: Clock;
   readonly log: Log;
-  /** `problems` is other than before. */
+  /** Called when `problems` has changed. */
   changed(): void;
 }
 
@@ -34,7 +34,7 @@ export class NetworkRepair {
     return this.#problems;
   }
 
-  /** Never rejects; returns after `signal`. */
+  /** Runs until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await nextAlignedTick(this.#options.clock, everyMs, signal);
@@ -60,7 +60,7 @@ export class NetworkRepair {
   #tell({ restored, problems }: NetworkRepairResult): void {
     const { log, changed } = this.#options;
     const text = restored.join(", ");
-    // Whatever removes it again and again is told of once.
+    // Log only once if the same parts are removed repeatedly.
     if (text !== "" && text !== this.#restored)
       log.warn("restored parts of the pod network that another process removed", { restored: text });
     this.#restored = text;

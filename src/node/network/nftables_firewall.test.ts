@@ -33,7 +33,7 @@ test("a chain gets what lets pods through where it could drop them, once", () =>
   ]);
   expect(missingAccepts(input, `${open}jump zones\n`, names)).toEqual(rules);
   expect(missingAccepts(input, `${shut}${rules.join("\n")}`, names)).toEqual([]);
-  // As nft shows it; and what an earlier version has put there.
+  // nft pads marks with zeroes in its listing, and an earlier version inserted only the first rule.
   const listed = `${shut}${rules.join("\n").replaceAll("0x8000", "0x00008000")}`;
   expect(missingAccepts(input, listed, names)).toEqual([]);
   expect(missingAccepts(input, `${shut}${rules[0]}`, names)).toEqual(rules.slice(1));

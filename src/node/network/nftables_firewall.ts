@@ -14,7 +14,7 @@ export interface FirewallChain {
 
 export interface FirewallNames {
   readonly bridge: string;
-  /** Where the proxy answers for Services. */
+  /** The IP on which the proxy accepts Service connections. */
   readonly proxyAddress: string;
   readonly clusterCidr: string;
   /** The proxy's HTTP ports that are published over IPv6. */
@@ -23,12 +23,12 @@ export interface FirewallNames {
 
 export const firewallComment = "wherry pods";
 
-/** With a rule of nft's in one of them, iptables refuses to work with it. */
+/** iptables rejects these tables if they contain a rule that was added with nft. */
 const iptablesTables = new Set(["filter", "mangle", "security", "raw", "nat"]);
 
 /**
- * From `nft list chains`, the chains that pods' packets and IPv6 clients pass. Excluded: our own, iptables' (which has its
- * own tool), and the one that firewalld creates during a reload.
+ * Finds the chains that pod traffic and IPv6 clients traverse, in the output of `nft list chains`. It excludes Wherry's
+ * chains, iptables' chains (which are changed with iptables), and the chain that firewalld creates during a reload.
  */
 export function firewallChains(listed: string): FirewallChain[] {
   const found: FirewallChain[] = [];
@@ -47,14 +47,17 @@ export function firewallChains(listed: string): FirewallChain[] {
   return found;
 }
 
-/** Forwarded to an endpoint by the proxy's table (0x8000, proxy/dataplane/nftables/chains.ts), and not from an outsider. */
+/**
+ * Matches internal connections that the proxy's table forwarded to an endpoint (mark 0x8000,
+ * proxy/dataplane/nftables/chains.ts).
+ */
 const carried = `ct mark & 0x${(0x8000 | Number(outsiderMark)).toString(16)} == 0x8000`;
 const notOutsider = `ct mark & ${outsiderMark} == 0x0`;
 
 function wantedMatches({ family, hook }: FirewallChain, others: string, names: FirewallNames): string[] {
   if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(others)) return [];
   if (hook === "forward") return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notOutsider}`, carried];
-  // firewalld accepts what was translated, but IPv6 connections are only marked.
+  // firewalld accepts DNATed connections, but IPv6 connections are only marked.
   if (family === "ip6" || /^\s*ct status dnat accept/m.test(others))
     return family !== "ip" && names.ipv6Ports.length > 0 ? [carried] : [];
   return [`ip daddr ${names.proxyAddress} ct status dnat ${notOutsider}`, carried];
@@ -63,11 +66,11 @@ function wantedMatches({ family, hook }: FirewallChain, others: string, names: F
 export interface ChainChange {
   /** Rules to insert. None if nothing in the chain could drop. */
   readonly missing: readonly string[];
-  /** Handles of our rules that are not wanted, such as those of earlier versions, which accepted any source. */
+  /** Handles of Wherry's outdated rules, such as those of earlier versions, which accepted any source. */
   readonly outdated: readonly string[];
 }
 
-/** `shown`: the output of `nft -a list chain`. */
+/** Computes the changes for a chain. `shown` is the output of `nft -a list chain`. */
 export function chainChange(chain: FirewallChain, shown: string, names: FirewallNames): ChainChange {
   const isOurs = (line: string) => line.includes(`"${firewallComment}"`);
   const lines = shown.split("\n");
@@ -85,14 +88,14 @@ export function chainChange(chain: FirewallChain, shown: string, names: Firewall
   return { missing: [...missing], outdated };
 }
 
-/** One transaction, so that traffic is never without its accept rule. */
+/** Builds a single nft transaction, so that traffic is never without its accept rule. */
 export function changeScript(chain: FirewallChain, { missing, outdated }: ChainChange): string {
   const { family, table, name } = chain;
   const deletions = outdated.map((handle) => `delete rule ${family} ${table} ${name} handle ${handle}\n`);
   return insertRules(chain, missing) + deletions.join("");
 }
 
-/** From `nft list set`: the ports in the proxy's set (proxy/dataplane/nftables/ipv6_ports.ts). */
+/** Parses the ports of the proxy's set (proxy/dataplane/nftables/ipv6_ports.ts) from the output of `nft list set`. */
 export function publishedPorts(listed: string): number[] {
   return /elements = \{([^}]*)\}/.exec(listed)?.[1]?.split(",").map(Number) ?? [];
 }
@@ -101,12 +104,12 @@ export function insertRules({ family, table, name }: FirewallChain, rules: reado
   return rules.map((rule) => `insert rule ${family} ${table} ${name} ${rule}\n`).join("");
 }
 
-/** Whether somebody has thought of pods in that table, from what `nft list table` shows. */
+/** Whether the output of `nft list table` has rules for pods, which suggests that an administrator has allowed them. */
 export function mentionsPods(shown: string, { bridge, proxyAddress, clusterCidr }: FirewallNames): boolean {
   return [bridge, proxyAddress, clusterCidr].some((name) => shown.includes(name));
 }
 
-/** What to do about a chain that cannot be changed from here: tables can belong to the program that made them. */
+/** Instructions for a chain that Wherry cannot change, because another process owns its table. */
 export function manualFixFor(chain: FirewallChain, rules: readonly string[], { clusterCidr }: FirewallNames): string {
   if (chain.family === "ip6")
     return `the firewall (nft ip6 ${chain.table} ${chain.name}) may block Ingress over IPv6, and cannot be changed by Wherry. Add to that chain: ${rules.join("; ")}`;

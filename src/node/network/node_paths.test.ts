@@ -61,7 +61,7 @@ test("WireGuard is told who may send what", () => {
     "Endpoint = 198.51.100.2:51820",
     "",
   ]);
-  // X25519 of the number 9 (RFC 7748), worked out apart from this program.
+  // The key pair was computed independently with X25519 and the base point 9 (RFC 7748).
   const [own, shown] = [
     "77076d0a7318a57d3c16c17251b26645df4c2f92ebc0992ac177fba51db92c2a",
     "f8a9535a2d2ff605e8e144d54f4ef5c62313a2055dbb21fddd3fd9c299eb015d",

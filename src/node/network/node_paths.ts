@@ -6,14 +6,14 @@ import { tunnelPorts } from "../../kinds/core/host_report.ts";
 import { gatewayOf, macOf } from "./ip_pool.ts";
 import type { NodeRoute } from "./pod_network_link.ts";
 
-/** What the kernel says of the way to a node. */
+/** The underlying network path to a node. */
 export interface Underlay {
-  /** No router is in between. */
+  /** True if the node is reachable without a router. */
   readonly isOnLink: boolean;
   readonly device: string;
-  /** The largest packet that reaches the node. */
+  /** The path MTU to the node. */
   readonly mtu: number;
-  /** What the first link would take. */
+  /** The MTU of the outgoing interface. */
   readonly linkMtu: number;
 }
 
@@ -25,9 +25,12 @@ export type NodePath = NodeRoute & {
 
 export const vxlan = { device: "wherry-vxlan", port: tunnelPorts.vxlan, vni: 4242 } as const;
 export const wireguard = { device: "wherry-wg", port: tunnelPorts.wireguard } as const;
-/** Outer IPv4 and UDP, and what the tunnel puts before the packet: VXLAN's header and an Ethernet frame's; WireGuard's header and seal. */
+/**
+ * Encapsulation overhead: the outer IPv4 and UDP headers, plus the VXLAN and Ethernet headers, or WireGuard's header
+ * and authentication tag.
+ */
 const overhead = { direct: 0, vxlan: 20 + 8 + 8 + 14, wireguard: 20 + 8 + 32 } as const;
-/** The routing protocol that marks our routes to other nodes' pods: one of those that nobody has registered. */
+/** An unassigned routing protocol number, which marks Wherry's routes to other nodes' pods. */
 export const routeProtocol = 199;
 
 export function nodePathOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underlay): NodePath {
@@ -44,10 +47,13 @@ export function nodePathOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underla
   return { ...route, kind, mtu: mtu - overhead[kind], linkMtu: linkMtu - overhead[kind] };
 }
 
-/** The other node's end of the tunnel: the first address of its pods' network, which no pod has. */
+/** The other node's tunnel address: the network address of its pod CIDR, which no pod has. */
 const farEnd = ({ podCidr }: NodeRoute) => podCidr.replace(/\/.*/, "");
 
-/** For `ip route replace`. Whoever calls from this node does so from its pods' network, so that the answer takes the tunnel too. */
+/**
+ * The arguments for `ip route replace`. On a tunnel, the node's own connections use the bridge's IP as their source, so
+ * that replies take the tunnel too.
+ */
 export function routeText(nodePath: NodePath, ownPodCidr: string): string {
   const { kind, podCidr, via, mtu, linkMtu } = nodePath;
   const source = `src ${gatewayOf(ownPodCidr)}`;
@@ -56,18 +62,18 @@ export function routeText(nodePath: NodePath, ownPodCidr: string): string {
     vxlan: `via ${farEnd(nodePath)} dev ${vxlan.device} onlink ${source}`,
     wireguard: `dev ${wireguard.device} ${source}`,
   };
-  // A tunnel's device serves nodes behind different networks.
+  // Tunnel routes always have an MTU, because one device serves nodes with different path MTUs.
   const limit = kind !== "direct" || mtu < linkMtu ? ` mtu ${mtu}` : "";
   return `${podCidr} ${nodePaths[kind]} proto ${routeProtocol}${limit}`;
 }
 
-/** As readKernelRoutes shows it. */
+/** The route in the format of `readKernelRoutes`. */
 export function shownRoute(nodePath: NodePath): string {
   const { kind, podCidr, via } = nodePath;
   return `${podCidr} ${kind === "wireguard" ? `dev ${wireguard.device}` : `via ${kind === "direct" ? via : farEnd(nodePath)}`}`;
 }
 
-/** For `ip -batch`: who is at the other ends. Nothing has to be learned or asked for. */
+/** `ip -batch` commands that add a permanent neighbour entry for each peer, so that no ARP is needed. */
 export function vxlanNeighbours(nodePaths: readonly NodePath[]): string[] {
   return nodePaths.map(
     (nodePath) =>
@@ -75,14 +81,14 @@ export function vxlanNeighbours(nodePaths: readonly NodePath[]): string[] {
   );
 }
 
-/** For `bridge -batch`. */
+/** `bridge -batch` commands that map each peer's MAC address to its node IP. */
 export function vxlanTargets(nodePaths: readonly NodePath[]): string[] {
   return nodePaths.map(
     (nodePath) => `fdb replace ${macOf(farEnd(nodePath))} dev ${vxlan.device} dst ${nodePath.via} self permanent`,
   );
 }
 
-/** For `ip`: this node's end. */
+/** The `ip` command that creates this node's VXLAN device. */
 export function vxlanDevice(nodeIp: string, podCidr: string): string {
   const mac = macOf(podCidr.replace(/\/.*/, ""));
   return `link add ${vxlan.device} address ${mac} type vxlan id ${vxlan.vni} dstport ${vxlan.port} local ${nodeIp} nolearning`;
@@ -91,7 +97,9 @@ export function vxlanDevice(nodeIp: string, podCidr: string): string {
 /** Shorter than the 30 s after which NAT gateways commonly forget a UDP flow. */
 const keepaliveSeconds = 25;
 
-/** The public keys of the peers that have completed a handshake, from the output of `wg show DEVICE latest-handshakes`. */
+/**
+ * The public keys of the peers that have completed a handshake, from the output of `wg show DEVICE latest-handshakes`.
+ */
 export function peersWithHandshake(shown: string): Set<string> {
   return new Set([...shown.matchAll(/^(\S+)\s+[1-9]\d*$/gm)].map(([, publicKey = ""]) => publicKey));
 }

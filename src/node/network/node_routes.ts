@@ -9,9 +9,9 @@ import type { LocalEndpoint, NodeRoute, PodNetwork } from "./pod_network_link.ts
 import { commonMode, type PodNetworkMode, podNetworkModes } from "./pod_network_mode.ts";
 
 export interface NodeRoutesOptions {
-  /** Sees all nodes. */
+  /** A client that may watch all Nodes. */
   readonly networkClient: Client;
-  /** Writes to the own one. */
+  /** A client that may update this node's Node. */
   readonly client: Client;
   readonly podNetwork: Pick<PodNetwork, "setRoutes" | "publicKey">;
   readonly clock: Clock;
@@ -20,17 +20,17 @@ export interface NodeRoutesOptions {
   readonly nodeName: string;
   readonly own: LocalEndpoint;
   readonly mode: PodNetworkMode;
-  /** Resolves when this node's own side of the network is there. */
+  /** Resolves when this node's pod network is set up. */
   readonly prepared: () => Promise<unknown>;
 }
 
 const tryAgainMs = 5000;
-/** Networks between nodes change without a word. */
+/** Routes are reapplied at this interval, because the network between nodes can change without any event. */
 const resyncMs = 600_000;
-/** On a Node: how it wishes to reach the others' pods, unless it leaves that to them; and its public key for WireGuard. */
+/** Node annotations for the preferred mode (absent for "auto") and the WireGuard public key. */
 const modeAnnotation = "wherry.io/pod-network";
 const keyAnnotation = "wherry.io/wireguard-key";
-/** "true" on an agent that uses WireGuard. */
+/** A Node annotation that is "true" on an agent that uses WireGuard. */
 export const roamingAnnotation = "wherry.io/wireguard-roaming";
 
 /** The routes to the pods of all nodes except `own`, whose configured mode is `ownMode`. Sorted by pod CIDR. */
@@ -93,7 +93,7 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
   await running;
 }
 
-/** What they need to know to do the same at their end. */
+/** Publishes this node's mode and WireGuard settings as annotations, so that other nodes can configure their side. */
 async function publishSettings(
   { client, podNetwork, nodeName, mode, own }: NodeRoutesOptions,
   routes: readonly NodeRoute[],

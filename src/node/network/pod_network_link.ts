@@ -6,32 +6,35 @@ import type { PodNetworkMode } from "./pod_network_mode.ts";
  */
 export interface PodNetwork {
   /**
-   * Makes the node's side true: bridge with `gateway`, forwarding, masquerade of what leaves `clusterCidr`, accepts
-   * where the engine closed FORWARD. Idempotent; pieces of a crashed run are reused or removed.
+   * Sets up the node: the bridge with the gateway IP, IP forwarding, masquerading of traffic that leaves `clusterCidr`,
+   * and accept rules if Docker set the FORWARD policy to DROP. Idempotent; leftovers of a crashed run are reused or
+   * removed.
    */
   prepareNode(config: NodeNetworkConfig): Promise<void>;
   /**
-   * Makes the ways to other nodes' pods true: each of their networks through its node, and no others; by a route or a tunnel. Rejects when one of them
-   * cannot be set; the others are. Idempotent.
+   * Sets exactly these routes to other nodes' pod CIDRs, directly or through tunnels. If one cannot be set, the others
+   * are still set and the call rejects. Idempotent.
    */
   setRoutes(routes: readonly NodeRoute[], own: LocalEndpoint): Promise<void>;
-  /** This node's WireGuard key, which the others need to know. Made when it is first asked for. */
+  /** This node's WireGuard public key. The key pair is generated on first use. */
   publicKey(): Promise<string>;
-  /** Wires the network namespace of process `pid`: loopback up, eth0 with `address`, default route. Idempotent. */
+  /**
+   * Configures the network namespace of process `pid`: loopback, eth0 with `address`, and a default route. Idempotent.
+   */
   attach(podUid: string, pid: number, address: string): Promise<void>;
-  /** Removes the host's side; no error when it is gone. */
+  /** Removes the pod's veth pair. A missing one is not an error. */
   detach(podUid: string): Promise<void>;
   /**
-   * Puts back what something else has removed of what the calls above made: bridge, links, rules, routes, kernel settings. Costs next to nothing
-   * when all is there. Rejects with what cannot be put back. Does nothing before prepareNode.
+   * Restores the bridge, links, rules, routes and sysctls if another process has removed them. It is cheap if nothing
+   * is missing. Rejects if something cannot be restored. Does nothing before `prepareNode`.
    */
   restore(): Promise<NetworkRepairResult>;
-  /** Removes everything that prepareNode made. */
+  /** Removes everything that `prepareNode` created. */
   removeNode(): Promise<void>;
 }
 
 export interface NodeNetworkConfig {
-  /** This node's share of the cluster CIDR: "10.42.0.0/24". */
+  /** This node's part of the cluster CIDR, such as "10.42.0.0/24". */
   readonly podCidr: string;
   readonly clusterCidr: string;
   readonly serviceCidr: string;
@@ -48,23 +51,23 @@ export interface LocalEndpoint {
 
 export interface NodeRoute {
   readonly nodeName: string;
-  /** "10.42.1.0/24" */
+  /** The node's pod CIDR, such as "10.42.1.0/24". */
   readonly podCidr: string;
-  /** The node's address. */
+  /** The node's IP. */
   readonly via: string;
-  /** What both ends do. */
+  /** The mode that both nodes use. */
   readonly mode: PodNetworkMode;
-  /** For WireGuard; undefined: the node has told none. */
+  /** The node's WireGuard key, if it has published one. */
   readonly publicKey?: string;
   /** The node may be behind NAT: its WireGuard packets may come from another address than `via`. */
   readonly mayRoam?: boolean;
 }
 
 export interface NetworkRepairResult {
-  /** What was missing, and is there again. */
+  /** The parts that were missing and have been restored. */
   readonly restored: readonly string[];
-  /** What keeps pods from the network and is for people to mend; each says how. */
+  /** Problems that an administrator must fix. Each message includes instructions. */
   readonly problems: readonly string[];
-  /** Others may have changed the kernel's rules since the last look. */
+  /** True if another process may have changed the firewall rules since the last call. */
   readonly rulesMayDiffer?: boolean;
 }

@@ -5,7 +5,10 @@
 export const podNetworkModes = ["auto", "routes", "vxlan", "wireguard"] as const;
 export type PodNetworkMode = (typeof podNetworkModes)[number];
 
-/** Of two nodes that wish for different ones: both ends have to do the same. What encrypts goes first, then what passes everywhere. */
+/**
+ * The mode that two nodes with different preferences both use. WireGuard takes precedence because it encrypts, then
+ * VXLAN because it works on any network.
+ */
 export function commonMode(one: PodNetworkMode, other: PodNetworkMode): PodNetworkMode {
   return podNetworkModes[Math.max(podNetworkModes.indexOf(one), podNetworkModes.indexOf(other))] ?? "auto";
 }

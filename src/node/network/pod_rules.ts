@@ -3,18 +3,20 @@ import { gatewayOf, macOf } from "./ip_pool.ts";
 import type { NodeNetworkConfig } from "./pod_network_link.ts";
 
 export const podTable = "wherry_pods";
-/** All pods of the node are on it. */
+/** The bridge that connects all pods of the node. */
 export const bridgeName = "wherry0";
 
-/** Kubernetes' usual ones. */
+/** Kubernetes' default node port range. */
 const nodePorts = "30000-32767";
 
 /**
- * What leaves the cluster does so as the node's own. But at node ports of `neighbours`, nodes that send pods' packets straight to each other, pods keep their
- * address: with externalTrafficPolicy Local the pod behind is to see it. Other ports of theirs are the machine's, whose firewall may know nodes only.
+ * Masquerades traffic that leaves the cluster. `neighbours` are the nodes that are reached without a tunnel.
+ * Connections to their node ports are exempt, because a pod behind `externalTrafficPolicy: Local` must see the source
+ * IP. Their other ports belong to the host, whose firewall may allow only node IPs.
  *
- * Neighbours recognise this node by `nodeIp`, but the kernel would choose the link's primary address. So what the node
- * sends or masquerades (mark 0x4000) to their pods is translated to `nodeIp`, just before the proxy's table would do it.
+ * Neighbours recognise this node by `nodeIp`, but the kernel would choose the link's primary address. Traffic that the
+ * node sends or masquerades (mark 0x4000) to their pods is therefore SNATed to `nodeIp`, just before the proxy's table
+ * would translate it.
  */
 export function addressRules(
   { podCidr, clusterCidr }: NodeNetworkConfig,
@@ -53,8 +55,8 @@ ${asNode}  chain postrouting {
 }
 
 /**
- * Pods of one node go through routing, as those of two nodes do: what a pod sends to another one's link is handed to the node instead. So the kernel's rules
- * and its memory of connections see all of it, with br_netfilter and without.
+ * Routes traffic between pods on this node instead of bridging it, by redirecting their frames to the host. nftables
+ * and conntrack therefore see all pod traffic, with or without br_netfilter.
  */
 export function bridgeRules({ podCidr }: NodeNetworkConfig): string {
   return `table bridge ${podTable}

@@ -5,13 +5,17 @@ import type { NetworkRepairResult } from "./pod_network_link.ts";
 /** What the kubelet needs from NetworkPolicy enforcement. */
 export interface PolicyGate {
   /**
-   * Resolves when what NetworkPolicies say of the pod holds for `address` ("10.42.0.7"): not before may it be wired. At once while there are none. Never rejects, and
-   * may wait as long as policies are not known.
+   * Resolves when the pod's NetworkPolicies are enforced for `address` (such as "10.42.0.7"). The pod must not be
+   * attached to the network before that. Resolves immediately if there are no policies, and waits until they have been
+   * listed. Never rejects.
    */
   guarded(pod: Observed<Pod>, address: string): Promise<void>;
-  /** The pod has no address any more. */
+  /** Called when the pod no longer has an IP. */
   released(podUid: string): void;
-  /** As PodNetwork.restore: for what the calls above made. `look`: something may have changed the kernel's rules. */
+  /**
+   * Like `PodNetwork.restore`, for the policy rules. `rulesMayDiffer` is true if another process may have changed the
+   * firewall rules.
+   */
   restore(look: boolean): Promise<NetworkRepairResult>;
 }
 

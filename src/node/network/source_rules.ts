@@ -7,7 +7,10 @@ import { vxlan, wireguard } from "./node_paths.ts";
 import { bridgeName } from "./pod_rules.ts";
 
 export const sourceTable = "wherry_sources";
-/** In the connection mark. The proxy uses the same bit: proxy/dataplane/nftables/chains.ts. */
+/**
+ * The bit in the connection mark that identifies external connections. The proxy uses the same bit
+ * (proxy/dataplane/nftables/chains.ts).
+ */
 export const outsiderMark = "0x1000";
 
 export interface Sources {
@@ -21,12 +24,12 @@ export interface Sources {
   readonly acceptsAllDnat: boolean;
 }
 
-/** From the text of /proc/net/dev. */
+/** Finds Docker's bridges in the text of /proc/net/dev. */
 export function dockerBridgesIn(devices: string): string[] {
   return [...devices.matchAll(/^\s*(docker0|br-[0-9a-f]{12}):/gm)].map(([, name = ""]) => name).sort();
 }
 
-/** Whether a listing by nft or iptables-save has such a rule that is not Wherry's. */
+/** Whether the output of nft or iptables-save has a rule, other than Wherry's, that accepts all DNATed connections. */
 export function acceptsAllDnat(rules: string): boolean {
   return rules
     .split("\n")
@@ -58,7 +61,8 @@ export function sourceRules(sources: Sources): { readonly script: string; readon
     ]),
     // An outsider with a pod's source address is spoofing it.
     chain("input", "filter - 6", [...onlyOutsiders, `ip saddr ${clusterCidr} drop`, ...services]),
-    // Not all forwarded packets: with br_netfilter this hook also sees what virtual machines on a bridge send each other.
+    // Drop only packets for pods and Services, because with br_netfilter this hook also sees traffic between bridged
+    // virtual machines.
     chain("forward", "filter - 6", [
       ...onlyOutsiders,
       `ip saddr ${clusterCidr} oifname ${names(podDevices)} drop`,

@@ -14,11 +14,11 @@ export interface PodObservation {
   readonly containers: readonly ObservedContainer[];
 }
 
-/** What probes say of a running container. A container without such a probe has all three as they are best. */
+/** The probe results of a running container. A probe that the container does not have counts as passing. */
 export interface ProbeState {
   readonly started: boolean;
   readonly ready: boolean;
-  /** The message of the probe that failed too often: the container must be killed. */
+  /** The probe that reached its failure threshold. The container must be killed. */
   readonly failed?: { readonly probe: "liveness" | "startup" };
 }
 
@@ -26,9 +26,9 @@ export interface PlanInput {
   readonly pod: Observed<Pod>;
   readonly observed: PodObservation;
   probes(container: ObservedContainer): ProbeState;
-  /** What the container has of processor and memory. */
+  /** The CPU and memory resources that the container currently has. */
   given(container: ObservedContainer): Resources;
-  /** Milliseconds until a container of this name that ended at `finishedAtMs` may be started again. */
+  /** Milliseconds until a container of this name that exited at `finishedAtMs` may be restarted. */
   backOffMs(name: string, finishedAtMs: number): number;
   /** Milliseconds since the epoch. */
   readonly nowMs: number;
@@ -38,9 +38,9 @@ export interface ContainerStart {
   readonly container: AnyContainer;
   readonly attempt: number;
   readonly init: boolean;
-  /** Of an ephemeral container; `target` names the one whose processes it sees. */
+  /** Set for an ephemeral container. `target` names the container whose PID namespace it joins. */
   readonly ephemeral?: { readonly target?: string | undefined };
-  /** The instance that this one follows, which ended at that time. */
+  /** For a restart, the time at which the previous instance exited. */
   readonly afterEndMs?: number;
 }
 
@@ -48,44 +48,46 @@ export interface ContainerKill {
   readonly id: string;
   readonly name: string;
   readonly message: string;
-  /** Another instance follows, whatever this one's exit code is. */
+  /** True if the container must be restarted regardless of its exit code. */
   readonly replace: boolean;
-  /** In place of the pod's, as the probe says that failed. */
+  /** The failed probe's grace period, which overrides the pod's. */
   readonly graceSeconds?: number | bigint | undefined;
 }
 
-/** A container that runs on with the resources that it has here. */
+/** A running container to resize in place to the resources in `container`. */
 export interface ContainerResize {
   readonly id: string;
   readonly container: AnyContainer;
 }
 
 export interface PodPlan {
-  /** A sandbox that does not serve any more: it and its containers are ended before another is made. */
+  /** Obsolete sandboxes, which are stopped with their containers before a new one is created. */
   readonly stopSandboxes: readonly string[];
-  /** Make a sandbox with this attempt, then start. */
+  /** The attempt number of a sandbox to create before starting the containers. */
   readonly createSandbox?: number;
   readonly kill: readonly ContainerKill[];
   readonly resize: readonly ContainerResize[];
-  /** Containers that were made for a sandbox that is gone and never ran: away first, their attempts are used again. */
+  /**
+   * Containers that never ran and whose sandbox is gone. They are removed first, and their attempt numbers are reused.
+   */
   readonly discard: readonly string[];
   readonly start: readonly ContainerStart[];
-  /** Containers that wait for their back-off. */
+  /** The names of the containers that are in back-off. */
   readonly backingOff: readonly string[];
   readonly removeContainers: readonly string[];
   readonly removeSandboxes: readonly string[];
-  /** Nothing will run any more: the sandbox may go. */
+  /** True if no container will run again, so the sandbox can be stopped. */
   readonly finished: boolean;
-  /** Look again after so many milliseconds, even if nothing happens. */
+  /** Sync again after this many milliseconds, even without an event. */
   readonly againMs?: number;
 }
 
-/** A container of initContainers that goes on beside the others. */
+/** A sidecar is an init container that keeps running beside the main containers. */
 export function isSidecar(container: AnyContainer): boolean {
   return container.restartPolicy === "Always";
 }
 
-/** What somebody debugs a running pod with (KEP-277): each runs once, and counts for nothing in the pod's own life. */
+/** The pod's ephemeral (debug) containers (KEP-277). Each runs once, and does not affect the pod's lifecycle. */
 export function ephemeralContainers(pod: Observed<Pod>): readonly AnyContainer[] {
   return (pod.spec.ephemeralContainers ?? []).map((container) => ({ ...container, restartPolicy: "Never" }));
 }
@@ -101,7 +103,7 @@ export function runningSandbox(observed: PodObservation): ObservedSandbox | unde
   return [...observed.sandboxes].sort((a, b) => b.attempt - a.attempt).find(({ state }) => state === "running");
 }
 
-/** Does the pod's policy start the container again after this end? */
+/** Whether the restart policy restarts the container after this exit. */
 export function restarts(
   pod: Observed<Pod>,
   container: AnyContainer,
@@ -135,20 +137,20 @@ export function planPod(input: PlanInput): PodPlan {
     againMs = Math.min(againMs ?? Number.POSITIVE_INFINITY, ms);
   };
 
-  /** What to do about one container, if it is its turn. Undefined: nothing. */
+  /** Decides whether to start a container whose predecessors are done. Undefined if there is nothing to start. */
   const startOf = (container: AnyContainer, init: boolean): ContainerStart | undefined => {
     const [latest] = instancesOf(observed, container.name);
     if (latest === undefined) return { container, attempt: 0, init };
     const here = sandbox !== undefined && latest.sandboxId === sandbox.id;
     if (here && latest.state === "running") return undefined;
-    // Made by a run that ended before it could start it.
+    // The kubelet created this container, but exited before starting it.
     if (here && latest.state === "created") return { container, attempt: latest.attempt, init };
     if (latest.state === "created") {
       discard.push(latest.id);
       return { container, attempt: latest.attempt, init };
     }
     const attempt = latest.attempt + 1;
-    // A new sandbox runs its init containers from the start, and ends what ran in the old one.
+    // A new sandbox runs all init containers again, and the containers of the old sandbox are stopped.
     if (!here && init) return { container, attempt, init };
     if (latest.state !== "exited")
       return restarts(pod, container, init, asKilled(latest)) ? { container, attempt, init } : undefined;
@@ -176,7 +178,7 @@ export function planPod(input: PlanInput): PodPlan {
         if (one) start.push(one);
       }
     } else {
-      // Sidecars that came before stay up; the first one that is not through is next.
+      // Earlier sidecars keep running. Start the first init container that is not done.
       for (const container of initContainers) {
         const state = fresh ? "absent" : initStateOf(container, observed, sandbox, input);
         const one = state === "done" ? undefined : startOf(container, true);
@@ -189,12 +191,13 @@ export function planPod(input: PlanInput): PodPlan {
           if (one) start.push(one);
         }
     }
-    // Also while init containers run, which may be what somebody wants to look into.
+    // Ephemeral containers also start during initialisation, so that init containers can be debugged.
     if (!fresh) start.push(...ephemeralStarts(pod, observed, sandbox));
     for (const container of [...initContainers, ...main]) {
       const { name } = container;
       const [latest, ...older] = instancesOf(observed, name);
-      // Somebody started it by hand, or it was taken for gone: two of them would be in each other's way for ever.
+      // An older instance may have been started manually, or presumed gone. Kill it, because two instances would
+      // conflict.
       for (const { id, state, sandboxId } of older)
         if (state === "running" && sandboxId === sandbox?.id)
           kill.push({
@@ -226,7 +229,7 @@ export function planPod(input: PlanInput): PodPlan {
   const ended = observed.sandboxes
     .filter(({ id, state }) => (finished || id !== sandbox?.id) && (state === "running" || hasRunning(observed, id)))
     .map(({ id }) => id);
-  // Removed by hand: its containers run on, in a network that nobody reaches.
+  // If a sandbox was removed manually, its containers keep running in an unreachable network namespace.
   const removed = observed.containers
     .filter(({ state, sandboxId }) => state === "running" && !observed.sandboxes.some(({ id }) => id === sandboxId))
     .map(({ sandboxId }) => sandboxId);
@@ -256,12 +259,12 @@ function ephemeralStarts(pod: Observed<Pod>, observed: PodObservation, sandbox: 
   });
 }
 
-/** How a container ends whose sandbox died: it is killed. */
+/** A running container as it will be after SIGKILL, for example because its sandbox died. */
 function asKilled(container: ObservedContainer): ObservedContainer {
   return container.state === "running" ? { ...container, state: "exited", exitCode: 137 } : container;
 }
 
-/** With the sandbox gone, is this main container through for good? Then nothing needs another sandbox for it. */
+/** Whether this main container will not restart after its sandbox is gone, and so needs no new sandbox. */
 function endsWithSandbox(pod: Observed<Pod>, container: AnyContainer, observed: PodObservation): boolean {
   const [latest] = instancesOf(observed, container.name);
   if (latest === undefined || latest.state === "created") return false;
@@ -273,7 +276,8 @@ function hasRunning({ containers }: PodObservation, sandboxId: string): boolean 
 }
 
 /**
- * "succeeded" or "failed" when no main container will run again; "failed" too when an init container has failed for good.
+ * Returns "succeeded" or "failed" if no main container will run again, and "failed" if an init container has failed
+ * permanently.
  */
 export function isFinished(pod: Observed<Pod>, observed: PodObservation): "running" | "succeeded" | "failed" {
   for (const container of pod.spec.initContainers ?? []) {
@@ -290,7 +294,7 @@ export function isFinished(pod: Observed<Pod>, observed: PodObservation): "runni
   return failed ? "failed" : "succeeded";
 }
 
-/** "done": the next one may start. */
+/** Returns "done" if the next container may start. */
 function initStateOf(
   container: AnyContainer,
   observed: PodObservation,
@@ -303,7 +307,10 @@ function initStateOf(
   return latest.state === "exited" && latest.exitCode === 0 ? "done" : "waiting";
 }
 
-/** Has every init container of this sandbox run through (sidecars: started)? A main container that exists says so too. */
+/**
+ * Whether all init containers have completed in this sandbox, and all sidecars have started. An existing main container
+ * implies that.
+ */
 export function isInitialised(
   pod: Observed<Pod>,
   observed: PodObservation,
@@ -318,8 +325,9 @@ export function isInitialised(
 }
 
 /**
- * Of each container the last two instances stay (lastState, logs --previous); of sandboxes the last. One whose start failed
- * never becomes more than "created", holds an address, and is of no use.
+ * Selects what to remove. The last two instances of each container stay (for `lastState` and `logs --previous`), as
+ * does the newest sandbox. A sandbox whose start failed is always removed, because it remains "created" and holds an
+ * IP.
  */
 function garbage(
   pod: Observed<Pod>,

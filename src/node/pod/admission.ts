@@ -23,17 +23,17 @@ export interface AdmissionRejection {
   readonly message: string;
 }
 
-/** A pod that is here already and has not ended. */
+/** A pod that was admitted earlier and has not terminated. */
 export interface AdmittedPod {
   readonly spec: DeepReadonly<PodSpec>;
-  /** What it was given. */
+  /** The resources that are allocated to the pod. */
   readonly share: PodAllocation;
 }
 
 export interface AdmissionInput {
   readonly pod: Observed<Pod>;
   readonly pressures: readonly PressureCondition[];
-  /** Undefined while there is none: then nothing that it would say counts. */
+  /** Undefined if the Node does not exist yet. The checks that need it are then skipped. */
   readonly node: Observed<Node> | undefined;
   readonly neighbours: readonly AdmittedPod[];
   readonly allocatable: Allocatable;
@@ -71,7 +71,7 @@ export function admissionRejection(input: AdmissionInput): AdmissionRejection | 
   return undefined;
 }
 
-/** Where memory alone is short, a pod that says what it needs may come. */
+/** Whether node pressure rejects the pod. MemoryPressure alone rejects only BestEffort pods. */
 function isRejected(pod: Observed<Pod>, pressures: readonly PressureCondition[]): boolean {
   if (pressures.length === 0 || isCritical(pod)) return false;
   if (pressures.join() !== "MemoryPressure") return true;
@@ -79,7 +79,10 @@ function isRejected(pod: Observed<Pod>, pressures: readonly PressureCondition[])
   return pod.status.qosClass === "BestEffort" && !tolerates(pod.spec.tolerations ?? [], taint);
 }
 
-/** Of huge pages and extended resources. As in Kubernetes, a resource that the Node does not list is not checked. */
+/**
+ * The capacity of a huge page size or an extended resource. As in Kubernetes, a resource that the Node does not list is
+ * not checked.
+ */
 function capacityOf(name: string, { node, hugePages, pluginResources }: AdmissionInput): number | undefined {
   if (name.startsWith("hugepages-")) return hugePages?.get(name) ?? 0;
   if (!name.includes("/") || pluginResources?.includes(name)) return undefined;

@@ -24,13 +24,15 @@ export interface AdmissionOptions {
   readonly hostInfo: HostInfo;
   readonly settings: NodeSettings;
   readonly allocations: ResourceAllocations;
-  /** What the node is short of. */
+  /** The node's current pressure conditions. */
   pressures(): readonly PressureCondition[];
   /** The resources of device plugins, which are checked when their devices are assigned. */
   pluginResources(): readonly string[];
-  /** The machine shuts down. */
+  /** True while the host is shutting down. */
   isEnding(): boolean;
-  /** This node's pods as the API has them: what it counts as ended leaves its room, whatever is still to be cleared away here. */
+  /**
+   * This node's pods in the API. A terminated pod no longer counts against the capacity, even before it is cleaned up.
+   */
   pods(): readonly Observed<Pod>[];
 }
 
@@ -43,7 +45,7 @@ export class PodAdmitter {
     this.#options = options;
   }
 
-  /** It was here before this kubelet. */
+  /** Marks a pod as admitted because it was started before this kubelet. */
   keep(uid: string): void {
     this.#admitted.add(uid);
   }
@@ -52,7 +54,10 @@ export class PodAdmitter {
     this.#admitted.delete(uid);
   }
 
-  /** Rejects when the API does not answer: ask again. */
+  /**
+   * Resolves to a rejection, or to undefined if the pod is admitted. Rejects if the API is unavailable, so the caller
+   * must retry.
+   */
   ask(pod: Observed<Pod>): Promise<AdmissionRejection | undefined> {
     const answer = this.#turn.then(() => this.#ask(pod));
     this.#turn = answer.catch(() => undefined);
@@ -64,9 +69,9 @@ export class PodAdmitter {
     const { uid } = pod.metadata;
     if (this.#options.isEnding())
       return { reason: "NodeShutdown", message: "Pod was rejected as the node is shutting down." };
-    // Not one that is kept up to date by a watch: the pod may be here for a label that is newer.
+    // Read the Node from the API, because the pod may select a label that a cache does not have yet.
     const node = await this.#node().catch((error: unknown) => {
-      // A static pod runs whether the API answers or not.
+      // A static pod must start even if the API is unavailable.
       if (isStaticPod(pod)) return undefined;
       throw error;
     });

@@ -31,22 +31,22 @@ import { readSources, readVolumeSources } from "./sources.ts";
 import type { PodContext } from "./worker_context.ts";
 
 export interface PreparedVolumes {
-  /** Where each volume lies. */
+  /** The host path of each volume, by name. */
   readonly volumeStorage: ReadonlyMap<string, MountedStorage>;
   readonly sources: EnvironmentSources;
-  /** Monotonic: when `sources` was read. */
+  /** When `sources` was read, on the monotonic clock. */
   readonly readAtMs: number;
 }
 
 const encoder = new TextEncoder();
 
 const holdCheckMs = 1000;
-/** So old may what volumes show be, as by Kubernetes' kubelet. */
+/** The maximum staleness of volumes with content from the API, as in the Kubernetes kubelet. */
 const refreshMs = 60_000;
-/** Pods that are due at about the same time wake the process once. */
+/** Refreshes are aligned to this interval, so that pods that are due at about the same time wake the process once. */
 const refreshBeatMs = 10_000;
 
-/** All that decides what is in these volumes: the same again needs no look at their files. */
+/** All inputs that determine these volumes' contents. If they are unchanged, the files need no update. */
 function makings(
   { metadata, spec }: Observed<Pod>,
   podIp: string,
@@ -70,11 +70,11 @@ export class PodDirectory {
   #hasCheckedPaths = false;
   /** How many volumes are prepared. */
   #preparedCount = 0;
-  /** Monotonic: when volumes are compared with the API again. */
+  /** When the volumes are next compared with the API, on the monotonic clock. */
   #refreshDueMs = 0;
-  /** What the volumes from the API were last made of. */
+  /** The inputs from which the API volumes were last written. */
   #madeOf: readonly unknown[] = [];
-  /** Of the pod itself, which volumes may show too. */
+  /** The pod's labels and annotations at the last refresh, which downward API volumes contain. */
   #shown: DeepReadonly<ObjectMeta> | undefined;
 
   constructor(podContext: PodContext) {
@@ -83,14 +83,14 @@ export class PodDirectory {
     this.#certificates = new CertificateSources(podContext);
   }
 
-  /** A new sandbox is a new address, and sees what the objects say then. */
+  /** Discards the prepared state, because a new sandbox has a new IP and must read the API objects again. */
   renew(): void {
     this.#prepared = undefined;
   }
 
-  /** Makes the pod's volumes and name files, once a sandbox. */
+  /** Sets up the pod's volumes, /etc/hosts and /etc/resolv.conf, once for each sandbox. */
   prepare(pod: Observed<Pod>, podIp: string): Promise<PreparedVolumes> {
-    // A container that is added to debug the pod may mount what no other one does.
+    // An ephemeral container may mount a volume that no other container uses.
     const wanted = mountedVolumes(pod).length;
     const making = (this.#preparedCount === wanted && this.#prepared) || this.#make(pod, podIp);
     this.#prepared = making;
@@ -168,7 +168,10 @@ export class PodDirectory {
     await Promise.race([checks, sleep(context.clock, holdCheckMs, done.signal)]).finally(() => done.abort());
   }
 
-  /** Writes the volumes that show API objects, if those changed. A volume whose source is gone keeps its files. */
+  /**
+   * Rewrites the volumes with content from the API if their inputs changed. A volume whose source is gone keeps its
+   * files.
+   */
   async #update(pod: Observed<Pod>, podIp: string, objects: EnvironmentSources): Promise<void> {
     const { context, root } = this.#podContext;
     const sources = { ...objects, certificates: await this.#certificates.sync(pod) };
@@ -190,7 +193,7 @@ export class PodDirectory {
     this.#podContext.event("Warning", error.reason, error.message);
   }
 
-  /** What one instance of a container mounts; the files and folders are there then. */
+  /** Computes the mounts of one container instance, and creates the files and directories that they need. */
   async mounts(
     pod: Observed<Pod>,
     container: AnyContainer,
@@ -205,7 +208,7 @@ export class PodDirectory {
       volumeMounts(pod, container, volumeStorage, env, supportsRecursiveReadOnly).map(
         async ({ subPath, ...wanted }, index): Promise<Mount> => {
           const { propagation, ...rest } = wanted;
-          // An engine refuses to follow mounts where there are none to follow, as below the root of a machine without systemd.
+          // Docker rejects rslave if the source mount is private, as the root is on a host without systemd.
           const mount = propagation === "rslave" && !(await files.canFollowMounts(wanted.hostPath)) ? rest : wanted;
           if (subPath === undefined) return mount;
           const name = container.volumeMounts?.[index]?.name;
@@ -239,9 +242,9 @@ export class PodDirectory {
   }
 
   /**
-   * For a pod that runs: its volumes follow the ConfigMaps, Secrets, tokens, labels and annotations that they show, and storage has what has become
-   * due. Resolves to the milliseconds after which to ask again; undefined: there are no such volumes. Never rejects: a volume whose source is
-   * gone or cannot be read stays as it is.
+   * Updates a running pod's volumes from their ConfigMaps, Secrets, tokens, labels and annotations, and lets storage
+   * plugins refresh theirs. Resolves to the delay until the next refresh, or to undefined if the pod has no such
+   * volumes. Never rejects: a volume whose source is gone or unreadable stays unchanged.
    */
   async refresh(pod: Observed<Pod>, podIp: string): Promise<number | undefined> {
     const { context, root, log, starting } = this.#podContext;
@@ -269,7 +272,7 @@ export class PodDirectory {
     this.#shown = { labels, annotations };
   }
 
-  /** No container of the pod runs any more: storage that outlives it is let go. Its own files stay. */
+  /** Releases the pod's persistent and image volumes once no container is running. The pod's own files stay. */
   async release(): Promise<void> {
     const { context, root, identity } = this.#podContext;
     await context.storage.tearDown({ uid: identity.uid, root });

@@ -7,7 +7,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { hostnameOf, qualifiedNameOf } from "../container/config.ts";
 
 export interface DnsSettings {
-  /** The cluster's DNS server; absent while there is none. */
+  /** The IP of the cluster DNS, if there is one. */
   readonly clusterDns: string | undefined;
   readonly clusterDomain: string;
 }
@@ -34,7 +34,10 @@ function parseResolvConf(text: string): Resolver {
   return resolver;
 }
 
-/** What resolvers take: more servers are not asked, and a longer list of domains makes some of them end the program. */
+/**
+ * The limits of libc resolvers. They ignore further nameservers, and some abort the process if the search list is
+ * longer.
+ */
 const maxNameservers = 3;
 const maxSearches = 32;
 const longestSearch = 253;
@@ -42,7 +45,7 @@ const longestSearchLine = 2048;
 
 export interface ResolverFile {
   readonly text: string;
-  /** What was left out, in the kubelet's words. */
+  /** The Kubernetes kubelet's warnings about omitted entries. */
   readonly complaints: readonly string[];
 }
 
@@ -61,7 +64,7 @@ export function resolvConf(pod: Observed<Pod>, settings: DnsSettings, nodeResolv
       options: ["ndots:5"],
     };
   } else if (!hostNetwork) {
-    // A pod does not reach what listens for the machine alone; the cluster's server asks it.
+    // A pod cannot reach a nameserver on the host's loopback address. Use the cluster DNS, which forwards to it.
     const reachable = (server: string) => (/^(127\.|::1$)/.test(server) ? (settings.clusterDns ?? server) : server);
     resolver = { ...node, nameservers: node.nameservers.map(reachable) };
   }
@@ -124,7 +127,7 @@ export function hostsFile(
   ].join("");
 }
 
-/** The lines that a Compose service adds to /etc/hosts. ClusterIPs do not change, so the lines stay true. */
+/** The lines that a Compose service adds to /etc/hosts. Cluster IPs do not change, so the lines stay valid. */
 export function composeHosts(
   pod: Observed<Pod>,
   { nodeIp, podIp }: { readonly nodeIp: string; readonly podIp: string },

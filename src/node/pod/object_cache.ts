@@ -24,7 +24,10 @@ export class ObjectCache {
     this.#maxAgeMs = maxAgeMs;
   }
 
-  /** Undefined: there is none. Rejects with StatusError when the API does not answer; that is asked again by the next one. */
+  /**
+   * Resolves to undefined if the object does not exist. Rejects with StatusError if the API is unavailable; failures
+   * are not cached.
+   */
   find<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
     this.#expire();
     const known = this.#answers.get(keyOf(kind, namespace, name));
@@ -52,7 +55,7 @@ export class ObjectCache {
   }
 }
 
-/** Undefined: there is none. Rejects with StatusError when the API does not answer. */
+/** Resolves to undefined if the object does not exist. Rejects with StatusError if the API is unavailable. */
 export async function findObject<T extends KubeObject>(
   client: Client,
   kind: Kind<T>,

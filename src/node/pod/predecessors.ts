@@ -16,7 +16,7 @@ export async function waitForPredecessors(podContext: PodContext, pod: Observed<
   const { context, starting } = podContext;
   const { labels, namespace, uid } = pod.metadata;
   const data = labels?.[composeProjectLabel] === undefined ? [] : writableData(pod.spec);
-  // The containers of a pod that has started already run beside the other one.
+  // If this pod has already started, its containers run beside the other pod's anyway.
   if (data.length === 0 || context.observed.of(uid).containers.length > 0) return;
   const isPredecessor = ({ metadata, spec }: Observed<Pod>) =>
     metadata.namespace === namespace &&

@@ -19,7 +19,7 @@ import type { PodAllocation } from "./resource_allocations.ts";
 
 export type Resources = DeepReadonly<ResourceRequirements>;
 
-/** Kept with each container: the resources that it was made with. */
+/** A container label that holds the resources that the container was created with. */
 const label = "io.wherry.resources";
 
 export function resourcesLabel({ resources = {} }: AnyContainer): Readonly<Record<string, string>> {
@@ -30,7 +30,7 @@ export function createdWith({ labels }: ObservedContainer): Resources {
   return checkMessage(ResourceRequirements, JSON.parse(labels[label] ?? "{}")).object;
 }
 
-/** Whether a resource changed that the container, by its resizePolicy, takes only when it starts. */
+/** Whether a changed resource has the resize policy RestartContainer. */
 export function resizeRestarts({ resources, resizePolicy = [] }: AnyContainer, given: Resources): boolean {
   return resizePolicy.some(
     ({ resourceName, restartPolicy }) =>
@@ -42,20 +42,26 @@ export function resizeRestarts({ resources, resizePolicy = [] }: AnyContainer, g
 }
 
 export interface Grant {
-  /** The pod with the resources that its containers may have. */
+  /** The pod with the resources that its containers are allocated. */
   readonly pod: Observed<Pod>;
-  /** Why these are not the ones that its spec asks for, but those that they have: the node can never give them, or not now. */
+  /**
+   * Set if the containers keep their current resources, because the node can never fit the new ones (Infeasible) or
+   * cannot fit them now (Deferred).
+   */
   readonly pending?: { readonly reason: "Infeasible" | "Deferred"; readonly message: string };
 }
 
 export interface NodeCapacity {
   readonly allocatable: PodAllocation;
-  /** What the pod was given, and what the node's other pods have. */
+  /** `own` is this pod's current allocation, and `others` is the sum of the other pods' allocations. */
   readonly own: PodAllocation;
   readonly others: PodAllocation;
 }
 
-/** `given`: what the newest instance of a container has; undefined before the first. A pod that is new was fitted in by the scheduler. */
+/**
+ * Decides whether a resize fits on the node. `applied` returns the resources of a container's newest instance, or
+ * undefined before the first. A new pod needs no check, because it has passed admission.
+ */
 export function grantResources(
   pod: Observed<Pod>,
   given: (name: string) => Resources | undefined,
@@ -71,7 +77,7 @@ export function grantResources(
   return pending === undefined ? { pod } : { pod: withResources(pod, given), pending };
 }
 
-/** What a pod has of the node as its status tells it. */
+/** The pod's allocation according to its status. */
 export function reportedAllocation(pod: Observed<Pod>): PodAllocation {
   const { phase, containerStatuses = [], initContainerStatuses = [] } = pod.status;
   if (phase === "Succeeded" || phase === "Failed") return { cpuMillis: 0, memoryBytes: 0 };
@@ -79,7 +85,7 @@ export function reportedAllocation(pod: Observed<Pod>): PodAllocation {
   return podAllocation(withResources(pod, (name) => told.get(name)).spec);
 }
 
-/** The pod with what its containers were given in place of what its spec asks for. */
+/** The pod with its containers' applied resources in place of those in the spec. */
 function withResources(pod: Observed<Pod>, given: (name: string) => Resources | undefined): Observed<Pod> {
   const kept = (container: AnyContainer) => ({ ...container, resources: given(container.name) ?? container.resources });
   const containers = pod.spec.containers.map(kept);
@@ -87,14 +93,14 @@ function withResources(pod: Observed<Pod>, given: (name: string) => Resources | 
   return { ...pod, spec: { ...pod.spec, containers, initContainers } };
 }
 
-/** What the pod's requests take of the node. */
+/** The sum of the pod's requests, including its overhead. */
 export function podAllocation(spec: DeepReadonly<PodSpec>): PodAllocation {
   const requests = podResourcesWithOverhead(spec, "requests");
   const [cpu, memory] = [requests.get("cpu"), requests.get("memory")];
   return { cpuMillis: cpu ? milliValue(cpu) : 0, memoryBytes: memory ? integerValue(memory) : 0 };
 }
 
-/** The texts are Kubernetes' own. */
+/** The messages match Kubernetes'. */
 function shortage(asked: PodAllocation, { allocatable, own, others }: NodeCapacity): Grant["pending"] {
   for (const [name, field] of [
     ["memory", "memoryBytes"],
@@ -110,7 +116,7 @@ function shortage(asked: PodAllocation, { allocatable, own, others }: NodeCapaci
     ["memory", "memoryBytes"],
   ] as const) {
     const [requested, used, capacity] = [asked[field], others[field], allocatable[field]];
-    // What it was promised stays its own, whoever came since.
+    // A pod keeps its existing allocation, even if other pods have overcommitted the node since.
     if (requested <= own[field] || requested <= capacity - used) continue;
     const amounts = `requested: ${requested}, used: ${used}, capacity: ${capacity}`;
     return { reason: "Deferred", message: `Node didn't have enough resource: ${name}, ${amounts}` };

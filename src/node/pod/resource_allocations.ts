@@ -16,16 +16,16 @@ interface Waiting {
 }
 
 export class ResourceAllocations {
-  /** By the pod's uid. */
+  /** The allocations by pod UID. */
   readonly #held = new Map<string, PodAllocation>();
-  /** Pods that want more than there is, the one that waits longest first. */
+  /** The pods with a deferred resize, longest waiting first. */
   readonly #waiting = new Map<string, Waiting>();
 
   of(uid: string): PodAllocation {
     return this.#held.get(uid) ?? none;
   }
 
-  /** What all pods but this one have. */
+  /** The total allocation of all other pods. */
   besides(uid: string): PodAllocation {
     let [cpuMillis, memoryBytes] = [0, 0];
     for (const [other, share] of this.#held) {
@@ -36,7 +36,7 @@ export class ResourceAllocations {
     return { cpuMillis, memoryBytes };
   }
 
-  /** From now on the pod has this. Where it had more, those that wait look again, the most important one first. */
+  /** Sets the pod's allocation. If it shrinks, the waiting pods are woken in order of priority. */
   hold(uid: string, share: PodAllocation): void {
     const before = this.of(uid);
     this.#held.set(uid, share);
@@ -44,7 +44,7 @@ export class ResourceAllocations {
     for (const { wake } of [...this.#waiting.values()].sort((a, b) => b.priority - a.priority)) wake();
   }
 
-  /** The pod has ended. */
+  /** Releases the allocation of a terminated pod. */
   free(uid: string): void {
     this.#waiting.delete(uid);
     this.hold(uid, none);

@@ -29,7 +29,7 @@ test("a death that the engine tells of before its own list knows is seen as soon
         async *events() {
           await new Promise<void>((resolve) => clock.schedule(1000, resolve));
           yield { type: "died", podUid: pod.uid, containerId: "c1" };
-          // Docker 20.10 was seen to need some milliseconds more.
+          // Docker 20.10 updates its list a few milliseconds after the event.
           clock.schedule(200, () => {
             state = "exited";
           });
@@ -46,7 +46,7 @@ test("a death that the engine tells of before its own list knows is seen as soon
     observed.run(signal);
     await clock.advance(500);
     expect(seen).toBe("running");
-    // Long before the next poll.
+    // This is long before the next poll.
     await clock.advance(1500);
     expect(seen).toBe("exited");
   });

@@ -1,6 +1,7 @@
 /**
  * One cached list of the runtime's containers, shared by all pod workers. A pod's part is refreshed after its runtime
- * events, which are coalesced, and all of it periodically. One list runs at a time, so the cache never goes back in time.
+ * events, which are coalesced, and all of it periodically. One list runs at a time, so the cache never goes back in
+ * time.
  */
 import { type Clock, nextAlignedTick, sleep, type Timer } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -12,9 +13,9 @@ export interface RuntimeCacheOptions {
   readonly runtime: Pick<ContainerRuntime, "list" | "events" | "ping">;
   readonly clock: Clock;
   readonly log: Log;
-  /** Something of this pod is other than before. */
+  /** Called when a sandbox or container of this pod has changed. */
   changed(podUid: string): void;
-  /** The engine went away, or came back; called with the first answer too. */
+  /** Called after the first list, and whenever the runtime becomes unreachable or reachable again. */
   availability(reachable: boolean, why: string): void;
 }
 
@@ -30,10 +31,15 @@ type Scope = Set<string> | "all";
 
 const nothing: PodObservation = { sandboxes: [], containers: [] };
 const pollMs = 30_000;
-/** A list of a full node is half a megabyte. While lists tell nothing new, the polls between them only ask whether the engine is there. */
+/**
+ * Listing a full node transfers half a megabyte. While nothing changes, lists are this far apart, and the polls in
+ * between only ping the runtime.
+ */
 const listAtRestMs = 120_000;
 const retryMs = 1000;
-/** A worker lists after it has started or removed containers. The events of those steps wait this long for that list. */
+/**
+ * A worker lists after it has started or removed containers. The events of those steps wait this long for that list.
+ */
 const ownEventMs = 500;
 
 export class RuntimeCache {
@@ -45,7 +51,7 @@ export class RuntimeCache {
   /** By pod UID: pending while an event has arrived and no list of that pod has begun since. */
   readonly #deferred = new Map<string, Timer>();
   #reachable: boolean | undefined;
-  /** When the last list came, if it had nothing new. */
+  /** The time of the last list, if it found no change. */
   #unchangedMs: number | undefined;
 
   constructor(options: RuntimeCacheOptions) {
@@ -56,7 +62,7 @@ export class RuntimeCache {
     return this.#entries.get(podUid)?.observation ?? nothing;
   }
 
-  /** Every pod that has something on the engine. */
+  /** All pods that have a sandbox or container in the runtime. */
   pods(): PodIdentity[] {
     return [...this.#entries.values()].map(({ pod }) => pod);
   }
@@ -73,7 +79,7 @@ export class RuntimeCache {
     return undefined;
   }
 
-  /** Addresses that sandboxes hold ("10.42.0.7/24"), by the pod's uid. */
+  /** Maps each IP that a sandbox holds (such as "10.42.0.7/24") to its pod's UID. */
   addresses(): Map<string, string> {
     const held = new Map<string, string>();
     for (const [uid, { observation }] of this.#entries)
@@ -82,7 +88,10 @@ export class RuntimeCache {
     return held;
   }
 
-  /** Resolves when a list of that pod, or of all pods, that began after this call is in. Rejects with RuntimeError. */
+  /**
+   * Lists this pod, or all pods, and resolves when the cache has a list that began after this call. Rejects with
+   * RuntimeError.
+   */
   refresh(podUid?: string): Promise<void> {
     if (!podUid) this.#nextScope = "all";
     else if (this.#nextScope !== "all") this.#nextScope.add(podUid);
@@ -132,7 +141,7 @@ export class RuntimeCache {
     this.#options.availability(reachable, why);
   }
 
-  /** Follows the engine until `signal` is aborted. Never rejects. */
+  /** Watches the runtime until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     await Promise.all([this.#followEvents(signal), this.#poll(signal)]);
     this.#cancelDeferred("all");
@@ -165,13 +174,16 @@ export class RuntimeCache {
     }
   }
 
-  /** Docker tells of a death before its own list knows (seen on 20.10): asks again until the list agrees, or gives up. */
+  /**
+   * Docker 20.10 sends the `die` event before its list shows the exit, so this lists again, with back-off, until it
+   * does.
+   */
   async #afterDeath(podUid: string, id: string, signal: AbortSignal): Promise<void> {
     for (let pauseMs = 10; pauseMs <= 5000 && !signal.aborted; pauseMs *= 2) {
       try {
         await this.refresh(podUid);
       } catch {
-        // The engine is away: whoever asks next, or the poll, lists again.
+        // The runtime is unreachable. The next refresh or poll lists again.
         return;
       }
       if (!this.#runs(id)) return;
@@ -215,7 +227,7 @@ function byPod({ sandboxes, containers }: Listed): Map<string, Entry> {
   return entries;
 }
 
-/** The same things in the same states, in whatever order. */
+/** Whether both have the same sandboxes and containers in the same states, in any order. */
 function isSame(one: PodObservation, other: PodObservation): boolean {
   return haveSameStates(one.sandboxes, other.sandboxes) && haveSameStates(one.containers, other.containers);
 }

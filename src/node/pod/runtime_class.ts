@@ -8,10 +8,10 @@ import type { ObservedSandbox } from "../container/runtime.ts";
 import { runningSandbox } from "./actions.ts";
 import type { PodContext } from "./worker_context.ts";
 
-/** On the sandbox, so that a pod keeps its handler if its RuntimeClass is deleted or replaced. */
+/** A sandbox label, so that a pod keeps its handler if its RuntimeClass is deleted or replaced. */
 export const handlerLabel = "io.wherry.runtime-handler";
 
-/** Undefined: the default runtime. Rejects with ConfigError if the RuntimeClass does not exist. */
+/** Resolves to undefined for the default runtime. Rejects with ConfigError if the RuntimeClass does not exist. */
 export async function runtimeHandlerOf(podContext: PodContext, pod: Observed<Pod>): Promise<string | undefined> {
   const name = pod.spec.runtimeClassName;
   if (!name) return undefined;

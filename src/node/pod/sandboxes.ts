@@ -10,13 +10,13 @@ import type { PodContext } from "./worker_context.ts";
 export interface CreatedSandbox {
   readonly id: string;
   readonly podIp: string;
-  /** Resolves when it runs and is wired; containers may be created meanwhile. */
+  /** Resolves when the sandbox is running and attached to the network. Containers may be created before that. */
   readonly ready: Promise<void>;
 }
 
 export class PodSandboxes {
   readonly #podContext: PodContext;
-  /** The sandbox whose network this worker knows to be wired. */
+  /** The ID of the sandbox that this worker has attached to the network. */
   #wired: string | undefined;
 
   constructor(podContext: PodContext) {
@@ -71,7 +71,7 @@ export class PodSandboxes {
     }
   }
 
-  /** `address` undefined: the pod is on the node's own network. */
+  /** Attaches the sandbox to the pod network. `address` is undefined for a host-network pod. */
   async wire(sandboxId: string, pid: number, address: string | undefined): Promise<void> {
     const { context, identity, givenUp } = this.#podContext;
     if (address !== undefined) {
@@ -90,7 +90,7 @@ export class PodSandboxes {
     this.#wired = sandboxId;
   }
 
-  /** Ends them. The pod's wiring and address go too, unless another sandbox of it runs and uses them. */
+  /** Stops the sandboxes. Also releases the pod's veth and IP, unless another of its sandboxes is still running. */
   async stop(ids: readonly string[]): Promise<void> {
     const { context, identity } = this.#podContext;
     for (const id of ids) await context.runtime.stopPodSandbox(id);

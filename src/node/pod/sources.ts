@@ -20,7 +20,7 @@ export interface SourcesOptions {
   readonly allocatable: EnvironmentSources["allocatable"];
 }
 
-/** The logins for `image` among the pod's imagePullSecrets; a secret that is missing is passed over. */
+/** The credentials for `image` in the pod's imagePullSecrets. Missing Secrets are skipped. */
 export async function readPullCredentials(
   client: Client,
   pod: Observed<Pod>,
@@ -36,7 +36,7 @@ export async function readPullCredentials(
   );
 }
 
-/** What a pod's environment and volumes are made of. Rejects with StatusError when the API does not answer. */
+/** Reads the objects for a pod's environment and volumes. Rejects with StatusError if the API is unavailable. */
 export async function readSources(
   options: SourcesOptions,
   pod: Observed<Pod>,
@@ -49,7 +49,7 @@ export async function readSources(
   const references = [volumeReferences(pod.spec.volumes ?? []), ...containers.map(environmentReferences)];
   let services: readonly Observed<Service>[] = [];
   const readServices = async () => {
-    // How a program finds the API is told whatever the pod wants to know of others.
+    // Every pod gets the `kubernetes` Service's variables, regardless of `enableServiceLinks`.
     const [kubernetes, own] = await Promise.all([
       findObject(client, serviceKind, "default", "kubernetes"),
       pod.spec.enableServiceLinks === false ? undefined : client.list(serviceKind, { namespace }),
@@ -58,7 +58,7 @@ export async function readSources(
     services = [...(kubernetes ? [kubernetes] : []), ...others];
   };
   const told = readServices().catch((error: unknown) => {
-    // A static pod runs whether the API answers or not.
+    // A static pod must start even if the API is unavailable.
     if (!isStaticPod(pod)) throw error;
   });
   const read: FindObject = (kind, ofNamespace, name) => options.recent.fetch(kind, ofNamespace, name);
@@ -66,7 +66,7 @@ export async function readSources(
   return { ...sources, services };
 }
 
-/** The same for the volumes alone, of a pod that runs: as the objects were a moment ago. */
+/** Like `readSources`, but only for the volumes of a running pod. The objects may come from the cache. */
 export async function readVolumeSources(
   options: SourcesOptions,
   pod: Observed<Pod>,

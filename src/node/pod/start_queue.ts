@@ -12,7 +12,7 @@ import type { Clock, Timer } from "../../env/clock.ts";
 const shortestSlotMs = 10_000;
 /** A step is considered hung when it has taken this many times as long as the slowest recent one. */
 const hungFactor = 4;
-/** The steps of two pods. */
+/** The number of steps whose duration is tracked, which is about two pods' worth. */
 const recentSteps = 8;
 
 /** Docker also waits for the disk and the kernel during a start, so one step for each CPU would leave CPUs idle. */
@@ -33,7 +33,7 @@ export class StartQueue {
     this.#slots = concurrency;
   }
 
-  /** A pod's place in the queue, for all its steps. */
+  /** Returns a pod's position in the queue, which applies to all of its steps. */
   newTicket(): number {
     return ++this.#lastTicket;
   }

@@ -29,30 +29,32 @@ export interface Waiting {
 }
 
 export interface StatusInput extends Omit<PlanInput, "backOffMs"> {
-  /** Why a container does not run, as far as its last try says: ImagePullBackOff and the like. */
+  /** Why the container's last start attempt did not succeed, such as ImagePullBackOff. */
   waiting(name: string): Waiting | undefined;
-  /** The pause that an ended container waits for, milliseconds; undefined when it does not. */
+  /** The back-off delay of an exited container in milliseconds, or undefined if it is not in back-off. */
   crashLoopMs(name: string): number | undefined;
-  /** What the container left at its terminationMessagePath. */
+  /** The text that the container wrote to its terminationMessagePath. */
   terminationMessage(containerId: string): string | undefined;
-  /** Why containers do not have what the pod's spec asks for: the node cannot give it, or the engine refused. */
+  /**
+   * Why a resize has not been applied: it does not fit on the node (`pending`), or Docker rejected it (`errorMessage`).
+   */
   readonly resize: { readonly pending: Grant["pending"] | undefined; readonly refusal: string | undefined };
   readonly podIp: string | undefined;
   readonly nodeIp: string;
-  /** The pod is being ended, or was: nothing starts again. */
+  /** True if the pod is terminating or has terminated, so no container restarts. */
   readonly ending: boolean;
   readonly verdict?: Verdict;
 }
 
-/** What the kubelet itself decided about a pod: it is over. */
+/** The kubelet's own decision to fail a pod, such as an eviction. */
 export interface Verdict {
   readonly reason: string;
   readonly message: string;
-  /** It never began here. */
+  /** True if admission rejected the pod, so it never started. */
   readonly isRefusal?: boolean;
-  /** It had to go for the sake of others. */
+  /** True if the pod gets the DisruptionTarget condition. */
   readonly isDisruption?: boolean;
-  /** In place of the pod's own. */
+  /** Overrides the pod's grace period. */
   readonly graceSeconds?: number;
 }
 
@@ -164,7 +166,8 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
         message: `back-off ${pause} restarting failed container=${where}`,
       });
     }
-    // An end that is told stands: the API takes no other word of a container whose policy would let it rest.
+    // Report this container as waiting, because the API forbids leaving `terminated` if the restart policy would not
+    // restart it.
     const rests = !restarts(pod, container, init, { ...latest, replaced: false });
     if (comesBack && rests) return state({ reason: "ContainerCreating" });
     return { ...base, ready: endedWell, started: false, state: ended, ...last(previous) };
@@ -185,7 +188,7 @@ function phaseOf(input: StatusInput, main: readonly ContainerStatus[], initialis
   const before = pod.status.phase;
   if (before === "Succeeded" || before === "Failed") return before;
   if (input.verdict) return "Failed";
-  // Who reads that a pod is over may count on it that nothing of it runs any more.
+  // A terminal phase guarantees that nothing is running, so it waits for the sidecars.
   const isOver = !(pod.spec.initContainers ?? []).some(
     (container) => isSidecar(container) && instancesOf(observed, container.name)[0]?.state === "running",
   );
@@ -209,7 +212,7 @@ function isResizing({ pod, observed, given }: StatusInput): boolean {
   });
 }
 
-/** Of a pod that ended before anything was made for it, which has no more to tell than why. */
+/** The status of a pod that admission rejected. It has a reason and a message, but no container statuses. */
 function refusedStatus({ pod, observed, verdict, nowMs }: StatusInput): PodStatus | undefined {
   const { phase, reason, message, startTime, qosClass, containerStatuses, conditions } = pod.status;
   const wasRefused = phase === "Failed" && containerStatuses === undefined && observed.sandboxes.length === 0;
@@ -226,7 +229,7 @@ function refusedStatus({ pod, observed, verdict, nowMs }: StatusInput): PodStatu
   };
 }
 
-/** The status that the pod should have. Fields and conditions of others are kept. */
+/** Computes the pod's status. Fields and conditions that other components wrote are preserved. */
 export function podStatus(input: StatusInput): PodStatus {
   const { pod, observed, nowMs } = input;
   const refused = refusedStatus(input);
@@ -244,7 +247,7 @@ export function podStatus(input: StatusInput): PodStatus {
     .map((container) => containerStatus(input, container, false))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
   const ephemeral = ephemeralContainers(pod).map((container) => {
-    // Nobody asks whether it is ready.
+    // Ephemeral containers have no readiness.
     const { started, ...status } = containerStatus(input, container, false);
     return { ...status, ready: false };
   });
@@ -268,7 +271,7 @@ export function podStatus(input: StatusInput): PodStatus {
       ...(message ? { message } : {}),
     });
   };
-  // Kubernetes' kubelet tells of the end only when the sandbox is gone: nobody sees an ended pod that has one.
+  // In Kubernetes, a pod in a terminal phase never has this condition, because the sandbox is stopped first.
   const hasEnded = phase === "Succeeded" || phase === "Failed";
   put("PodReadyToStartContainers", sandbox !== undefined && input.podIp !== undefined && !hasEnded);
   const uninitialised = inits.filter(({ ready }) => !ready).map(({ name }) => name);
@@ -313,10 +316,10 @@ export function podStatus(input: StatusInput): PodStatus {
   const { pending, refusal } = input.resize;
   if (pending !== undefined) put("PodResizePending", true, pending.reason, pending.message);
   if (isResizing(input)) put("PodResizeInProgress", true, refusal === undefined ? undefined : "Error", refusal);
-  // These two are only there while they hold.
+  // The resize conditions are removed when they no longer apply.
   old.delete("PodResizePending");
   old.delete("PodResizeInProgress");
-  // A condition that another part wrote is its own.
+  // Preserve the conditions that other components wrote.
   for (const other of old.values()) conditions.push({ ...other });
 
   const reason = input.verdict?.reason ?? pod.status.reason;
@@ -338,7 +341,7 @@ export function podStatus(input: StatusInput): PodStatus {
   };
 }
 
-/** JSON merge patch from one status to another; undefined when they say the same. */
+/** A JSON merge patch from one status to another, or undefined if they are equal. */
 export function statusPatch(
   from: DeepReadonly<PodStatus>,
   to: DeepReadonly<PodStatus>,
@@ -348,7 +351,7 @@ export function statusPatch(
   const patch: Fields = {};
   for (const [key, value] of Object.entries(after))
     if (value !== undefined && !equalJson(before[key], value)) patch[key] = copyJson(value);
-  // Of what is ours, only these go away again.
+  // These are the only fields that the kubelet removes again.
   for (const key of ["reason", "message", "podIP", "podIPs", "conditions"])
     if (before[key] !== undefined && after[key] === undefined) patch[key] = null;
   return Object.keys(patch).length === 0 ? undefined : patch;

@@ -15,16 +15,16 @@ import { statusPatch } from "./status.ts";
 const firstPauseMs = 250;
 const longestPauseMs = 10_000;
 
-/** How one pod's worker tells of it, and what it is told. */
+/** Publishes one pod's status for its worker, and tracks the pod's latest state. */
 export interface PodStatusReporter {
-  /** The newest state of the pod that is known. */
+  /** The latest known state of the pod. */
   readonly pod: Observed<Pod>;
   observe(pod: Observed<Pod>): void;
-  /** `status` is asked when it is written: it must say what holds then. */
+  /** Schedules a write. `status` is called at the time of the write, and must return the current status. */
   write(status: () => PodStatus, signal: AbortSignal): void;
-  /** Resolves when everything that was asked for is written, or was given up. */
+  /** Resolves when all scheduled writes have completed or were abandoned. */
   flushed(): Promise<void>;
-  /** Nothing of the pod is left here. */
+  /** Deletes the pod object. Call it after the pod has terminated. */
   deletePod(): Promise<void>;
 }
 
@@ -43,32 +43,29 @@ export class PodStatusWriter implements PodStatusReporter {
     this.#known = pod;
   }
 
-  /** The newest state of the object that is known, from the API or from our own writes. */
+  /** The latest known state of the pod, from the informer or from this writer's own writes. */
   get pod(): Observed<Pod> {
     return this.#known;
   }
 
-  /** The informer's news; what is older than our own last write is ignored. */
+  /** Records an informer update, unless it is older than this writer's last write. */
   observe(pod: Observed<Pod>): void {
     if (Number(pod.metadata.resourceVersion) >= Number(this.#known.metadata.resourceVersion)) this.#known = pod;
   }
 
-  /** `status` is asked when it is written: it must say what holds then. */
   write(status: () => PodStatus, signal: AbortSignal): void {
     this.#wanted = status;
     this.#writing ??= this.#run(signal).finally(() => {
       this.#writing = undefined;
-      // Asked for between the end of the run and now.
+      // A write may have been scheduled after the loop ended.
       if (this.#wanted && !signal.aborted) this.write(this.#wanted, signal);
     });
   }
 
-  /** Resolves when everything that was asked for is written, or was given up. */
   async flushed(): Promise<void> {
     while (this.#writing) await this.#writing;
   }
 
-  /** Tells the API that nothing of the pod is left here. */
   async deletePod(): Promise<void> {
     const { namespace, name, uid } = this.#known.metadata;
     try {
@@ -95,7 +92,7 @@ export class PodStatusWriter implements PodStatusReporter {
         this.observe(written);
         pauseMs = firstPauseMs;
       } catch (error) {
-        // Gone, or another pod of the same name: the informer says so too.
+        // The pod was deleted or replaced, which the informer will also report.
         if (isNotFound(error) || isConflict(error)) {
           this.#wanted = undefined;
           return;

@@ -21,12 +21,15 @@ const safe: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * The namespaced sysctls, which Docker allows, and so does a node for Compose services. Pod Security's baseline level
- * still rejects them, and without that level a pod can be privileged anyway.
+ * The namespaced sysctls. Docker allows them, so the node allows them for Compose services. Pod Security's baseline
+ * level still rejects them, and without that level a pod can be privileged anyway.
  */
 export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem", "fs.mqueue.*"];
 
-/** `allowed`: further names; one that ends in an asterisk stands for all that begin so. */
+/**
+ * Returns the error message for the first forbidden sysctl. `allowed` lists further names, in which a trailing "*"
+ * matches a prefix.
+ */
 export function forbiddenSysctl(spec: DeepReadonly<PodSpec>, allowed: readonly string[]): string | undefined {
   const isAllowed = (name: string) =>
     safe.has(name) ||

@@ -38,8 +38,8 @@ import { containerSpec, PodContext, type WorkerContext } from "./worker_context.
 const firstPauseMs = 1000;
 const longestPauseMs = 30_000;
 /**
- * Of a pod whose object goes while it runs: only a deletion by force does that, and its last state does not say so (it still has
- * the old grace period). Kubernetes gives so long in that case.
+ * The grace period of a pod whose object disappears while it runs, as in Kubernetes. Only a forced deletion does that,
+ * and the object's last state still has the old grace period.
  */
 const forcedGraceSeconds = 2;
 
@@ -54,29 +54,34 @@ export class PodWorker {
   readonly #prober: Prober;
   readonly #backOff: BackOff;
   #backingOff: readonly string[] = [];
-  /** The API has it no more, or never had: only ending is left. */
+  /** True if the pod does not exist in the API, so it can only be terminated. */
   #gone: boolean;
   #endingBegun = false;
-  /** The container that is ended by itself just now, for another to follow. */
+  /** The ID of the container that was last killed individually, for example after a failed probe. */
   #killed: string | undefined;
-  /** When the time of what is being ended is over, monotonic. */
+  /** When the current grace period expires, on the monotonic clock. */
   #endsByMs = 0;
-  /** No pass begins while a pod ends, and its readiness may change. */
+  /** Publishes readiness changes during termination, when no new sync begins. */
   #reportWhileTerminating: () => void = () => {};
   #verdict: Verdict | undefined;
-  /** The node has taken the pod in. */
+  /** True once the pod has been through admission. */
   #isAdmitted: boolean;
   #done = false;
   #dirty = true;
-  /** Something is wanted of the pod that the last pass did not know, or what stood in its way may be gone. */
+  /**
+   * True if the next sync must skip the back-off, because the spec has changed or the cause of the failure may be gone.
+   */
   #isUrgent = false;
-  /** After a pass that failed: what it has stirred up on the engine itself does not begin the next one. */
+  /**
+   * True while backing off after a failed sync, so that Docker events caused by that sync do not trigger an immediate
+   * retry.
+   */
   #isBackingOff = false;
-  /** After so long the pod's volumes are due to be brought up to date; undefined: never. */
+  /** The delay until the pod's volumes must be refreshed, or undefined if they need no refresh. */
   #refreshMs: number | undefined;
   #wake: () => void = () => undefined;
 
-  /** `pod` undefined: something on the engine whose pod is gone. */
+  /** `pod` is undefined for an orphan, which has containers but no pod object. */
   constructor(
     context: WorkerContext,
     identity: PodIdentity,
@@ -93,7 +98,7 @@ export class PodWorker {
     this.#messages = new TerminationMessages(podContext);
     this.#resizes = new ContainerResizes(podContext);
     this.#gone = pod === undefined;
-    // What an earlier life began goes on.
+    // A pod that was started before a kubelet restart stays admitted.
     this.#isAdmitted = pod?.status.startTime !== undefined || podContext.observation().sandboxes.length > 0;
     if (this.#isAdmitted) context.admission.keep(identity.uid);
     const before = new Map(
@@ -107,7 +112,7 @@ export class PodWorker {
       lastFrozenMs: () => context.lastFrozenMs?.(identity.uid),
       tried: (container, probe, passed) => context.meters.probed(identity, container, probe, passed),
       changed: () => {
-        // A try that fails does not stir this up, and neither an unready pod nor a hung container can wait for its pause.
+        // Skip the back-off: a failed sync never causes a probe change, and readiness and liveness must not wait.
         this.retry();
         this.#reportWhileTerminating();
       },
@@ -125,18 +130,18 @@ export class PodWorker {
     return this.#podContext.starting.aborted;
   }
 
-  /** The newest state of the pod that is known. */
+  /** The latest known state of the pod. */
   get pod(): Observed<Pod> | undefined {
     return this.#podContext.pod;
   }
 
-  /** Something may be different: look again, after a failure not before its pause is over. */
+  /** Requests a sync. After a failed sync, it waits for the back-off. */
   trigger(): void {
     this.#dirty = true;
     if (!this.#isBackingOff) this.#wake();
   }
 
-  /** Look again at once, also after a failure. */
+  /** Requests a sync immediately, even during a back-off. */
   retry(): void {
     this.#isUrgent = true;
     this.#dirty = true;
@@ -150,19 +155,21 @@ export class PodWorker {
     if (grace !== undefined) this.#hurry(Number(grace));
     if (pod.metadata.deletionTimestamp) this.#podContext.giveUpStarting();
     const { generation, deletionTimestamp } = pod.metadata;
-    // Not for a status, which may be this worker's own.
+    // A status change does not skip the back-off, because this worker may have written it.
     if (generation !== before?.generation || deletionTimestamp !== before?.deletionTimestamp) this.retry();
     else this.trigger();
   }
 
-  /** Ends the pod for good, whatever its policy. Its object stays, and says why. */
+  /**
+   * Terminates the pod permanently, regardless of its restart policy. The object stays, with the reason in its status.
+   */
   finish(verdict: Verdict): void {
     this.#verdict ??= verdict;
     this.#podContext.giveUpStarting();
     this.retry();
   }
 
-  /** The API object is gone. What runs is ended; what is being ended, sooner. */
+  /** Called when the pod object is gone. Terminates the pod, or shortens a termination that is in progress. */
   deleted(): void {
     this.#gone = true;
     this.#podContext.giveUpStarting();
@@ -170,7 +177,10 @@ export class PodWorker {
     this.retry();
   }
 
-  /** What is being ended may have less time than it was told: then all goes at once, without hooks. Else it keeps its order. */
+  /**
+   * If the new grace period expires before the current one, stops the affected containers together and without hooks.
+   * Otherwise the termination continues in its normal order.
+   */
   #hurry(graceSeconds: number): void {
     const endsByMs = this.#inMs(graceSeconds);
     if (endsByMs >= this.#endsByMs) return;
@@ -185,7 +195,7 @@ export class PodWorker {
     return this.#context.clock.monotonicMs() + seconds * 1000;
   }
 
-  /** Until the pod has ended and is cleared away, or `signal` is aborted (then everything is left as it is). */
+  /** Runs until the pod has terminated and is cleaned up. If `signal` is aborted first, everything is left running. */
   async run(signal: AbortSignal): Promise<void> {
     let failures = 0;
     while (!signal.aborted && !this.#done) {
@@ -200,7 +210,7 @@ export class PodWorker {
         failures = 0;
       } catch (error) {
         if (signal.aborted) break;
-        // The pass did not list what it had started or removed before it failed.
+        // The failed sync may have started or removed containers without listing them.
         this.#relist().catch(() => undefined);
         againMs = backoffDelayMs(failures++, firstPauseMs, longestPauseMs);
         this.#podContext.log.warn("cannot sync a pod; retrying", {
@@ -215,7 +225,7 @@ export class PodWorker {
     this.#prober.stop();
   }
 
-  /** Until something may be different or `ms` are over. What the pod's volumes show is kept up meanwhile: for that alone nothing else is looked at. */
+  /** Waits until a sync is requested or `ms` have passed. Volumes are refreshed meanwhile, without a full sync. */
   async #rest(ms: number | undefined, signal: AbortSignal): Promise<void> {
     const { clock } = this.#context;
     const endsMs = ms === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + ms;
@@ -291,7 +301,7 @@ export class PodWorker {
       await this.#sandboxes.stop(plan.stopSandboxes);
     }
     for (const id of plan.discard) await this.#context.runtime.removeContainer(id);
-    // Before the next is made: where none can be started, they and their addresses must not become more and more.
+    // Remove old sandboxes before creating another, so that repeated failures do not accumulate sandboxes and IPs.
     for (const id of plan.removeSandboxes) await this.#context.runtime.removePodSandbox(id);
     const current = runningSandbox(this.#podContext.observation());
     const unwired = current !== undefined && !this.#sandboxes.isWired(current.id);
@@ -328,7 +338,7 @@ export class PodWorker {
     this.#podContext.event("Warning", reason, message);
   }
 
-  /** Milliseconds left of activeDeadlineSeconds. */
+  /** The milliseconds that remain of activeDeadlineSeconds. */
   #deadline(pod: Observed<Pod>): number | undefined {
     const seconds = pod.spec.activeDeadlineSeconds;
     const { startTime } = pod.status;
@@ -336,7 +346,7 @@ export class PodWorker {
     return Date.parse(startTime) + Number(seconds) * 1000 - this.#context.clock.now();
   }
 
-  /** Lists again where something was done, reads what ended containers left, probes what runs, writes the status. */
+  /** Lists the containers if they changed, reads termination messages, updates the probes and publishes the status. */
   async #look(signal: AbortSignal, changed = true): Promise<void> {
     if (changed) await this.#relist();
     const pod = this.pod;
@@ -369,7 +379,7 @@ export class PodWorker {
     return spec ? this.#prober.state(container, spec) : { started: true, ready: true };
   }
 
-  /** What the pod's containers may have of what its spec asks for. */
+  /** Decides which resources the pod's containers are allocated. */
   #grant(pod: Observed<Pod>, observed: PodObservation): Grant {
     const given = (name: string) => {
       const [latest] = instancesOf(observed, name);
@@ -380,7 +390,9 @@ export class PodWorker {
     return grantResources(pod, given, { allocatable, own: allocations.of(uid), others: allocations.besides(uid) });
   }
 
-  /** Takes what the pod may have, so that no other pod gets it, and sees to it that this one hears of room that it lacks. */
+  /**
+   * Records the pod's allocation. If its resize is deferred, also registers to be woken when resources are released.
+   */
   #take({ pod, pending }: Grant): Observed<Pod> {
     const { allocations } = this.#context;
     const { uid } = this.#podContext.identity;
@@ -443,7 +455,7 @@ export class PodWorker {
 
   // Starting
 
-  /** Milliseconds after which to try again what could not be started. */
+  /** Starts the planned sandbox and containers. Resolves to a retry delay if a container could not be started. */
   async #start(pod: Observed<Pod>, plan: PodPlan, signal: AbortSignal): Promise<number | undefined> {
     const { runtime } = this.#context;
     const found = runningSandbox(this.#podContext.observation());
@@ -456,10 +468,11 @@ export class PodWorker {
       sandboxId = made.id;
       podIp = made.podIp;
       ready = made.ready;
-      // Awaited below; a failure before that must not count as unhandled.
+      // It is awaited below. An earlier failure must not become an unhandled rejection.
       ready.catch(() => undefined);
     } else if (found !== undefined && !this.#sandboxes.isWired(found.id)) {
-      // An earlier life started it: it may have ended before it was wired, or somebody took the link or the bridge away since.
+      // An earlier kubelet started this sandbox. It may have exited before attaching it, or the veth or bridge may have
+      // been removed since.
       ready = this.#sandboxes.wire(found.id, found.pid ?? 0, found.podAddress);
       ready.catch(() => undefined);
     }
@@ -468,7 +481,8 @@ export class PodWorker {
     const address = podIp ?? "";
     const preparing = plan.start.map((start) => this.#starts.prepare(pod, start, inSandbox, address, ready));
     const outcomes = await Promise.all([ready, ...preparing]).catch(async (error: unknown) => {
-      // What is still being made would be in the way of the next pass, which makes another sandbox: half a pod is of no use.
+      // Wait for the pending creations and stop the new sandbox, so that they do not conflict with the next sync's
+      // sandbox.
       await Promise.allSettled(preparing);
       if (plan.createSandbox !== undefined) await runtime.stopPodSandbox(inSandbox).catch(() => undefined);
       throw error;
@@ -482,9 +496,9 @@ export class PodWorker {
     return againMs;
   }
 
-  // Ending
+  // Termination
 
-  /** Ends what runs, main containers before sidecars, then the sandbox. Ended containers stay for their logs. */
+  /** Stops the main containers, then the sidecars, then the sandbox. Exited containers stay for their logs. */
   async #stopEverything(
     pod: Observed<Pod> | undefined,
     signal: AbortSignal,
@@ -512,7 +526,7 @@ export class PodWorker {
     const { uid } = this.#podContext.identity;
     const pod = this.pod;
     this.#podContext.giveUpStarting();
-    // What was made since the last list that came through must be ended too.
+    // Containers that were created since the last successful list must be stopped too.
     await this.#relist();
     const address = pod && !pod.spec.hostNetwork ? this.#podContext.podIp(pod) : undefined;
     const graceOf = (now = this.pod) =>
@@ -525,7 +539,7 @@ export class PodWorker {
     const { sandboxes, containers } = this.#podContext.observation();
     if (pod !== undefined && !this.#gone) {
       await this.#look(signal, false);
-      // Whoever comes after this pod may count on its storage being free.
+      // Release the volumes before deleting the object, because a replacement pod expects them to be free.
       await this.#directory.release();
       await this.#podContext.writer?.flushed();
       await this.#podContext.writer?.deletePod();

@@ -38,7 +38,7 @@ import type { SourcesOptions } from "./sources.ts";
 import type { StartQueue } from "./start_queue.ts";
 import { type PodStatusReporter, PodStatusWriter } from "./status_writer.ts";
 
-/** What all workers of a node share. */
+/** The services that all workers of a node share. */
 export interface WorkerContext extends SourcesOptions {
   readonly admission: PodAdmitter;
   readonly client: Client;
@@ -66,14 +66,14 @@ export interface WorkerContext extends SourcesOptions {
   readonly startQueue: StartQueue;
   readonly attachGate: AttachGate;
   readonly dns: DnsSettings;
-  /** The node's resolv.conf as it is now, with servers that a pod can reach. */
+  /** Reads the node's current resolv.conf, with nameservers that pods can reach. */
   readonly nodeResolvConf: () => Promise<string>;
   readonly directory: KubeletRoot;
-  /** Where localhost seccomp profiles lie. */
+  /** The directory of Localhost seccomp profiles. */
   readonly profileRoot: string;
-  /** Resolves when the node's side of the pod network is there. */
+  /** Resolves when the node's pod network is set up. */
   networkReady(): Promise<void>;
-  /** The pods of this node that were told to stop, including those that are no longer in the API. */
+  /** This node's terminating pods, including those that are no longer in the API. */
   terminatingPods(): readonly Observed<Pod>[];
 }
 
@@ -81,17 +81,17 @@ export class PodContext {
   readonly context: WorkerContext;
   readonly identity: PodIdentity;
   readonly log: Log;
-  /** Absent for something on the engine whose pod is gone. */
+  /** Undefined for an orphan, which has no pod object. */
   readonly writer: PodStatusReporter | undefined;
-  /** Rejects when the pod is to end: for what a start waits on. */
+  /** Rejects when the pod begins to terminate. Steps of a start race against it. */
   readonly givenUp: Promise<never>;
-  /** Instances that were ended so that others follow. */
+  /** The IDs of the instances that were killed in order to be restarted. */
   readonly #replaced = new Set<string>();
   readonly #finalExits = new FinalExits();
   readonly #starting = new AbortController();
   readonly #ticket: number;
 
-  /** `voice`: of a pod that the API does not decide about. */
+  /** `reporter` replaces the default status writer, for a static pod. */
   constructor(
     context: WorkerContext,
     identity: PodIdentity,
@@ -103,7 +103,7 @@ export class PodContext {
     this.#ticket = context.startQueue.newTicket();
     this.log = context.log.with({ pod: `${identity.namespace}/${identity.name}` });
     this.writer = reporter ?? (pod && new PodStatusWriter(context.client, context.clock, this.log, pod));
-    // Of an earlier life the status tells: it waits for the next instance.
+    // After a kubelet restart, a waiting container with a `lastState` is still due to be restarted.
     for (const { state, lastState } of pod?.status.containerStatuses ?? [])
       if (state?.waiting && lastState?.terminated?.containerID)
         this.#replaced.add(lastState.terminated.containerID.replace("docker://", ""));
@@ -113,12 +113,12 @@ export class PodContext {
     this.givenUp.catch(() => undefined);
   }
 
-  /** The newest state of the pod that is known. */
+  /** The latest known state of the pod. */
   get pod(): Observed<Pod> | undefined {
     return this.writer?.pod;
   }
 
-  /** Aborted when the pod is to end: a pull or a pause is given up. */
+  /** Aborted when the pod begins to terminate, which cancels pulls and waits. */
   get starting(): AbortSignal {
     return this.#starting.signal;
   }
@@ -127,17 +127,17 @@ export class PodContext {
     this.#starting.abort();
   }
 
-  /** A step of a start on the engine, when it is this pod's turn. */
+  /** Runs one step of the pod's start through the node's start queue. */
   queueStart<T>(step: () => Promise<T>): Promise<T> {
     return this.context.startQueue.take(this.#ticket, step);
   }
 
-  /** Where the pod's files lie. */
+  /** The pod's directory. */
   get root(): string {
     return `${this.context.directory.pods}/${this.identity.uid}`;
   }
 
-  /** What the engine has of the pod, and what it had as far as the pod's status knows. */
+  /** The pod's sandboxes and containers in the runtime, plus the removed containers that its status still lists. */
   observation(): PodObservation {
     const listed = this.context.observed.of(this.identity.uid);
     const observed = this.pod ? this.#finalExits.mark(this.pod, withRemovedContainers(this.pod, listed)) : listed;
@@ -151,7 +151,7 @@ export class PodContext {
     this.#replaced.add(containerId);
   }
 
-  /** The instance is no longer on the engine. */
+  /** Called when the container has been removed. */
   forget(containerId: string): void {
     this.#replaced.delete(containerId);
   }
@@ -159,7 +159,7 @@ export class PodContext {
   podIp(pod: Observed<Pod>): string | undefined {
     if (pod.spec.hostNetwork) return this.context.nodeIp;
     const address = runningSandbox(this.observation())?.podAddress ?? undefined;
-    // An ended pod keeps the address that it had.
+    // A terminated pod keeps its last IP in the status.
     return address?.split("/")[0] ?? pod.status.podIP;
   }
 

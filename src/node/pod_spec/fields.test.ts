@@ -1,4 +1,6 @@
-/** No field of a PodSpec is accepted and ignored. A field that is added to the schema fails here until it is handled. */
+/**
+ * Checks that no PodSpec field is accepted and then ignored. A new field in the schema fails here until it is handled.
+ */
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";

@@ -39,7 +39,7 @@ async function createFixtures({ client, clock, files, engine }: NodeInTest): Pro
   engine.accounts = { passwd: "root:x:0:0::/:/bin/sh\n", group: "root:x:0:\nwheel:x:10:root\n" };
 }
 
-/** Docker's view of the configs. Labels are left out, because they have no effect. */
+/** The Docker request bodies for the configs. Labels are omitted, because they have no effect. */
 function dockerRequests(sandbox: SandboxConfig | undefined, containers: readonly ContainerConfig[]): unknown[] {
   if (sandbox === undefined) return [];
   const bodies = containers.map((config) =>
@@ -72,7 +72,7 @@ export async function runPod(spec: PodSpec): Promise<PodRun> {
   record(node, "fetch");
   await createFixtures(node);
   node.start();
-  // As if an init container had written a.env and b.env to each volume.
+  // Pretend that an init container has written a.env and b.env to each volume.
   node.files.readInside = async (base, path) => Buffer.from(`ONE='1 ${base}/${path}'\nTWO='2'\n`);
   await node.createPod("p", spec);
   const containers = new Map<string, ContainerConfig>();

@@ -1,4 +1,7 @@
-/** Fields of a PodSpec that this kubelet cannot honour. A pod that sets one does not start, and an event says why. */
+/**
+ * Fields of a PodSpec that this kubelet cannot honour. A pod that sets one does not start, and an event gives the
+ * reason.
+ */
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 

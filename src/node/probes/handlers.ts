@@ -35,14 +35,14 @@ export interface ProbeTarget {
 
 export interface ProbeResult {
   readonly ok: boolean;
-  /** The words after "Readiness probe failed: ". */
+  /** The text that follows "Readiness probe failed: " in the event. */
   readonly message: string;
-  /** It passed, and `message` should still be told. */
+  /** True if the probe passed, but `message` must be reported as a warning. */
   readonly isWarning?: boolean;
 }
 
 const maxRedirects = 10;
-/** Output beyond this is not kept. */
+/** Output beyond this size is discarded. */
 const maxOutput = 10 * 1024;
 
 export function portOf(container: AnyContainer, port: number | string): number {
@@ -53,7 +53,10 @@ export function portOf(container: AnyContainer, port: number | string): number {
   throw new Error(`invalid port: the container ${container.name} has no port named "${port}"`);
 }
 
-/** $(NAME) in a probe's command, as the kubelet has it: by the values that stand in the container's spec, and "$$" is "$". */
+/**
+ * Expands $(NAME) in a probe's command. As in the Kubernetes kubelet, only literal values from the container's spec are
+ * used, and "$$" becomes "$".
+ */
 export function withVariables(probe: AnyProbe, { env = [] }: AnyContainer): AnyProbe {
   if (probe.exec?.command === undefined) return probe;
   const variables = new Map(env.map(({ name, value = "" }) => [name, value]));
@@ -73,7 +76,7 @@ export async function runProbe(...args: Parameters<typeof runHandler>): Promise<
   }
 }
 
-/** Never rejects: what cannot be tried has failed. */
+/** Never rejects: an error counts as a failure. */
 export async function runHandler(
   effects: ProbeEffects,
   handler: Pick<AnyProbe, "exec" | "httpGet" | "tcpSocket" | "grpc"> & Pick<AnyHandler, "sleep">,
@@ -148,7 +151,7 @@ async function tryHttp(
       if (status < 300) return { ok: true, message: "" };
       const location = response.headers.get("location");
       const next = location === null || status === 304 ? undefined : new URL(location, asked);
-      // What another host says tells nothing of this one.
+      // Do not follow a redirect to another host, whose response would not reflect this container's health.
       if (next?.hostname !== asked.hostname)
         return { ok: true, message: "Probe terminated redirects", isWarning: true };
       asked = next;
@@ -192,7 +195,7 @@ async function tryTcp(
   }
 }
 
-/** gRPC's code for a method that a server does not have. */
+/** The gRPC status code UNIMPLEMENTED. */
 const unimplemented = 12;
 
 async function tryGrpc(

@@ -18,15 +18,15 @@ export interface ProberOptions {
   readonly effects: ProbeEffects;
   /** The last monotonic time at which the pod was frozen; the current time while it is. */
   lastFrozenMs?(): number | undefined;
-  /** Told of every try. */
+  /** Called after every probe attempt. */
   tried(container: string, probe: string, passed: boolean): void;
-  /** The state of a container has changed. */
+  /** Called when a container's probe state has changed. */
   changed(): void;
-  /** A try passed, but not quite: "Readiness probe warning: ...". */
+  /** Called when an attempt passed with a warning: "Readiness probe warning: ...". */
   warning(container: string, message: string): void;
-  /** A try failed: "Readiness probe failed: ...". */
+  /** Called when an attempt failed: "Readiness probe failed: ...". */
   unhealthy(container: string, message: string): void;
-  /** What the pod's status says of a container that this kubelet did not start: its last answer stands until the next. */
+  /** The container's state in the pod's status. After a kubelet restart, it applies until the next probe result. */
   lastKnown(containerId: string): { readonly ready: boolean; readonly started: boolean };
 }
 
@@ -53,13 +53,13 @@ export class Prober {
     const spec = withImageProbes(written, container);
     if (!spec.startupProbe && !spec.readinessProbe && !spec.livenessProbe) return unprobed;
     const probed = this.#probed.get(container.id);
-    // Not probed yet by this kubelet: what the pod's status says of this very container still holds.
+    // This kubelet has not probed the container yet, so the result in the pod's status still applies.
     if (probed === undefined) return this.#options.lastKnown(container.id);
     const { started, ready, failed } = probed;
     return { started, ready: ready && started, ...(failed === undefined ? {} : { failed: { probe: failed } }) };
   }
 
-  /** Probes exactly these containers. */
+  /** Starts and stops probe loops so that exactly these containers are probed. */
   sync(
     running: readonly { readonly spec: AnyContainer; readonly container: ObservedContainer }[],
     podIp: string,
@@ -116,7 +116,9 @@ export class Prober {
     ]);
   }
 
-  /** Calls `verdict` when as many tries in a row as the thresholds ask for have passed or failed. */
+  /**
+   * Runs one probe periodically. Calls `onThreshold` when consecutive results reach the success or failure threshold.
+   */
   async #loop(
     name: ProbeName,
     probe: AnyProbe,

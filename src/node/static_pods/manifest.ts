@@ -13,22 +13,25 @@ import { yamlDocuments } from "../../lib/yaml/documents.ts";
 
 const hashAnnotation = "kubernetes.io/config.hash";
 
-/** No pod of the API can seem to be one: it does not choose its uid. */
+/** A pod from the API cannot pass as a static pod, because a client cannot choose its UID. */
 export function isStaticPod({ metadata }: Observed<Pod>): boolean {
   return metadata.annotations?.[hashAnnotation] === metadata.uid;
 }
 
 export interface ReadManifest {
   readonly pods: readonly Observed<Pod>[];
-  /** What is wrong with the file, or with one of its documents. */
+  /** Errors in the file or in any of its documents. */
   readonly problems: readonly string[];
 }
 
-/** As the kubelet has them: the node's name behind the pod's, and a uid that changes with the file's content. */
+/**
+ * Parses a manifest file. As in the Kubernetes kubelet, each pod's name gets the node's name as a suffix, and its UID
+ * changes with its content.
+ */
 export async function readManifest(text: string, path: string, nodeName: string, nowMs: number): Promise<ReadManifest> {
   const pods: Observed<Pod>[] = [];
   const problems: string[] = [];
-  // A file of an editor of another time or system: with a mark at its beginning, or other ends of lines.
+  // Accept a byte order mark, and Windows or classic Mac line endings.
   const plain = text.replace(/^\uFEFF/, "").replace(/\r\n?/g, "\n");
   for (const [at, document] of (await yamlDocuments(plain)).entries()) {
     if ("problem" in document) problems.push(document.problem);
@@ -43,7 +46,7 @@ export async function readManifest(text: string, path: string, nodeName: string,
   return { pods, problems };
 }
 
-/** Throws an error that says what is wrong. `place` makes equal pods of two files differ. */
+/** Throws if the manifest is invalid. `origin` gives identical pods in two files different UIDs. */
 function staticPod(value: unknown, origin: string, nodeName: string, nowMs: number): Observed<Pod> {
   const { object, problems } = checkObject(podKind, value);
   const [problem] = problems;
@@ -55,7 +58,7 @@ function staticPod(value: unknown, origin: string, nodeName: string, nowMs: numb
   const namespace = metadata.namespace || "default";
   defaultPodLevelResources(spec);
   spec.nodeName = nodeName;
-  // The node's own troubles do not drive away what the node itself wants.
+  // Static pods tolerate all NoExecute taints, so node problems never evict them.
   spec.tolerations = [...(spec.tolerations ?? []), { operator: "Exists", effect: "NoExecute" }];
   const errors = [
     ...validateMetadata(podKind, { ...metadata, name, namespace }),

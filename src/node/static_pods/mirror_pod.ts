@@ -14,7 +14,7 @@ import { nextBackoffMs } from "../../lib/backoff.ts";
 import { statusPatch } from "../pod/status.ts";
 import type { PodStatusReporter } from "../pod/status_writer.ts";
 
-/** On a mirror pod: the uid of the pod that it shows. */
+/** A mirror pod's annotation that holds the UID of its static pod. */
 export const mirrorAnnotation = "kubernetes.io/config.mirror";
 
 const firstPauseMs = 250;
@@ -24,7 +24,7 @@ export function mirroredUid({ metadata }: Observed<Pod>): string | undefined {
   return metadata.annotations?.[mirrorAnnotation];
 }
 
-/** The API is told that a mirror pod is gone, whatever grace it had: it never ran. */
+/** Deletes a mirror pod without a grace period, because it has no containers of its own. */
 export async function deleteMirror(client: Client, { metadata }: Observed<Pod>): Promise<void> {
   const { namespace, name, uid } = metadata;
   await client
@@ -44,14 +44,14 @@ export interface MirrorOptions {
 export class MirrorPod implements PodStatusReporter {
   readonly #options: MirrorOptions;
   #pod: Observed<Pod>;
-  /** As the API has it, as far as is known: a node may not ask for a pod that is not there. */
+  /** The last known mirror pod. It is cached because a node is not authorised to get a pod that does not exist. */
   #mirror: Observed<Pod> | undefined;
   #isWanted = false;
   #isOver = false;
   #writing: Promise<void> | undefined;
   #signal: AbortSignal | undefined;
 
-  /** `mirror`: what the API has under the pod's name. */
+  /** `mirror` is the existing pod with that name in the API, if there is one. */
   constructor(options: MirrorOptions, pod: Observed<Pod>, mirror: Observed<Pod> | undefined) {
     this.#options = options;
     this.#pod = pod;
@@ -62,7 +62,7 @@ export class MirrorPod implements PodStatusReporter {
     return this.#pod;
   }
 
-  /** The pod is another one in its metadata: it is to end. Its status is what we know ourselves. */
+  /** Takes the new metadata, which marks the pod for deletion. The local status is preserved. */
   observe(pod: Observed<Pod>): void {
     this.#pod = { ...pod, status: this.#pod.status };
   }
@@ -73,7 +73,7 @@ export class MirrorPod implements PodStatusReporter {
     this.#look();
   }
 
-  /** The API's news of the mirror pod. */
+  /** Records an informer update of the mirror pod. */
   seen(mirror: Observed<Pod>): void {
     const known = this.#mirror?.metadata;
     if (known && Number(known.resourceVersion) > Number(mirror.metadata.resourceVersion)) return;
@@ -93,15 +93,15 @@ export class MirrorPod implements PodStatusReporter {
     this.#isWanted = true;
     this.#writing ??= this.#run(signal).finally(() => {
       this.#writing = undefined;
-      // Asked for between the end of the run and now.
+      // A sync may have been requested after the loop ended.
       if (this.#isWanted && !signal.aborted) this.#look();
     });
   }
 
-  /** At once: a static pod's life waits for no API. */
+  /** Resolves immediately, because a static pod never waits for the API. */
   async flushed(): Promise<void> {}
 
-  /** What cannot be deleted now is when the API is back, as a mirror of nothing. */
+  /** If the deletion fails, the mirror pod is deleted later as an orphan. */
   async deletePod(): Promise<void> {
     this.#isOver = true;
     await this.#writing;
@@ -140,7 +140,7 @@ export class MirrorPod implements PodStatusReporter {
       } catch (error) {
         const { clock, log } = this.#options;
         if (isNotFound(error)) this.#mirror = undefined;
-        // The API may be away for hours: once is enough.
+        // Warn only once, because the API may be unavailable for hours.
         const level = isFailing ? "debug" : "warn";
         log[level]("cannot sync a static pod's mirror pod; retrying", { error: describeError(error) });
         isFailing = true;
@@ -151,7 +151,7 @@ export class MirrorPod implements PodStatusReporter {
     }
   }
 
-  /** The mirror pod, made anew where it shows another pod, or somebody deletes it. */
+  /** Returns the mirror pod. It is re-created if it is missing, is being deleted, or belongs to another static pod. */
   async #made(): Promise<Observed<Pod>> {
     const { client, nodeName } = this.#options;
     const { name, namespace, labels, annotations, uid } = this.#pod.metadata;

@@ -39,7 +39,7 @@ test("a pod of a file runs, and a mirror shows it, which deletes nothing when it
   await node.until(isNew, "another mirror");
   expect(node.containerOf("web")).toBe(container);
 
-  // A kubelet that is started again takes it over.
+  // A restarted kubelet adopts the running pod.
   await node.stop();
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");

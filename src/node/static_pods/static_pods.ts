@@ -28,9 +28,11 @@ export interface StaticPodsOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly nodeName: string;
-  /** Undefined: there are none, and mirrors of earlier ones go. */
+  /** If undefined, there are no static pods, and leftover mirror pods are deleted. */
   readonly directory: string | undefined;
-  /** Starts a pod's worker; `over` resolves to true when nothing of the pod is left, to false when the kubelet ends before. */
+  /**
+   * Starts a pod's worker. `done` resolves to true when the pod is cleaned up, or to false if the kubelet stops first.
+   */
   begin(
     pod: Observed<Pod>,
     reporter: PodStatusReporter,
@@ -45,9 +47,9 @@ interface Running {
 
 interface ReadFile {
   readonly text: string;
-  /** Else it may still be written. */
+  /** False until two polls have read the same text, because the file may still be being written. */
   readonly isRead: boolean;
-  /** Those of its last state without a fault: a slip of the pen ends nothing. */
+  /** The pods of the file's last valid version, so that a typo does not terminate a pod. */
   readonly pods: readonly Observed<Pod>[];
 }
 
@@ -61,9 +63,9 @@ export class StaticPods {
   #files = new Map<string, ReadFile>();
   #wanted = new Map<string, Observed<Pod>>();
   readonly #running = new Map<string, Running>();
-  /** Mirror pods of this node by their own uid. */
+  /** This node's mirror pods, by their own UID. */
   readonly #mirrors = new Map<string, Observed<Pod>>();
-  /** What is wrong with files, for events. */
+  /** Manifest errors that have yet to be reported as events. */
   readonly #unreported: string[] = [];
   #isKnown = false;
   #directoryProblem = "";
@@ -72,7 +74,7 @@ export class StaticPods {
     this.#options = options;
   }
 
-  /** What the files want was read: whatever else of static pods is there may go. */
+  /** True once the directory has been read. From then on, leftover static pods and mirror pods may be removed. */
   get isKnown(): boolean {
     return this.#isKnown;
   }
@@ -81,13 +83,13 @@ export class StaticPods {
     return [...this.#running.values()].map(({ mirror }) => mirror.pod);
   }
 
-  /** The uid by which a pod of the API is known on this node. */
+  /** Maps a mirror pod's UID to its static pod's UID. Other UIDs are returned unchanged. */
   localUid(uid: string): string {
     const mirror = this.#mirrors.get(uid);
     return (mirror && mirroredUid(mirror)) ?? uid;
   }
 
-  /** The API's news of a mirror pod. */
+  /** Records an informer update of a mirror pod. */
   seen(mirror: Observed<Pod>): void {
     this.#mirrors.set(mirror.metadata.uid, mirror);
     this.#checkMirror(mirror);
@@ -110,7 +112,7 @@ export class StaticPods {
     );
   }
 
-  /** Begins the pods whose files are there; resolves when that is done, or the folder could not be read. */
+  /** Reads the directory once, and starts and terminates pods to match it. Does nothing if it is unreadable. */
   async look(): Promise<void> {
     const { directory } = this.#options;
     const before = this.#files;
@@ -133,7 +135,7 @@ export class StaticPods {
     for (const mirror of this.#mirrors.values()) this.#checkMirror(mirror);
   }
 
-  /** Until `signal` is aborted. Never rejects. */
+  /** Runs until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, directory } = this.#options;
     while (!signal.aborted && (directory !== undefined || !this.#isKnown)) {
@@ -165,7 +167,7 @@ export class StaticPods {
     return read;
   }
 
-  /** Begins and ends pods as the files say now. */
+  /** Starts and terminates pods to match the current files. */
   #settle(): void {
     const wanted = new Map<string, Observed<Pod>>();
     const sources = new Map<string, string>();
@@ -191,8 +193,8 @@ export class StaticPods {
     const { clock } = this.#options;
     const shown = [...this.#mirrors.values()].find((mirror) => fullName(mirror) === name);
     const known = shown && mirroredUid(shown) === pod.metadata.uid ? shown : undefined;
-    // What an earlier life of the kubelet said of it: its probes need not begin from nothing.
-    // One that ended with the machine begins again with it.
+    // After a kubelet restart, resume from the mirror pod's status so that probe results are preserved. A pod that a
+    // node shutdown terminated starts from scratch.
     const isNew = known === undefined || known.status.reason === "Terminated";
     const told = isNew ? pod : { ...pod, status: known.status };
     const mirror = new MirrorPod(this.#options, told, shown);
@@ -222,7 +224,7 @@ export class StaticPods {
     this.#unreported.push(`Could not process manifest file ${path}: ${problem}`);
   }
 
-  /** Events of the node, as soon as there is one. */
+  /** Reports the manifest errors as Node events, once the Node exists. */
   async #tell(): Promise<void> {
     if (this.#unreported.length === 0) return;
     const { client, events, nodeName } = this.#options;

@@ -50,9 +50,12 @@ export function declaredMetadata(
     labels,
     annotations,
     taints,
-    /** Declared taints whose key and effect an administrator's taint has, with another value. */
+    /**
+     * Declared taints that are not applied, because an administrator's taint has the same key and effect with another
+     * value.
+     */
     overruled: wanted.filter((text) => !present.includes(text)),
-    /** What the flags of an earlier start declared, and those of this start do not. */
+    /** The labels and taints that an earlier start's flags declared, and the current flags do not. */
     removed: {
       labels: Object.keys(oldLabels).filter((key) => !Object.hasOwn(labels, key)),
       taints: oldTaints.map(taintText).filter((text) => !present.includes(text)),

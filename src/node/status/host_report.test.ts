@@ -43,7 +43,7 @@ test("a Node says where programs of its machine are reached, and writes only wha
     const before = writes();
     await clock.advance(600_000);
     expect(writes()).toBe(before);
-    // The SSH server is updated.
+    // The ports close briefly, as during an upgrade of the SSH server.
     const during = ports;
     ports = [];
     await clock.advance(20_000);
@@ -58,7 +58,7 @@ test("a Node says where programs of its machine are reached, and writes only wha
     expect(await told()).toEqual(["22/TCP", "53/UDP"]);
     ports = during;
     await clock.advance(30_000);
-    // This process starts before the SSH server, with the host.
+    // After a reboot, this process starts before the SSH server.
     ports = [];
     start();
     await clock.advance(200_000);

@@ -6,18 +6,18 @@ import { nodeKind } from "../../kinds/core/node.ts";
 
 interface ListeningPort {
   readonly protocol: string;
-  /** IPv4; 0.0.0.0 is each of the machine's. */
+  /** An IPv4 address. 0.0.0.0 means all of the host's addresses. */
   readonly address: string;
   readonly port: number;
 }
 
 export interface HostReportOptions {
-  /** Writes to the own Node. */
+  /** A client that may update this node's Node. */
   readonly client: Client;
   readonly listeningPorts: () => Promise<readonly ListeningPort[]>;
-  /** "192.0.2.0/24", sorted. */
+  /** The host's networks, such as "192.0.2.0/24", sorted. */
   readonly localNetworks: () => readonly string[];
-  /** IPv4, sorted. */
+  /** The host's IPv4 addresses, sorted. */
   readonly localAddresses?: (() => readonly string[]) | undefined;
   readonly clock: Clock;
   readonly log: Log;
@@ -25,16 +25,16 @@ export interface HostReportOptions {
   readonly nodeIp: string;
 }
 
-/** The kernel walks its whole table of connections for each look. */
+/** The interval is long because the kernel walks its entire socket table for each poll. */
 const pollIntervalMs = 30_000;
-/** The Node may not be there yet. */
+/** The delay after a failure, for example because the Node does not exist yet. */
 const tryAgainMs = 1000;
-/** A program that is updated finds its port as it was. */
+/** A closed port stays in the report for this long, so that a restarting service gets it back. */
 const keptForMs = 60_000;
-/** So does one that starts later than this process when the machine does. */
+/** The same at startup, because after a reboot a service may start later than this process. */
 const keptAtStartMs = 300_000;
 
-/** "22/TCP", of those that others reach at the node's address. */
+/** The ports that are reachable at the node's IP, in the form "22/TCP". */
 function reachedPorts(ports: readonly ListeningPort[], nodeIp: string): string[] {
   const reached = ports.filter(({ address }) => address === "0.0.0.0" || address === nodeIp);
   return reached.map(({ port, protocol }) => `${port}/${protocol}`);
@@ -49,7 +49,7 @@ const inOrder = (ports: Iterable<string>) =>
  */
 export async function runHostReport(options: HostReportOptions, signal: AbortSignal): Promise<void> {
   const { client, listeningPorts, localNetworks, clock, log, nodeName, nodeIp } = options;
-  /** By port, until when it is kept. */
+  /** When each port's entry expires. */
   const kept = new Map<string, number>();
   let told: string | undefined;
   while (!signal.aborted) {

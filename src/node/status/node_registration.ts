@@ -33,25 +33,27 @@ export interface RegistrationOptions {
   readonly kubeletPort: number;
   readonly kubeletVersion: string;
   readonly hostInfo: HostInfo;
-  /** Why this node cannot run pods, as far as its parts say; empty when it can. */
+  /** The reasons why this node cannot run pods; empty if it is ready. */
   problems(): readonly string[];
-  /** What is wrong with its network though it runs pods. */
+  /** Network problems that do not make the node NotReady. */
   networkProblems(): readonly string[];
   readonly settings: NodeSettings;
-  /** Given the capacity that the Node has now. */
+  /** The device plugins' counts, given the Node's current capacity. */
   devices?(capacity: Readonly<Record<string, string>>): Promise<DeviceCounts>;
-  /** What the node is short of. */
+  /** The node's current pressure conditions. */
   pressures(): readonly PressureCondition[];
-  /** The API says that the node is Ready, and nothing keeps pods away from it. */
+  /** Called when the Node is Ready in the API and its not-ready taint no longer blocks pods. */
   ready(): void;
 }
 
 const checkMs = 10_000;
 const reportMs = 300_000;
 const retryMs = 1000;
-/** So long after the start, parts of the machine that have not answered yet are not held against the node. */
+/** For this long after startup, a runtime or network that is still starting does not make the node NotReady. */
 const settlingMs = 1000;
-/** A ready node may still carry the taint of one that was not; who removes it need not be there. */
+/**
+ * The longest wait for the not-ready taint to be removed from a Ready node, because that controller may not be running.
+ */
 const taintLimitMs = 2000;
 const taintCheckMs = 25;
 const notReadyTaint = "node.kubernetes.io/not-ready";
@@ -72,7 +74,7 @@ export class NodeRegistration {
   #dirty = false;
   /** The UID of the Node to which this process has applied its labels and taints. */
   #declaredFor: string | undefined;
-  /** Whether somebody had cordoned the node when it was last looked at. */
+  /** The image store switch that was last reported as an event. */
   #reportedSwitch: string | undefined;
   #cordoned: boolean | undefined;
 
@@ -80,13 +82,13 @@ export class NodeRegistration {
     this.#options = options;
   }
 
-  /** The engine or the network is other than before. */
+  /** Requests a status update, because the node's state has changed. */
   trigger(): void {
     this.#dirty = true;
     this.#wake();
   }
 
-  /** Never rejects; returns after `signal`. */
+  /** Runs until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     await Promise.all([this.#report(signal), this.#renew(signal)]);
   }
@@ -103,7 +105,7 @@ export class NodeRegistration {
       const settlingForMs = startedMs + settlingMs - clock.monotonicMs();
       let pauseMs = hasProblems ? retryMs : checkMs;
       try {
-        // A Node that is Ready from its first moment gets no taint, and one that was Ready before a restart keeps so.
+        // Delay the first report, so that a new Node gets no not-ready taint, and a restart does not flip Ready.
         if (hasProblems && settlingForMs > 0) pauseMs = settlingForMs;
         else {
           const force = clock.monotonicMs() - reportedMs >= reportMs;
@@ -119,7 +121,7 @@ export class NodeRegistration {
           }
         }
       } catch (error) {
-        // Without a quorum that may go on for hours: once is enough.
+        // Warn only once, because a loss of quorum may last for hours.
         const level = isFailing ? "debug" : "warn";
         log[level]("cannot update the node's status; retrying", { error: describeError(error) });
         isFailing = true;
@@ -134,7 +136,7 @@ export class NodeRegistration {
     }
   }
 
-  /** What `kubectl describe node` shows of its past. */
+  /** Records Node events for changes of its conditions and of cordoning. */
   #reportChanges(node: Observed<Node>, before: Observed<Node> | undefined): void {
     const tell = (reason: string) =>
       this.#options.events.report(node, "Normal", reason, `Node ${node.metadata.name} status is now: ${reason}`);
@@ -170,7 +172,7 @@ export class NodeRegistration {
         problems.push(`container runtime is down: ${describeError(error)}`);
       }
     }
-    // The engine may be another one when it comes back.
+    // Docker may have been upgraded by the time it is reachable again.
     if (problems.length > 0) this.#version = undefined;
     const node = await this.#find();
     const before = node?.status ?? {};
@@ -223,7 +225,7 @@ export class NodeRegistration {
     return { node: written, before: node, wrote: true };
   }
 
-  /** The Node with our labels; undefined when there is none yet. */
+  /** Gets the Node and ensures its labels. Undefined if it does not exist yet. */
   async #find(): Promise<Observed<Node> | undefined> {
     const { client, nodeName, hostInfo } = this.#options;
     const labels = nodeLabels(nodeName, hostInfo);
@@ -301,7 +303,7 @@ export class NodeRegistration {
   }
 }
 
-/** As events call them. */
+/** The event reasons for the start and end of each pressure condition. */
 const pressureReasons: Readonly<Record<PressureCondition, readonly [short: string, enough: string]>> = {
   MemoryPressure: ["NodeHasInsufficientMemory", "NodeHasSufficientMemory"],
   DiskPressure: ["NodeHasDiskPressure", "NodeHasNoDiskPressure"],

@@ -5,7 +5,7 @@ import { canonicalQuantity, formatQuantity, quantityOf } from "../../kinds/machi
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { HostInfo } from "../host.ts";
 
-/** By the name of a device plugin's resource. */
+/** Device counts by the name of a device plugin's resource. */
 export type DeviceCounts = ReadonlyMap<string, { readonly all: number; readonly healthy: number }>;
 
 type Amounts = Readonly<Record<string, string>>;

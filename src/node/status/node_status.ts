@@ -16,22 +16,22 @@ export interface NodeStatusInput {
   readonly nodeIp: string;
   readonly nodeName: string;
   readonly kubeletPort: number;
-  /** "v1.37.0+wherry.0.1.0" */
+  /** For example "v1.37.0+wherry.0.1.0". */
   readonly kubeletVersion: string;
   readonly runtime: RuntimeVersion | undefined;
   readonly images: readonly ObservedImage[];
-  /** Why the node cannot run pods; empty when it can. */
+  /** The reasons why the node cannot run pods; empty if it is ready. */
   readonly problems: readonly string[];
-  /** What is wrong with its network though it runs pods. */
+  /** Network problems that do not make the node NotReady. */
   readonly networkProblems: readonly string[];
   readonly settings: CapacitySettings;
-  /** What the node is short of. */
+  /** The node's current pressure conditions. */
   readonly pressures: readonly PressureCondition[];
   readonly devices?: DeviceCounts | undefined;
   readonly nowMs: number;
 }
 
-/** A condition of our own, there only while it holds. */
+/** A Wherry-specific condition, which exists only while it is true. */
 export const networkProblem = "NetworkProblem";
 const maxImages = 50;
 
@@ -59,7 +59,10 @@ export function allocatableOf(hostInfo: HostInfo, { eviction, reserved, maxPods 
   };
 }
 
-/** In the form in which the API gives it back: 8Gi, not 8388608Ki, else every look at the status would find a difference. */
+/**
+ * Uses the API's canonical form (8Gi instead of 8388608Ki), because otherwise every status comparison would find a
+ * difference.
+ */
 const kibibytes = (bytes: number) => canonicalQuantity(`${Math.floor(bytes / 1024)}Ki`);
 
 export function nodeLabels(nodeName: string, hostInfo: HostInfo): Record<string, string> {
@@ -91,7 +94,7 @@ const pressureTexts: readonly (readonly [PressureCondition, short: Words, enough
   ],
 ];
 
-/** Conditions and parts of the status that others wrote are kept. */
+/** Computes the Node's status. Conditions and fields that other components wrote are preserved. */
 export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>): NodeStatus {
   const { hostInfo } = input;
   const now = rfc3339(input.nowMs);
@@ -177,7 +180,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   };
 }
 
-/** Do two statuses differ in more than the time of their heartbeat? */
+/** Whether two statuses differ in more than their heartbeat times. */
 export function differs(a: DeepReadonly<NodeStatus>, b: DeepReadonly<NodeStatus>): boolean {
   const relevant = (status: DeepReadonly<NodeStatus>) =>
     JSON.stringify(

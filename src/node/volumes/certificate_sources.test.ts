@@ -50,7 +50,7 @@ async function createPod(...sources: VolumeProjection[]): Promise<void> {
 const createBundle = (name: string, trustBundle: string, labels = { live: "yes" }) =>
   now(node.client.create(clusterTrustBundleKind, { metadata: { name, labels }, spec: { signerName, trustBundle } }));
 
-/** Decides the next request, and returns the key that it was for. */
+/** Approves or rejects the next request, and returns its key. */
 async function decide(type: string, chain = ""): Promise<string> {
   await node.until(() => pending().length > 0, "a request", 40 * minuteMs);
   const [request] = editable(pending());
@@ -63,7 +63,7 @@ async function decide(type: string, chain = ""): Promise<string> {
       : {}),
   };
   await now(node.client.updateStatus(podCertificateRequestKind, request));
-  // The simulated request is its key.
+  // A simulated request consists of its key.
   return atob(request.spec.stubPKCS10Request);
 }
 

@@ -21,7 +21,7 @@ type State = z.infer<typeof State>;
 export type AllCertificateFiles = ReadonlyMap<string, CertificateFiles>;
 
 const maxStateBytes = 64 * 1024 * 1024;
-/** A starting pod polls its signer after these pauses, before it reports that it is waiting. */
+/** A starting pod polls its signer after these delays, before it reports that it is waiting. */
 const pollPausesMs = [100, 200, 400, 800, 1500, 2000];
 
 export class CertificateSources {
@@ -109,7 +109,10 @@ export class CertificateSources {
     return { files: all.filter(({ path }) => path !== "") };
   }
 
-  /** In memory beside the pod's volumes, whose names cannot begin with a dot. */
+  /**
+   * The state file is in the pod's tmpfs directory. It cannot conflict with a volume, whose name cannot begin with a
+   * dot.
+   */
   get #path(): string {
     const { context, identity } = this.#podContext;
     return `${context.directory.memoryOf(identity.uid)}/.certificates.json`;

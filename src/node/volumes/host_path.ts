@@ -14,13 +14,13 @@ const hostPathKinds: Readonly<Record<string, { readonly kind: string; readonly s
   BlockDevice: { kind: "blockDevice", shown: "block device" },
 };
 
-/** What paths of the machine are looked for with. */
+/** The dependencies for resolving and checking host paths. */
 export interface HostPaths {
   readonly files: PodFiles;
   readonly directory: KubeletRoot;
 }
 
-/** Resolves to the path on this machine, which is of the type that was asked for; made where the type says so. */
+/** Checks the path's type, creates it for the "OrCreate" types, and resolves to its location on this host. */
 export async function checkHostPath(
   { files, directory }: HostPaths,
   name: string,

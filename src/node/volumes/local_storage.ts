@@ -42,7 +42,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
     await files.applyFsGroup(pathOf(wanted), group, fsGroupChangePolicy === "OnRootMismatch");
   }
 
-  /** Marks the volume as in use and shows it in the pod's directory. Resolves to the error if the mount fails. */
+  /** Marks the volume as in use and bind-mounts it in the pod's directory. Resolves to the error if the mount fails. */
   function publish(wanted: VolumeRequest, kind: string): Promise<VolumeError | undefined> {
     const { name, root, signal } = wanted;
     return queue.take(root, async () => {

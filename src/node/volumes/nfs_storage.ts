@@ -11,7 +11,7 @@ export function nfsStorage(files: PodFiles): StoragePlugin {
       const { server, path } = persistent?.volume.spec.nfs ?? volume.nfs ?? { server: "", path: "" };
       const target = `${directory(root)}/${name}`;
       const options = [...(persistent?.volume.spec.mountOptions ?? []), ...(readOnly ? ["ro"] : [])];
-      // An IPv6 address stands in brackets.
+      // An IPv6 address needs brackets.
       const host = server.includes(":") && !server.startsWith("[") ? `[${server}]` : server;
       signal.throwIfAborted();
       await files.mountNetwork("nfs", `${host}:${path}`, target, options);

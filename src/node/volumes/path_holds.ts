@@ -1,4 +1,4 @@
-/** Which host paths a pod uses, and whether a restore holds one of them. */
+/** Determines which host paths a pod uses, and whether a restore holds one of them. */
 import type { Client } from "../../client/client.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -13,7 +13,8 @@ type Resolver = Pick<PodFiles, "resolve">;
 
 /**
  * The name of the pod's volume that mounts `path` or a part of it, or through which the pod can write to it. Paths are
- * compared with their symbolic links resolved. A mount of a system directory above the path, such as "/", does not count.
+ * compared with their symbolic links resolved. A mount of a system directory above the path, such as "/", does not
+ * count.
  */
 export async function volumeUsingPath(files: Resolver, { spec }: Observed<Pod>, path: string) {
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);

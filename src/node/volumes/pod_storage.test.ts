@@ -21,7 +21,7 @@ const data = { namespace: "default", name: "data" };
 const claimed: Volume = { name: "v", persistentVolumeClaim: { claimName: "data" } };
 const mounting = { name: "main", image: "nginx", volumeMounts: [{ name: "v", mountPath: "/v" }] };
 
-/** The claim `data`, bound to a volume of this source. */
+/** Creates the claim `data`, bound to a volume with this source. */
 async function bind(source: PersistentVolume["spec"], annotations: Record<string, string> = {}): Promise<void> {
   const { client, clock } = node;
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } }, volumeName: "pv" };

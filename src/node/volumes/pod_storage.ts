@@ -30,10 +30,10 @@ export class PodStorage {
     this.#plugins = plugins;
   }
 
-  /** Whether a plugin is to make the volume. */
+  /** Whether a storage plugin sets up the volume. */
   holds(volume: DeepReadonly<Volume>): boolean {
     if (claimNameOf(volume, "") !== undefined) return true;
-    // A hostPath that a pod names itself is checked with the pod's own volumes.
+    // An inline hostPath is handled in pod_volumes.ts.
     return volume.hostPath === undefined && this.#pluginFor(volume) !== undefined;
   }
 
@@ -64,13 +64,13 @@ export class PodStorage {
     if (wanted !== undefined) refuseHeld(wanted);
   }
 
-  /** For a pod that runs. Rejects with VolumeError. */
+  /** Refreshes a running pod's volume. Rejects with VolumeError. */
   async refresh(pod: Observed<Pod>, volume: DeepReadonly<Volume>, root: string, signal: AbortSignal): Promise<void> {
     const wanted = { ...(await this.#wanted(pod, volume, root)), signal };
     await this.#pluginFor(wanted.persistent?.volume.spec ?? volume)?.refresh?.(wanted);
   }
 
-  /** What the storage itself says of the room at a path that it gave; undefined: nothing. */
+  /** The usage of a volume according to its plugin, or undefined if no plugin reports it. */
   async stats(path: string): Promise<FileSystemStats | undefined> {
     for (const plugin of this.#plugins) {
       const stats = await plugin.stats?.(path);
@@ -79,12 +79,12 @@ export class PodStorage {
     return undefined;
   }
 
-  /** When all containers of the pod have ended. */
+  /** Call it after all of the pod's containers have exited. */
   async tearDown(pod: { readonly uid: string; readonly root: string }): Promise<void> {
     for (const plugin of this.#plugins) await plugin.tearDown?.(pod);
   }
 
-  /** The scheduler sees to it; a pod may have been put here past it. */
+  /** Checks the volume's node affinity, because a pod may have bypassed the scheduler. */
   async #checkNode({ metadata, spec }: Observed<PersistentVolume>): Promise<void> {
     const terms = spec.nodeAffinity?.required?.nodeSelectorTerms;
     if (terms === undefined) return;
@@ -120,13 +120,13 @@ export class PodStorage {
     });
     if (volume.ephemeral !== undefined && !claim.metadata.ownerReferences?.some((owner) => owner.uid === uid))
       throw refuse(`PVC ${namespace}/${claimName} was not created for pod ${namespace}/${podName} (pod is not owner)`);
-    // A pod that uses it goes on, also with new containers.
+    // A pod that already uses the claim may still start new containers.
     const isInUse = pod.status.containerStatuses?.some(({ containerID }) => containerID);
     if (claim.metadata.deletionTimestamp !== undefined && !isInUse) throw refuse("PVC is being deleted");
     const { volumeName } = claim.spec;
     if (claim.status.phase !== "Bound" || !volumeName) throw refuse("PVC is not bound");
     const persistentVolume = await this.#client.get(persistentVolumeKind, { name: volumeName }).catch((error) => {
-      // Until the API has heard that the volume is this claim's, a node may not read it.
+      // The authorizer forbids a node to read the volume until it has seen the binding.
       if (error instanceof StatusError && (isNotFound(error) || error.code === 403))
         throw refuse(`failed to fetch PV ${volumeName} from API server: ${error.message}`);
       throw error;
@@ -143,7 +143,7 @@ function refuseHeld({ name, persistent }: Pick<VolumeRequest, "name" | "persiste
   if (hold !== undefined) throw new VolumeError(name, describeHold(hold));
 }
 
-/** An ephemeral volume has a claim of its own, which is named after pod and volume. */
+/** A generic ephemeral volume has a claim that is named after the pod and the volume. */
 function claimNameOf(
   { name, persistentVolumeClaim, ephemeral }: DeepReadonly<Volume>,
   pod: string,

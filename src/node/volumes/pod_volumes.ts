@@ -25,7 +25,7 @@ import { VolumeError } from "./volume_error.ts";
 
 export type AnyVolume = DeepReadonly<Volume>;
 
-/** Those that a container uses: another one holds nobody up, whatever is wrong with it. */
+/** The volumes that a container uses. Other volumes are not set up, so they cannot block the pod. */
 export function mountedVolumes(pod: Observed<Pod>): AnyVolume[] {
   const containers = [...pod.spec.containers, ...(pod.spec.initContainers ?? []), ...ephemeralContainers(pod)];
   const used = new Set(
@@ -40,7 +40,7 @@ export function imageVolumesOf(pod: Observed<Pod>, { volumeMounts = [] }: AnyCon
   return (pod.spec.volumes ?? []).filter(({ name, image }) => image && volumeMounts.some((it) => it.name === name));
 }
 
-/** Whether the API says what is in the volume; then that may change while containers read it. */
+/** Whether the volume's content comes from the API, and so may change while containers read it. */
 export function isFromApi({ configMap, secret, downwardAPI, projected }: AnyVolume): boolean {
   return (configMap ?? secret ?? downwardAPI ?? projected) !== undefined;
 }
@@ -76,7 +76,7 @@ function pick(
   items: Items,
   mode: number,
   optional: boolean | undefined,
-  /** What a key that is missing is to be called. */
+  /** The error message for a missing key. */
   missing: string,
   volume: string,
 ): PodFile[] {
@@ -126,7 +126,7 @@ function downwardFiles(
   });
 }
 
-/** The files of all sources, or all that is wrong with them. */
+/** Collects the files of all sources. Throws one VolumeError that lists all their problems. */
 function gathered<Source>(
   volume: string,
   sources: readonly Source[],
@@ -150,7 +150,7 @@ function gathered<Source>(
 /** The files of a volume whose content comes from the API; undefined for one of another kind. Throws VolumeError. */
 export function volumeFiles(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | undefined {
   const files = contentOf(volume, sources);
-  // Who asks for a group wants it to read, also where the mode speaks of the owner alone.
+  // The fsGroup can read every file, even if its mode allows only the owner.
   return fsGroupOf(sources.pod) === undefined ? files : files?.map((file) => ({ ...file, mode: file.mode | 0o440 }));
 }
 
@@ -225,7 +225,7 @@ function credentialFile(pod: Observed<Pod>, path: string, text: string, mode: nu
   };
 }
 
-/** As whom all containers run; undefined if they differ, or if an image says it. */
+/** The UID that all containers run as. Undefined if they differ, or if one takes its user from the image. */
 function onlyUserOf({ spec }: Observed<Pod>): number | undefined {
   const containers = [...(spec.initContainers ?? []), ...spec.containers];
   const users = containers.map(({ securityContext }) => securityContext?.runAsUser ?? spec.securityContext?.runAsUser);
@@ -233,13 +233,16 @@ function onlyUserOf({ spec }: Observed<Pod>): number | undefined {
   return first === undefined || users.some((user) => user !== first) ? undefined : Number(first);
 }
 
-/** The group that a pod wants to own its volumes. */
+/** The pod's fsGroup, which owns its volumes. */
 export function fsGroupOf({ spec }: Observed<Pod>): number | undefined {
   const group = spec.securityContext?.fsGroup;
   return group === undefined ? undefined : Number(group);
 }
 
-/** What a volume in memory may hold: no more than it asks for, than the pod may use, and than the node has. */
+/**
+ * The size of a memory-backed emptyDir: the smallest of its `sizeLimit`, the pod's memory limit and the node's
+ * allocatable memory.
+ */
 function memorySize({ pod, allocatable }: EnvironmentSources, sizeLimit: string | undefined): number {
   const limits = pod.spec.containers.map(({ resources }) => resources?.limits?.memory);
   const bytes = (text: string | undefined) => integerValue(parseQuantity(text ?? "0"));
@@ -248,7 +251,7 @@ function memorySize({ pod, allocatable }: EnvironmentSources, sizeLimit: string 
   return Math.min(allocatable.memoryBytes, ...most.filter((size) => size > 0));
 }
 
-/** Makes the volume true under `root`, also where it is there and the API says something else by now, and resolves to the path that containers mount. Rejects with VolumeError. */
+/** Creates or updates the volume, and resolves to the path that containers mount. Rejects with VolumeError. */
 export async function setUpVolume(
   paths: HostPaths,
   root: string,
@@ -281,11 +284,12 @@ export async function setUpVolume(
       for (const { path } of content)
         if (path.startsWith("/") || path.split("/").includes(".."))
           throw new VolumeError(volume.name, `the path "${path}" is outside the volume`);
-      // Where earlier versions had it: containers that run since then look there.
+      // Containers that an earlier version started still mount the volume's old location.
       const before = `${root}/volumes/kubernetes.io~projected/${volume.name}`;
       const isOlder = (await files.kindOf(before)) !== undefined;
       const path = isOlder ? before : `${paths.directory.memoryOf(sources.pod.metadata.uid)}/${volume.name}`;
-      // As Kubernetes' kubelet has them: a ConfigMap's lies on the disk there, the others' in memory. Containers cannot write in any case.
+      // The modes match the Kubernetes kubelet's, which puts ConfigMaps on disk and the others on tmpfs. The mounts are
+      // read-only anyway.
       const mode = volume.configMap === undefined ? 0o1777 : 0o777;
       await files.writeDirectory(path, content, group === undefined ? mode : mode | 0o2000, group);
       return path;
@@ -300,7 +304,10 @@ export async function setUpVolume(
 }
 
 export interface VolumeMount extends Mount {
-  /** Where `hostPath` is the volume and only a part of it is wanted, in which containers may have made links. */
+  /**
+   * A path inside the volume at `hostPath`. It must be resolved safely, because containers may have created symlinks in
+   * it.
+   */
   readonly subPath?: string;
 }
 
@@ -352,7 +359,7 @@ export function volumeMounts(
     return {
       ...(subPath && !fromApi ? { hostPath: base, subPath } : { hostPath: subPath ? `${base}/${subPath}` : base }),
       containerPath: mount.mountPath.startsWith("/") ? mount.mountPath : `/${mount.mountPath}`,
-      // What the API says is the API's to change.
+      // Volumes with content from the API are always read-only.
       readOnly: (mount.readOnly ?? false) || mounted.readOnly || fromApi,
       ...(isRecursivelyReadOnly(mount, supportsRecursiveReadOnly) ? { recursiveReadOnly: true } : {}),
       ...(propagation === undefined ? {} : { propagation }),

@@ -6,7 +6,7 @@ import type { EnvironmentSources, TokenProjection } from "../container/environme
 import type { PodContext } from "../pod/worker_context.ts";
 import type { AnyVolume } from "./pod_volumes.ts";
 
-/** Of the time that a token is asked for: then it is fetched anew, as by Kubernetes' kubelet. */
+/** A token is renewed after this fraction of its lifetime, as in the Kubernetes kubelet. */
 const renewAfter = 0.8;
 const longestMs = 24 * 3_600_000;
 const retryMs = 30_000;
@@ -23,16 +23,16 @@ const keyOf = ({ audience = "", expirationSeconds = defaultSeconds }: TokenProje
 
 export class PodTokens {
   readonly #podContext: PodContext;
-  /** What was fetched last; undefined: an earlier life of the kubelet did, if anybody. */
+  /** The last tokens, or undefined if none were fetched since the kubelet started. */
   #last: EnvironmentSources["token"] | undefined;
-  /** Monotonic. */
+  /** When the tokens must be renewed, on the monotonic clock. */
   #dueMs = 0;
 
   constructor(podContext: PodContext) {
     this.#podContext = podContext;
   }
 
-  /** New tokens for all volumes of the pod. Rejects with StatusError. */
+  /** Fetches new tokens for all of the pod's volumes. Rejects with StatusError. */
   async fetch(pod: Observed<Pod>): Promise<EnvironmentSources["token"]> {
     const { client, clock } = this.#podContext.context;
     const { namespace, name, uid } = this.#podContext.identity;
@@ -56,7 +56,7 @@ export class PodTokens {
     return this.#last;
   }
 
-  /** The last ones, or new ones when it is time for them. Where those cannot be had the last ones still count, if there are any. */
+  /** Returns the last tokens, and renews them if they are due. If the renewal fails, the last tokens are still used. */
   async current(pod: Observed<Pod>): Promise<EnvironmentSources["token"]> {
     const now = this.#podContext.context.clock.monotonicMs();
     if (this.#last !== undefined && this.#dueMs > now) return this.#last;

@@ -11,48 +11,57 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { FileSystemStats } from "../metrics/disk_stats.ts";
 
-/** One volume that one pod wants. */
+/** One pod's request for one volume. */
 export interface VolumeRequest {
   readonly pod: Observed<Pod>;
-  /** The pod's folder on this node: "/var/lib/wherry/kubelet/pods/UID". What is mounted for it lies below `volumes/kubernetes.io~SOURCE/`. */
+  /**
+   * The pod's directory, such as "/var/lib/wherry/kubelet/pods/UID". Its mounts are below
+   * `volumes/kubernetes.io~SOURCE/`.
+   */
   readonly root: string;
-  /** As people know it from events: the PersistentVolume's name, or the volume's name in a pod that names the storage itself. */
+  /** The name used in events: the PersistentVolume's name, or the name in the pod for an inline volume. */
   readonly name: string;
   /** The volume in the pod's spec. */
   readonly volume: DeepReadonly<Volume>;
-  /** Absent where the pod names the storage itself. */
+  /** Absent for an inline volume. */
   readonly persistent?: {
     readonly volume: Observed<PersistentVolume>;
     readonly claim: Observed<PersistentVolumeClaim>;
   };
-  /** The pod or the volume wants no writing. Containers mount it so in any case; a plugin may do more. */
+  /**
+   * True if the pod or the volume requires read-only access. Containers always mount it read-only then; a plugin may
+   * enforce that too.
+   */
   readonly readOnly: boolean;
-  /** Aborted when the pod is to end: then nothing is worth waiting for. */
+  /** Aborted when the pod begins to terminate, so that a plugin can stop waiting. */
   readonly signal: AbortSignal;
 }
 
 export interface StoragePlugin {
-  /** The field that names the storage: "nfs". */
+  /** The volume source field that this plugin serves, such as "nfs". */
   readonly source: string;
   /** For the source "csi": the only driver that this plugin serves. */
   readonly driver?: string;
   /**
-   * Makes the storage ready for the pod and resolves to its path on this node: a folder, or a device for a volume of mode Block. Called before
-   * containers are made, and again after a restart of Wherry or of the pod's sandbox: what is there already is no error.
-   * Rejects with VolumeError, whose text reaches the pod's events; then it is called again after a pause.
+   * Sets up the volume for the pod, and resolves to its host path: a directory, or a device for a Block volume. It must
+   * be idempotent, because it is called again after a restart of Wherry or of the pod's sandbox. If it rejects with
+   * VolumeError, the message becomes a pod event and the call is retried.
    */
   setUp(wanted: VolumeRequest): Promise<string>;
   /**
-   * For a pod that runs: called about once a minute, to do what has become due (a volume that has grown). Rejects with VolumeError, whose text reaches the
-   * pod's events; nothing is taken from the pod then.
+   * Called about once a minute for a running pod, for work such as finishing an expansion. If it rejects with
+   * VolumeError, the message becomes a pod event and the pod keeps running.
    */
   refresh?(wanted: VolumeRequest): Promise<void>;
-  /** What the storage says of the room in it, by a path that `setUp` gave; undefined: the file system there knows as much. Never rejects. */
+  /**
+   * The usage of the volume at a path that `setUp` returned, or undefined to use the file system's statistics. Never
+   * rejects.
+   */
   stats?(path: string): Promise<FileSystemStats | undefined>;
   /**
-   * Takes back what `setUp` did for the pod, once all of its containers have ended and before its folder is removed. Neither pod nor volume need be in
-   * the API by then, and Wherry may have been restarted: all that is needed lies in the pod's folder. No error when nothing is there.
-   * Rejects while something cannot be taken back; then it is called again after a pause, and nothing is removed.
+   * Undoes `setUp` after the pod's containers have exited, and before its directory is removed. The pod and the volume
+   * may be gone from the API, and Wherry may have restarted, so this may rely only on the pod's directory. It must be
+   * idempotent. If it rejects, the directory stays and the call is retried.
    */
   tearDown?(pod: { readonly uid: string; readonly root: string }): Promise<void>;
 }

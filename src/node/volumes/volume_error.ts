@@ -1,19 +1,22 @@
 /** A volume cannot be set up. The pod waits and retries, and `message` is reported as an event. */
 export class VolumeError extends Error {
   override readonly name = "VolumeError";
-  /** Of the event. */
+  /** The reason of the event. */
   readonly reason: string = "FailedMount";
-  /** Without the volume's name. */
+  /** The message without the step and the volume's name. */
   readonly problem: string;
 
-  /** `volume` is the PersistentVolume's name, or the volume's in the pod; `step` is what the kubelet of Kubernetes calls it. */
+  /**
+   * `volume` is the PersistentVolume's name, or the name in the pod. `step` is the Kubernetes kubelet's prefix for the
+   * failed operation.
+   */
   constructor(volume: string, problem: string, cause?: unknown, step = "MountVolume.SetUp failed") {
     super(`${step} for volume "${volume}" : ${problem}`, { cause });
     this.problem = problem;
   }
 }
 
-/** One whose claim does not say yet which storage it is. */
+/** The volume's claim cannot be resolved to a PersistentVolume yet. */
 export class ClaimError extends VolumeError {
   constructor(volume: string, problem: string) {
     super(volume, problem);

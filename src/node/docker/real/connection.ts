@@ -6,9 +6,9 @@ import { statusOf } from "../errors.ts";
 import { Version } from "../responses.ts";
 
 /**
- * API 1.54 is the newest whose changes were read for this file; an older Engine is spoken to in its own. From 1.53 on an image
- * tells where it came from. Only there can an image that was built here be told from a pulled one where containerd keeps the
- * images (the default of Engine 29), which gives each a digest.
+ * The newest API version that this code was checked against. With an older Docker, its own version is used. Since 1.53,
+ * an image inspection reports the image's origin. The containerd store (the default in Docker 29) gives every image a
+ * digest, so only that origin distinguishes a built image from a pulled one.
  */
 const newestApiMinor = 54;
 /** Docker 20.10. */
@@ -25,7 +25,7 @@ interface Call {
   readonly hijack?: boolean;
   readonly openStdin?: boolean;
   readonly signal?: AbortSignal;
-  /** For the answer to begin. Default 30 s. */
+  /** The timeout until the response begins (default: 30 s). */
   readonly timeoutMs?: number;
   readonly login?: RegistryCredentials;
 }
@@ -45,29 +45,29 @@ export class DockerConnection {
   #architecture = "";
   #minor = 0;
 
-  /** `host`: "unix:///var/run/docker.sock" or "tcp://127.0.0.1:2375". */
+  /** `host` is a URL such as "unix:///var/run/docker.sock" or "tcp://127.0.0.1:2375". */
   constructor(host: string, clock: Clock) {
     this.#host = host;
     this.#clock = clock;
   }
 
-  /** The Engine's, in Go's words: "amd64". */
+  /** The Docker daemon's architecture as a GOARCH value, such as "amd64". */
   async architecture(): Promise<string> {
     await this.#connect();
     return this.#architecture;
   }
 
-  /** The Engine tells where an image came from, if it knows. */
+  /** True if image inspections report where an image came from. */
   get reportsOrigins(): boolean {
     return this.#minor >= 53;
   }
 
-  /** Docker 26 or later, whose containerd store writes an image's source repositories into its archive. */
+  /** True for Docker 26 or later, whose containerd store writes an image's source repositories into its archive. */
   get exportsOrigins(): boolean {
     return this.#minor >= 45;
   }
 
-  /** Docker 23 or later, which knows the capabilities that this host lacks. */
+  /** True for Docker 23 or later, which detects the capabilities that this host lacks. */
   get knowsMissingCapabilities(): boolean {
     return this.#minor >= 42;
   }
@@ -81,7 +81,7 @@ export class DockerConnection {
     return new Docker(version === undefined ? where : { ...where, version });
   }
 
-  /** Agrees on an API version; again after a failure, because the Engine may have been replaced. */
+  /** Negotiates the API version once, and again after a connection failure, because Docker may have been upgraded. */
   #connect(): Promise<Modem> {
     const connecting = this.#modem ?? this.#negotiate();
     this.#modem = connecting;
@@ -154,7 +154,7 @@ export class DockerConnection {
     try {
       return await this.#dial(modem, method, path, { timeoutMs: shortMs, ...call });
     } catch (error) {
-      // A Docker that is only slow has not been replaced, and one more request for each retry would slow it further.
+      // Do not renegotiate after a timeout: the daemon is the same, and the extra request would slow it down further.
       if (statusOf(error) === undefined && !(error instanceof Timeout)) this.#modem = undefined;
       throw error;
     }
@@ -168,12 +168,12 @@ export class DockerConnection {
     if (signal?.aborted) stop();
     signal?.addEventListener("abort", stop, { once: true });
     answer.on("close", () => signal?.removeEventListener("abort", stop));
-    // A stream that is cut while nobody reads must not end the process; the reader gets the error.
+    // An unhandled error event would crash the process if the stream has no reader. A reader still gets the error.
     answer.on("error", () => undefined);
     return answer;
   }
 
-  /** Both ways, until one side ends it. */
+  /** Upgrades the request to a bidirectional stream, which stays open until either side closes it. */
   async hijack(path: string, body: unknown, query: Readonly<Record<string, unknown>>): Promise<Duplex> {
     const answer = await this.request("POST", path, { body, query, isStream: true, hijack: true, openStdin: true });
     if (!(answer instanceof Duplex)) throw new Error(`POST ${path} did not return a bidirectional stream`);

@@ -1,4 +1,4 @@
-/** Follows Docker's events about this cluster's containers, and reconnects if the stream is interrupted. */
+/** Watches Docker's events for this cluster's containers, and reconnects if the stream is interrupted. */
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { nextBackoffMs } from "../../../lib/backoff.ts";

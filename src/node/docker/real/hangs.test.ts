@@ -9,7 +9,7 @@ import { createDockerRuntime } from "./runtime.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 
-/** An Engine that says what a test wants it to say. */
+/** A fake Docker daemon whose responses the tests control. */
 let engine: Server;
 let answer: (request: IncomingMessage) => unknown;
 let offered: string;
@@ -110,7 +110,7 @@ test("a container whose start hangs keeps no list waiting twice, and is in each 
 
 test("an Engine that says where an image came from is asked so that it says it", async () => {
   const digest = { RepoTags: ["app:latest"], RepoDigests: ["app@sha256:2"], Id: "sha256:2", Size: 1 };
-  // Answers as Engines do: what an older API did not have is left out. Fields that are not set are left out too since 1.52.
+  // Like Docker, omit the fields that an older API version does not have. Since 1.52, unset fields are omitted too.
   const identity = (origin: object) => (request: IncomingMessage) =>
     Number(/^\/v1\.(\d+)\//.exec(request.url ?? "")?.[1]) >= 53 ? { ...digest, Config: {}, ...origin } : digest;
   offered = "1.55";
@@ -121,7 +121,7 @@ test("an Engine that says where an image came from is asked so that it says it",
   expect(await sources()).toEqual(["docker.io/library/app"]);
   answer = identity({ Descriptor: { digest: "sha256:2" } });
   expect(await sources()).toEqual([]);
-  // In the classic store the ID is not the manifest's digest, and only a registry gives a digest.
+  // In the classic store the ID is not the manifest's digest, and only pulled images have a digest.
   answer = identity({ Id: "sha256:1" });
   expect(await sources()).toEqual(["app"]);
   offered = "1.47";

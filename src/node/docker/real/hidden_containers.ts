@@ -1,6 +1,6 @@
 /**
- * Terminates containers that Docker no longer knows. With live-restore, Docker leaves its containers running when it is
- * restarted with another image store or data root, and then neither lists nor stops them. A replacement would be a
+ * Terminates containers that Docker no longer tracks. With live-restore, Docker leaves its containers running when it
+ * is restarted with another image store or data root, and then neither lists nor stops them. A replacement would be a
  * second writer on the pod's volumes.
  *
  * Each container has an empty marker file from before its start until Docker confirms its removal. The markers are in
@@ -96,14 +96,16 @@ export class HiddenContainers {
     if (this.#ids.delete(id)) rmSync(join(this.#directory, id), { force: true });
   }
 
-  /** Terminates the expected containers that a list lacks, and tracks those that an earlier release started. */
+  /**
+   * Terminates the expected containers that are missing from a list, and tracks those that an earlier release started.
+   */
   async reconcile(expected: readonly string[], listed: readonly Summary[]): Promise<void> {
     const ids = new Set(listed.map(({ Id }) => Id));
     await this.terminate(expected.filter((id) => !ids.has(id)));
     for (const { Id, State } of listed) if (State === "running" || State === "paused") this.track(Id);
   }
 
-  /** Resolves when none of these containers, which Docker does not know, has a process left. */
+  /** Terminates containers that Docker no longer tracks. Resolves when none of them has a process left. */
   async terminate(unknown: readonly string[]): Promise<void> {
     const ids = unknown.filter((id) => this.#ids.has(id));
     if (ids.length === 0) return;

@@ -2,7 +2,7 @@
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 
-/** Terminals and what each container has of its own: the Engine leaves them out too. */
+/** Terminals and other per-container entries in /dev, which Docker also excludes. */
 const notTheirs: readonly string[] = ["pts", "shm", "fd", "mqueue", "console", "ptmx"];
 
 export async function hostDevices(directory = "/dev"): Promise<string[]> {

@@ -14,7 +14,9 @@ import { dockerError, statusOf } from "../errors.ts";
 import { Created, type Summary } from "../responses.ts";
 import { unpackExport } from "./unpack.ts";
 
-/** As long as for a container's start: on a slow host, Docker is busy with the other pods' sandboxes meanwhile. */
+/**
+ * The same timeout as for a container's start, because on a slow host Docker is also busy with other pods' sandboxes.
+ */
 const timeoutMs = 180_000;
 const unpackTimeoutMs = 3_600_000;
 const copyTimeoutMs = 30 * 60_000;
@@ -72,7 +74,10 @@ export class DockerAccounts {
     return summaries.filter(({ Labels: own }) => own[labels.imageReader] === undefined);
   }
 
-  /** Copies the image's files into a directory if it is empty. Docker does so for a volume that is backed by it. */
+  /**
+   * Copies the image's files into a directory if it is empty. Docker does the copy when it creates a container with a
+   * volume that is backed by the directory.
+   */
   fill(image: string, { hostPath, containerPath }: Mount): Promise<void> {
     const { connection, clock, clusterUid, remove } = this.#options;
     return this.#copies.take(hostPath, async () => {
@@ -143,7 +148,7 @@ export class DockerAccounts {
     }
   }
 
-  /** "" if the image has no such file. */
+  /** Returns "" if the image has no such file. */
   async #file(id: string, path: string, signal: AbortSignal, links = 0): Promise<string> {
     const archive = await this.#options.connection
       .stream("GET", `/containers/${id}/archive`, { query: { path }, signal, timeoutMs })

@@ -14,7 +14,7 @@ import { ImageSummaries, InspectedImage, listedImage, observedImage, Progress } 
 import { jsonLines } from "../streams.ts";
 import { type DockerConnection, slowRequestMs } from "./connection.ts";
 
-/** Docker responds only when it has the whole image, which may come over a slow link. */
+/** Docker responds only when it has the entire image, which may come over a slow link. */
 const loadingMs = 3_600_000;
 
 export class DockerImages {

@@ -12,18 +12,20 @@ import type { PodLimits, RuntimeVersion } from "../../container/runtime.ts";
 const root = "/sys/fs/cgroup";
 const periodMicros = 100_000;
 
-/** The `CgroupParent` of a pod's containers. systemd takes a hyphen for a level of its tree. */
+/** The `CgroupParent` of a pod's containers. In a systemd slice name, a hyphen starts a new level of the hierarchy. */
 export function podCgroup(driver: RuntimeVersion["cgroupDriver"], podUid: string): string {
   return driver === "systemd" ? `wherry-pod${podUid.replaceAll("-", "_")}.slice` : `/wherry/pod${podUid}`;
 }
 
-/** From the text of /proc/PID/cgroup. */
+/** The directory of a process's cgroup, given the text of /proc/PID/cgroup. */
 function ownCgroupDir(groups: string): string {
   const memory = /^\d+:memory:(.*)$/m.exec(groups)?.[1];
   return memory === undefined ? `${root}${/^0::(.*)$/m.exec(groups)?.[1] ?? ""}` : `${root}/memory${memory}`;
 }
 
-/** Wherry's container image has no systemctl, so there the host's is run in the host's mount namespace. */
+/**
+ * Wherry's container image has no systemctl, so the fallback runs the host's systemctl in the host's mount namespace.
+ */
 async function systemctl(...args: string[]): Promise<void> {
   const run = (program: string, all: readonly string[]) => promisify(execFile)(program, all, { timeout: 10_000 });
   await run("systemctl", args).catch((error: unknown) => {
@@ -32,7 +34,7 @@ async function systemctl(...args: string[]): Promise<void> {
   });
 }
 
-/** `pid`: of the pod's sandbox, which runs below `parent`. */
+/** Sets the limits of the pod's cgroup `parent`. `pid` is the pod's sandbox process. */
 export async function limitPod(pid: number, parent: string, limits: PodLimits): Promise<void> {
   const { cpuQuotaMicros, memoryBytes } = limits;
   const groups = await readFile(`/proc/${pid}/cgroup`, "utf8");
@@ -41,7 +43,7 @@ export async function limitPod(pid: number, parent: string, limits: PodLimits): 
       "Cannot set the pod's resource limits, because Wherry cannot see the host's cgroups. If it runs in a container, " +
         "start that with --cgroupns=host -v /sys/fs/cgroup:/sys/fs/cgroup",
     );
-  // "4:memory:/wherry/podUID/ID" of version 1, "0::/wherry/podUID/ID" of version 2.
+  // Lines look like "4:memory:/wherry/podUID/ID" in cgroups v1, and "0::/wherry/podUID/ID" in cgroups v2.
   const parentOf = (controller: string) => {
     const own = new RegExp(`^\\d+:(?:[^:]*,)?${controller}(?:,[^:]*)?:(.*)$`, "m").exec(groups)?.[1];
     return own === undefined ? undefined : `${root}/${controller}${dirname(own)}`;
@@ -60,7 +62,7 @@ export async function limitPod(pid: number, parent: string, limits: PodLimits): 
   if (parent.endsWith(".slice")) await setSliceLimits(parent, limits);
 }
 
-/** As with the kubelet, nothing is enforced if the kernel has no hugetlb controller. `path` is in cgroups v2. */
+/** As with the kubelet, nothing is enforced if the kernel has no hugetlb controller. `path` is the cgroups v2 path. */
 async function limitHugePages(v1: string | undefined, path: string, pools: NonNullable<PodLimits["hugePages"]>) {
   let directory = v1 ?? (existsSync(`${root}/cgroup.controllers`) ? root : `${root}/unified`);
   if (v1 === undefined) {
@@ -73,7 +75,7 @@ async function limitHugePages(v1: string | undefined, path: string, pools: NonNu
   }
   for (const { pageBytes, limitBytes } of pools) {
     const [bits, unit] = pageBytes >= 2 ** 30 ? [30, "GB"] : pageBytes >= 2 ** 20 ? [20, "MB"] : [10, "KB"];
-    // With the limit on reservations, mmap fails instead of a later SIGBUS.
+    // Reservations are limited too, so that mmap fails immediately instead of causing a SIGBUS later.
     for (const kind of ["", "rsvd."]) {
       const file = `${directory}/hugetlb.${pageBytes / 2 ** bits}${unit}.${kind}${v1 ? "limit_in_bytes" : "max"}`;
       if (existsSync(file)) await writeFile(file, String(limitBytes));
@@ -81,7 +83,7 @@ async function limitHugePages(v1: string | undefined, path: string, pools: NonNu
   }
 }
 
-/** Or it would set its own values again when it is reloaded. */
+/** Also sets the limits in systemd, which would otherwise overwrite them at its next reload. */
 async function setSliceLimits(slice: string, { cpuQuotaMicros, memoryBytes }: PodLimits): Promise<void> {
   const properties = [
     ...(memoryBytes === undefined ? [] : [`MemoryMax=${memoryBytes}`]),
@@ -105,10 +107,10 @@ export async function limitAllPods(
   const directoryOf = (controller: string) =>
     `${root}${isUnified ? "" : `/${controller}`}/${driver === "systemd" ? "wherry.slice" : "wherry"}`;
   const memoryFile = `${directoryOf("memory")}/${isUnified ? "memory.max" : "memory.limit_in_bytes"}`;
-  // No limit is "max" in version 2, and nearly 2^63 in version 1.
+  // An unlimited cgroup has the value "max" in cgroups v2, and nearly 2^63 in cgroups v1.
   if (limits === undefined && !(Number(await readFile(memoryFile, "utf8").catch(() => "max")) < 2 ** 62)) return;
   const shares = limits?.cpuShares ?? 1024;
-  // The kubelet's conversion.
+  // Convert shares to a cgroups v2 weight with the Kubernetes kubelet's formula.
   const weight = limits === undefined ? 100 : 1 + Math.floor(((shares - 2) * 9999) / 262_142);
   if (driver === "systemd") {
     const cpu = isUnified ? `CPUWeight=${weight}` : `CPUShares=${shares}`;
@@ -126,7 +128,10 @@ export async function limitAllPods(
   await writeFile(memoryFile, String(limits?.memoryBytes ?? (isUnified ? "max" : -1)));
 }
 
-/** Docker leaves it behind. Nothing of the pod may be running: stopping a slice kills what is in it. */
+/**
+ * Removes a pod's cgroup, which Docker leaves behind. The pod must have stopped, because stopping a slice kills its
+ * processes.
+ */
 export async function removePodCgroup(parent: string): Promise<void> {
   if (parent.endsWith(".slice")) {
     await systemctl("stop", basename(parent)).catch(() => undefined);

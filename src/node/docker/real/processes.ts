@@ -18,9 +18,9 @@ import type { DockerConnection } from "./connection.ts";
 export interface DockerProcessesOptions {
   readonly connection: DockerConnection;
   readonly clock: Clock;
-  /** The Engine's processes are this machine's. */
+  /** True if Docker runs on this host, so its PIDs are valid here. */
   readonly isLocal: boolean;
-  /** undefined: there is no such container. */
+  /** Resolves to undefined if the container does not exist. */
   readonly inspect: (containerId: string) => Promise<Inspected | undefined>;
 }
 
@@ -73,7 +73,7 @@ export class DockerProcesses {
       const socket = await this.#connection.hijack(`/exec/${id}/start`, { Detach: false, Tty: options.tty }, {});
       const left = new AbortController();
       const exitCode = this.#exitOfExec(id, socket, options, action, left.signal);
-      // Whoever reads only the output must not end the process by an unhandled rejection.
+      // Avoid an unhandled rejection if the caller reads only the output.
       exitCode.catch(() => undefined);
       const resize = (columns: number, rows: number) => this.#resize(`/exec/${id}/resize`, columns, rows);
       const stream = this.#processStream(socket, options.tty, exitCode, resize);
@@ -92,7 +92,7 @@ export class DockerProcesses {
     socket: Duplex,
     options: RuntimeExecOptions,
     action: string,
-    /** Whoever wanted it has gone: the process may run on for ever (the Engine cannot end it), and nobody asks any more. */
+    /** Aborted when the client closes the stream. Polling then stops, because the process may never exit. */
     left: AbortSignal,
   ): Promise<number | undefined> {
     const { clock } = this.#options;
@@ -107,12 +107,12 @@ export class DockerProcesses {
     stopTimer.abort();
     if (first === "late") {
       const { Pid: pid } = InspectedExec.parse(await this.#connection.request("GET", `/exec/${id}/json`));
-      // The Engine cannot end an exec; its process can be ended where the Engine is this machine's.
+      // Docker has no API to kill an exec, so the process is killed directly if it runs on this host.
       if (pid && this.#options.isLocal) {
         try {
           process.kill(pid, "SIGKILL");
         } catch {
-          // It has just ended by itself.
+          // The process has already exited.
         }
       }
       socket.destroy();
@@ -131,12 +131,13 @@ export class DockerProcesses {
     options: { readonly stdin: boolean; readonly tty: boolean },
   ): Promise<RuntimeStream> {
     try {
-      // Where the input is for several clients one after the other, Docker takes the end of one client's for the end of its output.
+      // Without StdinOnce, Docker closes a client's output when the client closes its input. EOF is therefore not
+      // forwarded.
       const keepsInput = options.stdin && (await this.#options.inspect(containerId))?.Config.StdinOnce === false;
       const query = { stream: true, stdin: options.stdin, stdout: true, stderr: true };
-      // A body, which the Engine does not read: without one the request's head is not sent before its first byte of input.
+      // Docker ignores the body. Without a body, the request headers would not be sent until the first byte of input.
       const socket = await this.#connection.hijack(`/containers/${containerId}/attach`, { stream: true }, query);
-      // The Engine attaches to an ended container too, and waits for its next start.
+      // Docker also attaches to an exited container, and would wait for its next start.
       if (!/^(created|running)$/.test((await this.#options.inspect(containerId))?.State.Status ?? "")) {
         socket.destroy();
         throw new RuntimeError("InvalidArgument", `Cannot attach to the container ${containerId}: it is not running`);
@@ -194,7 +195,7 @@ export class DockerProcesses {
   }
 }
 
-/** The stream's bytes; a cut connection after the consumer let go is the end, not an error. */
+/** Yields the stream's bytes. A connection error after the consumer has aborted counts as a normal end. */
 async function* untilAborted(stream: Readable, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
   try {
     for await (const chunk of stream) yield chunk;

@@ -27,7 +27,7 @@ const answers = await engine.ping().then(
   () => false,
 );
 
-/** A shell. */
+/** A container that runs `command` in a shell. */
 function containerOf(pod: PodIdentity, name: string, command: string): ContainerConfig {
   return {
     pod,
@@ -55,7 +55,7 @@ function containerOf(pod: PodIdentity, name: string, command: string): Container
   };
 }
 
-/** What a container says until it ends. */
+/** Runs a container to completion, and returns its ID and output. */
 async function outputOf(
   runtime: ContainerRuntime,
   sandboxId: string,
@@ -72,7 +72,7 @@ async function outputOf(
   return { id, said };
 }
 
-/** A registry of one image of one empty layer, tag 1, that asks for a login. */
+/** Starts a registry that requires basic authentication and serves one empty image with the tag 1. */
 function registryWith(name: string, login: string) {
   const sha256 = (bytes: Uint8Array | string) => `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
   const layer = tar([{ path: "empty", type: "directory", mode: 0o755 }]);
@@ -175,7 +175,7 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
   });
 
   describe("Docker", () => {
-    /** On a cluster of its own. */
+    /** Starts a sandbox with a new cluster UID. */
     async function startSandbox(name: string, more: Partial<SandboxConfig> = {}) {
       const cluster = uid();
       clusters.push(cluster);
@@ -199,7 +199,7 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
 
     test("the sandbox's own process reaps what its pod leaves behind", async () => {
       const { runtime, pod, sandboxId } = await startSandbox("shared", { shareProcessNamespace: true });
-      // The orphan of a shell that has ended goes to process 1, and must not stay a zombie.
+      // An orphaned process is reparented to PID 1, which must reap it.
       const orphan = "(sleep 0.2 &) ; sleep 0.6; grep -l 'State:.Z' /proc/[0-9]*/status; cat /proc/1/comm";
       const { id, said } = await outputOf(runtime, sandboxId, pod, orphan);
       expect(said).toBe("pause\n");
@@ -216,7 +216,7 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
       await runtime.startContainer(target);
       const { said } = await outputOf(runtime, sandboxId, pod, "tr '\\0' ' ' </proc/1/cmdline; ls -d /host/proc", {
         processesOf: target,
-        // With the Engine's own folder in it.
+        // The host's root contains Docker's data root, which affects mount propagation.
         mounts: [{ hostPath: "/", containerPath: "/host", readOnly: false }],
       });
       expect(said).toBe("sleep 4711 /host/proc\n");
@@ -304,7 +304,7 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
           .flatMap((directory) => names.map((name) => `${directory}/${name}`))
           .filter((file) => existsSync(file))
           .map((file) => readFileSync(file, "utf8").trim());
-      // systemd has names of its own for them.
+      // With the systemd cgroup driver, the directories have different names.
       if (present().length > 0) {
         expect(read("memory.max", "memory.limit_in_bytes")).toEqual([String(limits.memoryBytes)]);
         expect(read("cpu.max", "cpu.cfs_quota_us")[0]).toMatch(/^20000/);

@@ -55,12 +55,14 @@ import { StoreRecord } from "./store_record.ts";
 import { workingSetOf } from "./working_set.ts";
 
 export interface DockerOptions {
-  /** "unix:///var/run/docker.sock" or "tcp://127.0.0.1:2375". */
+  /** A URL such as "unix:///var/run/docker.sock" or "tcp://127.0.0.1:2375". */
   readonly dockerHost: string;
   readonly clusterUid: string;
   /** The node's data directory. Without it, hidden containers and a switched image store are not detected. */
   readonly dataDir?: string;
-  /** The limits of all pods together, or undefined if nothing is reserved. If absent, the limits are left as they are. */
+  /**
+   * The limits of all pods together, or undefined if nothing is reserved. If absent, the limits are left as they are.
+   */
   readonly podsLimits?: () => Promise<PodsLimits | undefined>;
   readonly clock: Clock;
   readonly log: Log;
@@ -91,7 +93,7 @@ class DockerRuntime implements ContainerRuntime {
   readonly #namespaces = new Map<string, SandboxNamespaces>();
   /** Containers that this process created and has not started. They need no inspection. */
   readonly #unstarted = new Set<string>();
-  /** Containers whose start is in flight. Docker would make an inspection, and so every pod's list, wait for it. */
+  /** Containers whose start is in flight. Docker blocks their inspection, which would delay every pod's list. */
   readonly #starting = new Set<string>();
 
   constructor(options: DockerOptions) {
@@ -121,7 +123,7 @@ class DockerRuntime implements ContainerRuntime {
   async version(signal?: AbortSignal): Promise<RuntimeVersion> {
     const info = await this.#info(signal);
     this.#driver = info.CgroupDriver === "systemd" ? "systemd" : "cgroupfs";
-    // Running pods get changed reservations too. A failure is reported again by each pod that cannot start.
+    // Apply changed reservations to running pods too. A failure is reported again by each pod that cannot start.
     await this.#limitPods().catch((error: unknown) => this.#options.log.warn(describeError(error)));
     return {
       name: "docker",
@@ -313,7 +315,7 @@ class DockerRuntime implements ContainerRuntime {
       });
     } catch (error) {
       const status = statusOf(error);
-      // 409: it does not run; 404: it is gone.
+      // 404 means that the container does not exist, and 409 that it is not running.
       if (status === 404) await this.#hidden?.terminate([id]);
       else if (status !== 409) throw dockerError(`kill the container ${id}`, error);
     }
@@ -407,7 +409,7 @@ class DockerRuntime implements ContainerRuntime {
     try {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
     } catch (error) {
-      // containerd may have been upgraded, and may be unable to use the shims of the version before.
+      // containerd may have been upgraded, and may be unable to use the previous version's shims.
       if (statusOf(error) !== undefined) this.#containerd = undefined;
       if (statusOf(error) === 404 && /no such container/i.test(describeError(error)))
         throw dockerError(`start the container ${containerId}`, error);
@@ -439,7 +441,7 @@ class DockerRuntime implements ContainerRuntime {
       this.#hidden?.forget(containerId);
     } catch (error) {
       const status = statusOf(error);
-      // 409: its removal is under way.
+      // 409 means that the removal is already in progress.
       if (status === 404) await this.#hidden?.terminate([containerId]);
       else if (status !== 409) throw dockerError(`remove the container ${containerId}`, error);
     }
@@ -455,7 +457,7 @@ class DockerRuntime implements ContainerRuntime {
       if (limit !== undefined && inUse > limit)
         throw new RuntimeError(
           "InvalidArgument",
-          // The words from "memory limit" on are looked for by Kubernetes' own tests.
+          // Kubernetes' e2e tests match the text from "memory limit" onwards.
           `Cannot ${action}: attempting to set memory limit (${limit}) below current usage (${inUse})`,
         );
       await this.#connection.request("POST", `/containers/${containerId}/update`, { body: limitsBody(resources) });
@@ -464,7 +466,10 @@ class DockerRuntime implements ContainerRuntime {
     }
   }
 
-  /** 0 if it cannot be read. Docker's own statistics are empty for a container whose network Wherry has set up. */
+  /**
+   * Returns 0 if the usage cannot be read. Docker's own statistics are empty for a container whose network Wherry has
+   * set up.
+   */
   async #memoryInUse(containerId: string): Promise<number> {
     const pid = (await this.#inspect(containerId))?.State.Pid ?? 0;
     if (pid === 0 || !this.#options.dockerHost.startsWith("unix:")) return 0;
@@ -527,7 +532,7 @@ class DockerRuntime implements ContainerRuntime {
     };
   }
 
-  /** A list that is not complete says nothing about the containers that it lacks. */
+  /** Drops cached states that containers have left. A partial list does not affect the containers that it omits. */
   #forgetOtherStates(summaries: readonly Summary[], isComplete: boolean): void {
     const states = new Map(summaries.map(({ Id: id, State: state }) => [id, state]));
     const hasLeft = (id = "", state = "") => (isComplete || states.has(id)) && states.get(id) !== state;

@@ -48,14 +48,14 @@ export interface DockerStorageOptions {
 
 export class DockerStorage {
   readonly #options: DockerStorageOptions;
-  /** Undefined until Docker was asked; `path` is undefined if the directory is unknown or not visible. */
+  /** Undefined until Docker has been queried. `path` is undefined if the directory is unknown or not visible. */
   #images: { readonly path: string | undefined } | undefined;
 
   constructor(options: DockerStorageOptions) {
     this.#options = options;
   }
 
-  /** Docker may have restarted with other settings. */
+  /** Clears the cached directory, because Docker may have restarted with other settings. */
   invalidate(): void {
     this.#images = undefined;
   }

@@ -26,7 +26,7 @@ export async function unpackExport(archive: Readable, directory: string, signal:
     throw error;
   });
   for (const result of await Promise.allSettled([exited, sent])) if (result.status === "rejected") throw result.reason;
-  // It is empty unless the image has files in it.
+  // Remove the /etc directory that Docker added. This fails harmlessly if the image has files in it.
   await rmdir(`${directory}/etc`).catch(() => undefined);
   await promisify(execFile)("sync", ["-f", directory], { signal });
 }

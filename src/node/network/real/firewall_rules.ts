@@ -11,7 +11,7 @@ export async function listedChains(): Promise<FirewallChain[]> {
   return firewallChains((await run("nft", ["list", "chains"])).stdout);
 }
 
-/** From these chains and from iptables'. What a firewall does not give up stays. */
+/** Removes the rules with this comment from these nftables chains and from iptables. Failures are ignored. */
 export async function removeRules(comment: string, chains: readonly FirewallChain[]): Promise<void> {
   for (const { family, table, name } of chains) {
     const shown = await run("nft", ["-a", "list", "chain", family, table, name]);

@@ -7,16 +7,16 @@ import { run } from "../../../env/real/host/run_tool.ts";
 
 export const firewalldTable = "firewalld";
 
-/** A rich rule has no comment: ours are known by their priority. */
+/** Rich rules cannot have a comment, so Wherry's are identified by their priority. */
 const ownRule = 'rule priority="-10043"';
 
-/** Undefined: it is not installed, does not run, or refuses. */
+/** Runs firewall-cmd. Resolves to undefined if firewalld is not installed, is not running, or rejects the command. */
 async function ask(...args: readonly string[]): Promise<string | undefined> {
   const ran = await run("firewall-cmd", args).catch(() => undefined);
   return ran?.code === 0 ? ran.stdout : undefined;
 }
 
-/** Resolves with whether firewalld did it. */
+/** Adds the network to the trusted zone. Resolves to true on success. */
 export async function trust(network: string): Promise<boolean> {
   return (await ask("--zone=trusted", `--add-source=${network}`)) !== undefined;
 }
@@ -25,13 +25,13 @@ export async function distrust(networks: readonly string[]): Promise<void> {
   await ask("--zone=trusted", ...networks.map((network) => `--remove-source=${network}`));
 }
 
-/** Those in which another node's packets may arrive. */
+/** The zones in which another node's packets may arrive. */
 async function zones(): Promise<string[]> {
   const said = `${(await ask("--get-default-zone")) ?? ""}${(await ask("--get-active-zones")) ?? ""}`;
   return [...new Set(said.match(/^[\w-]+/gm))].filter((zone) => zone !== "trusted" && zone !== "docker");
 }
 
-/** Resolves with whether firewalld did it. */
+/** Allows UDP from each address to its port. Resolves to true on success. */
 export async function admitUdp(from: readonly { readonly address: string; readonly port: number }[]): Promise<boolean> {
   const rules = from.map(
     ({ address, port }) =>
@@ -59,7 +59,10 @@ export async function admitIpv6(ports: readonly number[]): Promise<boolean> {
   return added;
 }
 
-/** The ports that `admitIpv6` has opened, from `nft list table inet firewalld`: cheaper than asking firewalld. */
+/**
+ * Reads the ports that `admitIpv6` has opened from the output of `nft list table inet firewalld`, which is cheaper than
+ * running firewall-cmd.
+ */
 export function admittedIpv6(shown: string): number[] {
   // Rich rules with a negative priority are in these chains.
   const early = shown.match(/chain filter_IN_\S+_pre \{[^}]*\}/g) ?? [];

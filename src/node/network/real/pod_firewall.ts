@@ -37,7 +37,7 @@ import { admitIpv6, admittedIpv6, distrust, firewalldTable, trust } from "./fire
 
 export interface Openings {
   readonly opened: string[];
-  /** What could not be opened. */
+  /** Describes each firewall that could not be opened. */
   readonly problems: string[];
   /** Some firewall accepts every DNATed connection. */
   acceptsAllDnat: boolean;
@@ -73,7 +73,7 @@ export async function openForPods(network: Omit<FirewallNames, "ipv6Ports">): Pr
   return result;
 }
 
-/** The proxy publishes them in its IPv6 table. */
+/** The IPv6 ports that the proxy publishes in its nftables table. */
 async function ipv6Ports(): Promise<number[]> {
   const { stdout: tables } = await run("nft", ["list", "tables", "ip6"]);
   const ports: number[] = [];
@@ -88,7 +88,10 @@ async function openFirewalldIpv6(ports: readonly number[]): Promise<boolean> {
   return !isCurrent && admitIpv6(ports);
 }
 
-/** If Docker turned forwarding on, it set the FORWARD policy to DROP. Its user chain is where others add accepts. */
+/**
+ * Allows pod traffic in iptables' FORWARD chain. If Docker enabled forwarding, it set the policy to DROP, and expects
+ * accept rules in DOCKER-USER.
+ */
 export async function openForward(): Promise<Openings> {
   const result = { wasMissing: false, acceptsAllDnat: false };
   for (const tool of await iptablesTools()) {
@@ -113,7 +116,10 @@ async function openForwardBy(tool: IptablesTool, saved: string): Promise<boolean
   return missing.length > 0;
 }
 
-/** A container may have brought its own tool and made them. Before iptables 1.8 there was one tool, and it was for these. */
+/**
+ * Whether legacy iptables tables exist without a tool to read them, as when a container created them with its own copy.
+ * Before iptables 1.8, `iptables` itself was the legacy tool.
+ */
 async function areLegacyTablesUnreadable(): Promise<boolean> {
   if (!(await hasLegacyTables()) || (await savedRules("iptables-legacy")) !== undefined) return false;
   const version = await run("iptables", ["--version"]).catch(() => undefined);
@@ -127,7 +133,10 @@ function rulesFor(sources: Omit<Sources, "dockerBridges">) {
   return sourceRules({ ...sources, dockerBridges: dockerBridgesIn(readFileSync("/proc/net/dev", "utf8")) });
 }
 
-/** Leaves an existing table alone: after a restart it knows the other nodes before this process does. */
+/**
+ * Creates the table if it is missing. An existing table is left alone, because after a restart it lists nodes that this
+ * process has not seen yet.
+ */
 export async function ensureSourceFilter(
   sources: Pick<Sources, "clusterCidr" | "serviceCidr" | "nodes">,
 ): Promise<void> {
@@ -143,7 +152,7 @@ export async function updateSourceFilter(sources: Omit<Sources, "dockerBridges">
   return !exists(listing);
 }
 
-/** Takes away all that the functions above have made. `networks`: the pods' is among them. */
+/** Removes everything that this file's functions have created. `networks` must include the cluster CIDR. */
 export async function closeForPods(networks: readonly string[]): Promise<void> {
   const chains = await listedChains();
   await removeRules(firewallComment, chains);

@@ -29,15 +29,18 @@ import { closeForPods, ensureSourceFilter, openForPods, openForward, updateSourc
 import { PodRoutes } from "./pod_routes.ts";
 import { ownPrivateKey, publicKeyOf } from "./wireguard_key.ts";
 
-/** Whatever else routes these networks goes first; without that, nothing for them may leave the machine. */
+/** The unreachable routes have the lowest priority. They keep cluster traffic on the host if no other route matches. */
 const lastResortMetric = 4_000_000_000;
 
-/** Rules are asked for when something has changed them, and each so many calls of restore all the same. */
+/** Rules are checked after every change, and also on every nth call of `restore`. */
 const everyRuleRounds = 12;
-/** Nothing tells of changes in iptables' older tables, where there are any. */
+/** Legacy iptables tables have no change notifications, so they are checked on every nth call of `restore`. */
 const legacyRounds = 3;
 
-/** What is to hold in /proc/sys, by its path there. Pods have IPv4 addresses only: no router advertisements on their bridge. */
+/**
+ * The required sysctls, by path in /proc/sys. IPv6 is disabled on the bridge, because pods must not get router
+ * advertisements.
+ */
 const kernelSettings: readonly (readonly [string, string])[] = [
   ["net/ipv4/ip_forward", "1"],
   [`net/ipv6/conf/${bridgeName}/disable_ipv6`, "1"],
@@ -46,7 +49,7 @@ const kernelSettings: readonly (readonly [string, string])[] = [
 interface WiredPod {
   readonly pid: number;
   readonly address: string;
-  /** Its network namespace: the number of a process that is gone may have become another's. */
+  /** The identity of the network namespace, which detects a reused PID. */
   readonly namespace: string;
 }
 
@@ -55,13 +58,13 @@ const namespaceOf = (pid: number) => readlink(`/proc/${pid}/ns/net`).catch(() =>
 class LinuxPodNetwork implements PodNetwork {
   readonly #log: Log;
   #mtu: number | undefined;
-  /** What was made, for restore. */
+  /** The configuration from `prepareNode`, for `restore`. */
   #node: NodeNetworkConfig | undefined;
   #nodeIp: string | undefined;
   readonly #routes: PodRoutes;
   readonly #keyFile: string;
   readonly #pods = new Map<string, WiredPod>();
-  /** Settings that this machine does not let us make: nobody has removed them. */
+  /** Sysctls that this host does not let Wherry set. They are not reported as removed. */
   readonly #refused = new Set<string>();
   #rules: Promise<RulesGeneration | RulesMonitor> | undefined;
   #round = 0;
@@ -99,7 +102,7 @@ class LinuxPodNetwork implements PodNetwork {
     this.#bridgeProblems = code === 0 ? [] : [problem];
   }
 
-  /** That of the interface which the default route takes: a larger one would need fragments on the way out. */
+  /** The MTU of the default route's interface. With a larger one, outgoing packets would be fragmented. */
   async #defaultMtu(): Promise<number> {
     const route = await run("ip", ["-4", "route", "show", "default"]);
     const device = /\bdev (\S+)/.exec(route.stdout)?.[1];
@@ -114,7 +117,7 @@ class LinuxPodNetwork implements PodNetwork {
     const lines: string[] = [];
     if (shown.code !== 0) lines.push(`link add ${bridgeName} address ${macOf(gateway)} type bridge`);
     const present = [...shown.stdout.matchAll(/\binet (\S+)/g)].map((match) => match[1] ?? "");
-    // Left over from a run with another network.
+    // Remove addresses that are left over from a run with another pod CIDR.
     for (const other of present.filter((address) => address !== gateway))
       lines.push(`addr del ${other} dev ${bridgeName}`);
     if (!present.includes(gateway)) lines.push(`addr add ${gateway} dev ${bridgeName}`);
@@ -130,7 +133,7 @@ class LinuxPodNetwork implements PodNetwork {
         await writeFile(`/proc/sys/${path}`, value);
         this.#refused.delete(path);
       } catch (error) {
-        // In a container /proc/sys may be read-only; without forwarding the first probe or request tells.
+        // /proc/sys may be read-only in a container. If forwarding is really off, the first probe or request will fail.
         if (!this.#refused.has(path))
           this.#log.warn("cannot set a sysctl", { path, value, error: describeError(error) });
         this.#refused.add(path);
@@ -142,7 +145,7 @@ class LinuxPodNetwork implements PodNetwork {
     const config = this.#node;
     if (config === undefined) return { restored: [], problems: [] };
     const round = this.#round++;
-    // The monitor is a process of 7 MB, so it is only the fallback.
+    // The monitor is a separate process that takes 7 MB, so it is only the fallback.
     this.#rules ??= openNetlink().then((netlink) => (netlink ? new RulesGeneration(netlink) : new RulesMonitor()));
     const askRules = (await this.#rules).haveChanged() || round % everyRuleRounds === 0;
     const askFirewalls = askRules || (round % legacyRounds === 0 && (await hasLegacyTables()));
@@ -163,7 +166,7 @@ class LinuxPodNetwork implements PodNetwork {
     return { restored, problems, rulesMayDiffer: askRules };
   }
 
-  /** Resolves with what was missing. One call at a time, or both would insert and delete the same rules. */
+  /** Resolves to the rules that were missing. Calls are serialised, or they would insert and delete the same rules. */
   #openForPods({ clusterCidr, serviceCidr }: NodeNetworkConfig): Promise<string[]> {
     const open = async () => {
       const names = { bridge: bridgeName, proxyAddress: this.#proxyAddress, clusterCidr };
@@ -180,7 +183,7 @@ class LinuxPodNetwork implements PodNetwork {
     for (const [uid, { pid, address, namespace }] of [...this.#pods]) {
       if ((await namespaceOf(pid)) !== namespace) continue;
       await this.#wire(uid, pid, address);
-      // It was taken away meanwhile.
+      // The pod was detached in the meantime.
       if (!this.#pods.has(uid)) await this.detach(uid);
     }
   }
@@ -196,7 +199,7 @@ class LinuxPodNetwork implements PodNetwork {
         ? run("nft", ["list", "chain", "bridge", podTable, "prerouting"])
         : undefined,
     ]);
-    // At once: by another thread each of these would wake this one three times.
+    // Read synchronously, because each asynchronous read would wake this thread three times.
     const devices = readFileSync("/proc/net/dev", "utf8");
     const settings = kernelSettings.map(([path]) => realKernelFiles.read(`/proc/sys/${path}`));
     const missing: string[] = [];
@@ -244,7 +247,8 @@ class LinuxPodNetwork implements PodNetwork {
     try {
       await this.#attach(veth, pid, address);
     } catch (error) {
-      // Half of an earlier attempt may be there; the host's end takes the pod's end with it.
+      // An earlier attempt may have left a partial setup. Deleting the host's end of the veth also deletes the pod's
+      // end.
       if (await this.#isAttached(veth, pid, address)) return;
       this.#log.debug("attaching a pod to the network failed; retrying from the start", {
         podUid,
@@ -266,7 +270,7 @@ class LinuxPodNetwork implements PodNetwork {
       ["-batch", "-"],
       batch([
         `link add ${veth} mtu ${mtu} type veth peer name eth0 mtu ${mtu} address ${macOf(address)} netns ${pid}`,
-        // Hairpin: a pod reaches itself through a virtual address.
+        // Hairpin mode lets a pod reach itself through a Service IP.
         `link set ${veth} master ${bridgeName} up`,
         `link set ${veth} type bridge_slave hairpin on`,
       ]),
@@ -279,7 +283,7 @@ class LinuxPodNetwork implements PodNetwork {
         "link set lo up",
         "link set eth0 up",
         `route add default via ${gateway} dev eth0 onlink`,
-        // Last: whoever finds it knows that the rest was done.
+        // The address comes last, because `#isAttached` takes it as proof that the setup is complete.
         `addr add ${address} dev eth0`,
       ]),
     );
@@ -291,7 +295,8 @@ class LinuxPodNetwork implements PodNetwork {
       run("nsenter", ["-t", String(pid), "-n", "ip", "-4", "-o", "addr", "show", "dev", "eth0", "up"]),
     ]);
     if (host.code !== 0 || !host.stdout.includes(`master ${bridgeName}`) || pod.code !== 0) return false;
-    // Not its routes: a pod that may change them (one that builds a tunnel) shall keep them when it is adopted.
+    // Routes are not checked, because a pod may have changed them (for example for a VPN), and must keep them after a
+    // kubelet restart.
     return pod.stdout.includes(`inet ${address} `);
   }
 
@@ -323,7 +328,10 @@ class LinuxPodNetwork implements PodNetwork {
   }
 }
 
-/** `proxyAddress`: where the proxy answers for Services; firewalls have to let pods in there. `keyFile`: see pod_routes.ts. */
+/**
+ * `proxyAddress` is the proxy's IP for Services, which firewalls must let pods reach. `keyFile` stores the WireGuard
+ * private key.
+ */
 export function createPodNetwork(log: Log, proxyAddress: string, keyFile: string): PodNetwork {
   return new LinuxPodNetwork(log, proxyAddress, keyFile);
 }

@@ -24,7 +24,7 @@ import type { LocalEndpoint, NodeRoute } from "../pod_network_link.ts";
 import { closeForTunnels, openForTunnels } from "./tunnel_firewall.ts";
 import { ownPrivateKey } from "./wireguard_key.ts";
 
-/** A way is measured again after so long: networks change. */
+/** The path MTU is measured again after this long, because networks change. */
 const measuredForMs = 600_000;
 
 export class PodRoutes {
@@ -32,17 +32,17 @@ export class PodRoutes {
   readonly #keyFile: string;
   #own: LocalEndpoint | undefined;
   #nodePaths: readonly NodePath[] = [];
-  /** By node's address and device: the largest packet that arrives. */
+  /** The measured path MTUs, by node IP and device. */
   readonly #pathMtu = new Map<string, { readonly mtu: number; readonly atMs: number }>();
   #firewallProblems: readonly string[] = [];
 
-  /** `keyFile`: where this node's WireGuard key lies, or is to lie. */
+  /** `keyFile` stores this node's WireGuard private key, and is created if it is missing. */
   constructor(log: Log, keyFile: string) {
     this.#log = log;
     this.#keyFile = keyFile;
   }
 
-  /** Rejects when one of them cannot be set; the others are. */
+  /** If one route cannot be set, the others are still set and the call rejects. */
   async set(routes: readonly NodeRoute[], own: LocalEndpoint): Promise<void> {
     const failures: string[] = [];
     const attempt = async <T>(name: string, work: () => T | Promise<T>): Promise<T | undefined> => {
@@ -58,7 +58,7 @@ export class PodRoutes {
       const nodePath = await attempt(route.podCidr, async () => nodePathOf(route, await this.#underlay(route)));
       if (nodePath !== undefined) nodePaths.push(nodePath);
     }
-    // Before anything can come in.
+    // Set up the firewall before any tunnel can receive packets.
     this.#nodePaths = nodePaths;
     await attempt("firewall", () => this.openFirewalls());
     for (const kind of ["vxlan", "wireguard"] as const) {
@@ -66,7 +66,7 @@ export class PodRoutes {
       const prepare = () =>
         kind === "vxlan" ? this.#prepareVxlan(through, own) : this.#prepareWireguard(through, own);
       const isThere = await attempt(kind, () => prepare().then(() => true));
-      // Never in the clear instead.
+      // If a tunnel cannot be set up, its nodes get no route. Traffic never falls back to an unencrypted path.
       if (!isThere) nodePaths = nodePaths.filter((nodePath) => nodePath.kind !== kind);
     }
     const shown = await run("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
@@ -97,7 +97,7 @@ export class PodRoutes {
     return { isOnLink: router === undefined, device, linkMtu, mtu: Math.min(linkMtu, measured?.mtu ?? linkMtu) };
   }
 
-  /** Finds out which packets arrive whole, and corrects what was set. Never rejects. */
+  /** Measures the path MTUs, and updates the routes. Never rejects. */
   async #measure(nodePaths: readonly NodePath[], own: LocalEndpoint): Promise<void> {
     const nowMs = performance.now();
     for (const nodePath of nodePaths)
@@ -165,7 +165,7 @@ export class PodRoutes {
     try {
       await runOrThrow("wg", ["syncconf", device, "/dev/stdin"], config);
     } catch (error) {
-      // Not with the cause: it quotes the key.
+      // Omit the cause, because it may quote the private key.
       if (error instanceof Error && error.message.startsWith("Cannot run"))
         throw new Error("the wg command is missing: install the package wireguard-tools");
       throw new Error("wg rejected this node's configuration");
@@ -180,12 +180,12 @@ export class PodRoutes {
     ]);
   }
 
-  /** What something else has removed, in words. `kernel`: by readKernelRoutes. */
+  /** Describes the routes that another process has removed. `kernel` is the result of `readKernelRoutes`. */
   missing(kernel: ReadonlySet<string>): string[] {
     return this.#nodePaths.map(shownRoute).flatMap((route) => (kernel.has(route) ? [] : `route ${route}`));
   }
 
-  /** Addresses of nodes to whose pods no tunnel leads. */
+  /** The IPs of the nodes that are reached without a tunnel. */
   get neighbours(): readonly string[] {
     return this.#nodePaths.filter(({ kind }) => kind === "direct").map(({ via }) => via);
   }
@@ -194,14 +194,14 @@ export class PodRoutes {
     if (this.#own !== undefined) await this.set(this.#nodePaths, this.#own);
   }
 
-  /** Resolves with what was opened for tunnels. */
+  /** Opens the host's firewalls for tunnels, and resolves to the rules that were added. */
   async openFirewalls(): Promise<readonly string[]> {
     const { opened, problems } = await openForTunnels(this.#nodePaths);
     this.#firewallProblems = problems;
     return opened;
   }
 
-  /** What keeps pods of different nodes apart and is for people to mend. */
+  /** Problems with traffic between nodes that an administrator must fix. */
   get problems(): readonly string[] {
     return this.#firewallProblems;
   }

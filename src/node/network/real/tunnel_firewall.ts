@@ -35,7 +35,10 @@ const byAddress = (nodePaths: readonly NodePath[]): Entry[] =>
 const nodesOf = (nodePaths: readonly NodePath[]) =>
   nodePaths.filter(({ kind }) => kind === "vxlan").map(({ via }) => via);
 
-/** Drops what comes to our own tunnel from others than these nodes; other programs' tunnels have other numbers. */
+/**
+ * Drops VXLAN packets with Wherry's VNI unless they come from these nodes. Other software's tunnels have different
+ * VNIs.
+ */
 function guardRules(nodePaths: readonly NodePath[]): string {
   const peers = nodesOf(nodePaths);
   const isOurs = `udp dport ${vxlan.port} @th,96,24 ${vxlan.vni}`;
@@ -51,7 +54,7 @@ function guardRules(nodePaths: readonly NodePath[]): string {
   ]);
 }
 
-/** Resolves with whether it had to be made. */
+/** Updates the table that guards the tunnel. Resolves to true if the table had to be written. */
 async function guard(nodePaths: readonly NodePath[]): Promise<boolean> {
   const nodes = nodesOf(nodePaths);
   const { stdout: shown } = await run("nft", ["list", "chain", "ip", tableName, "input"]);
@@ -59,14 +62,17 @@ async function guard(nodePaths: readonly NodePath[]): Promise<boolean> {
     if (shown !== "") await run("nft", ["delete", "table", "ip", tableName]);
     return false;
   }
-  // One address stands there without its braces.
+  // nft prints a set of one address without braces.
   const listed = new Set(/ip saddr != (.*) drop/.exec(shown)?.[1]?.match(/[\d.]+/g));
   if (listed.size === nodes.length && nodes.every((node) => listed.has(node))) return false;
   await runOrThrow("nft", ["-f", "-"], guardRules(nodePaths));
   return true;
 }
 
-/** Lets the nodes' packets through whatever could drop them. Resolves with what was opened, and with what cannot be. */
+/**
+ * Allows the nodes' tunnel packets through every firewall that could drop them. Resolves to the rules that were added,
+ * and the problems that remain.
+ */
 export async function openForTunnels(
   nodePaths: readonly NodePath[],
 ): Promise<{ opened: string[]; problems: string[] }> {
@@ -99,7 +105,7 @@ export async function openForTunnels(
   return { opened, problems };
 }
 
-/** Whether the owner of a table has let them in, in a chain of its choice. */
+/** Whether the table's owner already allows these packets in any of its chains. */
 async function admitsAll({ family, table }: FirewallChain, entries: readonly Entry[]): Promise<boolean> {
   const { stdout: shown } = await run("nft", ["list", "table", family, table]);
   return entries.every(({ address, port }) => shown.includes(`ip saddr ${address} udp dport ${port} `));
@@ -117,7 +123,7 @@ async function openIptables(tool: IptablesTool, entries: readonly Entry[]): Prom
   return true;
 }
 
-/** Takes away all that the functions above have made. */
+/** Removes everything that this file's functions have created. */
 export async function closeForTunnels(): Promise<void> {
   await run("nft", ["delete", "table", "ip", tableName]);
   const chains = await listedChains();

@@ -2,11 +2,11 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync } from "node:crypto";
 import { readFile, writeFile } from "node:fs/promises";
 
-/** What stands before the 32 bytes of an X25519 key in PKCS #8 (RFC 8410). */
+/** The PKCS #8 prefix that precedes the 32 bytes of an X25519 key (RFC 8410). */
 const privatePrefix = Buffer.from("302e020100300506032b656e04220420", "hex");
 const publicPrefixBytes = 12;
 
-/** Base64, as `wg genkey` prints it. */
+/** Reads or generates the private key, in the base64 format of `wg genkey`. */
 export async function ownPrivateKey(file: string): Promise<string> {
   try {
     return (await readFile(file, "utf8")).trim();
@@ -19,7 +19,7 @@ export async function ownPrivateKey(file: string): Promise<string> {
   return key;
 }
 
-/** As `wg pubkey` prints it. */
+/** Derives the public key, like `wg pubkey`. */
 export function publicKeyOf(privateKey: string): string {
   const der = Buffer.concat([privatePrefix, Buffer.from(privateKey, "base64")]);
   const own = createPrivateKey({ key: der, format: "der", type: "pkcs8" });

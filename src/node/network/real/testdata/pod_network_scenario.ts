@@ -1,4 +1,7 @@
-/** Run by pod_network.test.ts inside a network namespace: `unshare -n -m bun pod_network_scenario.ts`. Prints "done" or throws. */
+/**
+ * Run by pod_network.test.ts inside a network namespace: `unshare -n -m bun pod_network_scenario.ts`. Prints "done" or
+ * throws.
+ */
 import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import { realpathSync } from "node:fs";
@@ -13,7 +16,7 @@ const enter = (pid: number, ...command: string[]) =>
   spawnSync("nsenter", ["-t", String(pid), "-n", ...command], { encoding: "utf8" });
 
 run("ip", "link", "set", "lo", "up");
-// The way out, as far as it goes: a pair whose other end answers for 192.0.2.1.
+// The uplink is a veth pair whose other end is the router 192.0.2.1.
 const outside = spawn("unshare", ["-n", "sleep", "600"]);
 const pods: ChildProcess[] = [spawn("unshare", ["-n", "sleep", "600"]), spawn("unshare", ["-n", "sleep", "600"])];
 const pidOf = (child: ChildProcess) => child.pid ?? assert.fail("no process");
@@ -27,7 +30,7 @@ try {
   run("ip", "route", "add", "default", "via", "192.0.2.1");
   enter(out, "ip", "addr", "add", "192.0.2.1/24", "dev", "up1");
   enter(out, "ip", "link", "set", "up1", "up");
-  // A Docker that closed FORWARD.
+  // Simulate Docker's FORWARD policy and chain.
   run("iptables", "-P", "FORWARD", "DROP");
   run("iptables", "-N", "DOCKER-USER");
   run("iptables", "-A", "DOCKER-USER", "-j", "RETURN");
@@ -44,7 +47,7 @@ try {
   await network.attach("uid-1", first, "10.42.0.2/24");
   await network.attach("uid-2", second, "10.42.0.3/24");
   await network.attach("uid-1", first, "10.42.0.2/24");
-  // A refusal is an answer: it came from the other end, and found its way back.
+  // "Connection refused" proves that packets pass in both directions.
   const connect = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
   const reaches = (pid: number, address: string) => {
     const tried = enter(pid, ...connect(address));
@@ -53,12 +56,12 @@ try {
   reaches(first, "10.42.0.3");
   reaches(second, "10.42.0.1");
   reaches(first, "192.0.2.2");
-  // Masqueraded: the other end knows no way to 10.42.0.0/24.
+  // This works only with masquerading, because the router has no route to 10.42.0.0/24.
   reaches(first, "192.0.2.1");
   const fromNode = spawnSync("bash", ["-c", "echo > /dev/tcp/10.42.0.2/9"], { encoding: "utf8", timeout: 3000 });
   assert.match(fromNode.stderr, /Connection refused/, "the node reaches a pod");
 
-  // What a pod sends to a virtual address comes back to a pod of the same bridge, also to itself.
+  // A pod can reach a Service IP whose endpoint is on the same bridge, including the pod itself.
   run("nft", "add", "table", "ip", "test_nat");
   run("nft", "add chain ip test_nat prerouting { type nat hook prerouting priority dstnat; }");
   run("nft", "add rule ip test_nat prerouting ip daddr 10.43.0.9 dnat to 10.42.0.2");
@@ -67,7 +70,7 @@ try {
   reaches(second, "10.43.0.9");
   reaches(first, "10.43.0.9");
 
-  // Pods of one node are forwarded as others are, whether the kernel shows bridged packets to its rules or not.
+  // Traffic between pods on one node traverses the forward hook, with or without bridge-nf-call-iptables.
   run("nft", "add chain ip test_nat forward { type filter hook forward priority filter; }");
   run("nft", "add rule ip test_nat forward ip saddr 10.42.0.3 ip daddr 10.42.0.2 tcp flags & (syn | ack) == syn drop");
   for (const shown of ["1", "0"]) {
@@ -80,17 +83,17 @@ try {
   run("nft", "delete chain ip test_nat forward");
   reaches(second, "10.43.0.9");
 
-  // An address of the cluster that nobody has does not leave the machine.
+  // Packets for unassigned cluster addresses do not leave the host.
   assert.match(run("ip", "route", "show", "type", "unreachable"), /10\.42\.0\.0\/16.*\n?.*10\.43\.0\.0\/16/);
   const lost = spawnSync("ip", ["route", "get", "10.42.9.9"], { encoding: "utf8" });
   assert.match(lost.stderr, /No route to host|unreachable/i);
 
-  // What others take away is found missing, and is there again.
+  // Anything that another process removes is detected and restored.
   const own = { nodeIp: "192.0.2.2", podCidr: config.podCidr };
   await network.setRoutes([{ nodeName: "other", podCidr: "10.42.1.0/24", via: "192.0.2.1", mode: "auto" }], own);
   const look = async () => (await network.restore()).restored.join(", ");
   for (let round = 0; round < 13; round++) assert.equal(await look(), "", "nothing is missing");
-  /** What is found next: the kernel tells of changed rules in its own time. */
+  /** Polls until something is restored, because the kernel reports rule changes asynchronously. */
   const restored = async () => {
     const endMs = performance.now() + 20_000;
     while (performance.now() < endMs) {
@@ -99,7 +102,7 @@ try {
     }
     return "nothing";
   };
-  /** Once every rule has been asked for. */
+  /** The problems after enough rounds for every rule to be checked. */
   const problemsSoon = async () => {
     for (let round = 0; round < 12; round++) await network.restore();
     return (await network.restore()).problems.join();
@@ -125,7 +128,7 @@ try {
   run("iptables", "-N", "DOCKER-USER");
   run("iptables", "-I", "FORWARD", "-j", "DOCKER-USER");
   assert.equal(await restored(), "rules in the iptables FORWARD chain");
-  // firewalld with iptables: Docker's chain leads nowhere any more, and the last rule refuses.
+  // Simulate firewalld's iptables back end: nothing jumps to DOCKER-USER, and the last rule rejects.
   run("iptables", "-P", "FORWARD", "ACCEPT");
   run("iptables", "-F", "FORWARD");
   run("iptables", "-A", "FORWARD", "-m", "conntrack", "--ctstate", "RELATED,ESTABLISHED,DNAT", "-j", "ACCEPT");
@@ -137,7 +140,7 @@ try {
   run("nft", "add", "table", "ip", "test_nat");
   run("nft", "add chain ip test_nat prerouting { type nat hook prerouting priority dstnat; }");
 
-  // Firewalls of others, closed in each of the ways that there are: Services' packets come in, and pods' go out.
+  // Other firewalls are opened for incoming Service traffic and outgoing pod traffic.
   run("ip", "address", "add", "169.254.43.1/32", "dev", "lo", "scope", "host");
   run("nft", "add rule ip test_nat prerouting ip daddr 10.43.0.7 dnat to 169.254.43.1");
   const closed = (pid: number, address: string) => assert.equal(enter(pid, ...connect(address)).status, 124);
@@ -162,7 +165,7 @@ try {
     closed(first, "192.0.2.1");
     assert.equal(await restored(), "rules in the iptables FORWARD chain");
     reaches(first, "192.0.2.1");
-    // Without their tool nothing can be done about those tables but to say so.
+    // Without iptables-legacy, those tables can only be reported as a problem.
     const tool = realpathSync(run("which", "iptables-legacy-save").trim());
     run("mount", "--bind", "/dev/null", tool);
     const withoutTool = await problemsSoon();
@@ -170,7 +173,7 @@ try {
     assert.match(withoutTool, /legacy iptables rules.*iptables-legacy is missing.*Install it/);
     assert.equal(await problemsSoon(), "");
   }
-  // A table that belongs to the program that made it: for people to change. nft 0.9.8 knows none.
+  // A table that another process owns must be changed by an administrator. nft 0.9.8 does not support owners.
   if (spawnSync("nft", ["-c", "add table inet firewalld { flags owner; }"]).status === 0) {
     const owner = spawn("nft", ["-i"], { stdio: ["pipe", "ignore", "ignore"] });
     owner.stdin.write("add table inet firewalld { flags owner; }\n");
@@ -187,24 +190,24 @@ try {
     assert.equal(await problemsSoon(), "");
   }
 
-  // Half of an attempt: the pair is there, the pod's side is bare.
+  // A partial attach is repaired: the veth pair exists, but the pod's end has no address.
   enter(second, "ip", "addr", "flush", "dev", "eth0");
   await network.attach("uid-2", second, "10.42.0.3/24");
   reaches(second, "10.42.0.2");
 
-  // The bridge was taken away and is there again: the pair is put back on it.
+  // The veths are reattached after the bridge was deleted and re-created.
   run("ip", "link", "del", bridgeName);
   await network.prepareNode(config);
   await network.attach("uid-1", first, "10.42.0.2/24");
   await network.attach("uid-2", second, "10.42.0.3/24");
   reaches(second, "10.42.0.2");
 
-  // A pod that chose its own way out keeps it when a restarted kubelet takes it over.
+  // A pod keeps its custom default route when a restarted kubelet attaches it again.
   enter(second, "ip", "route", "replace", "default", "dev", "lo");
   await network.attach("uid-2", second, "10.42.0.3/24");
   assert.match(enter(second, "ip", "route", "show", "default").stdout, /dev lo/);
 
-  // A restarted control plane with another network.
+  // A restart with another pod CIDR replaces the bridge's address.
   await createPodNetwork(log, "169.254.43.1", "/nowhere/wireguard.key").prepareNode({
     ...config,
     podCidr: "10.42.1.0/24",

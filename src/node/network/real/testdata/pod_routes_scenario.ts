@@ -1,6 +1,6 @@
 /**
- * Run by pod_routes.test.ts inside a network namespace: `unshare -n -m bun pod_routes_scenario.ts`. Two nodes on different networks, a router between them.
- * Prints "done" or throws.
+ * Run by pod_routes.test.ts inside a network namespace: `unshare -n -m bun pod_routes_scenario.ts`. It sets up two
+ * nodes on different networks with a router between them. Prints "done" or throws.
  */
 import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
@@ -40,7 +40,7 @@ try {
   };
   const pidOf = (inside: typeof router) => inside("true").pid;
 
-  // This node, 192.0.2.2, and the other one, 198.51.100.2.
+  // This node is 192.0.2.2, and the other node is 198.51.100.2.
   run("ip", "link", "set", "lo", "up");
   run("ip", "link", "add", "up0", "type", "veth", "peer", "name", "near", "netns", String(pidOf(router)));
   must(router, `ip link add far type veth peer name up0 netns ${pidOf(other)}`);
@@ -55,7 +55,7 @@ try {
   ])
     must(router, `ip ${line}`);
   must(router, "sysctl -q -w net.ipv4.ip_forward=1");
-  // It knows no way to pods: only what nodes say to each other passes.
+  // The router has no routes to pods, and forwards only traffic between the two node IPs.
   must(router, "iptables -P FORWARD DROP");
   must(router, "iptables -A FORWARD -s 192.0.2.2 -d 198.51.100.2 -j ACCEPT");
   must(router, "iptables -A FORWARD -d 192.0.2.2 -s 198.51.100.2 -j ACCEPT");
@@ -74,7 +74,7 @@ try {
   const own = { nodeIp: "192.0.2.2", podCidr: "10.42.0.0/24" };
   const by = (mode: PodNetworkMode, via = "198.51.100.2") => [{ nodeName: "far", podCidr: "10.42.1.0/24", via, mode }];
 
-  // The other one runs the same in its own namespace, and stays.
+  // The other node sets up its pod network in a separate process, which keeps running.
   const peer = spawn(
     "nsenter",
     ["-t", String(pidOf(other)), "-n", process.execPath, `${import.meta.dirname}/pod_routes_peer.ts`],
@@ -85,7 +85,7 @@ try {
   children.push(peer);
   await new Promise((resolve) => peer.stdout.once("data", resolve));
 
-  /** A refusal is an answer. */
+  /** "Connection refused" proves that packets pass in both directions. */
   const connect = (address: string) => ["timeout", "3", "bash", "-c", `echo > /dev/tcp/${address}/9`];
   const reaches = (inside: typeof router, address: string) => {
     const { stderr } = inside(...connect(address));
@@ -103,12 +103,12 @@ try {
   reaches(here, "10.42.1.2");
   assert.match(run("ip", "link", "show", "wherry-vxlan"), /mtu 1450/);
 
-  // A link on the way takes less than this node's: found out, said, and told to pods.
+  // A smaller MTU on the path is measured, logged and reported to pods.
   const until = async (what: string, condition: () => boolean | Promise<boolean>) => {
     const endMs = performance.now() + 20_000;
     while (!(await condition())) {
       assert.ok(performance.now() < endMs, `waited in vain for ${what}`);
-      // Lets the measuring go on.
+      // Yield, so that the measurement can proceed.
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
   };
@@ -125,7 +125,7 @@ try {
   }
   must(router, "ip link set far mtu 1500");
 
-  // What others take away is put back.
+  // Anything that another process removes is restored.
   const restored = async () => {
     const endMs = performance.now() + 20_000;
     for (let found = ""; performance.now() < endMs; ) {
@@ -138,7 +138,7 @@ try {
   assert.match(await restored(), /route 10.42.1.0\/24 via 10.42.1.0/);
   reaches(pod, "10.42.1.2");
 
-  // A closed firewall lets the other node in, and nobody else gets into the tunnel.
+  // A closed firewall is opened for the other node, and no other host can use the tunnel.
   run("nft", "add table inet site");
   run("nft", "add chain inet site inputs { type filter hook input priority filter; policy drop; }");
   assert.match(await restored(), /accept rules for tunnels in inet site inputs/);
@@ -151,9 +151,9 @@ try {
   assert.match(await restored(), /accept rules for tunnels in the iptables INPUT chain/);
   run("iptables", "-P", "INPUT", "ACCEPT");
 
-  // The node has moved to this one's network: no tunnel is needed.
+  // The other node moves to this node's network, so no tunnel is needed.
   must(router, "ip address del 198.51.100.1/24 dev far");
-  // The kernel may show iptables what a bridge carries.
+  // With br_netfilter, bridged packets also traverse the FORWARD chain.
   must(router, "iptables -P FORWARD ACCEPT");
   must(router, "ip link add sw0 type bridge");
   for (const line of [
@@ -170,7 +170,7 @@ try {
   assert.doesNotMatch(run("ip", "link"), /vxlan/);
   assert.doesNotMatch(run("nft", "list", "ruleset"), /tunnel/);
 
-  // WireGuard is never replaced by something that does not encrypt.
+  // WireGuard never falls back to an unencrypted path.
   const key = await again.publicKey();
   assert.match(key, /^[A-Za-z0-9+/]{43}=$/);
   assert.equal(await first.publicKey(), key);
