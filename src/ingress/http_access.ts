@@ -125,6 +125,8 @@ export interface ClientCertificate {
   /** Where a client with a missing or invalid certificate is redirected instead of getting 400. */
   readonly errorPage?: string;
   readonly passCertificate: boolean;
+  /** When the Ingress or Gateway was created. If the routes of a host have different CAs, the oldest one applies. */
+  readonly createdAt?: string;
 }
 
 export const clientCertificateHeaders: readonly string[] = [

@@ -44,7 +44,22 @@ export function certificateHosts(
           const other = describeIngress(requirement.cause, ingress.metadata.namespace);
           reportRequirement(host, other, requirement.filter, own, reporter(ingress));
         }
+  reportDefaultHostConflicts([...requirements.values()], reporter);
   return (hosts, isSecure) => protect(hosts, requirementsOf, isSecure);
+}
+
+/** The default host has no owner, so its handshake uses the oldest CA of any namespace. */
+function reportDefaultHostConflicts(all: readonly Requirement[], reporter: (ingress: Observed<Ingress>) => Report) {
+  let oldestCa: string | undefined;
+  for (const { cause, filter } of new Map(all.map((one) => [one.cause, one])).values()) {
+    if (filter.type !== "clientCertificate" || !hostsOf(cause).includes("")) continue;
+    oldestCa ??= filter.ca;
+    if (filter.ca !== oldestCa)
+      reporter(cause)(
+        "ClientCertificateConflict",
+        "the rules without a host admit no client, because an older Ingress of another namespace has another CA for the default host. Add a host to the rules",
+      );
+  }
 }
 
 /** Those of the namespace itself, and then those of the host's owner. */
@@ -111,7 +126,8 @@ function withFilter(route: HttpRoute, filter: HttpFilter): HttpRoute {
   return { ...route, filters: [filter, ...(route.filters ?? []).filter((own) => !isSame(own, filter))] };
 }
 
-const isSame = (a: HttpFilter, b: HttpFilter): boolean => a.type === b.type && JSON.stringify(a) === JSON.stringify(b);
+const settingsOf = (filter: HttpFilter): string => JSON.stringify({ ...filter, createdAt: undefined });
+const isSame = (a: HttpFilter, b: HttpFilter): boolean => a.type === b.type && settingsOf(a) === settingsOf(b);
 
 function hostsOf({ spec: { rules = [] } }: Observed<Ingress>): string[] {
   return rules.length === 0 ? [""] : [...new Set(rules.map(({ host = "" }) => host.toLowerCase()))];

@@ -51,6 +51,7 @@ export function clientCertificateFilter(given: Annotations, context: AnnotationC
     ...defined("subjectPattern", subjectPatternOf(given)),
     ...defined("errorPage", errorPageOf(given)),
     passCertificate: given.flag("auth-tls-pass-certificate-to-upstream") === true,
+    ...defined("createdAt", context.ingress.metadata.creationTimestamp),
   } satisfies Partial<ClientCertificate>;
   const trust = trustOf(secret ?? "", context);
   if (!("problem" in trust)) return { type: "clientCertificate", ...trust, ...settings };

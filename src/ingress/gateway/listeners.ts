@@ -172,7 +172,7 @@ const maxIntermediateCas = 8;
 
 /** The Gateway's `tls.frontend`, which applies to its HTTPS listeners and those of its ListenerSets. */
 function clientValidationOf(
-  { metadata: { namespace = "" }, spec: { tls } }: Observed<Gateway>,
+  { metadata: { namespace = "", creationTimestamp: createdAt = "" }, spec: { tls } }: Observed<Gateway>,
   { protocol, port }: Spec,
   objects: GatewayObjects,
 ): { readonly filter?: ClientCertificate; readonly problem?: Finding | undefined } {
@@ -185,7 +185,7 @@ function clientValidationOf(
       ? ({ verify: "any" } as const)
       : ({ verify: "on", inHandshake: true } as const);
   return {
-    filter: { type: "clientCertificate", ca, ...mode, depth: maxIntermediateCas, passCertificate: false },
+    filter: { type: "clientCertificate", ca, ...mode, depth: maxIntermediateCas, passCertificate: false, createdAt },
     problem,
   };
 }

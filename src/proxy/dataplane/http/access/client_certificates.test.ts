@@ -4,7 +4,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "node:tls";
+import { ingressRoutes } from "../../../../ingress/ingress_routes.ts";
+import { clusterOf, stored } from "../../../../ingress/objects.test_support.ts";
+import type { Secret } from "../../../../kinds/core/secret.ts";
 import { address } from "../ingress_proxy.test_support.ts";
+import { ClientTrusts } from "../tls/client_trust.ts";
 import { AccessBench, annotated, type Texts } from "./access.test_support.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "wherry-client-certificates-"));
@@ -170,4 +174,19 @@ test("cert-manager's HTTP-01 solver stays reachable", async () => {
   bench.services.set("cm-acme-http-solver-a", bench.services.get("app") ?? []);
   await bench.serve(annotated("web", settings), annotated("solver", {}, { path, to: "cm-acme-http-solver-a" }));
   expect([await bench.status({}, path), await bench.status({}, `${path}-other`)]).toEqual([200, 403]);
+});
+
+test("another namespace's later CA does not lock out the clients of an Ingress without a host", () => {
+  const tenant = (namespace: string, ca: string, path: string) => {
+    const ingress = annotated("web", { "auth-tls-secret": "ca" }, { host: "", path });
+    const secret = stored<Secret>({ metadata: { namespace, name: "ca" }, data: { "ca.crt": btoa(read(ca)) } });
+    return { ingress: { ...ingress, metadata: { ...ingress.metadata, namespace } }, secret };
+  };
+  const tenants = [tenant("shop", "root.crt", "/a"), tenant("team", "stranger.crt", "/longer")];
+  const [ingresses, secrets] = [tenants.map((one) => one.ingress), tenants.map((one) => one.secret)];
+  const { secure, findings } = ingressRoutes(clusterOf(ingresses, { secrets }), 0);
+  expect(new ClientTrusts([{ port: 443, tls: true, hosts: secure }]).for("any.test")?.ca).toBe(read("root.crt"));
+  expect(findings).toMatchObject([
+    { reason: "ClientCertificateConflict", ingress: { metadata: { namespace: "team" } } },
+  ]);
 });

@@ -1,4 +1,4 @@
-import type { HttpHost, HttpListener } from "../../../../ingress/http_state.ts";
+import type { HttpHost, HttpListener, HttpRoute } from "../../../../ingress/http_state.ts";
 import type { ClientTrust } from "../transport/wire.ts";
 
 /** The hosts whose TLS handshakes request a client certificate. */
@@ -12,9 +12,11 @@ export class ClientTrusts {
   /** An unchanged CA remains the same object as in `previous`, so that its TLS context is reused. */
   constructor(listeners: readonly HttpListener[], previous?: ClientTrusts) {
     const before = previous === undefined ? undefined : previous.#byContent;
-    for (const host of listeners.flatMap(({ tls, hosts }) => (tls ? hosts : []))) {
+    const secureHosts = listeners.flatMap(({ tls, hosts }) => (tls ? hosts : []));
+    const specificityOf = routeSpecificity(secureHosts);
+    for (const host of secureHosts) {
       if (host.wildcardLabels === "many") this.#deepSuffixes.push(host.name.slice(1));
-      const wanted = trustOf(host);
+      const wanted = trustOf(host, specificityOf);
       if (wanted === undefined || this.#hosts.get(host.name) !== undefined) {
         this.#hosts.set(host.name, this.#hosts.get(host.name));
         continue;
@@ -35,8 +37,29 @@ export class ClientTrusts {
   }
 }
 
-function trustOf({ routes }: HttpHost): ClientTrust | undefined {
-  const filter = routes.flatMap(({ filters = [] }) => filters).find((one) => one.type === "clientCertificate");
+/**
+ * The routes of the default host and of wildcards are copied into the tables of more exact hosts. A route's specificity
+ * is the length of the shortest such name that has it.
+ */
+function routeSpecificity(hosts: readonly HttpHost[]): (route: HttpRoute) => number {
+  const exact = Number.MAX_SAFE_INTEGER;
+  const byKey = new Map<string, number>();
+  for (const { name, routes } of hosts.filter(({ name }) => name === "" || name.startsWith("*.")))
+    for (const { key } of routes) byKey.set(key, Math.min(name.length, byKey.get(key) ?? exact));
+  return ({ key }) => byKey.get(key) ?? exact;
+}
+
+/**
+ * A handshake has one CA. It is that of the most specific route, and among equals that of the oldest object, so that
+ * neither a copied route nor a later one can lock out the host's clients.
+ */
+function trustOf({ routes }: HttpHost, specificityOf: (route: HttpRoute) => number): ClientTrust | undefined {
+  const [{ filter } = {}] = routes
+    .flatMap((route) => {
+      const first = route.filters?.find((one) => one.type === "clientCertificate");
+      return first ? { filter: first, specificity: specificityOf(route), createdAt: first.createdAt ?? "" } : [];
+    })
+    .sort((a, b) => b.specificity - a.specificity || a.createdAt.localeCompare(b.createdAt));
   if (filter === undefined) return undefined;
   const isRequired = routes.every(({ filters }) =>
     filters?.some((one) => one.type === "clientCertificate" && one.inHandshake),
