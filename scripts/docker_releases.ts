@@ -10,9 +10,9 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { homedir } from "node:os";
 import { basename, join } from "node:path";
 import { z } from "zod";
+import { cacheDirectory } from "./cache_directory.ts";
 
 /**
  * - `newest`: the newest Docker that Debian packages, with the containerd image store.
@@ -23,7 +23,6 @@ export const DockerRelease = z.enum(["newest", "installed"], {
 });
 export type DockerRelease = z.infer<typeof DockerRelease>;
 
-export const cacheDirectory = process.env.WHERRY_CACHE ?? join(homedir(), ".cache", "wherry");
 export const isDebian = existsSync("/etc/os-release") && /^ID=debian$/m.test(readFileSync("/etc/os-release", "utf8"));
 const keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
 const newestSuite = "forky";

@@ -17,7 +17,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { cacheDirectory, runGo } from "./kubernetes_api/go.ts";
+import { cacheDirectory } from "./cache_directory.ts";
+import { runGo } from "./kubernetes_api/go.ts";
 import { pinnedRelease } from "./kubernetes_api/published.ts";
 import { zipEntries } from "./zip.ts";
 

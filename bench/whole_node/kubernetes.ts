@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { cacheDirectory } from "../../scripts/docker_releases.ts";
+import { cacheDirectory } from "../../scripts/cache_directory.ts";
 import { pauseArchive, pauseImage } from "../../src/node/docker/pause_image.ts";
 import { capture, eventually, must } from "../../test/e2e/support/command.ts";
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";

@@ -1,12 +1,12 @@
 /** Runs the Go toolchain, which fetches Kubernetes' modules and builds its clients. Wherry itself does not need Go. */
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
-import { homedir, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { z } from "zod";
+import { cacheDirectory } from "../cache_directory.ts";
 import { zipEntries } from "../zip.ts";
 
-export const cacheDirectory = process.env.WHERRY_CACHE ?? join(homedir(), ".cache", "wherry");
 /** The Go release that the modules of the pinned Kubernetes release need. */
 const oldestMinor = 26;
 const ownPrefix = join(cacheDirectory, "go");
