@@ -4,16 +4,19 @@ import { join } from "node:path";
 import { ensureDocker, installMissing, nodeDependencies } from "./docker.ts";
 import { type DockerRelease, dockerdCommand, selectedRelease } from "./docker_releases.ts";
 import { ensureGo } from "./kubernetes_api/go.ts";
+import { affectedTests } from "./test_runner/affected.ts";
+import { changedSince, repositoryAt } from "./test_runner/git_changes.ts";
 import { type Result, run, runTasks } from "./test_runner/processes.ts";
 import { counts, type Outcome, stepOutcome, suiteOutcome, summary, total } from "./test_runner/tally.ts";
 import { findTestFiles, type TestFile, type TestKind, unprivilegedTests } from "./test_runner/test_files.ts";
 
-const usage = `Usage: ./scripts/test.sh [PART...] [--serial]
+const usage = `Usage: ./scripts/test.sh [PART...] [--since=REF] [--serial]
 
 Without a PART, runs what CI runs: check, unit, sim and e2e. This needs root, and installs Docker and other Debian
 packages if they are missing.
 
 Parts:
+  changed   Run check, and the unit tests that need neither root nor Docker and that your changes can affect
   quick     Run check, the unit and simulator tests that need neither root nor Docker, with few seeds
   check     Check types, formatting, lint and import rules
   unit      Run the unit and contract tests, including those that need root or Docker
@@ -22,7 +25,9 @@ Parts:
   long      Run fleet seeds 11 to 200, and volume sequences 36 to 2000
 
 Options:
-  --serial  Run one unit or end-to-end test process at a time
+  --since=REF  Run only the test files that the changes since a commit or branch can affect, including uncommitted
+               changes (default for "changed": HEAD)
+  --serial     Run one unit or end-to-end test process at a time
 
 Unit, property and fault-injection tests are never retried. At most two end-to-end files are retried in a run.
 The last line is "N passed, N failed, N skipped". Skips, retries and failures are listed above it.`;
@@ -34,8 +39,8 @@ if (args.includes("--help") || args.includes("-h")) {
   process.exit(0);
 }
 const isSerial = args.includes("--serial");
-const named = args.filter((arg) => arg !== "--serial");
-const unknown = named.find((part) => ![...ciParts, "quick", "long"].includes(part));
+const named = args.filter((arg) => arg !== "--serial" && !arg.startsWith("--since="));
+const unknown = named.find((part) => ![...ciParts, "changed", "quick", "long"].includes(part));
 if (unknown !== undefined) {
   console.error(`error: unknown part "${unknown}"\n\n${usage}`);
   process.exit(2);
@@ -44,7 +49,9 @@ const parts = new Set(named.length === 0 ? ciParts : named);
 
 const root = join(import.meta.dirname, "..");
 const bun = process.execPath;
-const files = findTestFiles(root);
+const allFiles = findTestFiles(root);
+const since = args.find((arg) => arg.startsWith("--since="))?.slice(8) ?? (parts.has("changed") ? "HEAD" : undefined);
+const files = since === undefined ? allFiles : affectedFiles(since);
 const filesOf = (kind: TestKind) => files.filter((file) => file.kind === kind);
 const cores = Math.min(availableParallelism(), 8);
 const maxRetries = 2;
@@ -55,11 +62,21 @@ const outcomes: Outcome[] = [];
 const retried: string[] = [];
 const log = (line: string) => console.log(`== ${line} (at ${Math.round(process.uptime())} s)`);
 
-/** Prints a finished step in one piece. A quick run prints a step's output only if the step failed. */
+function affectedFiles(ref: string): TestFile[] {
+  try {
+    return affectedTests(allFiles, changedSince(root, ref), repositoryAt(root));
+  } catch (error) {
+    console.error(`error: cannot list the changes since "${ref}": ${error instanceof Error ? error.message : error}`);
+    process.exit(2);
+  }
+}
+
+/** Prints a finished step in one piece. A short run prints a step's output only if the step failed. */
 function report(name: string, result: Result, outcome: Outcome): Outcome {
   log(`${name}: ${counts(outcome)} in ${Math.round(result.seconds)} s`);
   const output = result.output.trimEnd();
-  if (output !== "" && (outcome.failed.length > 0 || !parts.has("quick"))) console.log(output);
+  if (output !== "" && (outcome.failed.length > 0 || !(parts.has("quick") || parts.has("changed"))))
+    console.log(output);
   return outcome;
 }
 
@@ -123,6 +140,14 @@ function sequencesTask(kind: "volume" | "deploy" | "tenant", seeds: string, opti
 
 const soak = () => runTasks(batchTasks("soak", 1), 1);
 
+async function changed(): Promise<void> {
+  const [unit, sim, e2e] = (["unit", "sim", "e2e"] as const).map((kind) => filesOf(kind).length);
+  log(`the changes since ${since} can affect ${unit} unit, ${sim} simulator and ${e2e} end-to-end test files`);
+  // Small batches, so that the files nearest to the change report first.
+  await runTasks([...batchTasks("unit", 8, { quick: true }), ...checkTasks], isSerial ? 1 : 2 * cores);
+  if (sim || e2e) log(`to run the other affected tests: sudo ./scripts/test.sh --since=${since}`);
+}
+
 async function quick(): Promise<void> {
   log("quick run: leaves out the end-to-end tests, and tests that need root or Docker");
   const tasks = [
@@ -139,6 +164,7 @@ async function quick(): Promise<void> {
 
 /** Simulations run in virtual time, so they can use the CPU time that all other tests leave. */
 function simulate(): Promise<void> {
+  if (filesOf("sim").length === 0) return Promise.resolve();
   const idle = { idle: true };
   const fleets = [fleetTask("heavy", "8..10", idle), fleetTask("light", "1..7", idle)];
   const regressions = "197,244,316,416,422,604,816";
@@ -166,10 +192,10 @@ function otherDockerRuns(isHostDaemonNewest: boolean): EndToEndRun[] {
     return [];
   }
   const runs = (docker: DockerRelease, paths: readonly string[]) =>
-    paths.map((path) => {
-      const file = files.find((candidate) => candidate.path === path);
+    paths.flatMap((path) => {
+      const file = allFiles.find((candidate) => candidate.path === path);
       if (file === undefined) throw new Error(`Cannot find the test file ${path}`);
-      return { file, docker };
+      return files.includes(file) ? { file, docker } : [];
     });
   return [...runs("installed", installedDockerSuite), ...runs("newest", isHostDaemonNewest ? [] : [runtimeContract])];
 }
@@ -245,6 +271,7 @@ async function privilegedTests(): Promise<void> {
   }
 }
 
+if (parts.has("changed")) await changed();
 if (parts.has("quick")) await quick();
 const background = [...(parts.has("sim") ? [simulate()] : []), ...(parts.has("unit") ? [soak()] : [])];
 if (parts.has("check")) await runTasks(checkTasks, cores);
