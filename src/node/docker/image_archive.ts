@@ -20,6 +20,7 @@ export interface ImageConfig {
   readonly command?: readonly string[];
   readonly environment?: readonly string[];
   readonly workingDirectory?: string;
+  readonly user?: string;
   readonly exposedPorts?: readonly string[];
   readonly stopSignal?: string;
   readonly labels?: Readonly<Record<string, string>>;
@@ -53,6 +54,7 @@ export function imageArchive(config: ImageConfig, layer: readonly TarEntry[]): {
       ...(config.command ? { Cmd: config.command } : {}),
       Env: config.environment ?? ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],
       ...(config.workingDirectory ? { WorkingDir: config.workingDirectory } : {}),
+      ...(config.user ? { User: config.user } : {}),
       ...(config.exposedPorts ? { ExposedPorts: Object.fromEntries(config.exposedPorts.map((p) => [p, {}])) } : {}),
       ...(config.stopSignal ? { StopSignal: config.stopSignal } : {}),
       Labels: config.labels ?? {},
