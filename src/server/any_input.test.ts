@@ -42,10 +42,10 @@ async function* inPieces(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
 }
 
 interface Reader<T> {
-  /** Which are read without an error. */
+  /** Inputs that must parse without an error. */
   readonly right: readonly T[];
   read(input: T): unknown;
-  /** What it may throw, or reject with. */
+  /** The error classes that the parser may throw or reject with. */
   readonly errors: readonly (new (
     ...args: never[]
   ) => Error)[];
@@ -147,7 +147,7 @@ const texts: Readonly<Record<string, Reader<string>>> = {
   },
 };
 
-/** What is read in two steps: the first one's errors are not the question. */
+/** Runs the first step of a two-step parser and ignores its errors, because only the second step is under test. */
 function quietly(read: () => unknown): unknown {
   try {
     return read();
@@ -156,7 +156,7 @@ function quietly(read: () => unknown): unknown {
   }
 }
 
-/** DER of a request for a node with a DNS name and an address. */
+/** A DER-encoded certificate signing request for a node, with a DNS name and an IP address. */
 const certificateRequest = Uint8Array.fromBase64(
   "MIIBFDCBvAIBADAyMRUwEwYDVQQKDAxzeXN0ZW06bm9kZXMxGTAXBgNVBAMMEHN5c3RlbTpub2RlOmJvYXQwWTATBgcqhkjOPQIBBggqhkjOPQMBBwNCAAQwLu31UskHa6P7rdXlIyNrAS4e84Yt+UR9jRkUaYOO85Z91KsxpIx+1qNfUgrV08KDVO+5cKWrSRNcFYvnH7aFoCgwJgYJKoZIhvcNAQkOMRkwFzAVBgNVHREEDjAMggRib2F0hwTAAAIHMAoGCCqGSM49BAMCA0cAMEQCICcTsNu95SrcmekRw01xaT3A4oY9jnISmqE4xpqGe2xsAiBPA0da+FPpql1JzyyiI2JwAs99Jhptjfs2W5Oa/hkGYA==",
 );
@@ -195,7 +195,7 @@ const binary: Readonly<Record<string, Reader<Uint8Array>>> = {
   },
   "a certificate request": {
     right: [certificateRequest],
-    // Who asks is told that it cannot be read, whatever its library says.
+    // The API reports any error of the library as an unreadable request, so all errors are acceptable.
     read: (bytes) =>
       pki
         .readRequest(`-----BEGIN CERTIFICATE REQUEST-----\n${bytes.toBase64()}\n-----END CERTIFICATE REQUEST-----`)

@@ -27,7 +27,7 @@ import type { Config } from "./process/config.ts";
 import { serverPortsOf } from "./process/server_ports.ts";
 import type { ServerEnv } from "./server_env.ts";
 
-/** What lies in the store in the clear, or under an older key, is written anew. */
+/** Re-encrypts the stored values that are in plain text or use an older key. */
 export function startReencryption(
   { core }: ApiServer,
   { store }: Datastore,
@@ -47,7 +47,7 @@ export function startReencryption(
   lifecycle.run("encryption", runWhileLeader(store, lifecycle.ending, reseal));
 }
 
-/** On the schedule that the cluster has, if it has one. */
+/** Takes backups according to the cluster's backup schedule, if there is one. */
 export function startScheduledBackups(
   api: ApiServer,
   { store, cluster }: Datastore,
@@ -75,7 +75,7 @@ export function startScheduledBackups(
   );
 }
 
-/** Whom the cluster's Secret for it names hears of what is wrong. */
+/** Sends alerts to the targets in the cluster's alert settings. */
 export function startAlerts(
   api: ApiServer,
   { store, cluster }: Datastore,
@@ -101,7 +101,7 @@ export function startAlerts(
   );
 }
 
-/** Controllers and scheduler run where the lead is, and what they write counts in its term only. */
+/** Runs the controllers and the scheduler on the leader. Their writes are accepted only during its term. */
 export function startControlLoops(
   api: ApiServer,
   { checkExtension, readExtension }: RequestFilters,

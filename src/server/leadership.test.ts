@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { runWhileLeader } from "./leadership.ts";
 
-/** A store whose lead comes and goes as a test says. */
+/** A fake store whose leadership the test controls. */
 function leading() {
   const listeners = new Set<(term: number | undefined) => void>();
   let now: number | undefined;
@@ -41,7 +41,7 @@ test("work runs in each term that this server leads, one after the other, and en
   await settle();
   lead(5);
   await settle();
-  // The lead is lost and won again before the old work has ended.
+  // Leadership is lost and regained before the previous work has finished.
   lead(undefined);
   lead(7);
   await settle();

@@ -1,8 +1,9 @@
 import type { Store } from "../store/store.ts";
 
 /**
- * Runs `work` while this server leads: anew in each term, and only once that of the term before has ended. Resolves when `signal`
- * is aborted and the last one has ended. `work` ends when its own signal is aborted, and rejects for nothing.
+ * Runs `work` once in each term in which this server is the leader, after the previous term's run has finished.
+ * Resolves when `signal` is aborted and the last run has finished. `work` must return when its own signal is aborted,
+ * and must not reject.
  */
 export async function runWhileLeader(
   store: Pick<Store, "onLeadership">,
@@ -34,7 +35,7 @@ export async function runWhileLeader(
       running = new AbortController();
       await work(term, running.signal);
       running = undefined;
-      // It has ended by itself: there is no second try in a term.
+      // If the work returned early, do not run it again in the same term.
       while (wanted === term && !signal.aborted)
         await new Promise<void>((resolve) => {
           wake = resolve;

@@ -2,7 +2,7 @@ import { sleep } from "../env/clock.ts";
 import type { Env } from "../env/env.ts";
 import { describeError } from "../env/log.ts";
 
-/** What a part may take to end before it is left behind: an engine or a disk that hangs must not hold the process. */
+/** How long the shutdown waits for a component. A hung container runtime or disk must not block the exit. */
 const stopLimitMs = 5000;
 
 interface Closing {
@@ -10,7 +10,9 @@ interface Closing {
   close(): Promise<unknown>;
 }
 
-/** What runs in a server, and how it ends: signals first, then connections, then the parts, the store last. */
+/**
+ * Tracks a server's components, and stops them in order: stop callbacks, listeners, background tasks, and the store.
+ */
 export class Lifecycle {
   readonly #env: Pick<Env, "clock" | "log">;
   readonly #ending = new AbortController();
@@ -23,12 +25,12 @@ export class Lifecycle {
     this.#env = env;
   }
 
-  /** Aborted when the server ends. */
+  /** Aborted when the server begins to shut down. */
   get ending(): AbortSignal {
     return this.#ending.signal;
   }
 
-  /** Keeps a part running until the end; a part that fails by itself is a bug worth a line. */
+  /** Registers a background task that the shutdown waits for. A failure before the shutdown is logged as an error. */
   run(part: string, work: Promise<unknown>): void {
     const ended = work.catch((error: unknown) => {
       if (this.ending.aborted) return;
@@ -42,12 +44,12 @@ export class Lifecycle {
     this.#signals.push(signal);
   }
 
-  /** Closed before the parts that run are waited for: what takes requests. */
+  /** Registers a listener, which is closed before the shutdown waits for the background tasks. */
   first(part: string, close: () => Promise<unknown>): void {
     this.#connections.push({ part, close });
   }
 
-  /** Closed when nothing runs any more. */
+  /** Registers a resource that is closed after all background tasks have stopped. */
   atEnd(part: string, close: () => Promise<unknown>): void {
     this.#stores.push({ part, close });
   }

@@ -7,7 +7,7 @@ import { vethOf } from "../node/network/veth_name.ts";
 import { SimulatedNode } from "../sim/node.ts";
 import { simulate } from "../sim/simulation.ts";
 
-/** By path: names, each with the labels that the queries select or group by. */
+/** By port and path: one metric per line, followed by the labels that the queries select or group by. */
 const queried: Readonly<Record<string, string>> = {
   "6443/metrics": `
     aggregator_unavailable_apiservice name
@@ -77,13 +77,15 @@ const queried: Readonly<Record<string, string>> = {
 };
 
 /*
- * Queried, and not here: go_goroutines (this is no Go program); kubelet_cgroup_manager_* (the engine makes the cgroups);
- * kubelet_certificate_manager_*, kubelet_server_expiration_renew_errors and kubelet_node_config_error, which no kubelet has by default;
- * apiserver_client_certificate_expiration_seconds. Counters of what has not happened yet (kubelet_evictions,
- * kubelet_runtime_operations_errors_total, apiserver_request_terminations_total, aggregator_unavailable_apiservice_total) come with the first.
+ * These metrics are queried but not served: go_goroutines (Wherry is not written in Go), kubelet_cgroup_manager_*
+ * (Docker creates the cgroups) and apiserver_client_certificate_expiration_seconds. A kubelet does not serve these by
+ * default either: kubelet_certificate_manager_*, kubelet_server_expiration_renew_errors and kubelet_node_config_error.
+ *
+ * These counters appear only after their first increment: kubelet_evictions, kubelet_runtime_operations_errors_total,
+ * apiserver_request_terminations_total and aggregator_unavailable_apiservice_total.
  */
 
-/** A pod with all that has figures: a probe, a claim, limits, traffic. */
+/** Scrapes a node whose pod has every source of metrics: a probe, a claim, limits and network traffic. */
 const scraped = simulate(21, async (sim) => {
   const node = new SimulatedNode(sim);
   const { clock } = sim;
@@ -126,7 +128,7 @@ const scraped = simulate(21, async (sim) => {
     const request = new Request(`https://boat:${place}`, { headers: { authorization: `Bearer ${token}` } });
     return (await clock.complete(node.http.fetch(Number(place.split("/")[0]), request), 5000)).text();
   };
-  // What dashboards show of the API is known after its first answer.
+  // The API's request metrics appear only after its first response.
   await clock.complete(client.list(podKind), 1000);
   const answers = new Map<string, string>();
   for (const place of Object.keys(queried)) answers.set(place, await scrape(place));

@@ -1,12 +1,12 @@
 import type { Client } from "../client/client.ts";
 
 export interface Server {
-  /** "https://192.0.2.7:6443" */
+  /** The API's URL, such as "https://192.0.2.7:6443". */
   readonly url: string;
-  /** Resolves when the API answers and the Node is Ready. */
+  /** Resolves when the API is serving and the Node is Ready. */
   readonly ready: Promise<void>;
   /** A client inside this process, with the rights of an administrator. */
   readonly client: Client;
-  /** Stops taking work and closes the store. Containers, kernel rules and proxied connections go on. */
+  /** Stops the components and closes the store. Containers, kernel rules and proxied connections are unaffected. */
   stop(): Promise<void>;
 }

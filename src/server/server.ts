@@ -40,8 +40,8 @@ import { resumeClusterRestore } from "./volumes/start_restore.ts";
 export type { Server };
 
 /**
- * Rejects when the store cannot be trusted, the port is taken or the credentials cannot be made; the cause says which. What
- * was started until then is stopped again.
+ * Rejects if the store is corrupt, the port is in use or the credentials cannot be created. In that case, the
+ * components that have already started are stopped.
  */
 export function startServer(config: Config, env: ServerEnv): Promise<Server> {
   return startRejoining(env, (ownEnv, lifecycle) => startParts(config, ownEnv, lifecycle));
@@ -54,7 +54,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   const credentials = { disk, random, dataDir: config.dataDir };
   const apiAddress = await openApiAddress(config, env, lifecycle);
 
-  // The store: nothing is true that is not in it.
+  // The store comes first, because every other component depends on it.
   const datastore =
     config.datastore === undefined
       ? await openEmbeddedDatastore(config, env, credentials, lifecycle.ending)
@@ -77,11 +77,11 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   const clusterUid = (await api.admin.get(namespaceKind, { name: "kube-system" })).metadata.uid;
   await saveClusterUid(disk, config.dataDir, clusterUid);
 
-  // What clients reach from outside.
+  // Set up the HTTP API for external clients.
   const front = await createRequestFilters({ api, store: datastore.store, credentials }, config, env, lifecycle.ending);
   lifecycle.atEnd("audit log", () => front.close());
   const history = runHistory(api, datastore, rpc, config, env, lifecycle);
-  // Before the API listens, because an agent that is still running would act on a restored store at once.
+  // Resume a restore before the API listens, because a running agent would act on the restored store immediately.
   const { restored } = await resumeClusterRestore(api, rpc.caller, config, env, lifecycle);
   const sources = openSources(api, datastore, rpc, env, lifecycle);
   const { port: apiPort, clientAs } = await serveApi(
@@ -118,14 +118,14 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
     lifecycle.run("last container log lines of agents", runWhileLeader(datastore.store, lifecycle.ending, record));
   }
   startAlerts(api, datastore, { kubelets, caller: rpc.caller }, config, env, lifecycle);
-  // Of a new cluster: what comes now has its rights by them.
+  // On a new cluster, wait for the default RBAC roles: the components started below get their permissions from them.
   await api.defaultRoles;
   startControlLoops(api, front, datastore, agents, meters, config, env, lifecycle);
   sources.start(clientAs);
   if (!config.disable.includes("controllers"))
     startReplicaController(api, datastore, rpc.caller, config, env, lifecycle);
 
-  // The node comes last, because it runs what the others have decided.
+  // The node components come last, because they run the pods that the controllers and the scheduler assign.
   const access = serverAccess({ api, datastore, rpc, podCidrs: agents.podCidrs, apiPort, clusterUid }, config);
   node = await startNode(access, rpc, config, env, lifecycle);
   if (node !== undefined) {

@@ -25,18 +25,18 @@ import type { EmbeddedDatastoreEnv } from "./datastore/embedded_datastore.ts";
 import type { EtcdEnv } from "./datastore/etcd_port.ts";
 import type { ExternalEtcdEnv } from "./datastore/external_etcd.ts";
 
-/** Every effect of a node: what its parts need, and what the node itself does. */
+/** All I/O that a node performs. up.ts supplies the real implementations, and the simulator supplies fakes. */
 export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreEnv, EtcdEnv, ExternalEtcdEnv {
-  /** The engine, speaking only of containers of this cluster. */
+  /** The container runtime, limited to this cluster's containers. */
   readonly containerRuntime: (clusterUid: string) => ContainerRuntime;
   /** Absent where the runtime is not Docker. */
   readonly dockerVolumes?: (clusterUid: string) => DockerVolumes;
-  /** Absent where no program can be run, as in the simulator. */
+  /** Absent in the simulator, which cannot run subprocesses. */
   readonly restic?: Restic;
   /** Loads the code that runs git. Absent in the simulator. */
   readonly git?: () => Promise<Git>;
   readonly freezer?: Freezer;
-  /** Absent where `restic` is. */
+  /** Absent if `restic` is absent. */
   readonly restoreFiles?: RestoreFiles;
   /** This node's executable. Absent in the simulator. */
   readonly installation?: Installation;
@@ -45,7 +45,7 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly podNetwork: PodNetwork;
   /** Freezes the pods of volumes whose lease has expired. */
   readonly guard: Guard;
-  /** Load balancers' addresses that this machine answers for. */
+  /** Manages the load balancer addresses that this host announces. */
   readonly addressLink: AddressLink;
   readonly policyLink: PolicyLink;
   readonly shutdownInhibitor: ShutdownInhibitor;
@@ -58,15 +58,15 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly readHostInfo: () => Promise<HostInfo>;
   readonly kernelFiles: KernelFiles;
   readonly diskStats: DiskStats;
-  /** What DNS says of a host outside; none when it does not know it. */
+  /** Resolves an external hostname. The result is empty if the name does not exist. */
   readonly addressesOf: (host: string) => Promise<readonly string[]>;
-  /** Where programs of the machine listen now. */
+  /** The ports on which the host's processes are listening. */
   readonly listeningPorts: () => Promise<readonly HostListeningPort[]>;
-  /** That the machine is on now: "192.0.2.0/24", sorted. */
+  /** The networks that the host is attached to, such as "192.0.2.0/24", sorted. */
   readonly localNetworks: () => readonly string[];
   /** The host's IPv4 addresses, sorted. */
   readonly localAddresses?: () => readonly string[];
-  /** The kernel's count of connections; absent where there is none. */
+  /** Reads the kernel's connection tracking counters. Absent if they are unavailable. */
   readonly readFlows?: ReadFlows;
   /** Finds or starts the proxy process. */
   readonly connectProxy: () => Promise<ProxyLink & { close(): void }>;

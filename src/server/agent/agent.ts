@@ -29,7 +29,7 @@ import { poolTransport, tunnelClient } from "./pool_transport.ts";
 import { serveServer } from "./serve_server.ts";
 import { ServerPool } from "./server_pool.ts";
 
-/** How soon an agent learns of a new server. */
+/** The interval at which an agent refreshes its list of servers. */
 const syncEveryMs = 10_000;
 const retryMs = 2000;
 
@@ -76,7 +76,7 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
     },
     ending,
   );
-  // Last, because components still write while they stop, for example to turn off the failover of a volume.
+  // Close the tunnels last, because components still write while they stop, such as to disarm a volume's failover.
   lifecycle.atEnd("tunnels", async () => pool.close());
   pool.setServers(serverUrls(config, identity.settings));
   const cache = new OfflineCache(poolTransport(pool, "kubelet"), {
@@ -86,7 +86,7 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
     epoch: `${bootId} ${identity.settings.clusterUid}`,
   });
   const failure = rejected.promise.then((error) => cache.clear().then(() => error));
-  // A rejected agent must not start anything from its cache. One that is cut off goes on after a few seconds.
+  // A rejected agent must not start pods from its cache. An agent that reaches no server continues after a few seconds.
   const first = await Promise.race([failure, pool.preferred().catch(() => undefined)]);
   if (first instanceof ConfigError) throw first;
   void failure.then(env.failed);
@@ -109,7 +109,7 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
   };
 }
 
-/** The cluster's networks take the place of the flags' defaults. */
+/** Replaces the default network flags with the cluster's settings. */
 function withClusterSettings(config: Config, settings: AgentSettings): Config {
   const { clusterCidr, serviceCidr, nodePortRange, clusterDomain, clusterDns } = settings;
   return {
@@ -155,7 +155,10 @@ function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSetti
   };
 }
 
-/** Calls another node through a server. During a move, only the server that runs it permits that, so each is tried. */
+/**
+ * Calls another node through a server. During a volume move, only the server that runs the move permits the call, so
+ * each server is tried in turn.
+ */
 async function operateElsewhere(
   pool: ServerPool,
   { nodeName, operation, body, signal }: Omit<NodeOperationRequest, "access">,
@@ -173,7 +176,7 @@ async function operateElsewhere(
   throw denial;
 }
 
-/** Learns of new and removed servers, and renews the certificate, until `signal` is aborted. */
+/** Refreshes the list of servers and renews the certificate, until `signal` is aborted. */
 async function followCluster(
   pool: ServerPool,
   identity: AgentIdentity,
@@ -193,7 +196,7 @@ async function followCluster(
     await pool.untilConnected(signal);
     try {
       const settings = AgentSettings.parse(await post(agentPaths.sync, { ingress: wantsIngress(config) }));
-      // Before the write, which fails on a full disk.
+      // Update the pool before saving the settings, because saving fails on a full disk.
       pool.setServers(serverUrls(config, { ...identity.settings, ...settings }));
       await identity.setSettings(settings);
       if (await identity.needsRenewal()) {
@@ -212,7 +215,7 @@ async function followCluster(
   }
 }
 
-/** Equal for two processes only if the lock on the data directory keeps them from running at once. */
+/** Two processes get the same ID only if they share a data directory, whose lock stops them from running at once. */
 function hostIdOf({ dataDir, nodeIp }: Config, bootId: string): string {
   return createHash("sha256").update(`${bootId} ${nodeIp} ${dataDir}`).digest("hex").slice(0, 32);
 }

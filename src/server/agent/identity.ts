@@ -17,7 +17,7 @@ import { agentStatePath, rejectMemberDirectory } from "./agent_files.ts";
 type IdentityEnv = Pick<Env, "disk" | "pki" | "clock" | "log" | "httpClient">;
 
 const AgentState = z.object({ version: z.literal(1), nodeName: z.string(), settings: AgentSettings });
-/** An agent that is cut off must still start, so it does not wait longer for a right that it can do without. */
+/** The timeout for regaining permission to serve Ingresses. An agent that reaches no server must start without it. */
 const regainTimeoutMs = 10_000;
 const probeTimeoutMs = 3000;
 
@@ -135,7 +135,9 @@ async function load({ dataDir, nodeName }: Config, env: IdentityEnv) {
   );
 }
 
-/** Rejects with ConfigError if `--server` or the token's CA is new, and the server responds with another cluster's CA. */
+/**
+ * Rejects with ConfigError if `--server` or the token's CA is new, and the server responds with another cluster's CA.
+ */
 async function rejectForeignServer(
   { server, token, dataDir }: Config,
   env: IdentityEnv,
@@ -172,7 +174,7 @@ async function join(config: Config, env: IdentityEnv, key: string, signal: Abort
   await writeText(env, `${dataDir}/pki/ca.crt`, granted.caPem);
   await writeText(env, `${dataDir}/pki/node.crt`, granted.certificatePem);
   await saveClusterUid(env.disk, dataDir, granted.settings.clusterUid);
-  // Last, because it marks the join as complete.
+  // Save the state last, because that file marks the join as complete.
   await saveState(config, env, withEntryPoint(granted.settings, server));
   return { ...granted, settings: withEntryPoint(granted.settings, server) };
 }

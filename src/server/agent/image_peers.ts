@@ -7,7 +7,7 @@ import { bodyChunks } from "../../env/http.ts";
 import { type ImagePeers, offerTimeoutMs, type PeerOffer } from "../../node/images/peers.ts";
 
 export interface ImagePeersOptions extends Pick<Env, "clock"> {
-  /** The APIs of the connected servers. */
+  /** The API URLs of the connected servers. */
   readonly others: () => readonly string[];
   /** Sends a GET request with this node's credentials. */
   request(url: string, signal: AbortSignal): Promise<Response>;
@@ -37,7 +37,7 @@ export function imagePeers({ clock, others, request }: ImagePeersOptions): Image
         bodyChunks((await get(server, { name, id: offer.id }, signal)).body);
       return [{ ...offer, node: new URL(server).hostname, archive }];
     } catch {
-      // It has none, is away, or is of a version that gives none.
+      // The server lacks the image, is unreachable, or runs a release that does not serve images.
       return [];
     } finally {
       limit.cancel();

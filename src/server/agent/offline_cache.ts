@@ -1,4 +1,6 @@
-/** Lets the kubelet restart containers while no server can respond, also after a restart of the agent. See DESIGN.md. */
+/**
+ * Lets the kubelet restart containers while no server can respond, also after a restart of the agent. See DESIGN.md.
+ */
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { ApiCall, Transport, TransportEvent, WatchCall } from "../../client/transport.ts";
@@ -16,7 +18,7 @@ export interface OfflineCacheOptions extends Pick<Env, "disk" | "log"> {
   readonly epoch: string;
 }
 
-/** What an entry is about. It is kept while a pod needs that. */
+/** The object that an entry caches. The entry is retained while a pod needs that object. */
 const Subject = z.object({ plural: z.string(), namespace: z.string(), name: z.string() });
 type Subject = z.infer<typeof Subject>;
 /** `object` is null if the server responded with NotFound. */
@@ -24,11 +26,11 @@ const Entry = z.object({ epoch: z.string(), subject: Subject, object: z.unknown(
 
 interface Known {
   readonly subject: Subject;
-  /** Of the file's content, so that only changes are written. */
+  /** A hash of the file's content, so that only changes are written. */
   readonly digest: string;
-  /** Of a claim. */
+  /** Set only for a PersistentVolumeClaim. */
   readonly volumeName?: string | undefined;
-  /** Of a pod. */
+  /** Set only for a pod. */
   readonly references?: PodReferences | undefined;
 }
 
@@ -41,7 +43,7 @@ const cachedResources: ReadonlySet<string> = new Set([
   "persistentvolumeclaims",
   "persistentvolumes",
 ]);
-/** Exists only while the entries of pods are complete. */
+/** A marker entry that exists only while every pod of the node is cached. */
 const podList: Subject = { plural: "podlist", namespace: "", name: "" };
 
 const hash = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 32);
@@ -54,7 +56,7 @@ const podSubject = ({ metadata }: Observed<Pod>): Subject => ({
 });
 const isUnavailable = (error: unknown) => error instanceof StatusError && error.code >= 500;
 const fieldOf = (value: unknown, key: string) => (isRecord(value) ? value[key] : undefined);
-/** Sound: a server sent it as a pod. */
+/** The cast is safe, because a server sent the object as a pod. */
 const asPod = (object: unknown) => object as Observed<Pod>;
 
 /** The entry for a request; undefined if its response is not cached. */
@@ -77,7 +79,7 @@ export class OfflineCache implements Transport {
   readonly #known = new Map<string, Known>();
   /** Changes of the files run one at a time. */
   #lastChange: Promise<unknown>;
-  /** The kubelet's pods came from the cache, so they have no resourceVersion to watch from. */
+  /** True if the kubelet's pods came from the cache, and so have no resourceVersion to watch from. */
   #isListStale = false;
   #hasWarned = false;
 
@@ -94,7 +96,7 @@ export class OfflineCache implements Transport {
     const { subject, file } = entry;
     try {
       const object = await this.#inner.send(call, signal);
-      // A CSI volume's object says which node may use it, so an old copy must not start a pod.
+      // A CSI volume's object specifies which node may use it, so a stale copy must not start a pod.
       const isCsi = subject.plural === "persistentvolumes" && fieldOf(fieldOf(object, "spec"), "csi") !== undefined;
       if (!isCsi) await this.#change(() => this.#put(file, subject, object));
       return object;
@@ -142,7 +144,7 @@ export class OfflineCache implements Transport {
     } catch (error) {
       const items = isUnavailable(error) ? await this.#change(() => this.#cachedPods()) : undefined;
       if (!isUnavailable(error)) throw error;
-      // With a limit, here none, the request waits for a connection.
+      // A list with a `limit` waits for a connection (see pool_transport.ts). The value 0 means no limit.
       if (items === undefined)
         return this.#recordPods(await this.#inner.send({ ...call, query: { ...query, limit: "0" } }, signal));
       this.#isListStale = true;
@@ -262,7 +264,7 @@ export class OfflineCache implements Transport {
     return result;
   }
 
-  /** An entry may now be missing or out of date, so all are deleted. The pods return with the next list. */
+  /** Deletes all entries, because one may now be missing or stale. The next list caches the pods again. */
   async #fail(error: unknown): Promise<undefined> {
     const { disk, log, directory } = this.#options;
     if (!this.#hasWarned)

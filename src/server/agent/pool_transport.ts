@@ -27,7 +27,7 @@ export function poolTransport(pool: ServerPool, userAgent: string, rewrite?: (pa
     httpTransport({ http: tunnelClient(server, rewrite), server: server.url, userAgent });
   return {
     async send(call, signal) {
-      // A paged list is an informer's. Like a watch, it waits for a connection, so that no back-off delays it.
+      // Only informers send paged lists. Like a watch, such a list waits for a connection, to avoid their back-off.
       if (call.query?.limit !== undefined) await pool.untilConnected(signal ?? new AbortController().signal);
       const server = await pool.preferred();
       try {

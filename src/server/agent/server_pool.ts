@@ -31,11 +31,11 @@ export interface PreferredServer extends ConnectedServer {
 }
 
 const dialTimeoutMs = 10_000;
-/** With jitter, up to twice as long. It must stay well below the node controller's grace for agents. */
+/** The maximum reconnect delay; jitter can double it. It must stay well below the node controller's grace period. */
 const maxRedialMs = 2000;
 /** After the last tunnel is lost, requests wait this long for another. Later requests fail at once. */
 const reconnectGraceMs = 5000;
-/** If all servers fail, as without a quorum, the agent moves on no faster than this. */
+/** The minimum time between switches of server. It matters when all servers fail, such as without a quorum. */
 const minStayMs = 3000;
 
 export class ServerPool {
@@ -109,7 +109,7 @@ export class ServerPool {
     });
   }
 
-  /** The server is connected but cannot serve, for example because it is cut off from the others. */
+  /** Switches to the next server, because this one is connected but fails requests, such as when it is partitioned. */
   reportFailure(server: PreferredServer): void {
     const urls = [...this.#connected.keys()];
     if (server.superseded.aborted || urls.length < 2) return;
@@ -174,7 +174,7 @@ export class ServerPool {
 
   async #dial(url: string, signal: AbortSignal): Promise<RawConnection> {
     const { httpRelay, clock, tls, hostId } = this.#options;
-    // It is never aborted after the upgrade, because that would close the connection.
+    // Never abort this controller after the upgrade, because that would close the connection.
     const attempt = new AbortController();
     const cancel = () => attempt.abort();
     const timeout = clock.schedule(dialTimeoutMs, cancel);

@@ -1,4 +1,4 @@
-/** A server's side of its agents. See ../agent/DESIGN.md. */
+/** The server-side support for agents. See ../agent/DESIGN.md. */
 
 import type { ClusterService } from "../../api/cluster_service.ts";
 import type { NodeIndex } from "../../api/rbac/node_index.ts";
@@ -27,7 +27,7 @@ import { withAgentRoutes } from "./routes.ts";
 import { AgentTunnels } from "./tunnels.ts";
 import { AgentVolumeCalls } from "./volume_calls.ts";
 
-/** It opens before the API, which needs its rules. */
+/** The hub is opened before the API, because the API needs its authorization and admission rules. */
 export interface AgentHub {
   readonly registry: AgentRegistry;
   readonly records: NodeRecords;
@@ -43,7 +43,7 @@ export interface AgentHub {
   ): AgentFront;
 }
 
-/** Extends what the API port serves. */
+/** Adds the agents' routes and member operations to the API port. */
 export interface AgentFront {
   handler(api: HttpHandler): HttpHandler;
   clusterService(members: ClusterService): ClusterService;
@@ -105,7 +105,7 @@ export async function openAgentHub(
     },
     connect(api, clusterUid, volumes) {
       admin = api.admin;
-      // A cluster without agents does not pay for these watches.
+      // Start these watches only once an agent serves Ingresses.
       const watchRoutes = () => {
         if (references === undefined && registry.list().some(({ ingress }) => ingress))
           references = new RouteReferences({ ...env, client: api.admin, clusterDomain }, lifecycle.ending);
@@ -123,7 +123,7 @@ export async function openAgentHub(
         config,
       });
       const hosts = new HostGate({ ...env, registry, tunnels });
-      // A member is removed without a read of the agents, which needs a quorum.
+      // Skip the agent lookup for a member, because that lookup needs a quorum.
       const removeAgent = async (name: string) =>
         (records.get(name)?.role ?? "agent") === "agent" && enrollment.remove(name);
       const routeSecrets = new RouteSecrets({
@@ -151,7 +151,7 @@ export async function openAgentHub(
               servers: tunnels.serversOf(name),
               ...(clone && { clone: { address: clone.address, refusedAt: clone.refusedAt } }),
             })),
-          // If an earlier release let a member take an agent's name, the name still means the agent.
+          // If an earlier release let a member take an agent's name, the agent is removed first.
           async remove(name) {
             if (!(await asStatus(removeAgent(name)))) await members.remove(name);
           },

@@ -55,10 +55,10 @@ export class AgentAuthorizer implements Authorizer {
       case "/configmaps":
         return reads && ((namespace === "kube-system" && dnsConfigMapNames.includes(name)) || isForRoutes());
       case "coordination.k8s.io/leases":
-        // The holders of load balancer addresses.
+        // Leases record which node holds each load balancer address.
         return reads && namespace === "kube-system";
       case "apps/deployments":
-        // A Compose service with image volumes is changed to the Recreate strategy by the node that finds them.
+        // A node that finds image volumes in a Compose service switches its Deployment to the Recreate strategy.
         return (verb === "get" || verb === "patch") && index.runsComposeService(agent, namespace, name);
       case "wherry/images":
         return verb === "get" && index.needsImage(agent, name);

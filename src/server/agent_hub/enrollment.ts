@@ -47,12 +47,14 @@ export class Enrollment {
     this.#options = options;
   }
 
-  /** The caller has checked the token. An agent may join again with its key, which renews its certificate and rights. */
+  /**
+   * The caller has checked the token. An agent may join again with its key, which renews its certificate and rights.
+   */
   async join(request: AgentJoinRequest): Promise<AgentGrant> {
     const { datastore, client, ca, log } = this.#options;
     const { nodeName: name, publicKeyPem: publicKey } = request;
     await useFormat(client, "agents");
-    // Before any write, so that an unusable key does not take the name.
+    // Check the key before any write, so that an unusable key does not reserve the name.
     await this.certificateOf({ name, id: "", publicKeyPem: publicKey }).catch((cause: unknown) => {
       throw badRequest("publicKeyPem is not a usable public key", cause);
     });
@@ -60,7 +62,7 @@ export class Enrollment {
       claimName(datastore, { name, role: "agent", publicKey }, () => this.#register(request)),
     );
     const { podCidr } = record;
-    // Now, because a server of an earlier release takes a pod CIDR that no Node has.
+    // Create the Node right away, because a server of an earlier release takes any pod CIDR that no Node has.
     await client
       .create(nodeKind, { metadata: { name }, spec: { podCIDR: podCidr, podCIDRs: [podCidr] } })
       .catch((error: unknown) => {
@@ -122,7 +124,7 @@ export class Enrollment {
     };
   }
 
-  /** The record behind an agent's certificate. Rejects with 401 if the agent was removed. */
+  /** Returns the record for an agent's certificate. Rejects with 401 if the agent was removed. */
   async authenticate({ certificate }: Peer): Promise<AgentRecord> {
     const { registry } = this.#options;
     const name = certificate?.commonName.slice(userPrefix.length) ?? "";
@@ -132,11 +134,11 @@ export class Enrollment {
     const stored = await registry.read(name);
     if (stored === undefined || !matches(stored.record))
       throw new StatusError(401, removedReason, `the agent "${name}" was removed from the cluster`);
-    // Authorization and revocation follow the record in memory, which arrives in a moment.
+    // Authorization and revocation use the in-memory record, which the watch will deliver shortly.
     throw new StatusError(503, "ServiceUnavailable", `this server does not know the agent "${name}" yet`, {});
   }
 
-  /** Resolves with the record after the agent has given up the Secrets of Ingresses. */
+  /** Revokes the agent's access to the Secrets of Ingresses, and resolves with the updated record. */
   async dropIngress(record: AgentRecord): Promise<AgentRecord> {
     await this.#change(record.name, (stored) => (stored.id === record.id ? { ...stored, ingress: false } : stored));
     return { ...record, ingress: false };

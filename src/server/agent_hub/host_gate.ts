@@ -13,9 +13,11 @@ export interface HostGateOptions extends Pick<Env, "clock" | "log"> {
   readonly tunnels: AgentTunnels;
 }
 
-/** Data that arrives this long after a host has asked was not merely in transit. */
+/**
+ * A host is considered alive if its data arrives this long after a probe began. Earlier data may have been in flight.
+ */
 const inTransitMs = 1000;
-/** Enough for a ping after that, and well below the agent's timeout. */
+/** How long a probe lasts: enough for a ping after `inTransitMs`, and well below the agent's dial timeout. */
 const probeMs = 4500;
 const probeStepMs = 100;
 /** After a server starts or a host is admitted, that host needs this long to connect and to appear in the store. */
@@ -28,7 +30,7 @@ const notYet = (message: string) => new StatusError(503, "ServiceUnavailable", m
 export class HostGate {
   readonly #options: HostGateOptions;
   readonly #startedMs: number;
-  /** By agent: its recorded host, since when this server knows that one, and when its last tunnel was lost. */
+  /** By agent name: the recorded host, when this server first saw that host, and when the last tunnel was lost. */
   readonly #seen = new Map<string, { host: string | undefined; sinceMs: number; lostMs: number | undefined }>();
 
   constructor(options: HostGateOptions) {
@@ -38,7 +40,7 @@ export class HostGate {
     options.registry.onChange(() => this.#observe());
   }
 
-  /** Resolves if the host may open a tunnel now. Rejects with 409 if it is a clone, and with 503 if it must ask again. */
+  /** Resolves if the host may open a tunnel now. Rejects with 409 if it is a clone, and with 503 if it must retry. */
   async admit(agent: AgentRecord, host: AgentHost): Promise<void> {
     const { registry, tunnels } = this.#options;
     const { name } = agent;
@@ -46,7 +48,7 @@ export class HostGate {
     if (tunnels.hasOtherHost(name, host.id))
       throw notYet(`the agent "${name}" is still connected from another host, or from before its host restarted`);
     const recorded = registry.get(name)?.host;
-    // Without a write, so that an agent reconnects while the store has no quorum.
+    // Admit the recorded host without a write, so that an agent can reconnect while the store has no quorum.
     if ((recorded?.id ?? "") === host.id) return;
     if (recorded !== undefined) this.#requireSettled(agent, recorded, host);
     const stored = await registry.read(name);
@@ -90,7 +92,7 @@ export class HostGate {
   }
 
   #requireSettled({ name, clone }: AgentRecord, recorded: AgentHost, host: AgentHost): void {
-    // A tunnel is also lost with its server, which changes nothing in the store.
+    // Refresh first: tunnels are also lost when their server fails, and that causes no change in the store.
     this.#observe();
     const nowMs = this.#options.clock.monotonicMs();
     const { sinceMs = this.#startedMs, lostMs = nowMs } = this.#seen.get(name) ?? {};

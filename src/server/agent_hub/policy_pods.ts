@@ -9,7 +9,7 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 
-/** It keeps the fields that policy/policy_pod.ts reads. */
+/** Retains only the fields that policy/policy_pod.ts reads. */
 function reduced({ metadata, spec, status }: Observed<Pod>) {
   const { namespace, name, uid, resourceVersion, labels } = metadata;
   const containers = [...spec.containers, ...(spec.initContainers ?? [])].map(({ name, ports }) => ({ name, ports }));

@@ -12,7 +12,9 @@ const membersPrefix = `${prefix}members/`;
 const tunnelsPrefix = `${prefix}tunnels/`;
 /** Claimed in the transaction that adds an agent, so that two agents never get the same pod CIDR. */
 const cidrsPrefix = `${prefix}cidrs/`;
-/** The claims of all other nodes. They are separate, because an earlier release would never release them. */
+/**
+ * The pod CIDR claims of all other nodes. They use a separate prefix, because older versions would never delete them.
+ */
 const claimsPrefix = `${prefix}claims/`;
 const retryMs = 1000;
 
@@ -23,7 +25,7 @@ export type AgentHost = z.infer<typeof AgentHost>;
 const AgentRecord = z.looseObject({
   version: z.literal(1),
   name: z.string(),
-  /** Random. It tells this agent from an earlier one of the same name. */
+  /** A random ID that distinguishes this agent from an earlier one of the same name. */
   id: z.string(),
   publicKeyPem: z.string(),
   podCidr: z.string(),
@@ -32,7 +34,7 @@ const AgentRecord = z.looseObject({
   joinedAt: z.string(),
   /** The only host that may have tunnels. */
   host: AgentHost.optional(),
-  /** The last host that was rejected because that one was connected. */
+  /** The last host that was rejected as a clone because `host` was connected. */
   clone: AgentHost.extend({ refusedAt: z.string() }).optional(),
 });
 export type AgentRecord = z.infer<typeof AgentRecord>;
@@ -67,7 +69,7 @@ export async function readAgent(store: Store, name: string): Promise<StoredAgent
   return kv && { record: AgentRecord.parse(JSON.parse(text(kv.value))), modRevision: kv.modRevision };
 }
 
-/** Holds if no node has claimed the CIDR, except for the claim `stale`. */
+/** Transaction conditions that pass if no node has claimed the CIDR, except for the claim `stale`. */
 function isUnclaimed(podCidr: string, stale: PodCidrClaim | undefined): Compare[] {
   return [
     { key: keyBytes(cidrsPrefix + podCidr), target: "create", result: "=", operand: 0 },
@@ -75,7 +77,9 @@ function isUnclaimed(podCidr: string, stale: PodCidrClaim | undefined): Compare[
   ];
 }
 
-/** Reads come from memory and may lag behind the store, except for those named `read`. Methods reject with StoreError. */
+/**
+ * Reads come from memory and may lag behind the store, except for those named `read`. Methods reject with StoreError.
+ */
 export class AgentRegistry {
   readonly #store: Store;
   readonly #env: Pick<Env, "clock" | "log">;

@@ -48,7 +48,7 @@ type Problem = string | undefined;
 
 const hostnameLabel = "kubernetes.io/hostname";
 
-/** Sound: admission gets objects that were checked against the schema of the request's kind. */
+/** The cast is safe, because admission gets objects that were validated against the schema of the request's kind. */
 const objectsOf = <T extends KubeObject>({ object, old }: AdmissionRequest) =>
   [object, old] as unknown as readonly [object: Observed<T> | undefined, old: Observed<T> | undefined];
 
@@ -60,7 +60,9 @@ export class AgentRestriction implements AdmissionPlugin {
     this.#options = options;
   }
 
-  /** For every writer: which taints an agent may remove changes in the same write as the taints. */
+  /**
+   * Updates the annotation that lists the taints an agent may remove, in the same write as the taints, for any user.
+   */
   mutate(request: AdmissionRequest): void {
     const { kind, object, identity } = request;
     if (kind.plural !== "nodes" || kind.group !== "") return;
@@ -182,7 +184,9 @@ export class AgentRestriction implements AdmissionPlugin {
       : "can only create volumes for claims that were scheduled to it";
   }
 
-  /** The leader applies a record in Promoting to its followers, so a record must not reach other nodes' volumes. */
+  /**
+   * The leader applies a record in the state Promoting to its followers, so they must not include other nodes' volumes.
+   */
   async #groupProblem(agent: string, volume: Volume | undefined, old: Volume): Promise<Problem> {
     const [before, after] = [replicaRecordOf(old), volume && replicaRecordOf(volume)];
     if (before === undefined || after === undefined) return undefined;

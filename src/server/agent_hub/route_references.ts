@@ -4,7 +4,7 @@ import type { WatchOptions } from "../../ingress/named_secrets.ts";
 import { ObservedRoutes } from "../../ingress/observed_routes.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 
-/** It computes the routes as an agent's proxy does, so the two agree on what is needed. */
+/** Computes the routes in the same way as an agent's proxy, so that both agree on which objects are needed. */
 export class RouteReferences {
   readonly #routes: ObservedRoutes;
   readonly #listeners = new Set<() => void>();

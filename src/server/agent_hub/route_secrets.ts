@@ -76,7 +76,7 @@ export class RouteSecrets {
     if (used === undefined) return undefined;
     const { secret, data } = used;
     if (isForPod(agent, namespace, name)) return { ...secret, ...type };
-    // Annotations can contain a copy of the data, as that of `kubectl apply` does.
+    // Omit the annotations: they can contain a copy of the data, such as the one that `kubectl apply` writes.
     const { uid, resourceVersion, creationTimestamp } = secret.metadata;
     return { ...type, metadata: { namespace, name, uid, resourceVersion, creationTimestamp }, type: secret.type, data };
   }

@@ -1,4 +1,4 @@
-/** The front of the API for agents: it checks their certificates, serves their own routes, and accepts their tunnels. */
+/** The HTTP handler for agents: checks their certificates, serves their routes, and accepts their tunnels. */
 
 import { errorResponse, jsonResponse } from "../../api/http/respond.ts";
 import { pullStream } from "../../api/http/streams/pull_stream.ts";
@@ -98,7 +98,9 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     return registry.onChange(check);
   };
 
-  /** A request outside a tunnel, such as that of kubectl with an agent's certificate. A watch ends with the agent. */
+  /**
+   * Serves a request outside a tunnel, such as from kubectl with an agent's certificate. Revocation ends its watches.
+   */
   const serveDirectly = async (request: Request, peer: Peer): Promise<Response> => {
     const agent = await enrollment.authenticate(peer);
     const response = await serve(request, peer);

@@ -9,7 +9,7 @@ import type { AgentHost, AgentRegistry } from "./registry.ts";
 export interface AgentTunnelsOptions extends Pick<Env, "clock" | "log"> {
   readonly registry: AgentRegistry;
   readonly servers: Pick<Servers, "reachability" | "urlOf">;
-  /** This server's. */
+  /** The name of this server. */
   readonly nodeName: string;
 }
 

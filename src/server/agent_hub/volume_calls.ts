@@ -9,13 +9,15 @@ import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 
-/** By an operation that a server runs on an agent: what the agent may meanwhile call for the same volume. */
+/**
+ * Maps an operation that a server runs on an agent to the operations that the agent may call for that volume meanwhile.
+ */
 const delegated: ReadonlyMap<string, readonly string[]> = new Map([
   ["move-copy", ["move-read"]],
   ["move-finish", ["move-read", "move-summarize"]],
   ["move-discard", ["directory-inspect"]],
 ]);
-/** Lists of names and epochs, with which a node detects that its copy is out of date. */
+/** Any agent may call these. They list volume names and epochs, from which a node detects that its copy is stale. */
 const open: ReadonlySet<string> = new Set(["replica-volumes", "replica-status"]);
 
 const OfMove = z.object({ volumeName: z.string() });

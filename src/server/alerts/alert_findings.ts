@@ -42,7 +42,7 @@ export interface FindingSources extends Pick<Env, "clock" | "pki"> {
   readonly kubelets: KubeletDirectory;
   readonly caller: NodeCaller;
   readonly servers: () => ClusterSnapshot["servers"];
-  /** Of the cluster; its servers renew their own certificates. */
+  /** The cluster's CA certificate. Server certificates are not checked, because servers renew them automatically. */
   readonly caPem: string;
 }
 
@@ -117,7 +117,7 @@ async function backupState(client: Client, nowMs: number): Promise<ClusterSnapsh
     return state.success ? { problem: backupProblem(state.data, nowMs), state: state.data } : undefined;
   } catch (error) {
     if (!isNotFound(error)) throw error;
-    // One that is set, and not carried out yet.
+    // A schedule may exist that has not run yet.
     const isSet = await client.get(secretKind, scheduleObject).then(
       () => true,
       () => false,
@@ -128,11 +128,11 @@ async function backupState(client: Client, nowMs: number): Promise<ClusterSnapsh
 
 interface CertificateQuery {
   readonly resourceVersion?: string;
-  /** Whose Secrets count; default: those of all namespaces. */
+  /** Selects the namespaces whose Secrets are included (default: all). */
   readonly isSeen?: (namespace: string) => boolean;
 }
 
-/** The cluster's authority, and those in Secrets. */
+/** Returns the cluster's CA certificate and the certificates in TLS Secrets. */
 export async function servedCertificates(
   { client, pki, caPem }: Pick<FindingSources, "client" | "pki" | "caPem">,
   { isSeen = () => true, ...from }: CertificateQuery = {},
@@ -177,7 +177,7 @@ const Summary = z.object({
 });
 const diskLimitMs = 5000;
 
-/** A node that does not answer has findings of its own. */
+/** Returns nothing for a node that does not respond, because other checks report that. */
 async function diskOf(node: string, { kubelets, clock }: FindingSources): Promise<Finding[]> {
   const limit = abortAfter(clock, diskLimitMs);
   try {

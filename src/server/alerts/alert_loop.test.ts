@@ -34,9 +34,9 @@ const lost: Finding = {
 class World {
   readonly cluster: TestCluster;
   findings: readonly Finding[] = [];
-  /** Hosts that do not answer. */
+  /** The hosts that do not respond. */
   readonly away = new Set<string>();
-  /** Hosts that respond as the function says. */
+  /** Custom responses, by host. */
   readonly responses = new Map<string, () => Promise<Response>>();
   readonly called: string[] = [];
   readonly payloads: unknown[] = [];
@@ -46,7 +46,7 @@ class World {
     this.cluster = cluster;
   }
 
-  /** Returns what ends the term. */
+  /** Starts the alert loop as a new leader. Returns a function that ends its term. */
   lead(): () => void {
     const term = new AbortController();
     const { clock, client, log, sim } = this.cluster;
@@ -135,7 +135,7 @@ test("who does not answer is named, keeps nobody waiting, and hears of it later;
     expect(await world.problem()).toBe("webhook at hooks.example.com: hooks.example.com does not respond");
     const events = world.cluster.api.stored(eventKind).map(({ reason, count }) => [reason, count]);
     expect(events).toEqual([["AlertNotSent", 1]]);
-    // Three minutes until it is said, ten until somebody outside shall notice.
+    // The alert is first sent after three minutes. The heartbeat stops after ten more minutes of failures.
     const before = world.told("alive").length;
     expect(before).toBeGreaterThanOrEqual(2);
     expect(before).toBeLessThanOrEqual(4);

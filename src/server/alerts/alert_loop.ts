@@ -19,7 +19,7 @@ export interface AlertOptions extends DeliveryContext {
   readonly client: Client;
   readonly log: Log;
   readonly nodeName: string;
-  /** What is wrong now. Rejects when the cluster cannot be read. */
+  /** Returns the current problems. Rejects if the cluster cannot be read. */
   readonly findings: () => Promise<readonly Finding[]>;
 }
 
@@ -28,7 +28,7 @@ const evaluationIntervalMs = 30_000;
 /** Deliveries that finish within this time are recorded at once; slower ones by a later pass. */
 const deliveryGraceMs = 1000;
 
-/** As the leader, until `signal` is aborted. */
+/** Runs on the leader until `signal` is aborted. */
 export async function runAlerts(options: AlertOptions, signal: AbortSignal): Promise<void> {
   const { clock, log } = options;
   const loop = new AlertLoop(options);
@@ -50,7 +50,7 @@ class AlertLoop {
   readonly #options: AlertOptions;
   readonly #events: EventRecorder;
   readonly #messenger: Notifier;
-  /** What lies in the ConfigMap; undefined: it was not read yet. */
+  /** The ConfigMap's data as JSON; "" if it does not exist, and undefined before it is read. */
   #written: string | undefined;
   #report: AlertReport = { state: undefined, problem: undefined, trial: undefined };
   #wrongVersion = "";
@@ -105,7 +105,7 @@ class AlertLoop {
     await this.#write();
   }
 
-  /** Undefined: they are wrong, and somebody was told. */
+  /** Returns undefined, and reports a warning event, if the settings are invalid. */
   #settingsOf(secret: Observed<Secret>): AlertSettings | undefined {
     try {
       const settings = readSettings(secret.data);
@@ -123,7 +123,7 @@ class AlertLoop {
     }
   }
 
-  /** `wherry alerts test` */
+  /** Sends the test message that `wherry alerts test` requested, if any. */
   async #startTrial(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
     const asked = secret.metadata.annotations?.[testAlertAnnotation];
     if (asked === undefined || asked === this.#report.trial?.asked || asked === this.#startedTrial) return;
@@ -165,7 +165,7 @@ class AlertLoop {
     this.#written = known === undefined ? "" : JSON.stringify(reportData(this.#report));
   }
 
-  /** Only what the next leader must know: what nobody has been told yet it sees for itself. */
+  /** Stores only the alerts that were already sent. The next leader detects the others again. */
   async #write(): Promise<void> {
     const { client } = this.#options;
     const { state } = this.#report;
@@ -178,14 +178,14 @@ class AlertLoop {
     if (this.#written === "") await create();
     else
       await client.update(configMapKind, object).catch((error: unknown) => {
-        // Somebody has deleted it.
+        // The ConfigMap was deleted.
         if (isNotFound(error)) return create();
         throw error;
       });
     this.#written = text;
   }
 
-  /** The Secret is gone, and what came of it with it. */
+  /** Deletes the alert state after the Secret was deleted. */
   async #forget(): Promise<void> {
     if (this.#written !== "") await this.#options.client.delete(configMapKind, alertsObject).catch(absent);
     this.#written = "";

@@ -38,7 +38,7 @@ export class Notifier {
     this.#means = means;
   }
 
-  /** It may be seen by others than those who may know the address. */
+  /** Hashes the address, because it may be secret and the ID is stored in a ConfigMap. */
   idOf(target: Target): string {
     return createHash("sha256").update(addressOf(target)).digest("hex").slice(0, 12);
   }

@@ -1,4 +1,4 @@
-/** Reads what alerts need to tell whether clients can reach the apps. */
+/** Reads the objects that alerts need to check whether clients can reach the apps. */
 import type { Client } from "../../client/client.ts";
 import type { Applications } from "../../diagnosis/application_findings.ts";
 import { clusterApps } from "../../diagnosis/apps.ts";

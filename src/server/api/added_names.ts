@@ -1,4 +1,7 @@
-/** The certificate names that `wherry connect` has added. They are cached in a file, because TLS starts before the store. */
+/**
+ * The certificate names that `wherry connect` has added. They are cached in a file, because TLS starts before the
+ * store.
+ */
 import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import type { Disk } from "../../env/disk.ts";

@@ -44,7 +44,9 @@ export class ApiFailover {
     };
   }
 
-  /** Ends the watches that read from the wrong server, until `signal` is aborted. Informers resume them by themselves. */
+  /**
+   * Ends the watches that read from the wrong server, until `signal` is aborted. Informers resume them by themselves.
+   */
   async run(signal: AbortSignal): Promise<void> {
     const { servers, clock, log } = this.#options;
     let previous: string | undefined;

@@ -47,9 +47,9 @@ import { type ClientAs, identityClient } from "./identity_client.ts";
 import type { RequestFilters } from "./request_filters.ts";
 
 export interface ApiPortEnv extends CallerRoutesEnv {
-  /** Wherry's own: "0.1.0". */
+  /** Wherry's version, such as "0.1.0". */
   readonly version: string;
-  /** What a browser loads of the console. Absent: there is no console. */
+  /** Loads the console's static files. If absent, the console is not served. */
   readonly consoleApp?: () => Promise<AppFiles>;
 }
 
@@ -67,7 +67,7 @@ export interface ApiPortOptions {
   readonly routes: readonly CallerRoute[];
 }
 
-/** Serves the API, and leaves a kubeconfig for it. Rejects when the port is taken. */
+/** Serves the API, and writes the admin kubeconfig. Rejects if the port is in use. */
 export async function serveApi(
   options: ApiPortOptions,
   config: Config,
@@ -184,12 +184,12 @@ export async function serveApi(
   return { port: listening.port, clientAs };
 }
 
-/** "10.43.0.0/16" to "10.43.0.1". */
+/** For example, returns "10.43.0.1" for "10.43.0.0/16". */
 function firstAddress(cidr: string): string {
   return formatIpv4(ipv4ToNumber(cidr.split("/")[0] ?? "") + 1);
 }
 
-/** Only when the one that is there leads elsewhere: people change it, and a node must also start on a full disk. */
+/** Writes only if the existing file does not match `access`, because users edit it and the disk may be full. */
 async function writeKubeconfig(disk: Disk, path: string, access: KubeconfigOptions): Promise<void> {
   if ((await disk.exists(path)) && kubeconfigMatches(new TextDecoder().decode(await disk.readFile(path)), access))
     return;
@@ -201,7 +201,7 @@ interface CertificateOptions {
   readonly credentials: CredentialOptions;
 }
 
-/** This server's, made anew where the present one does not last. */
+/** Loads this server's certificate, and issues a new one if it expires soon or its names have changed. */
 export async function loadCertificate(
   { api, credentials }: CertificateOptions,
   config: Config,
@@ -222,7 +222,9 @@ export async function loadCertificate(
   return loadServerCertificate(pki, api.ca, names, { ...credentials, nowMs: clock.now() });
 }
 
-/** Until `signal` is aborted. With `admin`, a change of the added names takes effect at once. */
+/**
+ * Renews the certificate until `signal` is aborted. With `admin`, changes to the added names take effect immediately.
+ */
 export async function renewCertificate(
   listening: Listening,
   certificatePem: string,

@@ -34,26 +34,26 @@ import { agentOf, componentIdentity, inProcessTransport } from "./in_process_tra
 export interface ApiServer {
   readonly core: RunningApiCore;
   readonly kinds: KindRegistry;
-  /** Signs what clients and servers of the cluster are known by. */
+  /** The cluster's CA, which signs client and server certificates. */
   readonly ca: KeyPair;
   readonly adminToken: string;
   readonly cipher: ValueCipher;
   readonly encryption: KeyRing;
-  /** What the clients below have asked. */
+  /** The request metrics of the clients below. */
   readonly requests: ClientMetrics;
-  /** With the rights of an administrator. */
+  /** A client with administrator rights. */
   readonly admin: Client;
-  /** The same, but exempt from admission webhooks and policies. Only for the takeover of a restored store. */
+  /** Like `admin`, but exempt from admission webhooks and policies. Only for the takeover of a restored store. */
   readonly takeoverClient: Client;
-  /** Settled when the default roles are there, or could not be brought up to date. */
+  /** Resolves when the default RBAC roles are up to date, or when updating them has failed. */
   readonly defaultRoles: Promise<void>;
-  /** For a part of Wherry, with the rights of that name. Uses another server while this server's disk is full. */
+  /** A client for a Wherry component, acting as that user. Uses another server while this server's disk is full. */
   clientOf(name: string, group?: string): Client;
-  /** For what runs where the lead is: its writes are void once another term has begun. */
+  /** A client for a component that runs on the leader. Its writes are rejected once another term has begun. */
   leadersClient(name: string, term: number): Client;
 }
 
-/** Rejects when the credentials cannot be read or made, and with ConfigError when a file that the settings name cannot be used. */
+/** Rejects if the credentials cannot be read or created, and with ConfigError if a configured file cannot be used. */
 export async function openApiServer(
   { store, servers }: Datastore,
   config: Config,
@@ -64,7 +64,7 @@ export async function openApiServer(
   lifecycle: Lifecycle,
 ): Promise<ApiServer> {
   const { clock, random, log } = env;
-  // What is secret is encrypted before the store sees it.
+  // Sensitive values are encrypted before they reach the store.
   const authority = await loadCa(env.pki, credentials);
   const encryptionKeys = await loadEncryptionKeys(credentials, authority.privateKeyPem);
   const cipher = new ValueCipher(random, keyBytes(encryptionKeys), [

@@ -9,7 +9,7 @@ import { describeError } from "../../env/log.ts";
 import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 
-/** Throws ConfigError when the policy cannot be read. */
+/** Rejects with ConfigError if the policy cannot be read or is invalid. */
 export async function openAudit(
   config: NonNullable<Config["audit"]>,
   core: ApiCore,

@@ -9,7 +9,7 @@ import { describeError } from "../../env/log.ts";
 import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 
-/** Rejects with ConfigError when a file that the settings name cannot be used. */
+/** Rejects with ConfigError if a configured file cannot be used. */
 export async function authenticationOptions(
   config: Config,
   adminToken: string,
@@ -44,7 +44,7 @@ async function staticTokens(path: string | undefined, disk: Disk): Promise<reado
   }
 }
 
-/** Rejects with ConfigError when the file of the issuer's authority cannot be read. */
+/** Rejects with ConfigError if the issuer's CA file cannot be read. */
 export async function oidcSettings(oidc: Config["oidc"], disk: Disk): Promise<OidcSettings | undefined> {
   if (oidc === undefined) return undefined;
   const { caFile, ...settings } = oidc;

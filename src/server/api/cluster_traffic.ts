@@ -17,10 +17,10 @@ export interface ClusterTrafficOptions {
 }
 
 const answerLimitMs = 3000;
-/** What this server has in memory is enough, and is there without a majority of the servers too. */
+/** Reads from this server's cache, which is recent enough and works without a quorum. */
 const fromMemory = { resourceVersion: "0" };
 
-/** `isSeen`: whether the asker may see the pods of a namespace. */
+/** `isVisible` returns whether the client may see the pods of a namespace. */
 export async function clusterTraffic(
   { client, kubelets, clock }: ClusterTrafficOptions,
   isSeen: (namespace: string) => boolean,

@@ -12,7 +12,7 @@ import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Store } from "../../store/store.ts";
 import { loadStoredCa } from "../datastore/stored_ca.ts";
 
-/** Where its authority lies in the store. */
+/** The store key of the front-proxy CA. */
 export const frontProxyCaKey = "/wherry/front-proxy-authority";
 const frontProxy = {
   key: frontProxyCaKey,
@@ -22,10 +22,10 @@ const frontProxy = {
 const commonName = "front-proxy-client";
 const where = { namespace: "kube-system", name: "extension-apiserver-authentication" };
 
-/** Looked after again once in this time. */
+/** How long the certificate is cached before it is checked for renewal. */
 const keptMs = 3_600_000;
 
-/** The certificate, made at the first call and renewed before it ends. */
+/** Returns a function that loads the certificate. It is issued on first use, and renewed before it expires. */
 export function frontProxyCertificate(
   store: Store,
   cipher: ValueCipher,
@@ -48,7 +48,7 @@ export function frontProxyCertificate(
   };
 }
 
-/** What every extension server reads when it starts: whom to believe who asks, and in which headers. */
+/** Publishes the ConfigMap from which extension servers read the trusted CAs and the names of the identity headers. */
 export async function publishFrontProxy(
   store: Store,
   cipher: ValueCipher,

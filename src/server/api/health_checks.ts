@@ -3,17 +3,17 @@ import type { Store } from "../../store/store.ts";
 
 export interface HealthState {
   readonly store: Pick<Store, "status">;
-  /** Of an external etcd: why it is not to be relied on. */
+  /** Returns why the external etcd is unhealthy, if it is. Undefined with the embedded store. */
   readonly problem: (() => string | undefined) | undefined;
-  /** The roles are being read: requests wait until they are. */
+  /** True while the RBAC roles are being loaded. Requests wait until then. */
   isLoading(): boolean;
-  /** The default roles were not written yet. */
+  /** True until the default roles have been written. */
   isNew(): boolean;
-  /** Aborted when the server ends. */
+  /** Aborted when the server shuts down. */
   readonly ending: AbortSignal;
 }
 
-/** What /readyz and /livez look at, by the names that Kubernetes has for it and people exclude. */
+/** The checks of /readyz and /livez. They have Kubernetes' names, so that `?exclude=` works as usual. */
 export function healthChecks({ store, problem, isLoading, isNew, ending }: HealthState): HealthCheck[] {
   return [
     problem === undefined
@@ -22,7 +22,7 @@ export function healthChecks({ store, problem, isLoading, isNew, ending }: Healt
           live: true,
           check: () => (store.status().alarm === "CORRUPT" ? "the store is corrupt: see the log" : undefined),
         }
-      : // A restart of this server would not bring it back.
+      : // Not a liveness check, because restarting this server does not fix an external etcd.
         { name: "etcd", live: false, check: problem },
     {
       name: "etcd-readiness",

@@ -30,7 +30,7 @@ export function identityClient(
   identity: Identity,
   { userAgent = "wherry", address = "127.0.0.1", forwardedFor, signal: lifetime }: IdentityClientOptions = {},
 ): RestClient {
-  /** Reading the body to its end releases the request's seat, and completes its audit event. */
+  /** Reading the body to its end releases the request's flow-control seat, and completes its audit event. */
   const textOf = (response: Response) => response.text().finally(() => notifyWritten(response));
 
   const send = async (request: ApiRequest, signal: AbortSignal | undefined) => {

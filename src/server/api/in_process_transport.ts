@@ -3,14 +3,14 @@ import type { ApiCall, Transport, TransportEvent, WatchCall } from "../../client
 import { copyJson } from "../../lib/json/fields.ts";
 
 /**
- * The client's door straight into the API: same registry, identity, authorization and admission as over HTTP, without
- * serialising. Objects are shared with the API's cache; a body that is handed in is copied, because the API keeps it.
+ * Calls the API directly, with the same identity, authorization and admission as over HTTP, but without serialization.
+ * Returned objects are shared with the API's cache. Request bodies are copied, because the API retains them.
  */
 export function inProcessTransport(
   core: ApiCore,
   identity: Identity,
   fieldManager: string,
-  /** Given, writes are void once another term has begun. */
+  /** If set, writes are rejected once another term has begun. */
   term?: number,
 ): Transport {
   return {
@@ -23,7 +23,7 @@ export function inProcessTransport(
         name: call.name,
         subresource: call.subresource,
         query: call.query ?? {},
-        // The caller may go on using parts of it, and may have built it from shared objects.
+        // The caller may continue to use parts of the body, and may have built it from shared objects.
         body: copyJson(call.body),
         patchType: call.patchType,
         userAgent: fieldManager,
@@ -38,12 +38,12 @@ export function inProcessTransport(
   };
 }
 
-/** What managedFields call a part of Wherry: as Kubernetes' own parts are called there, "kubelet" and "kube-controller-manager". */
+/** A component's name in managedFields. It follows Kubernetes, such as "kubelet" or "kube-controller-manager". */
 export function agentOf(identityName: string): string {
   return identityName.startsWith("system:node:") ? "kubelet" : identityName.replace(/^system:/, "");
 }
 
-/** Who the parts of Wherry are to its own API. */
+/** The identity with which a Wherry component calls the API. */
 export function componentIdentity(name: string, ...groups: string[]): Identity {
   return { name, groups: [...groups, "system:authenticated"] };
 }

@@ -13,7 +13,7 @@ import { type ApiPortOptions, loadCertificate, renewCertificate } from "./api_po
 
 const retryMs = 30_000;
 
-/** A port that is taken stops nobody from starting: it is tried again, for metrics are all that is missing. Never rejects. */
+/** Never rejects. If the port is in use, this retries in the background, because only metrics are affected. */
 export async function serveKubelet(
   options: Pick<ApiPortOptions, "api" | "credentials">,
   kubelet: () => KubeletLink | undefined,

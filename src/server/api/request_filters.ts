@@ -35,11 +35,11 @@ export interface RequestFilters {
   } & Required<Pick<HttpOptions, "readPod">>;
   /** For the controller of APIServices. */
   checkExtension(apiService: Observed<APIService>): Promise<Availability>;
-  /** For autoscalers: GET of a path that another server answers; undefined when none is registered for it. */
+  /** For autoscalers: gets a path from an extension server. Resolves with undefined if none is registered for it. */
   readExtension(path: string): Promise<unknown>;
-  /** For Prometheus: which servers behind APIServices are away. */
+  /** Prometheus metrics on the availability of APIServices. */
   families(): readonly Family[];
-  /** Writes what is left of the audit log. */
+  /** Flushes the audit log. */
   close(): Promise<void>;
 }
 
@@ -49,7 +49,7 @@ export interface RequestFiltersOptions {
   readonly credentials: CredentialOptions;
 }
 
-/** Throws ConfigError when the audit policy is wrong. What it watches ends with `signal`. */
+/** Rejects with ConfigError if the audit policy is invalid. The informers stop when `signal` is aborted. */
 export async function createRequestFilters(
   { api, store, credentials }: RequestFiltersOptions,
   config: Pick<Config, "audit">,
@@ -61,7 +61,7 @@ export async function createRequestFilters(
   await publishFrontProxy(store, cipher, pki, client, api.ca.certificatePem);
   const auditing = config.audit === undefined ? undefined : await openAudit(config.audit, core, env);
 
-  // Objects that requests are judged by, kept at hand.
+  // Cache the objects that are needed to route and classify every request.
   const watched = new Informers({ client, clock, random, log });
   const apiServices = watched.of(apiServiceKind);
   const flowSchemas = watched.of(flowSchemaKind);

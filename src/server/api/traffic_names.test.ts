@@ -20,7 +20,7 @@ const service = (namespace: string, name: string, clusterIP: string, selector?: 
   spec: { clusterIP, selector },
   status: {},
 });
-// Sound: these are the fields that names come from.
+// The cast is safe, because only these fields are read.
 const objects = {
   pods: [pod("shop", "front", "10.42.0.2"), pod("shop", "cart", "10.42.0.3"), pod("bank", "safe", "10.42.0.4")],
   services: [
@@ -50,7 +50,7 @@ const reports: NodeTraffic[] = [
     seconds: 10,
     calls: [
       call("10.42.0.2", "10.43.0.3", "10.42.0.3"),
-      // Its pod is gone: the Service says who it was.
+      // The endpoint's pod no longer exists, so the Service's selector identifies the workload.
       call("10.42.0.2", "10.43.0.3", "10.42.0.99"),
       call("10.42.0.3", "10.42.0.4", "10.42.0.4"),
       call("10.42.0.4", "10.43.0.1"),

@@ -14,14 +14,17 @@ interface Owned {
 export interface TrafficObjects {
   readonly pods: readonly Observed<Pod>[];
   readonly services: readonly Observed<Service>[];
-  /** ReplicaSets and Jobs, which have makers of their own. */
+  /** ReplicaSets and Jobs, which own pods and are owned by other workloads in turn. */
   readonly makers: readonly Owned[];
 }
 
 type Named = Extract<TrafficPeer, { readonly name: string }>;
 type Call = NodeTraffic["calls"][number];
 
-/** The busiest first. Of namespaces that are not seen no name is told, and nothing of what goes on between two of them. */
+/**
+ * Returns the flows, busiest first. Peers in namespaces that are not visible become "hidden", and flows without any
+ * visible peer are omitted.
+ */
 export function namedTraffic(
   reports: readonly NodeTraffic[],
   objects: TrafficObjects,
@@ -61,7 +64,7 @@ export function namedTraffic(
   return [...found.values()].sort((a, b) => b.bytesPerSecond - a.bytesPerSecond || b.connections - a.connections);
 }
 
-/** Every pod asks it for names: that says nothing of applications. */
+/** Traffic to the cluster's DNS server is omitted, because every pod uses it. */
 const isNameServer = ({ metadata }: Observed<Service>) =>
   metadata.namespace === "kube-system" && metadata.name === "kube-dns";
 
@@ -94,7 +97,7 @@ class Names {
     return this.#pods.get(address);
   }
 
-  /** The workload that answered; one that is gone by now: who answers there today. */
+  /** The workload that served the call. If its pod is gone, the workload that the Service selects now. */
   called({ to, endpoint }: Call): Named | undefined {
     const service = this.#services.get(to);
     if (service !== undefined && isNameServer(service)) return undefined;

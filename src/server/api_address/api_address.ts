@@ -109,7 +109,7 @@ export async function startApiAddress(
         const atMs = clock.monotonicMs();
         if (mac !== verified.mac) verified = { mac, atMs: Number.NEGATIVE_INFINITY, failures: 0 };
         const current = verified;
-        // The first failure may be a server that was just stopping, so it is confirmed soon.
+        // The first failure may come from a server that was stopping, so check again soon.
         if (atMs - current.atMs < (current.failures === 1 ? 2 * requestTimeoutMs : verifyHolderEveryMs)) return;
         current.atMs = atMs;
         get(`https://${address}:${config.httpsListenPort}/cacerts`).then(

@@ -10,13 +10,13 @@ export interface ElectionOptions {
   /** The IP addresses of this server and of the others. */
   readonly own: string;
   others(): readonly string[];
-  /** False if this server already knows that it cannot serve writes. */
+  /** False if this server is already known to be unable to serve writes. */
   isEligible(): boolean;
   /** Resolves when a quorum has confirmed a read of this server. */
   confirmOwnQuorum(): Promise<unknown>;
   /** Resolves when a quorum has confirmed a read of another server. */
   confirmOtherQuorum(): Promise<unknown>;
-  /** Called on every poll that hears another host with the address. */
+  /** Called on every poll that detects another host with the address. */
   heardHolder(mac: string): void;
 }
 
@@ -40,7 +40,7 @@ interface ElectionState {
   readonly unconfirmedMs: number;
   /** The time for which no other host has had the address. */
   readonly silentMs: number;
-  /** Whether the quorum or a neighbour was heard during that silence. */
+  /** Whether the quorum or a neighbour responded during that time. */
   readonly isOnNetwork: boolean;
   /** The number of consecutive polls in which another host had the address too. */
   readonly conflicts: number;
@@ -50,7 +50,7 @@ function shouldHold(state: ElectionState): boolean {
   const { rank, servers, unconfirmedMs, conflicts } = state;
   if (!state.isEligible || unconfirmedMs > unconfirmedLimitMs) return false;
   if (!state.isHolding) return state.isOnNetwork && state.silentMs >= takeAfterMs + rank * tickMs;
-  // No two servers have the same limit, so one of them keeps the address, even if an election leaves both in doubt.
+  // Each server has a different limit, so one of them keeps the address even if neither can confirm a quorum.
   const byRank = 2 * (servers - 1 - rank);
   return conflicts <= (unconfirmedMs < doubtMs ? byRank + 2 * servers - 1 : byRank);
 }

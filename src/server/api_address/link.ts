@@ -2,13 +2,13 @@
 export interface FloatingAddressLink {
   /** Why this host cannot announce the address, or undefined if it can. */
   problem(): Promise<string | undefined>;
-  /** Adds the address, or extends its life. It is removed unless this is called at least once a second. */
+  /** Adds the address, or extends its lifetime. It is removed unless this is called at least once a second. */
   hold(): Promise<void>;
   /** Also removes an address that an earlier process left behind. */
   release(): Promise<void>;
   /** Sends gratuitous ARP. */
   announce(): void;
-  /** Returns what was heard since the last call, then probes for the address and for `neighbours`. */
+  /** Returns what was received since the last call, then sends ARP probes for the address and for `neighbours`. */
   poll(neighbours: readonly string[]): Heard;
   close(): void;
 }
@@ -16,6 +16,6 @@ export interface FloatingAddressLink {
 export interface Heard {
   /** The MAC address of another host that has the address. */
   readonly holder: string | undefined;
-  /** Whether any other host was heard. */
+  /** Whether a packet from any other host was received. */
   readonly anyHost: boolean;
 }

@@ -3,15 +3,18 @@ import type { CountSeries } from "../../kinds/metrics/forecast.ts";
 import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
 
 export const dayMinutes = 1440;
-/** Beyond that the largest namespace loses the keys that grew longest ago. */
+/** Above this limit, the namespace with the most keys loses its least recently increased keys. */
 const mostKeys = 1000;
 
 export class DayCounts {
-  /** By key, then by minute; those that grew last come last. */
+  /** By key, then by minute. The most recently increased key comes last. */
   readonly #grown = new Map<string, Map<number, number>>();
   #totals: ReadonlyMap<string, number> | undefined;
 
-  /** `minute`: a number that grows by one a minute. What was counted before the first call is of no known time. A total that shrank began anew. */
+  /**
+   * Records the current totals. `minute` increases by one each minute. The first call only sets the baseline. A total
+   * that has decreased is treated as a counter reset.
+   */
   note(minute: number, totals: ReadonlyMap<string, number>): void {
     const before = this.#totals ?? totals;
     this.#totals = totals;
@@ -42,7 +45,7 @@ export class DayCounts {
     return [...(this.#grown.get(key)?.values() ?? [])].reduce((sum, count) => sum + count, 0);
   }
 
-  /** Of the keys that begin with `prefix`, named by the rest; the last step ends with `minute`. */
+  /** Returns a series for each key that starts with `prefix`, named without it. The last step ends at `minute`. */
   timeSeries(prefix: string, minute: number, stepMinutes: number, steps: number): CountSeries[] {
     return [...this.#grown].flatMap(([key, minutes]) => {
       if (!key.startsWith(prefix)) return [];

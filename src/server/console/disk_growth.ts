@@ -1,13 +1,13 @@
 /** How fast a disk fills. Pure. */
 import { dayMinutes } from "./day_counts.ts";
 
-/** Less says nothing. */
+/** A shorter measurement gives no meaningful estimate. */
 const leastMinutes = 10;
 /** In a shorter measurement, one image pull would dominate the slope. */
 const settledMinutes = 120;
 
 export class DiskGrowth {
-  /** What was left, by minute. */
+  /** The available bytes, by minute. */
   readonly #available = new Map<number, number>();
 
   note(minute: number, availableBytes: number): void {

@@ -26,17 +26,17 @@ export interface NodeStatsRecorderOptions {
   readonly kubelet: KubeletLink;
   readonly kernelFiles: KernelFiles;
   readonly diskStats: Pick<DiskStats, "fileSystem">;
-  /** Where the store, images and volumes lie. */
+  /** The directories of the store, the images and the volumes. */
   readonly folders: () => Promise<readonly string[]>;
-  /** This node's; undefined: not known yet. */
+  /** This node's pods; undefined until they are known. */
   readonly pods: () => readonly Observed<Pod>[] | undefined;
-  /** By "namespace/service", since the proxy started; undefined: not known now. */
+  /** Request counts since the proxy started, by "namespace/service"; undefined if they are unavailable. */
   readonly requests: () => Promise<ReadonlyMap<string, number> | undefined>;
   readonly revision: () => number;
 }
 
 const minuteMs = 60_000;
-/** However many ask. */
+/** The minimum time between samples, however many requests arrive. */
 const freshMs = 2000;
 
 export class NodeStatsRecorder {
@@ -56,7 +56,7 @@ export class NodeStatsRecorder {
     this.#beganMs = options.clock.monotonicMs();
   }
 
-  /** Until `signal` is aborted. */
+  /** Takes a sample every minute until `signal` is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       void this.#look();
@@ -64,7 +64,7 @@ export class NodeStatsRecorder {
     }
   }
 
-  /** The kubelet, which answers for the diary too. */
+  /** The kubelet's link, extended with the routes for these statistics. */
   get link(): KubeletLink {
     const { kubelet } = this.#options;
     return {
@@ -111,7 +111,7 @@ export class NodeStatsRecorder {
       `${usageTimeSeriesPath}?${formatTimeSeriesQuery(range)}`,
       signal,
     );
-    // Sound: it is of this very process.
+    // The cast is safe, because the response comes from this process.
     const { stepMinutes, node, pods } = (await answer.json()) as UsageTimeSeries;
     const steps = [`${range.namespace}/`, this.#minute(), stepMinutes, node.cpuMillis.length] as const;
     return {
@@ -126,7 +126,7 @@ export class NodeStatsRecorder {
     return Math.floor(this.#options.clock.monotonicMs() / minuteMs);
   }
 
-  /** One at a time: a disk that hangs holds one thread. */
+  /** Only one sample is taken at a time, so that a hung disk blocks at most one thread. */
   #look(): Promise<void> {
     const { clock } = this.#options;
     if (clock.monotonicMs() - this.#lookedMs >= freshMs)
@@ -154,7 +154,7 @@ export class NodeStatsRecorder {
     }
   }
 
-  /** Folders on file systems of the same size to the byte are taken to lie on one. */
+  /** Directories whose file systems have exactly the same size are assumed to share one file system. */
   async #fileSystems() {
     const { folders, diskStats } = this.#options;
     const found = new Map<number, FileSystemStats & { readonly path: string }>();

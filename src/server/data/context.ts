@@ -6,7 +6,9 @@ import { findSchedule } from "../../volumes/backup/schedule_objects.ts";
 import type { VolumeCluster } from "../../volumes/cluster.ts";
 import type { Destinations } from "./destinations.ts";
 
-/** What a backup route works with. `client`, `caller` and `archive` have the rights of the user who sent the request. */
+/**
+ * What a backup route works with. `client`, `caller` and `archive` have the rights of the user who sent the request.
+ */
 export interface BackupContext extends VolumeCluster {
   readonly random: Random;
   readonly disk: Disk;

@@ -125,7 +125,7 @@ export class Jobs {
     const [stored] = (await store.range({ key: keyOf(kind) })).kvs;
     if (stored === undefined) return { job: undefined, revision: 0 };
     const revision = stored.modRevision;
-    // Sound: only #save writes this key.
+    // The cast is safe, because only #save writes this key.
     const record = JSON.parse(new TextDecoder().decode(stored.value)) as { clusterId: string; job: DataJob };
     const { job } = record;
     if (record.clusterId !== clusterId()) return { job: undefined, revision };

@@ -7,7 +7,7 @@ import type { VolumeCluster } from "../../volumes/cluster.ts";
 import { listVolumes } from "../../volumes/listing/list_volumes.ts";
 import { listDeletions, volumesIn } from "../../volumes/trash/deletions.ts";
 
-/** Undefined stands for all namespaces, and for a volume without a claim. */
+/** `namespace` is undefined to check access to all namespaces, which a volume without a claim also requires. */
 export type IsVisible = (namespace: string | undefined) => boolean;
 
 /** A user of one namespace does not see what an earlier namespace of the same name left behind. */

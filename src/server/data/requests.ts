@@ -1,4 +1,6 @@
-/** The request bodies of `/wherry/v1/data/`. No message repeats a value, because a field may hold a misplaced secret. */
+/**
+ * The request bodies of `/wherry/v1/data/`. No message repeats a value, because a field may hold a misplaced secret.
+ */
 import { z } from "zod";
 import { parseBackupName } from "../../backup/names.ts";
 import { scheduleProblem } from "../../kinds/batch/cron_schedule.ts";
@@ -69,7 +71,7 @@ export const RestoreRequest = SavedBackup.extend({
   /** Restore only this claim's data, or only `path` in it. */
   claim: ObjectName.optional(),
   path: InnerPath.optional(),
-  /** Of the claim if one is given, and otherwise of the namespace. */
+  /** The new name of the claim if `claim` is set, and otherwise of the namespace. */
   newName: ObjectName.optional(),
   inPlace: z.boolean().default(false),
   allowMixed: z.boolean().default(false),

@@ -7,20 +7,20 @@ import type { ClusterStore } from "../../store/cluster.ts";
 import type { Config } from "../process/config.ts";
 import type { KeyRing } from "./encryption.ts";
 
-/** What a backup is made of. */
+/** The inputs of a backup. */
 export interface BackupSource {
   readonly store: ClusterStore;
   readonly client: Client;
   readonly clock: Clock;
   readonly config: Config;
-  /** Wherry's own. */
+  /** Wherry's version. */
   readonly version: string;
   readonly authority: KeyPair;
   readonly adminToken: string;
   readonly encryption: Pick<KeyRing, "keys">;
 }
 
-/** The cluster's state as this server has it, once it has heard that it is the newest, with the cluster's secrets. */
+/** Streams the cluster's state and secrets. A consistent read first ensures that this server's copy is current. */
 export async function* backupArchive(source: BackupSource, hasVolumeData?: boolean): AsyncGenerator<Uint8Array> {
   const { store, clock, client, config, authority, adminToken, encryption, version } = source;
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });

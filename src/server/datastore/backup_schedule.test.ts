@@ -13,7 +13,7 @@ import type { Attempt, BackupResult } from "./scheduled_backup.ts";
 
 const minuteMs = 60_000;
 
-/** A cluster that is to be backed up at each full hour. `isBroken`: no backup succeeds. */
+/** Runs `check` on a cluster with an hourly backup schedule. Backups fail while `isBroken` is true. */
 async function withSchedule(
   check: (
     cluster: TestCluster,

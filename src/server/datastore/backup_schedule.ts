@@ -26,14 +26,14 @@ const pollMs = 15_000;
 const retryMs = 10 * 60_000;
 /** An attempt that finds the earlier backups missing writes nothing, so it can be repeated sooner. */
 const vanishedRetryMs = 60_000;
-/** Keeps the state far below the size limit of a ConfigMap. The oldest are listed. */
+/** Keeps the state far below the size limit of a ConfigMap. Only the oldest retained backups are listed. */
 const mostKept = 500;
 /** An attempt that moves no data for this long fails. Requests to a bucket have shorter timeouts of their own. */
 const stallMs = 20 * 60_000;
 /** A backup of volumes can take hours. It is recorded as active this often, so that it is not reported as missed. */
 const activeMs = 10 * 60_000;
 
-/** When a backup is to be made; undefined: never. `state` is of this schedule, or of none. */
+/** When the next backup is due; undefined if never. A `state` that belongs to another schedule is ignored. */
 export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
   if (state?.set !== schedule.set) return Date.parse(schedule.set);
   if (state.tried !== undefined)

@@ -1,6 +1,9 @@
 import type { Disk } from "../../env/disk.ts";
 
-/** The containers of a node carry its cluster's uid: who removes the node finds them by this file, also when the store cannot be read. */
+/**
+ * A node's containers are labelled with the cluster's UID. This file lets `wherry uninstall` find them without reading
+ * the store.
+ */
 export const clusterUidPath = (dataDir: string) => `${dataDir}/cluster-uid`;
 
 export async function saveClusterUid(disk: Disk, dataDir: string, clusterUid: string): Promise<void> {

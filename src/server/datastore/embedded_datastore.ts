@@ -20,16 +20,16 @@ import { saveEncryptionKeys } from "./encryption.ts";
 import { startWithQuorumRecovery } from "./quorum_recovery.ts";
 
 export interface EmbeddedDatastoreEnv extends Env {
-  /** Wherry's own: "0.1.0". */
+  /** Wherry's version, such as "0.1.0". */
   readonly version: string;
   /**
-   * Called once when this server cannot go on, and the process should end: the store can no longer keep its promises (a failed disk), or, with a
-   * ConfigError, the server was removed from its cluster.
+   * Called once if the process must exit: either the store has failed, such as after a disk error, or this server was
+   * removed from its cluster (a ConfigError).
    */
   readonly failed: (error: Error) => void;
 }
 
-/** Rejects when the store cannot be trusted, when the cluster does not let it in, and when it was removed from it. */
+/** Rejects if the store is corrupt, if the join is rejected, or if this server was removed from its cluster. */
 export async function openEmbeddedDatastore(
   config: Config,
   env: EmbeddedDatastoreEnv,
@@ -88,7 +88,7 @@ export async function openEmbeddedDatastore(
   const removed = untilRemoved(cluster, env, ending);
   const settled = Promise.race([cluster.ready, removed]);
   const isPortFree = serveUntilStoreReady(cluster, config, env, credentials, settled, ending);
-  // A server that nobody lets in any more would wait for the others for ever.
+  // Also watch for removal, because a removed server would wait for the others forever.
   const isRemoved = await settled
     .finally(() => isPortFree)
     .catch(async (error: unknown) => {
@@ -127,13 +127,16 @@ async function rejectTakenName(sources: NameSources, name: string, publicKey: st
   const problem = await readNameProblem(sources, { name, role: "server", publicKey });
   if (problem === undefined) return;
   const message = recorded ? `Cannot rename the server "${recorded}": ${problem}` : problem;
-  // As after a restore on an agent's host.
+  // This can happen after a restore on a former agent's host.
   const isAlone = sources.cluster?.members().length === 1;
   const advice = ". That command needs a running server, so start this server with another --node-name first";
   throw new ConfigError(isAlone ? message + advice : message);
 }
 
-/** Without its --datastore-endpoint, or its store, a server that was in a cluster would take an empty one for it, and its pods for strangers. */
+/**
+ * Rejects if the data directory belongs to a cluster but has no store, such as when --datastore-endpoint is omitted.
+ * The server would otherwise create an empty cluster, and treat its running pods as orphans.
+ */
 async function refuseToFoundAnother(disk: Disk, dataDir: string, directory: string): Promise<void> {
   const hasStore = (await disk.exists(directory)) || (await disk.exists(recovering(directory)));
   if (hasStore || !(await disk.exists(clusterUidPath(dataDir)))) return;

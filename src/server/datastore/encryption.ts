@@ -15,7 +15,7 @@ const requestTimeoutMs = 20_000;
 
 const pathOf = (dataDir: string) => `${dataDir}/pki/encryption.keys`;
 
-/** The keys of this server; at the first start the one that every server derives from the cluster's authority. */
+/** Loads this server's keys. At the first start, every server derives the same initial key from the CA's key. */
 export async function loadEncryptionKeys(options: CredentialOptions, caKeyPem: string): Promise<string[]> {
   const path = pathOf(options.dataDir);
   if (!(await options.disk.exists(path))) {
@@ -28,7 +28,7 @@ export async function loadEncryptionKeys(options: CredentialOptions, caKeyPem: s
     .trim()
     .split("\n");
   const parsed = EncryptionKeys.safeParse(lines);
-  // Not with what is in it: it is secret.
+  // Do not include the file's content in the error, because it is secret.
   if (!parsed.success) throw new Error(`Cannot read ${path}: restore it from a backup, or copy it from another server`);
   return parsed.data;
 }
@@ -48,7 +48,7 @@ export interface KeyRingOptions {
   readonly cipher: ValueCipher;
   /** Calls all other servers, including those that are down. */
   readonly callServers: GroupCall;
-  /** Writes anew what is not sealed by the newest key; resolves with how many values that were. */
+  /** Re-encrypts every value that does not use the newest key. Resolves with the number of values rewritten. */
   readonly reseal: () => Promise<number>;
   readonly log: Log;
 }
@@ -67,7 +67,7 @@ export class KeyRing {
     return this.#keys;
   }
 
-  /** On disk first: what is sealed by a key must be readable after a power cut. */
+  /** Saves the keys before using them, so that encrypted values are still readable after a power failure. */
   async adopt(keys: readonly string[]): Promise<void> {
     const { credentials, cipher } = this.#options;
     await saveEncryptionKeys(credentials, keys);
@@ -76,8 +76,9 @@ export class KeyRing {
   }
 
   /**
-   * A new key in the place of all others. Every server can read by it before any writes by it, and the old ones go when nothing is sealed by
-   * them any more. Interrupted anywhere, all stays readable, and another rotation finishes it.
+   * Replaces all keys with a new one. Every server can decrypt with the new key before any server encrypts with it, and
+   * the old keys are dropped only when no value uses them. If the rotation is interrupted, all data stays readable, and
+   * the next rotation completes it.
    */
   async rotate(): Promise<number> {
     if (this.#rotating) throw new StatusError(409, "Conflict", "an encryption key rotation is already in progress", {});

@@ -17,7 +17,7 @@ type EtcdConfig = Pick<Config, "dataDir" | "nodeName" | "nodeIp" | "bindAddress"
 type CredentialEnv = Pick<Env, "disk" | "random" | "pki" | "clock">;
 
 export interface EtcdEnv extends CredentialEnv, Pick<Env, "log"> {
-  /** Serves etcd's clients: real I/O, and loaded only where it is wanted. */
+  /** Starts the etcd server. It does real I/O, and its code is loaded only on demand. */
   readonly startEtcdServer: (options: EtcdServerOptions) => Promise<GrpcServer>;
 }
 
@@ -28,12 +28,12 @@ const checkAloneEveryMs = 5000;
 
 export interface EtcdPort {
   readonly port: number;
-  /** Ends with the signal. */
+  /** Resolves after the signal is aborted. */
   readonly renewing: Promise<void>;
   close(): Promise<void>;
 }
 
-/** Rejects when the port is taken or the credentials cannot be made; the message says which. */
+/** Rejects if the port is in use or the credentials cannot be created. */
 export async function serveEtcd(
   store: ClusterStore,
   config: EtcdConfig,
@@ -88,7 +88,9 @@ export async function serveEtcd(
 
 const etcdClients = { key: "/wherry/etcd-authority", commonName: "wherry-etcd-ca", of: "etcd's clients" };
 
-/** What the port serves with; for clients on this machine DATA-DIR/pki/etcd has ca.crt, client.crt and client.key. */
+/**
+ * Loads the port's TLS credentials. Also writes ca.crt, client.crt and client.key to DATA-DIR/pki/etcd for local use.
+ */
 export async function loadEtcdCredentials(
   store: Store,
   { dataDir, nodeName, nodeIp, bindAddress }: Omit<EtcdConfig, "etcdPort">,
@@ -97,7 +99,7 @@ export async function loadEtcdCredentials(
   const issuer = await loadStoredCa(store, pki, etcdClients);
   const caPath = `${dataDir}/pki/etcd/ca.crt`;
   const ca = new TextEncoder().encode(issuer.certificatePem);
-  // Written last: where it is another one, or none, so may be who has signed what lies beside it.
+  // ca.crt is written last. If it is missing or differs, another CA may have signed the certificates beside it.
   const known = (await disk.exists(caPath)) && Buffer.compare(await disk.readFile(caPath), ca) === 0;
   if (!known) for (const name of ["server", "client"]) await disk.remove(`${dataDir}/pki/etcd/${name}.crt`);
   const options = { disk, random, dataDir, nowMs: clock.now() };

@@ -17,7 +17,7 @@ import { type Config, readConfig } from "../process/config.ts";
 import { EtcdServers, externalEtcdClusterService, openExternalEtcd } from "./external_etcd.ts";
 
 const pki = realPki(realClock, realRandom);
-/** What they meet in; how it is reached does not matter here. */
+/** The store that all servers share. An embedded store replaces etcd, because the transport is not under test. */
 let etcd: Store;
 let directory: string;
 let opened: EtcdStoreOptions[];
@@ -59,7 +59,7 @@ async function openAs(config: Config, log: Log = silentLog) {
     ...{ disk: realDisk, clock: realClock, random: realRandom, log, pki },
     openEtcdStore: async (options: EtcdStoreOptions): Promise<Store> => {
       opened.push(options);
-      // The test's to close.
+      // Ignore `close`, because the test closes the shared store itself.
       return new Proxy(etcd, {
         get: (target, name) => {
           if (name === "close") return async () => {};
@@ -82,7 +82,7 @@ test("servers take over the authority and the token of the first one", async () 
   await openAs(configOf("a"));
   await openAs(configOf("b"));
   for (const name of ["ca.crt", "ca.key", "admin.token"]) expect(pkiFile("b", name)).toBe(pkiFile("a", name));
-  // And the first one when it is started again.
+  // The first server also keeps them after a restart.
   const before = pkiFile("a", "ca.crt");
   await openAs(configOf("a"));
   expect(pkiFile("a", "ca.crt")).toBe(before);
@@ -105,7 +105,7 @@ test("who does not belong to the cluster in that etcd is refused, and keeps what
     failure: [],
   });
   await openAs(configOf("c"));
-  // It has served.
+  // A server certificate marks the data directory as one that has served a cluster.
   writeFileSync(join(directory, "a", "pki", "apiserver.crt"), "");
   const own = pkiFile("a", "ca.crt");
   await expect(openAs(configOf("a"))).rejects.toThrow("is not the CA of the cluster in that etcd");
@@ -147,7 +147,7 @@ test("servers know of each other as long as they live", async () => {
   expect(a.servers.urlOf("b")).toBe("https://192.0.2.98:6443");
   expect(b.servers.apiAddresses()).toEqual(["192.0.2.97", "192.0.2.98"]);
   expect(a.servers.reachability("elsewhere")).toBeUndefined();
-  // One more that has the name of one that lives, and is not the same.
+  // A different server with the name of a running one is rejected.
   rmSync(join(directory, "b"), { recursive: true });
   await expect(openAs(configOf("b"))).rejects.toThrow(
     'A server named "b" with a different data directory already uses that etcd',

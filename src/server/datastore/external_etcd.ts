@@ -29,7 +29,7 @@ import { ConfigError } from "../process/settings.ts";
 import { clusterUidPath } from "./cluster_uid.ts";
 
 export interface ExternalEtcdEnv extends Pick<Env, "disk" | "clock" | "random" | "log" | "pki"> {
-  /** Real I/O, and loaded only where it is wanted. */
+  /** Connects to etcd. It does real I/O, and its code is loaded only on demand. */
   readonly openEtcdStore: (options: EtcdStoreOptions) => Promise<Store>;
 }
 
@@ -40,7 +40,7 @@ const afterServers = "/wherry/servers0";
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (value: Uint8Array) => new TextDecoder().decode(value);
 
-/** Rejects when etcd cannot be used, and when this server is not one of the cluster that is in it. */
+/** Rejects if etcd cannot be used, or if this server does not belong to the cluster that is stored there. */
 export async function openExternalEtcd(
   datastore: DatastoreConfig,
   config: Config,
@@ -93,7 +93,7 @@ export async function openExternalEtcd(
   }
 }
 
-/** To another machine, that is. */
+/** Whether the endpoint uses plain HTTP to another host. */
 function isInTheClear(endpoint: string): boolean {
   const { protocol, hostname } = new URL(endpoint);
   return protocol === "http:" && !/^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
@@ -111,7 +111,7 @@ async function readPem(disk: Disk, flag: string, path: string | undefined): Prom
   return content;
 }
 
-/** The first server puts its authority and token there, those that follow take them over. */
+/** The first server stores its CA and admin token in etcd. Later servers adopt them. */
 async function shareCredentials(
   store: Store,
   config: Config,
@@ -119,7 +119,7 @@ async function shareCredentials(
   credentials: CredentialOptions,
 ): Promise<void> {
   const key = bytes(credentialsKey);
-  // The server's certificate is issued last: without it nobody trusts an authority that may be there.
+  // The server's certificate is issued last. Without it, no client trusts the local CA yet, so it can be replaced.
   const isNew = !(await disk.exists(`${config.dataDir}/pki/apiserver.crt`));
   let shared = (await store.range({ key })).kvs[0];
   if (shared === undefined) {
@@ -146,7 +146,7 @@ async function shareCredentials(
   if (difference !== undefined) throw new JoinError(`Cannot use the cluster in that etcd: ${difference}`);
   if (config.token !== undefined && config.token !== adminToken)
     throw new JoinError("--token does not match the token of the cluster in that etcd: omit --token");
-  // Clients trust the authority: another one must not take its place unasked.
+  // Clients already trust the local CA, so it must not be replaced silently.
   if (!isNew && (await loadCa(pki, credentials)).certificatePem !== authority.certificatePem)
     throw new CaError(
       `${config.dataDir}/pki/ca.crt is not the CA of the cluster in that etcd: use a different --datastore-endpoint, or an empty --data-dir`,
@@ -158,7 +158,7 @@ function parseCredentials({ value }: KeyValue): SharedCredentials {
   try {
     return SharedCredentials.parse(JSON.parse(text(value)));
   } catch {
-    // Not with the cause: it may quote what is secret.
+    // Omit the cause, because it may quote a secret.
     throw new Error(`Cannot read the key ${credentialsKey} in etcd: restore it from a backup`);
   }
 }
@@ -166,18 +166,18 @@ function parseCredentials({ value }: KeyValue): SharedCredentials {
 const Server = z.object({ name: z.string(), url: z.url(), publicKey: z.string() });
 type ServerRecord = z.infer<typeof Server>;
 
-/** A server that ends without a word is away after this time. */
+/** A server that exits without revoking its lease is considered down after this time. */
 const ttlSeconds = 15;
 const retryMs = 1000;
 
-/** The servers, each a key that lives as long as its server keeps its lease alive. */
+/** Tracks the servers. Each server has a key in etcd that exists as long as it renews its lease. */
 export class EtcdServers implements Servers {
   readonly #store: Store;
   readonly #own: ServerRecord;
   readonly #env: Pick<Env, "clock" | "log">;
-  /** All that were ever seen; undefined: away. */
+  /** Every server seen so far, by name. The value is undefined while that server is down. */
   readonly #servers = new Map<string, ServerRecord | undefined>();
-  /** When etcd has answered last. */
+  /** When etcd last responded. */
   #answeredMs = Number.NEGATIVE_INFINITY;
 
   constructor(store: Store, own: ServerRecord, env: Pick<Env, "clock" | "log">) {
@@ -190,7 +190,7 @@ export class EtcdServers implements Servers {
     return this.#servers.get(nodeName)?.url;
   }
 
-  /** Asked only where servers are members of a store of their own. */
+  /** The URLs of the running servers. Unlike with the embedded store, the list includes this server. */
   others(): string[] {
     return [...this.#servers.values()].flatMap((server) => (server === undefined ? [] : [server.url]));
   }
@@ -223,7 +223,9 @@ export class EtcdServers implements Servers {
     this.#answeredMs = this.#env.clock.monotonicMs();
   }
 
-  /** Returns the revision of what was read. Throws JoinError when another server has this one's name. */
+  /**
+   * Reads the servers, and returns the revision of that read. Throws JoinError if another server has this one's name.
+   */
   async read(): Promise<number> {
     const found = await this.#store.range({ key: bytes(serversPrefix), end: bytes(afterServers) });
     this.#answered();
@@ -273,7 +275,7 @@ export class EtcdServers implements Servers {
         log.debug("cannot register this server in etcd; retrying", { error: describeError(error) });
         await sleep(clock, retryMs, signal);
       }
-      // An etcd that is away at the end is not waited for.
+      // Do not delay the shutdown for an unreachable etcd.
       if (lease !== 0n && signal.aborted)
         await Promise.race([this.#store.leaseRevoke(lease).catch(() => undefined), sleep(clock, retryMs)]);
     }
@@ -291,7 +293,7 @@ export class EtcdServers implements Servers {
       }
   }
 
-  /** Resolves with the signal; rejects when the watch has ended. */
+  /** Resolves when `signal` is aborted, and rejects if the watch ends first. */
   #watch(startRevision: number, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const range = { key: bytes(serversPrefix), end: bytes(afterServers), startRevision };
@@ -313,7 +315,7 @@ export class EtcdServers implements Servers {
   }
 }
 
-/** There are no members to look after: etcd has its own, and servers join by being started with the same endpoint. */
+/** Rejects member operations: etcd manages its own members, and servers join by starting with the same endpoint. */
 export function externalEtcdClusterService(authority: KeyPair): ClusterService {
   const rejection = (what: string) =>
     new StatusError(409, "Conflict", `the store is an external etcd (--datastore-endpoint): ${what}`);

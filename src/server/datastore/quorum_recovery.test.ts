@@ -21,7 +21,7 @@ test("the last server of three goes on alone with all that it has, when it is to
     await clock.complete(third.start(), 60_000, "the start of the last server");
     expect((await clock.complete(third.client.get(configMapKind, boat.metadata), 1000)).data).toEqual(boat.data);
     expect(await membersAt(third, sim)).toMatchObject({ hasQuorum: true, members: [{ name: "n3" }] });
-    // A flag that was forgotten does nothing more.
+    // If the flag is left in place, the next start does not recover again.
     const { clusterId } = await membersAt(third, sim);
     third.kill();
     await clock.complete(third.start(), 60_000, "the next start");

@@ -4,20 +4,21 @@ import { type EmbeddedStoreOptions, startEmbeddedStore } from "../../store/embed
 import { type ForcedClusterResult, type FoundingMember, forceNewCluster } from "../../store/recovery/new_cluster.ts";
 import { containsStore, findDamage } from "../../store/recovery/recovery.ts";
 
-/** Others that were started at the same moment are there by then. */
+/** Long enough for servers that were started at the same time to connect. */
 const peerWaitMs = 30_000;
 
 export interface QuorumRecoveryOptions {
   readonly dataDir: string;
-  /** The flag is given. */
+  /** Whether `--recover majority` was given. */
   readonly isWanted: boolean;
 }
 
 /**
- * Starts the store. When the flag is given, and no majority is there within half a minute, the store goes on as a cluster of its own, and the log
- * says what may be missing.
+ * Starts the store. If the flag is given and no quorum forms within 30 seconds, the store continues as a single-server
+ * cluster, and logs which writes may be lost.
  *
- * The flag counts once, until a start without it: forgotten in a unit file it would divide the cluster the next time that all servers start.
+ * The flag takes effect only once, until a start without it. Otherwise, a flag left in a unit file would split the
+ * cluster the next time that all servers start.
  */
 export async function startWithQuorumRecovery(
   options: EmbeddedStoreOptions,
@@ -58,7 +59,7 @@ export async function startWithQuorumRecovery(
 }
 
 function tell(log: EmbeddedStoreOptions["log"], { aside, left, newest }: ForcedClusterResult): void {
-  // Objects say when they were written, unless they are encrypted.
+  // Objects contain the time of their last write, unless they are encrypted.
   const times = new TextDecoder().decode(newest?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];
   const names = left.map(({ id, name }) => name || id.toString(16)).join(", ");
   log.warn(

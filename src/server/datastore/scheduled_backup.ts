@@ -21,7 +21,7 @@ import type { prepareScheduledVolumes, ScheduledVolumesOptions } from "./schedul
 export interface BackupSources extends Pick<Env, "clock" | "log" | "disk" | "httpClient"> {
   readonly client: Client;
   readonly caller: NodeCaller;
-  /** backup/archive.ts */
+  /** Streams the archive, in the format of backup/archive.ts. */
   readonly archive: (hasVolumeData: boolean) => AsyncIterable<Uint8Array>;
   /** The store's cluster ID: the same on every server, and new after a restore. */
   readonly incarnation: () => string;

@@ -8,14 +8,17 @@ import type { Store } from "../../store/store.ts";
 const StoredCaSchema = z.object({ certificatePem: z.string(), privateKeyPem: z.string() });
 
 export interface StoredCa {
-  /** Where it lies. */
+  /** The store key. */
   readonly key: string;
   readonly commonName: string;
-  /** Whose it is, for messages. */
+  /** What the CA is used for, in error messages. */
   readonly of: string;
 }
 
-/** The one in the store, encrypted when `cipher` covers it. Two servers that find none at the same time agree on whose is taken. */
+/**
+ * Loads the CA from the store, or creates it. It is encrypted if `cipher` covers its key. If two servers create it at
+ * the same time, both use the one that was written first.
+ */
 export async function loadStoredCa(store: Store, pki: Pki, which: StoredCa, cipher?: ValueCipher): Promise<KeyPair> {
   const key = new TextEncoder().encode(which.key);
   const present = (await store.range({ key })).kvs[0];
@@ -38,7 +41,7 @@ function parse(value: Uint8Array, { key, of }: StoredCa, cipher: ValueCipher | u
     const plain = value[0] === encryptedValueVersion && cipher ? cipher.decrypt(key, value) : value;
     return StoredCaSchema.parse(JSON.parse(new TextDecoder().decode(plain)));
   } catch {
-    // Not with the cause: it may quote what is secret.
+    // Omit the cause, because it may quote a secret.
     throw new Error(
       `Cannot read the CA for ${of} in the store key ${key}. Delete that key and restart the server to generate a new CA`,
     );

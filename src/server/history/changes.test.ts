@@ -28,7 +28,7 @@ test(
       const scale = { spec: { replicas: 1 } };
       await done(n1.client.patch(deploymentKind, web, "application/merge-patch+json", scale, { subresource: "scale" }));
       await patch({ metadata: { annotations: { note: "no change of what runs" } } });
-      // By a part of the cluster itself.
+      // A change by a system component is not recorded.
       await patch({ spec: { minReadySeconds: 1 } }, n1.server.client);
 
       const token = new TextDecoder().decode(await n2.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();

@@ -46,17 +46,17 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
   };
 }
 
-/** Controllers tell of themselves by Events. */
+/** System components are skipped, because controllers report their actions as Events. */
 const isPartOfCluster = (user: string) => user.startsWith("system:") && !user.startsWith("system:serviceaccount:");
 
-/** The paths at which two values differ; entries of lists by their names, where they have them. */
+/** The paths at which two values differ. List entries are identified by name if they all have one. */
 function differences(before: unknown, after: unknown, path: string): string[] {
   if (equalJson(before, after)) return [];
   const [from, to] = [partsOf(before), partsOf(after)];
   if (from === undefined || to === undefined) return [path];
   const steps = [...new Set([...to.keys(), ...from.keys()])];
   const found = steps.flatMap((step) => differences(from.get(step), to.get(step), path + step));
-  // The same entries in another order.
+  // If no entry differs, only the order has changed.
   return found.length === 0 ? [path] : found;
 }
 

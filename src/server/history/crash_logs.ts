@@ -46,7 +46,7 @@ export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): 
   return new Promise((resolve) => signal.addEventListener("abort", () => resolve(last), { once: true }));
 }
 
-/** Containers that ended badly, and by themselves, since `before`. */
+/** The containers that have failed since `before`. Pods that are being deleted are ignored. */
 export function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined, sinceMs: number): Status[] {
   if (pod.metadata.deletionTimestamp !== undefined) return [];
   const known = before && statusesOf(before);
@@ -73,7 +73,7 @@ async function tell(
   const endedMs = timeMs(ending.finishedAt) ?? clock.now();
   const { kvs } = await store.range({ key, serializable: true });
   const told = kvs[0] && (JSON.parse(new TextDecoder().decode(kvs[0].value)) as HistoryEvent);
-  // After a restart all pods are new.
+  // After a restart, the informer delivers every pod again, so this crash may already be recorded.
   if (told !== undefined && told.lastMs >= endedMs) return;
   const event: HistoryEvent = {
     namespace,

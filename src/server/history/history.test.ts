@@ -95,7 +95,7 @@ test(
       await allow("logs", "get", "pods/log");
       expect((await history(sim, node, token, "?namespace=default")).lines).toBe("no database");
       expect((await history(sim, node, undefined, "?since=yesterday")).status).toBe(400);
-      // Before the store forgets it.
+      // The history must reach the disk before the events expire from the store.
       expect(await done(node.disk.exists("/var/lib/wherry/history"))).toBe(false);
       await clock.advance(40 * 60_000);
       expect(await done(node.disk.list("/var/lib/wherry/history"))).toHaveLength(1);

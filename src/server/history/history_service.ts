@@ -21,7 +21,7 @@ export interface HistoryServiceOptions {
 
 /** The timeout for another server's history. The local history is usually complete without it. */
 const waitMs = 2000;
-/** The latest. */
+/** Only this many of the latest events are returned. */
 const most = 5000;
 
 /** Merges the histories of all servers, because one that was down has gaps. Also serves this one's to the others. */

@@ -9,14 +9,14 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { KeyValue, Store } from "../../store/store.ts";
 
-/** POD-UID/CONTAINER behind it, or WORKLOAD-UID/GENERATION. */
+/** Followed by POD-UID/CONTAINER for a crash, or by WORKLOAD-UID/GENERATION for a change. */
 export const crashLogPrefix = "/wherry/last-words/";
 const crashLogEnd = "/wherry/last-words0";
 
 export const retentionSeconds = 3600;
 const pageSize = 500;
 
-/** What is no Event, and belongs into every server's history. */
+/** Stores a record that is not an Event, so that every server adds it to its history. */
 export async function storeHistoryRecord(store: Store, expiry: TtlLeases, event: HistoryEvent): Promise<void> {
   const [key, value] = [keyBytes(crashLogPrefix + event.uid), new TextEncoder().encode(JSON.stringify(event))];
   const lease = await expiry.lease(retentionSeconds);
@@ -34,7 +34,10 @@ export async function readNamespaces(client: Client): Promise<ReadonlyMap<string
   );
 }
 
-/** A record outlives its namespace. It is of the present one if it was written after that was created. */
+/**
+ * Sets each record's namespace UID. A record can outlive its namespace, so it belongs to the current namespace of that
+ * name only if it was written after that namespace was created.
+ */
 async function withOwners(client: Client, store: Store, records: readonly KeyValue[]): Promise<HistoryEvent[]> {
   if (records.length === 0) return [];
   const namespaces = await readNamespaces(client);
@@ -49,7 +52,7 @@ async function withOwners(client: Client, store: Store, records: readonly KeyVal
   return owned;
 }
 
-/** As this server has them, also while it hears of no other. */
+/** Reads from this server's copy of the store, so it needs no quorum. */
 export async function recentEvents(client: Client, store: Store, afterRevision: number): Promise<Recent> {
   const first = await client.list(eventKind, { limit: pageSize, resourceVersion: "0" });
   const revision = Number(first.resourceVersion);

@@ -19,7 +19,7 @@ test.each([
   const seeking = await openNode(one, [other.publicKeySha256]);
   const link = linkWithFallbackAddresses({ open: async () => seeking.network }, { peerPort: 2380, server });
   const network = await link.open({ listen: undefined, identity: one, clusterId: () => 7n }, neverCalled);
-  // Nobody listens there.
+  // No process listens on this address.
   network.setPeers([{ publicKey: other.publicKeySha256, addresses: [`127.0.0.9:${moved.network.port}`], name }]);
   await until(() => seeking.events.includes("connected"), "a connection");
   await Promise.all([network.close(), moved.network.close()]);

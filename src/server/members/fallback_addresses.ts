@@ -7,7 +7,7 @@ import type { PeerLink, PeerTarget } from "../../env/peer_link.ts";
 
 export interface FallbackAddressOptions {
   readonly peerPort: number;
-  /** "https://192.0.2.7:6443": as it was given at the start, also when the cluster was joined long ago. */
+  /** The value of --server, such as "https://192.0.2.7:6443". It is also used on starts after the join. */
   readonly server: string | undefined;
 }
 
@@ -31,7 +31,7 @@ export function linkWithFallbackAddresses(link: PeerLink, fallbacks: FallbackAdd
 
 export function withFallbackAddresses(peer: PeerTarget, { peerPort, server }: FallbackAddressOptions): PeerTarget {
   const { addresses, name } = peer;
-  // Behind NAT: it calls us.
+  // A peer without an address is behind NAT, and opens the connection itself.
   if (addresses.length === 0) return peer;
   const lastPort = addresses[0]?.split(":").at(-1) ?? peerPort;
   const others = [

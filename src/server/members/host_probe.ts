@@ -1,12 +1,12 @@
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import type { Dialer } from "../../node/host.ts";
 
-/** On a network that carries pods' traffic an answer takes a few milliseconds. */
+/** A live host on the cluster's network responds within a few milliseconds. */
 const probeTimeoutMs = 500;
 
 /**
- * Whether a machine does not answer at all: it has lost its power or its network. One whose `wherry up` has ended, or begins anew, refuses the
- * connection at once; its pods go on.
+ * Whether a host does not respond at all, because it has lost power or its network. If only `wherry up` has exited or
+ * is restarting, the host refuses the connection immediately, and its pods are still running.
  */
 export async function isHostUnreachable(
   { dialer, clock }: { readonly dialer: Pick<Dialer, "connect">; readonly clock: Clock },

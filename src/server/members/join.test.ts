@@ -14,7 +14,10 @@ const token = formatJoinToken({
 });
 const place = { clusterId: "1", memberId: "2", members: [] };
 
-/** What joining comes to, and how often a place was asked for, when the server answers so, one after the other; the last one again and again. */
+/**
+ * Joins a fake server that sends the given responses in order, and then repeats the last one. Returns the outcome and
+ * the number of join requests.
+ */
 async function join(
   answers: { readonly cacerts?: (() => Response)[]; readonly join?: (() => Response)[] },
   stalls = 0,

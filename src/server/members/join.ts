@@ -1,6 +1,6 @@
 /**
- * Joins a server, a witness or an agent to a cluster. The new member authenticates with a token, and verifies the cluster by the
- * CA hash in that token.
+ * Joins a server, a witness or an agent to a cluster. The new member authenticates with a token, and verifies the
+ * cluster by the CA hash in that token.
  */
 import type { z } from "zod";
 import { type ClusterSettings, JoinGrant, type JoiningMember, type MemberGrant } from "../../api/cluster_service.ts";
@@ -18,12 +18,12 @@ import type { AgentJoinRequest } from "../tunnel/agent_protocol.ts";
 const maxCaBytes = 64 * 1024;
 const attemptTimeoutMs = 45_000;
 
-/** What a server says of itself to the others. */
+/** The name and addresses that this server advertises to the other members. */
 export function ownMemberDetails(config: Config): MemberDetails {
   return {
     name: config.nodeName,
     peerAddresses: [`${config.nodeIp}:${config.peerPort}`],
-    // The first one is the API's.
+    // The API's URL must come first.
     clientUrls: [
       `https://${config.nodeIp}:${config.httpsListenPort}`,
       ...(config.etcdPort === undefined ? [] : [`${etcdScheme}//${config.nodeIp}:${config.etcdPort}`]),
@@ -37,25 +37,25 @@ export function settingsOf(config: Config): ClusterSettings {
   return { clusterCidr, serviceCidr, serviceNodePortRange, clusterDomain, clusterDns, apiAddress };
 }
 
-/** Raised when a server cannot join: the person who started it can do something about it. */
+/** A failure to join that the user can fix. */
 export class JoinError extends Error {
   override readonly name = "JoinError";
 }
 
-/** What a joining process says to the cluster, and where. */
+/** A join request and the server that receives it. */
 export interface JoinRequest<T> {
   readonly role: JoinRole;
   readonly server: string;
   readonly token: string | undefined;
-  /** Default: that of servers and witnesses. */
+  /** Defaults to the route for servers and witnesses. */
   readonly path?: string;
   readonly applicant: JoiningMember | AgentJoinRequest;
   readonly answer: z.ZodType<T>;
 }
 
 /**
- * Asks the server at `server` for a place in its cluster, and waits while it cannot be reached. Throws JoinError when it refuses, and
- * when it is not the one that the token is of.
+ * Sends a join request to `server`, and retries while it is unreachable. Throws JoinError if the server rejects the
+ * request, or if the token is for another cluster.
  */
 export async function requestJoin<T>(
   { server, token: text, role, path = "/wherry/v1/join", applicant, answer }: JoinRequest<T>,
@@ -87,7 +87,7 @@ export async function requestJoin<T>(
           `Cannot join ${server}: the token is for a different cluster (the server's CA does not match the token). ` +
             "Check the address. If the cluster was re-created, create a new token on it",
         );
-      // Trusted from here on: only the holder of that authority's key can answer.
+      // The CA matches the token, so TLS now authenticates the server.
       const response = await env.httpClient.fetch(`${server}${path}`, {
         method: "POST",
         headers: { authorization: `Bearer ${text}`, "content-type": "application/json" },
@@ -110,7 +110,7 @@ export async function requestJoin<T>(
       throw new JoinError(
         `Cannot join ${server}: ${messageOf(body)}. To get a new token, run wherry token create --role ${role} on a server`,
       );
-    // The cluster is busy electing, or another server joins just now.
+    // 503 and 429 are temporary: an election is in progress, or another server is joining.
     if (status !== 503 && status !== 429) throw new JoinError(`Cannot join ${server}: ${messageOf(body)}`);
     await again("the cluster cannot add a member yet; retrying", messageOf(body), 1000);
   }
@@ -128,19 +128,19 @@ export async function fetchCa(server: string, env: Pick<Env, "httpClient">, sign
   return caPem;
 }
 
-/** Not asked for again when it cannot be read: each time a place is made. */
+/** An unreadable response is not retried, because every join request adds a member. */
 function readGrant<T>(body: string, answer: z.ZodType<T>, server: string): T {
   try {
     return answer.parse(JSON.parse(body));
   } catch {
-    // Not with the cause: it may quote what is secret.
+    // Omit the cause, because it may quote a secret.
     throw new JoinError(
       `Cannot join ${server}: this version does not understand its response. Run the same version of wherry on both hosts`,
     );
   }
 }
 
-/** As a server; refused too when its settings are not the cluster's. */
+/** Joins as a server. The cluster also rejects the request if this server's network settings differ from its own. */
 export function joinAsServer(
   config: Config & { readonly server: string },
   env: Pick<Env, "httpClient" | "clock" | "log">,
@@ -178,12 +178,12 @@ function messageOf(body: string): string {
     const status: unknown = JSON.parse(body);
     if (typeof status === "object" && status !== null && "message" in status) return String(status.message);
   } catch {
-    // Not ours: shown as it is.
+    // The body is not a Status, so it is shown unchanged.
   }
   return body.slice(0, 500);
 }
 
-/** How a server's own settings are not the cluster's, to who started it; undefined when they are. */
+/** Describes the first setting in which a server differs from the cluster; undefined if all match. */
 export function settingsMismatch(own: ClusterSettings, cluster: ClusterSettings): string | undefined {
   const flags = {
     clusterCidr: "--cluster-cidr",

@@ -62,7 +62,7 @@ test("the log hears by name who leads and that nobody does, each once; not of a 
   await clock.advance(10_000);
   expect(lines.splice(0)).toEqual(['info the cluster has a leader {"leader":"two","term":2}']);
 
-  // An election that ends at once is told by its outcome.
+  // A short election logs only its result.
   now = { ...status, leaderId: 0n };
   await clock.advance(2000);
   now = { ...status, leaderId: 3n, term: 3 };

@@ -30,7 +30,7 @@ export interface ClusterServiceOptions extends BackupSource {
   readonly encryption: Pick<KeyRing, "keys" | "adopt" | "rotate">;
 }
 
-/** What a server does for those who want to join, and for who looks after the members. */
+/** Serves join requests and the member administration API. */
 export function createClusterService(options: ClusterServiceOptions): ClusterService {
   const { store, config, log, authority, adminToken, encryption } = options;
   return {
@@ -43,7 +43,7 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
       if (applicant.role !== "witness") await checkVersion(options.client, applicant.version);
       const { nodeName: name, publicKey, peerAddresses, clientUrls } = applicant;
       const role = applicant.role === "witness" ? "witness" : "learner";
-      // Before there is a place: nobody would take it.
+      // Check before adding the member, so that a rejected server leaves no unused member behind.
       const difference = applicant.settings && settingsMismatch(applicant.settings, settingsOf(config));
       if (difference !== undefined) throw new StatusError(409, "Conflict", difference, {});
       await rejectCopiedKey(store, { name, publicKey }, options.clock);
@@ -101,7 +101,9 @@ export async function asStatus<T>(work: Promise<T>): Promise<T> {
   }
 }
 
-/** Keeps what the cluster knows of this server true, and gives it its vote once it has caught up. Resolves when both are done. */
+/**
+ * Updates this server's member record, and promotes it to a voter once it has caught up. Resolves when both are done.
+ */
 export async function maintainMembership(
   store: ClusterStore,
   config: Config,
@@ -124,7 +126,7 @@ export async function maintainMembership(
   }
 }
 
-/** Tells the log what an operator looks for first: who leads, or that nobody does. Until `signal` is aborted. */
+/** Logs each new leader, and the absence of a leader, until `signal` is aborted. */
 export async function logLeaderChanges(
   store: Pick<ClusterStore, "status" | "members" | "wasRemoved" | "connections">,
   { clock, log }: Pick<Env, "clock" | "log">,
@@ -136,10 +138,10 @@ export async function logLeaderChanges(
     const members = store.members();
     const nameOf = (id: bigint) => members.find((member) => member.id === id)?.name || idText(id);
     const now = leaderId === 0n ? "none" : `${leaderId} ${term}`;
-    // Twice in a row: an election takes less.
+    // Report a missing leader only after two consecutive checks, because an election takes less time.
     const lasts = now === seen || leaderId !== 0n;
     seen = now;
-    // Who was removed hears that instead (removal.ts).
+    // A removed server reports its removal instead (removal.ts).
     if (now !== told && lasts && !store.wasRemoved()) {
       told = now;
       if (leaderId !== 0n) log.info("the cluster has a leader", { leader: nameOf(leaderId), term });
@@ -165,25 +167,25 @@ function same(member: Member, self: ReturnType<typeof ownMemberDetails>): boolea
 /** A node's store, and the servers that share it. */
 export interface Datastore {
   readonly store: Store;
-  /** The same, where it is the embedded one. */
+  /** The same object as `store` if the store is embedded; undefined with an external etcd. */
   readonly cluster: ClusterStore | undefined;
   readonly servers: Servers;
-  /** Why requests fail now, for who asks whether this server is ready; undefined: nothing is known to be wrong. */
+  /** For readiness checks: returns why requests fail now, or undefined if no problem is known. */
   readonly problem?: () => string | undefined;
-  /** Keeps what the others know of this server true. Resolves when there is nothing more to do, or with the signal. */
+  /** Keeps this server's registration current. Resolves when no more updates are needed, or `signal` is aborted. */
   readonly maintainMembership: (signal: AbortSignal) => Promise<void>;
 }
 
-/** What this server knows of all that serve the cluster. */
+/** This server's view of all servers in the cluster. */
 export interface Servers {
-  /** Where a node's API answers; undefined: no server is on it. */
+  /** The API URL of a node; undefined if the node is not a server. */
   urlOf(nodeName: string): string | undefined;
   /**
-   * Whether a server's node is connected to this one, or is this one. Undefined if only its Lease can tell: the node is
-   * not a server, or its disk is full, so its kubelet may be unable to report.
+   * Whether a server is connected to this one, or is this one. Undefined if only the node's Lease shows its health: the
+   * node is not a server, or its disk is full, so its kubelet may be unable to report.
    */
   reachability(nodeName: string): boolean | undefined;
-  /** The APIs of all other servers, also of those that are away. */
+  /** The API URLs of all other servers, including those that are down. */
   others(): string[];
   /** The names of all other servers, including those that are down. */
   otherNames(): string[];
@@ -193,7 +195,7 @@ export interface Servers {
   failoverUrl(): string | undefined;
 }
 
-/** The members of the embedded store. `own`: this server's address. */
+/** The servers that are members of the embedded store. `own` is this server's IP address. */
 export function memberServers(store: ClusterStore, own: string): Servers {
   const failoverUrl = () => {
     const full = store.fullDisks();
@@ -246,7 +248,7 @@ export function memberServers(store: ClusterStore, own: string): Servers {
   };
 }
 
-/** As the leader: calls `write` whenever the cluster's API answers elsewhere than before, until `signal` is aborted. */
+/** Runs on the leader, and calls `write` whenever the set of API addresses changes, until `signal` is aborted. */
 export async function syncApiAddresses(
   servers: Servers,
   env: Pick<Env, "clock" | "log">,
@@ -268,6 +270,6 @@ export async function syncApiAddresses(
   }
 }
 
-/** Beyond the three seconds that a silent connection takes to be noticed. */
+/** This delay adds to the three seconds that it takes to detect a silent connection. */
 const lookForServersEveryMs = 2000;
 const lookAloneEveryMs = 5000;

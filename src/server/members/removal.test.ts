@@ -12,7 +12,7 @@ test("a member is taken for removed only when that lasts", async () => {
   const removed = untilRemoved(member, { clock }, new AbortController().signal).then((is) => {
     isOver = is;
   });
-  // As when all members start together.
+  // A member can briefly appear removed, such as when all members start together.
   await clock.advance(7000);
   isRefused = false;
   await clock.advance(2000);

@@ -9,14 +9,18 @@ import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 
 const lookEveryMs = 1000;
-/** The only member cannot be removed, and a server at rest wakes seldom. */
+/** The only member of a cluster cannot be removed, so it checks less often, which reduces idle wake-ups. */
 const lookAloneEveryMs = 5000;
-/** In a row. Members that start together know each other only when they have a leader. */
+/**
+ * Consecutive checks that confirm a removal. Members that start together recognise each other only after an election.
+ */
 const sureAfterLooks = 10;
-/** Who has asked this very server to remove itself gets an answer first. */
+/**
+ * Fewer checks suffice once the removal is applied. The delay lets this server respond to the removal request first.
+ */
 const sureOnceReadAfterLooks = 2;
 
-/** Resolves with true once this member is surely none any more, with false when `signal` is aborted. Never rejects. */
+/** Resolves with true once this member's removal is confirmed, and with false if `signal` is aborted. Never rejects. */
 export async function untilRemoved(
   member: Pick<ClusterStore, "wasRemoved" | "hasAppliedRemoval" | "connections">,
   { clock }: Pick<Env, "clock">,
@@ -24,7 +28,7 @@ export async function untilRemoved(
 ): Promise<boolean> {
   let looks = 0;
   while (looks < (member.hasAppliedRemoval() ? sureOnceReadAfterLooks : sureAfterLooks)) {
-    // The beat after a look that came late is near, and looks that count are a whole second apart.
+    // Consecutive checks must be a full second apart, and the aligned tick after a late check could come sooner.
     if (looks > 0) await sleep(clock, lookEveryMs, signal);
     else await nextAlignedTick(clock, member.connections().length > 0 ? lookEveryMs : lookAloneEveryMs, signal);
     if (signal.aborted) return false;
@@ -43,7 +47,10 @@ export function memberCloned(member: Pick<ClusterStore, "connections">, dataDir:
   );
 }
 
-/** What is wrong is the data directory: started again with it, a server ends in the same way. `members`: those that are left. */
+/**
+ * The error for a removed server. It is a ConfigError, because a restart with the same data directory fails again.
+ * `members` are the remaining members.
+ */
 export function serverRemoved(
   { dataDir, nodeName }: Pick<Config, "dataDir" | "nodeName">,
   members: readonly Member[],

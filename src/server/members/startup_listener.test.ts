@@ -26,7 +26,7 @@ test("after a power cut the only server that is back says for whom it waits, and
       /no leader for 7\d s.* 1 of 3 .*Unreachable: n1 \(since this server started 70 s ago\), n2 \(since .*recover majority/,
     );
     expect((await ask("/livez", {})).code).toBe(200);
-    // Who is nobody yet is not told of the cluster.
+    // An unauthenticated client gets no details about the cluster.
     expect((await ask("/wherry/v1/members", {})).text).not.toContain("n1");
     const seen = await membersAt(third, sim);
     expect(seen).toMatchObject({ hasQuorum: false, tolerates: 0 });

@@ -12,7 +12,7 @@ import type { Config } from "../process/config.ts";
 import { listMembers } from "./member_list.ts";
 import { adminTokenOf } from "./token_flag.ts";
 
-/** A start with all servers there takes less. */
+/** The listener starts after this delay. If all servers are up, the store is ready sooner. */
 const soonMs = 2000;
 
 type Waiting = Pick<ClusterStore, "status" | "members" | "connections" | "fullDisks" | "noLeaderReason"> & {
@@ -20,8 +20,8 @@ type Waiting = Pick<ClusterStore, "status" | "members" | "connections" | "fullDi
 };
 
 /**
- * Resolves when the store is ready, or cannot become so, and the port is free for the API. Until then every request is answered with 503 and words; who
- * shows the administrator's token is told of the members too.
+ * Resolves when the store is ready or has failed, and the port is free for the API. Until then, API requests get a 503
+ * response with an explanation. A client with the admin token can also list the members.
  */
 export async function serveUntilStoreReady(
   store: Waiting,
@@ -58,7 +58,7 @@ export async function serveUntilStoreReady(
     await isOver;
     await listening.close(0);
   } catch (error) {
-    // The API itself will say what is wrong with the port, or with the credentials.
+    // The API server reports a problem with the port or the credentials when it starts.
     log.debug("cannot serve status on the API port while waiting for the other servers", {
       error: describeError(error),
     });
@@ -96,12 +96,12 @@ async function answer(
     fullDisk === undefined || store.status().leaderId === 0n
       ? store.noLeaderReason()
       : `The disk of ${fullDisk} is full, so this server cannot catch up and start: free up disk space, or use another server`;
-  // Of a refusal to say which kinds there are kubectl shows no word; of warnings it does.
+  // kubectl hides the message of a failed discovery request, but prints its warnings.
   if (/^\/apis?$/.test(pathname)) return rejection(why, { warning: `299 - ${JSON.stringify(why)}` });
   return rejection(why);
 }
 
-/** Without Retry-After: kubectl would ask ten times before it says a word. */
+/** Omits Retry-After, because kubectl would retry ten times before it prints the message. */
 function rejection(message: string, headers: HeadersInit = {}): Response {
   const status = {
     kind: "Status",

@@ -9,15 +9,17 @@ interface TokenFlags {
   readonly dataDir: string;
 }
 
-/** Has the hash of the cluster's CA on a witness, which gets no certificates. */
+/** On a witness, which gets no certificates, this file stores the hash of the cluster's CA. */
 const caHashPath = (dataDir: string) => `${dataDir}/pki/ca.sha256`;
 
-/** The admin token that `--token` sets. A join token is never one, and neither is a value that is meant for `--server`. */
+/**
+ * The admin token that `--token` sets. A join token is never one, and neither is a value that is meant for `--server`.
+ */
 export function adminTokenOf({ server, token }: Pick<TokenFlags, "server" | "token">): string | undefined {
   return token === undefined || server !== undefined || isJoinToken(token) ? undefined : token;
 }
 
-/** Rejects with ConfigError if a server would found a cluster although it was given a join token. */
+/** Throws ConfigError if a server would create a new cluster although it was given a join token. */
 export function rejectFoundingWithJoinToken({ token }: Pick<TokenFlags, "token">): void {
   if (token === undefined || !isJoinToken(token)) return;
   throw new ConfigError(
@@ -27,8 +29,8 @@ export function rejectFoundingWithJoinToken({ token }: Pick<TokenFlags, "token">
 }
 
 /**
- * For a node that has joined. A token that does not fit its cluster must not stop it, because an earlier release
- * ignored such a token. Resolves to a warning if the token must not be used, and leaves that for `wherry doctor`.
+ * Checks `--token` on a node that has already joined. A token for another cluster must not stop the node, because an
+ * earlier release ignored it. Resolves to a warning if the token must not be used, and saves it for `wherry doctor`.
  */
 export async function checkLaterStart(flags: TokenFlags, disk: Disk): Promise<string | undefined> {
   const warning = await tokenWarning(flags, disk);

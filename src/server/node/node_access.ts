@@ -8,7 +8,7 @@ import type { ImagePeers } from "../../node/images/peers.ts";
  */
 export interface NodeAccess {
   readonly clusterUid: string;
-  /** The kubelet's, with the identity system:node:NAME. */
+  /** For the kubelet, with the identity system:node:NAME. */
   readonly kubeletClient: Client;
   /** For Services, EndpointSlices and Nodes. */
   readonly proxyClient: Client;

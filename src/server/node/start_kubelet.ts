@@ -58,7 +58,7 @@ interface KubeletNeeds {
   readonly imageOrigins: ImageOrigins;
   readonly fence: Fence;
   readonly httpMetrics: ProxyLink["figures"];
-  /** What the proxy was told to serve as HTTP. */
+  /** The proxy's current HTTP routes. */
   readonly http: () => HttpState | undefined;
 }
 
@@ -130,7 +130,7 @@ export async function startKubelet(
     clusterDns: config.clusterDns,
     clusterDomain: config.clusterDomain,
     settings: config.node,
-    // A proxy that is being replaced tells nothing for a moment.
+    // The proxy's metrics are briefly unavailable while it is being replaced.
     requestMetrics: async () => [
       ...access.requestMetrics(),
       ...httpFamilies((await httpMetrics?.().catch(() => undefined)) ?? {}),
@@ -166,7 +166,7 @@ async function withImageVolumes(
   return volumes.wrap(runtime);
 }
 
-/** What the console shows of this node's last day. Returns the kubelet, answering for that too. */
+/** Records this node's 24-hour statistics for the console. Returns the kubelet's link, extended to serve them. */
 export function startNodeStats(
   { link: kubelet, forgetUsage }: { readonly link: KubeletLink; readonly forgetUsage: (namespace: string) => void },
   { access, pods, runtime, http, httpMetrics }: KubeletNeeds,
@@ -198,7 +198,7 @@ export function startNodeStats(
   return stats.link;
 }
 
-/** Who may reach whom: in this node's kernel, for this node's pods. */
+/** Enforces NetworkPolicies for this node's pods, in this node's kernel. */
 function followPolicies(
   access: NodeAccess,
   podCidr: string,
@@ -223,7 +223,7 @@ function followPolicies(
   return policies;
 }
 
-/** Volumes on this node's own disk. */
+/** Starts the provisioner for local-path volumes on this node. */
 export function startLocalStorage(
   access: NodeAccess,
   trash: NodeTrash,

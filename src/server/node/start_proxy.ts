@@ -19,7 +19,7 @@ import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { NodeAccess } from "./node_access.ts";
 
-/** Services: a process of its own carries them, and outlives this one. */
+/** Starts the controller of the proxy, a separate process that forwards Service traffic and outlives this one. */
 export function startProxy(
   access: NodeAccess,
   pods: Informer<Pod> | undefined,
@@ -65,7 +65,7 @@ export function startProxy(
   return gate;
 }
 
-/** Of the addresses that Services of type LoadBalancer have, this node answers for some. */
+/** Announces the addresses of LoadBalancer Services that this node holds, and reports the host's networks and ports. */
 export function announceAddresses(access: NodeAccess, config: Config, env: ServerEnv, lifecycle: Lifecycle) {
   const announcing = runAddressAnnouncer(
     {
@@ -94,7 +94,7 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
   lifecycle.run("host information", runHostReport({ ...machine, client: access.kubeletClient }, lifecycle.ending));
 }
 
-/** What has a name in the cluster besides Services: the proxy is its DNS server too. */
+/** Watches the sources of DNS records other than Services. The proxy is also the cluster's DNS server. */
 function followNames(
   access: NodeAccess,
   events: EventRecorder,
@@ -117,7 +117,7 @@ function followNames(
   return { domain, address, forwards, namespaces, nodes, configMaps, log: log.with({ area: "dns" }), events };
 }
 
-/** What the proxy serves as HTTP. */
+/** The informers from which the proxy's HTTP routes are computed. */
 function followRoutes(access: NodeAccess, { clock, random, log }: ServerEnv, lifecycle: Lifecycle): RouteSources {
   const options = { client: access.client, clock, random, log };
   const informers = new Informers(options);

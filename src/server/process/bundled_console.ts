@@ -14,7 +14,7 @@ export async function bundleConsole(): Promise<AppFiles> {
     target: "browser",
     format: "esm",
     minify: true,
-    // What only one view needs, such as its editor, is loaded when that view is opened.
+    // Code that only one view needs, such as the editor, is loaded when that view is opened.
     splitting: true,
     naming: { chunk: "part-[hash].[ext]" },
     jsx: { runtime: "automatic", importSource: "preact", development: false },

@@ -21,7 +21,7 @@ export const capacityFlags: readonly Setting[] = [
   },
 ];
 
-/** A /24, less the network, the gateway and the broadcast address. */
+/** The addresses in a /24, minus the network, gateway and broadcast addresses. */
 const podAddresses = 253;
 const podCount = `must be a whole number from 1 to ${podAddresses}, because a node's pod CIDR is a /24`;
 

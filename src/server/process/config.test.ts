@@ -80,7 +80,7 @@ describe("readConfig", () => {
     expect(() => read(["--https-listen-port", "30443"])).toThrow(
       "https-listen-port 30443 is within service-node-port-range 30000-32767: a NodePort Service could take the port",
     );
-    // Nothing listens on the peers' port where etcd is the store.
+    // The peer port is unused with an external etcd.
     const etcd = ["--datastore-endpoint", "https://192.0.2.1:2379"];
     expect(read([...etcd, "--https-listen-port", "2380"]).httpsListenPort).toBe(2380);
   });

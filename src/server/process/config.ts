@@ -380,26 +380,26 @@ export interface DatastoreConfig {
   readonly keyFile?: string | undefined;
 }
 
-/** A node's configuration, checked. What only the machine knows (its name, its address) is filled in by up.ts. */
+/** A node's validated configuration. up.ts supplies the host's name and address as defaults. */
 export interface Config extends AddressSettings, NetworkSettings {
   readonly dataDir: string;
   readonly nodeName: string;
   readonly nodeIp: string;
-  /** It stays as it is; else it follows the machine's. */
+  /** True if --node-ip was set. Otherwise, the node IP follows changes of the host's address. */
   readonly isNodeIpGiven: boolean;
   readonly bindAddress: string;
   readonly httpsListenPort: number;
   readonly dockerHost: string | undefined;
   readonly writeKubeconfig: string;
-  /** A worker node. Its cluster CIDR, Service CIDR and DNS settings are replaced by the cluster's. */
+  /** True for a worker node. Its cluster CIDR, Service CIDR and DNS settings are replaced by the cluster's. */
   readonly agent: boolean;
   /** A server of the cluster to join. */
   readonly server: string | undefined;
   readonly peerPort: number;
   readonly kubeletPort: number;
-  /** Absent: there is none. */
+  /** If absent, the etcd API is not served. */
   readonly etcdPort?: number | undefined;
-  /** An etcd of somebody else's is the store. */
+  /** Set if an external etcd replaces the embedded store. */
   readonly datastore?: DatastoreConfig | undefined;
   /** A join token or the admin token; see members/token_flag.ts. */
   readonly token: string | undefined;
@@ -408,22 +408,25 @@ export interface Config extends AddressSettings, NetworkSettings {
   /** 0 turns the trash off. */
   readonly trashRetentionMs: number;
   readonly volumePoolPath?: string | undefined;
-  /** How reads are made linearisable (store/DESIGN.md). */
+  /** How reads are made linearizable (store/DESIGN.md). */
   readonly storeReads: "quorum" | "lease";
-  /** What becomes of a store that is damaged and alone, or of one whose majority is lost; absent: the start is refused, or waits. */
+  /**
+   * How to recover from a corrupt single-server store ("snapshot") or from lost quorum ("majority"). If absent, a
+   * corrupt store fails the start, and a server without quorum waits.
+   */
   readonly recover?: "snapshot" | "majority" | undefined;
   /** The arguments of the `wherry restore` that runs if the data directory has no store. */
   readonly restore?: readonly string[] | undefined;
   readonly tokenAuthFile: string | undefined;
-  /** People who sign in elsewhere: see api/authentication/oidc_users.ts. */
+  /** OpenID Connect authentication; see api/authentication/oidc_users.ts. */
   readonly oidc: (Omit<OidcSettings, "caPem"> & { readonly caFile: string | undefined }) | undefined;
   /** For the console's sign-in. Absent for a public client. */
   readonly oidcClientSecret?: { readonly file: string } | { readonly value: string } | undefined;
-  /** Encrypted in the store. */
+  /** The resources that are encrypted at rest. */
   readonly encryptResources: readonly { readonly group: string; readonly plural: string }[];
-  /** Who certifies the hosts of Ingresses that ask for it. */
+  /** The ACME CA that issues certificates for Ingresses. */
   readonly acme: AcmeSettings;
-  /** Absent: there is no audit log. */
+  /** If absent, there is no audit log. */
   readonly audit?:
     | {
         readonly policyFile: string;
@@ -433,10 +436,10 @@ export interface Config extends AddressSettings, NetworkSettings {
         readonly maxSizeMb: number;
       }
     | undefined;
-  /** Of what happened in the cluster; 0 days: none is kept. */
+  /** The retention of the event history. A `maxDays` of 0 turns the history off. */
   readonly history: { readonly maxDays: number; readonly maxSizeMb: number };
   readonly tolerationSeconds: TolerationSeconds;
-  /** A path, or "none" if the owner accepts fencing by the guard alone. */
+  /** A device path, or "none" to rely on the guard process alone for fencing. */
   readonly watchdogDevice: string;
   readonly disableUpgrade?: boolean | undefined;
   readonly node: NodeSettings;
@@ -446,7 +449,7 @@ export interface Config extends AddressSettings, NetworkSettings {
 
 export interface ConfigSources extends SettingSources {
   readonly hostName: () => string;
-  /** Undefined: the machine has none yet that others could reach. */
+  /** Returns undefined if the host has no reachable address yet. */
   readonly hostAddress: () => string | undefined;
 }
 
@@ -485,8 +488,8 @@ function oidcClientSecretOf(
 }
 
 /**
- * A flag wins over a variable, a variable over the file, the file over the default. Throws ConfigError, and NoAddressYet when all is right but
- * the machine's network is not there.
+ * Flags override variables, variables override the file, and the file overrides the defaults. Throws ConfigError for
+ * invalid settings, and NoAddressYet if they are valid but the host's network is not up.
  */
 export function readConfig(sources: ConfigSources): Config {
   const { values, sourceOf, given: names } = readSettings(upCommand, Settings, sources);
@@ -523,7 +526,7 @@ export function readConfig(sources: ConfigSources): Config {
   const oidcClientSecret = oidcClientSecretOf(values, sources.environment, sourceOf);
   const acme = acmeSettingsOf(values, sourceOf);
   const node = nodeSettingsOf(values);
-  // Last: a mistake is told at once, not when the network has come.
+  // Look up the address last, so that invalid settings are reported without waiting for the network.
   const nodeIp = given ?? sources.hostAddress();
   if (nodeIp === undefined) throw new NoAddressYet();
   return {
@@ -582,7 +585,7 @@ export function readConfig(sources: ConfigSources): Config {
   };
 }
 
-/** Undefined: the store is the embedded one. */
+/** Returns undefined if the embedded store is used. */
 function datastoreOf(
   values: z.infer<typeof Settings>,
   sourceOf: (name: string) => string,

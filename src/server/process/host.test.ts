@@ -38,7 +38,7 @@ describe("lockDataDirectory", () => {
   });
 
   test("the lock of a process that was killed and that nobody waits for is taken over", async () => {
-    // The shell becomes a program that does not wait for the child.
+    // The shell execs a command that never reaps its child, so the killed child stays a zombie.
     const parent = Bun.spawn(["sh", "-c", "sleep 600 & echo $!; exec sleep 600"], { stdout: "pipe" });
     try {
       const { value } = await parent.stdout.getReader().read();
@@ -69,7 +69,7 @@ describe("lockDataDirectory", () => {
     const script = `
       import { lockDataDirectory } from ${JSON.stringify(join(import.meta.dir, "host.ts"))};
       await lockDataDirectory(${JSON.stringify(directory)}).then(() => console.log("mine"), () => console.log("not mine"));
-      // Holds it until the last one has tried.
+      // Hold the lock until every process has tried to take it.
       await Bun.stdin.text();
     `;
     const starters = Array.from({ length: 6 }, () =>

@@ -18,8 +18,8 @@ export function hostName(): string {
 }
 
 /**
- * The IPv4 address of the interface that the default route leaves by; without one the first that others can reach. Undefined while there is none: the
- * network is not up yet.
+ * The IPv4 address of the default route's interface, or else the first reachable address. Undefined if the network is
+ * not up yet.
  */
 export function hostAddress(): string | undefined {
   const interfaces = networkInterfaces();
@@ -37,7 +37,9 @@ export function hostAddress(): string | undefined {
     .find((address) => address !== undefined);
 }
 
-/** Calls `read` until the machine has an address; says once that it waits. A signal ends the process meanwhile. */
+/**
+ * Calls `read` until the host has an address, and prints one message if it must wait. A signal still exits the process.
+ */
 export async function waitForAddress<T>(read: () => T, clock: Clock, say: (line: string) => void): Promise<T> {
   for (let told = false; ; told = true) {
     try {
@@ -53,8 +55,8 @@ export async function waitForAddress<T>(read: () => T, clock: Clock, say: (line:
 const addressCheckMs = 500;
 
 /**
- * Resolves with another address once `present` has left its interface for that (DHCP, another router). A link that is down for a while, or another
- * interface beside it, changes nothing.
+ * Resolves with the new address once another address has replaced `present` on its interface, such as through DHCP. A
+ * link that is temporarily down, or an additional interface, is ignored.
  */
 export async function waitForAddressChange(
   present: string,
@@ -68,7 +70,7 @@ export async function waitForAddressChange(
     const there = (device === undefined ? undefined : now[device]) ?? [];
     const others = there.flatMap(({ family, address }) => (family === "IPv4" && isReachable(address) ? address : []));
     gone = others.includes(present) ? 0 : gone + 1;
-    // Between the two it may have a third one for a moment.
+    // Wait for a second check, because the interface may briefly have a temporary address.
     if (gone > 1 && others[0] !== undefined) return others[0];
     await nextAlignedTick(clock, followAddressMs);
   }
@@ -76,17 +78,19 @@ export async function waitForAddressChange(
 
 const followAddressMs = 5000;
 
-/** A data directory is in use by another process; the message says which. */
+/** Another process is using the data directory. The message names it. */
 export class DataDirectoryInUse extends Error {
   override readonly name = "DataDirectoryInUse";
 }
 
-/** When a process started, in clock ticks since boot: with the pid it names a process for good. Undefined: none. */
+/**
+ * A process's start time in clock ticks since boot, which with the pid identifies it. Undefined if it is not running.
+ */
 async function startOf(pid: number): Promise<string | undefined> {
   try {
     const stat = await readFile(`/proc/${pid}/stat`, "utf8");
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    // Dead, and waited for by nobody yet: it holds nothing any more.
+    // A zombie process no longer holds any lock.
     return fields[0] === "Z" || fields[0] === "X" ? undefined : fields[19];
   } catch {
     // No such process.
@@ -95,11 +99,11 @@ async function startOf(pid: number): Promise<string | undefined> {
 }
 
 /**
- * Takes the data directory for this process. A lock left by a process that is gone (power cut, kill -9) is taken over.
- * Rejects with DataDirectoryInUse. The returned function gives it back.
+ * Locks the data directory for this process, and returns a function that unlocks it. A stale lock, left by a power
+ * failure or kill -9, is taken over. Rejects with DataDirectoryInUse.
  *
- * The lock is a symbolic link whose target names the holder: made in one step with what it says, so that nobody reads half a
- * lock, and without a block of its own, so that a node also starts on a full disk.
+ * The lock is a symbolic link whose target names the holder. A link is created atomically with its content, so it is
+ * never read half-written. It also needs no data block, so a node can start on a full disk.
  */
 export async function lockDataDirectory(dataDir: string): Promise<() => Promise<void>> {
   await mkdir(dataDir, { recursive: true, mode: 0o700 });
@@ -131,13 +135,13 @@ function hasCode(error: unknown, code: string): boolean {
   return error instanceof Error && "code" in error && error.code === code;
 }
 
-/** What a lock says; "" when it is gone or says nothing. */
+/** The content of a lock; "" if the lock is missing or empty. */
 async function holderOf(path: string): Promise<string> {
   const said = await readlink(path).catch(() => readFile(path, "utf8").catch(() => ""));
   return said.trim();
 }
 
-/** Takes a lock away that says `holder`; another one, which somebody took meanwhile, is put back. */
+/** Removes the lock if it still names `holder`. If another process has taken it meanwhile, its lock is restored. */
 async function removeStale(path: string, holder: string): Promise<void> {
   const aside = `${path}.${process.pid}`;
   try {
@@ -150,17 +154,17 @@ async function removeStale(path: string, holder: string): Promise<void> {
   else await rename(aside, path);
 }
 
-/** The network namespace belongs to another node; the message says which. */
+/** Another node is using the network namespace. The message names it. */
 export class NetworkInUse extends Error {
   override readonly name = "NetworkInUse";
 }
 
-/** An abstract socket: it lives in the network namespace, and vanishes with the process that holds it. */
+/** An abstract socket, which is scoped to the network namespace and disappears when its process exits. */
 const networkLock = "\0wherry-node";
 
 /**
- * Takes this network namespace for one node: its bridge and its rules are the namespace's, and two nodes would take them from
- * each other. Rejects with NetworkInUse. The returned function gives it back.
+ * Locks this network namespace for one node, because two nodes would overwrite each other's bridge and rules. Returns a
+ * function that unlocks it. Rejects with NetworkInUse.
  */
 export async function lockNetwork(dataDir: string, name = networkLock): Promise<() => Promise<void>> {
   const server = createServer((socket) => {
@@ -178,34 +182,34 @@ export async function lockNetwork(dataDir: string, name = networkLock): Promise<
       `cannot run a second node in this network namespace: ${holder} is already running one; ${advice}`,
     );
   }
-  // It alone keeps no process alive.
+  // The lock alone must not keep the process alive.
   server.unref();
   return () => new Promise((resolve) => server.close(() => resolve()));
 }
 
 /**
- * The data directory of the node that has this network namespace. Undefined: there is none, or it is neither root's nor this user's, whose word would
- * lead this user's commands, and the Secrets in them, to a cluster of theirs.
+ * The data directory of the node that runs in this network namespace. Undefined if there is none, or if it belongs to
+ * neither root nor this user: another user could otherwise redirect this user's commands and Secrets to their cluster.
  */
 export async function runningNode(name = networkLock): Promise<string | undefined> {
-  // A busy node must not pass for none: commands do other things on a laptop than on a server.
+  // Use a long timeout. Commands behave differently on a host without a node, so a busy node must not be missed.
   const greeting = await greetingOf(name, 20_000);
   const [, pid, dataDir] = /^process (\d+) with the data directory (.+)$/s.exec(greeting) ?? [];
   if (pid === undefined || dataDir === undefined) return undefined;
   try {
-    // The directory too: a program like su runs as root, and may have got the socket from somebody else who started it.
+    // Check the directory's owner too: a setuid binary such as su runs as root, and may have inherited the socket.
     for (const path of [`/proc/${pid}`, dataDir]) {
       const { uid } = await stat(path);
       if (uid !== 0 && uid !== process.getuid?.()) return undefined;
     }
     return (await holdsSocket(pid, name)) ? dataDir : undefined;
   } catch {
-    // The process or the directory has gone, or is none of ours to look into.
+    // The process or the directory is gone, or this user may not inspect it.
     return undefined;
   }
 }
 
-/** Whoever took the name could say any pid. */
+/** Verifies that the process owns the socket, because the socket's owner could report any pid. */
 async function holdsSocket(pid: string, name: string): Promise<boolean> {
   const shown = ` ${name.replace("\0", "@")}`;
   const rows = (await readFile("/proc/net/unix", "utf8")).split("\n").filter((row) => row.endsWith(shown));
@@ -217,7 +221,7 @@ async function holdsSocket(pid: string, name: string): Promise<boolean> {
   return links.some((link) => sockets.has(link));
 }
 
-/** What the holder of the lock says of itself; "" when it says nothing in time. */
+/** The message in which the lock's holder identifies itself; "" if none arrives in time. */
 function greetingOf(name: string, timeoutMs: number): Promise<string> {
   return new Promise((resolve) => {
     let text = "";

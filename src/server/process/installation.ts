@@ -15,7 +15,7 @@ export interface Start extends Pick<InstallationRecord, "role" | "executable" | 
 
 /** Never rejects, because a node with a full disk must start too. */
 export async function recordStart({ dataDir, ...start }: Start, { disk, log }: Pick<Env, "disk" | "log">) {
-  // A trial runs a temporary file, which is not the node's executable.
+  // An upgrade's trial run uses a temporary file, which is not the node's executable.
   if (start.executable?.endsWith("/upgrade/next/wherry") === true) return;
   const settings = Object.fromEntries(Object.entries(start.settings).filter(([name]) => !isTransient(name)));
   const before = await readRecord(disk, dataDir).catch(() => undefined);

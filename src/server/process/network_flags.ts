@@ -103,10 +103,10 @@ export interface NetworkSettings {
   readonly nodePortRange: { readonly from: number; readonly to: number };
   /** Within `serviceCidr`. */
   readonly clusterDns: string;
-  /** Zones that other servers than the machine's know. */
+  /** DNS zones that are forwarded to specific servers instead of the host's resolvers. */
   readonly dnsForward: readonly ForwardedZone[];
   readonly podNetwork: PodNetworkMode;
-  /** Where Services of type LoadBalancer have their addresses from; undefined: from the nodes. */
+  /** The addresses for LoadBalancer Services. If undefined, they use the node IPs. */
   readonly loadBalancerPool: AddressPool | undefined;
   readonly clusterDomain: string;
   readonly ingress: HttpSettings;

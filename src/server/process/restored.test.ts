@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { freePort } from "../../env/real/real.test_support.ts";
 
 const main = join(import.meta.dir, "../../main.ts");
-/** Made by `wherry backup now` of that release. One of each release stays here for ever. */
+/** One backup from each release, taken by its `wherry backup now`. Never delete these files. */
 const oldBackups = join(import.meta.dir, "../../backup/testdata");
 const environment = { ...process.env, WHERRY_BACKUP_PASSPHRASE: "a passphrase for tests" };
 
@@ -28,7 +28,7 @@ async function wherry(words: readonly string[], more?: Readonly<Record<string, s
   return out;
 }
 
-/** Runs `work` beside a server without pods and Services on a data directory. */
+/** Runs `work` while a server without a kubelet or a proxy runs on `dataDir`. */
 async function whileUp(dataDir: string, work: (kubeconfig: Readonly<Record<string, string>>) => Promise<void>) {
   const port = String(await freePort());
   const flags = ["--data-dir", dataDir, "--https-listen-port", port, "--bind-address", "127.0.0.1"];

@@ -54,7 +54,7 @@ export const dnsLabel = z.string().regex(new RegExp(`^(?=.{1,63}$)${label}(\\.${
   error: "must be lower-case letters, digits, '-' or '.', at most 63 characters (RFC 1123)",
 });
 
-/** A host may have a name that no Node can have, as my_server: the nearest one that can be, "my-server". */
+/** Converts a hostname into a valid Node name, such as "my_server" into "my-server". */
 export function validName(hostName: string): string {
   const labels = hostName
     .toLowerCase()
@@ -66,7 +66,7 @@ export function validName(hostName: string): string {
 
 export const absolutePath = z.string().startsWith("/", "must be an absolute path");
 
-/** Without a port it is 6443, where servers listen unless told otherwise: not https's own, where hardly one does. */
+/** The port defaults to 6443, the API server's default, rather than to 443. */
 export const serverUrl = z
   .url({ protocol: /^https$/, error: "must be a URL such as https://192.0.2.7:6443" })
   .transform((url) => url.replace(/\/+$/, ""))
@@ -79,7 +79,7 @@ export const logSettings: readonly Setting[] = [
   { name: "log-format", value: "FORMAT", help: "Log format: text or json", default: "text" },
 ];
 
-/** Several, in one text with commas between them, or as a list of the file. */
+/** A list, given as a comma-separated string or as a YAML sequence. */
 export const listed = z.union([
   z.string().transform((text) => text.split(",").filter((part) => part !== "")),
   z.array(z.string()),
@@ -96,7 +96,7 @@ export const serverSetting: Setting = {
   help: "Join the cluster of the server at https://ADDRESS:6443; on later starts, also used to find servers whose address has changed",
 };
 
-/** Of every member of the cluster, with data or without. */
+/** The settings that servers and witnesses share. */
 export const memberShapes = {
   config: z.string().optional(),
   server: serverUrl.optional(),
@@ -137,7 +137,7 @@ function fromFlags(of: ServerCommand, argv: readonly string[]): Record<string, u
     if (setting === undefined) throw unknownSetting(of, name, `--${name}`);
     const value = match[2] ?? (setting.value === "" ? "true" : argv[++at]);
     if (value === undefined) throw new ConfigError(`--${name} needs a value; see wherry ${of.name} --help`);
-    // Some may be given several times; of other flags the last one counts.
+    // Repeatable flags accumulate. For any other flag, the last value wins.
     values[name] =
       repeatableSettings.has(name) && typeof values[name] === "string" ? `${values[name]},${value}` : value;
   }
@@ -182,7 +182,7 @@ export function givenSettings(of: ServerCommand, sources: SettingSources): Setti
   return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, settingText(value)]));
 }
 
-/** A flag wins over a variable, a variable over the file, the file over the default. Throws ConfigError. */
+/** Flags override variables, variables override the file, and the file overrides the defaults. Throws ConfigError. */
 export function readSettings<T>(
   of: ServerCommand,
   schema: z.ZodType<T>,
@@ -210,7 +210,7 @@ export function readSettings<T>(
   if (parsed.success) return { values: parsed.data, given: Object.keys(merged), sourceOf };
   const texts = parsed.error.issues.map((issue) => {
     const name = String(issue.path[0] ?? "");
-    // Nothing secret: no token, and no password in a URL.
+    // Never print a token, or a password in a URL.
     const shown = name === "token" ? "" : ` ${JSON.stringify(merged[name])?.replace(/\/\/[^/@]*@/g, "//...@")}`;
     return `${sourceOf(name)}${shown} ${issue.message}`;
   });

@@ -103,7 +103,7 @@ test("uninstall keeps mounted volumes and storage disks when the data directory 
   writeFileSync(join(disk, "file"), "kept");
   expect(spawnSync("mount", ["--bind", disk, mounted]).status).toBe(0);
   try {
-    // Nothing is unmounted for a witness, so the removal itself must refuse.
+    // Nothing is unmounted for a witness, so the removal itself must detect the mount and fail.
     const uninstall = () => removeNode({ dataDir, dockerHost: undefined }, async () => {});
     await expect(uninstall()).rejects.toThrow("something is mounted at");
     mkdirSync(join(dataDir, "witness"), { recursive: true });
@@ -119,7 +119,7 @@ test("uninstall keeps mounted volumes and storage disks when the data directory 
 
 test("the backups of upgrades and the copies of the store are removed, because they hold the cluster's keys", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
-  // As a witness's, so that nothing outside the directory is touched.
+  // Use a witness's directory, so that nothing outside the directory is touched.
   for (const entry of ["witness", "upgrade/backups", "store.damaged-2", "store.restoring", "store.mine"])
     mkdirSync(join(dataDir, entry), { recursive: true });
   for (const file of ["upgrade/backups/passphrase", "minimum-version.json", "majority-recovered", "api-address"])
@@ -184,7 +184,7 @@ test("entries that the directory had before the node are kept, also by a second 
       await protectExistingEntries(realDisk, dataDir);
       recordRole(dataDir, "server");
       mkdirSync(join(dataDir, "store"));
-      // With another node running, so that this host's network is not touched.
+      // Pretend that another node is running, so that this host's network is not touched.
       await removeNode(
         { dataDir, dockerHost: undefined },
         async () => {},

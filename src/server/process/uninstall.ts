@@ -38,7 +38,7 @@ import { releaseService, servicesOf } from "./uninstall_services.ts";
 
 const containerGraceSeconds = 2;
 
-/** The data directories to remove: the node's, and the host's witness's if the executable is removed too. */
+/** The data directories to remove: the node's, and also that of the host's witness if the executable is removed. */
 export async function directoriesOf({ dataDir, program }: LocalNode, disk: DiskReader = realDisk): Promise<string[]> {
   if (!program) return [dataDir];
   const witness = await findLocalNode({ disk, environment: {} }, {}, witnessService);
@@ -58,7 +58,9 @@ export async function surveyHost(node: LocalNode): Promise<string[]> {
   return files.length === 0 ? lines : [...lines, `the installed files: ${files.join(", ")}`];
 }
 
-/** Disables a service before its data goes, and removes the executable last, so that a failed run can be repeated. */
+/**
+ * Disables a service before deleting its data, and removes the executable last, so that a failed run can be repeated.
+ */
 export async function cleanHost(node: LocalNode, say: (line: string) => Promise<void>): Promise<void> {
   for (const dataDir of await directoriesOf(node)) {
     const services = await servicesOf(realDisk, dataDir);
@@ -77,7 +79,7 @@ export async function cleanHost(node: LocalNode, say: (line: string) => Promise<
   else if (hasFiles) await say("Removed the service and the binary.");
 }
 
-/** Empty: there is no node. */
+/** Describes what would be removed of one node. Empty if the directory contains no node. */
 export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promise<string[]> {
   const present = await ownEntriesIn(realDisk, dataDir);
   if (present.length === 0) return [];
@@ -102,7 +104,7 @@ export async function removeNode(
   const unlock = await lockDataDirectory(dataDir);
   const trashes = trashDirectoriesOf(dataDir);
   try {
-    // On the machine of a witness there may be a node too, with a data directory of its own: what is shared is that one's.
+    // A witness's host may also run a node, which then owns the containers and the network.
     if (!isOfWitness(dataDir)) await removeFromHost(dataDir, dockerHost, await findRunningNode(), say);
     const keptImage = await releasePool(dataDir);
     if (keptImage !== undefined)
@@ -191,7 +193,7 @@ async function removeEntry(path: string, say: (line: string) => Promise<void>): 
     await say(`${path} was a symbolic link, so ${target} was kept. Delete the node's data and keys there yourself.`);
 }
 
-/** Removes what the host has only once, whichever node created it. */
+/** Removes the pod network and the other host-wide state, whichever node created it. */
 async function removeNetwork(dataDir: string, log: Log, say: (line: string) => Promise<void>): Promise<void> {
   await say("Removed the proxy and its rules.");
   await createPodNetwork(log, defaultPrivateAddress, join(dataDir, "wireguard.key")).removeNode();
@@ -201,7 +203,7 @@ async function removeNetwork(dataDir: string, log: Log, say: (line: string) => P
   for (const path of [logindSettings, oldLogindSettings]) await rm(path, { force: true });
 }
 
-/** Resolves to whether the directory is gone: one on which a disk is mounted cannot be removed, and need not be. */
+/** Resolves to whether the directory was removed. A mount point cannot be removed, which is not an error. */
 export async function removeEmpty(directory: string): Promise<boolean> {
   try {
     await rmdir(directory);
@@ -212,7 +214,7 @@ export async function removeEmpty(directory: string): Promise<boolean> {
   }
 }
 
-/** It belongs to a `wherry witness`, which runs nothing on its machine. */
+/** Whether the directory belongs to a witness, which runs no pods. */
 function isOfWitness(dataDir: string): boolean {
   return existsSync(join(dataDir, "witness")) && !existsSync(join(dataDir, "store"));
 }
@@ -228,7 +230,7 @@ function trashDirectoriesOf(dataDir: string): string[] {
   return [...bases].map((base) => join(base, trashDirectoryName));
 }
 
-/** The uid that the node's containers carry; undefined when the node never came so far as to have one. */
+/** The cluster UID in the labels of the node's containers; undefined if the node never joined or created a cluster. */
 function clusterUidOf(dataDir: string): string | undefined {
   const path = clusterUidPath(dataDir);
   return existsSync(path) ? readFileSync(path, "utf8").trim() : undefined;

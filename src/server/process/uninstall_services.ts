@@ -4,7 +4,7 @@ import { findLocalNode, isSamePath } from "../../installation/local_node.ts";
 import { nodeService, readPointer, readService, type ServiceKind, witnessService } from "../../installation/service.ts";
 import { retireSettings } from "../../installation/service_setup.ts";
 
-/** They describe the host rather than the node, so they stay if Wherry stays installed. */
+/** These settings describe the host rather than the node, so they are retained if Wherry stays installed. */
 const hostSettings = ["data-dir", "docker-host", "default-local-storage-path", "volume-pool-path"];
 
 /** The services that run the node in `dataDir`, or last ran it. */

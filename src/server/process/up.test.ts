@@ -12,7 +12,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(directory, { recursive: true, force: true }));
 
-/** A node without pods and Services: it touches nothing but its directory. */
+/** Starts a node without a kubelet or a proxy, which changes nothing outside its data directory. */
 function start(port: number, ...more: string[]) {
   const main = join(import.meta.dir, "../../main.ts");
   const flags = ["--data-dir", directory, "--https-listen-port", String(port), "--bind-address", "127.0.0.1"];
@@ -88,7 +88,7 @@ test("a node outlives the reader of its log, and ends with 0 on SIGTERM", async 
   const { value } = await out.read();
   expect(new TextDecoder().decode(value)).toStartWith("ready https://192.0.2.7:");
   await node.stderr.cancel();
-  // Each request is a line of its log.
+  // Each request writes a log line to the closed pipe.
   for (let request = 0; request < 5; request++) expect(await version(port)).toBe(200);
   node.kill("SIGTERM");
   expect(await node.exited).toBe(0);

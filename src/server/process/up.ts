@@ -1,4 +1,6 @@
-/** `wherry up`: reads the settings, creates the real I/O implementations and passes them to startServer or startAgent. */
+/**
+ * `wherry up`: reads the settings, creates the real I/O implementations and passes them to startServer or startAgent.
+ */
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -68,8 +70,8 @@ import { ConfigError, givenSettings, serverHelp } from "./settings.ts";
 import { whyNoUpgrade } from "./upgrade_flags.ts";
 
 /**
- * Runs a node until SIGTERM or SIGINT. Resolves with the exit code: 0, 1 (could not start or go on), 2 (wrong usage, also of a data directory:
- * started again in the same way it ends in the same way).
+ * Runs a node until SIGTERM or SIGINT. Resolves with the exit code: 0 after a signal, 2 if a restart with the same
+ * settings and data directory would fail again, and 1 for any other failure.
  */
 export async function up(argv: readonly string[], version: string): Promise<number> {
   const say = (line: string) => void process.stderr.write(`${line}\n`);
@@ -124,7 +126,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   };
   try {
     locks.push(await lockDataDirectory(config.dataDir));
-    // Bridge and rules are the namespace's; without kubelet and proxy a node has none.
+    // The bridge and the rules are shared by the network namespace. Only the kubelet and the proxy use them.
     const touchesNetwork = !(config.disable.includes("kubelet") && config.disable.includes("proxy"));
     if (touchesNetwork) {
       locks.push(await lockNetwork(config.dataDir));
@@ -176,7 +178,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       ended.resolve(0);
     });
   void installation.stopping.then(ended.resolve);
-  // A terminal that closes does not end a node, nor does the end of whoever reads its log.
+  // Keep running if the terminal closes, or if the reader of the log exits.
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
   process.on("unhandledRejection", (error) => {
@@ -251,7 +253,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       storageDirectories: realVolumeDirectories,
       directoryCopies: async () => (await import("../../volumes/move/real/directory_copies.ts")).realDirectoryCopies,
       webSocketClient: {
-        // Loaded when it is needed first: logs and streams of pods on other nodes.
+        // Loaded on first use, for the logs and streams of pods on other nodes.
         connect: async (url, options) =>
           (await import("../../env/real/http/websocket_client.ts")).realWebSocketClient.connect(url, options),
       },
@@ -281,10 +283,10 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     });
   let server: Server | undefined;
   try {
-    // A turn is of one address: with another one the server starts anew in this process. Pods, rules and the proxy's connections go on.
+    // If the node IP changes, restart the server in this process. Pods, rules and proxied connections are unaffected.
     for (let present = config; ; ) {
       const starting = start(present);
-      // A signal while something hangs: nothing that was begun needs an end of its own.
+      // If a signal arrives while the start hangs, abandon the start. It needs no cleanup.
       starting.catch(() => undefined);
       const first = await Promise.race([starting, ended.promise]);
       if (typeof first === "number") return first;
@@ -321,8 +323,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
 }
 
 /**
- * Runs `wherry restore` for `--restore`, and resolves with its exit code. It is a child process, so that the server does
- * not retain the memory that decrypting and unpacking a backup takes.
+ * Runs `wherry restore` for `--restore`, and resolves with its exit code. It is a child process, so that the server
+ * does not retain the memory that decrypting and unpacking a backup takes.
  */
 async function restoreIfEmpty(
   { restore, dataDir, server, localStoragePath }: Config,

@@ -61,7 +61,7 @@ async function ready(child: ReturnType<typeof start>): Promise<string> {
   return line;
 }
 
-/** A command of a user of one of the servers. */
+/** Runs a command with the admin kubeconfig of `server`. */
 async function wherry(server: string, ...words: readonly string[]) {
   const child = Bun.spawn(inside(process.execPath, main, ...words), {
     env: { ...process.env, KUBECONFIG: join(directory, server, "kubeconfig.yaml") },
@@ -86,7 +86,7 @@ test.skipIf(!canCut)("wherry witness joins two servers by a token, and the loss 
   const server = ["--server", "https://192.0.2.1:6443"];
   const token = ["--token", (await wherry("a", "token", "create")).out.trim()];
 
-  // One server has no use for a witness, and says so; without a token nobody joins.
+  // A witness cannot join a single-server cluster, and cannot join without --server and --token.
   const early = startWitness(...server, ...token);
   expect(await new Response(early.stderr).text()).toContain("it requires two voting members with data");
   expect(await early.exited).toBe(1);
@@ -99,7 +99,7 @@ test.skipIf(!canCut)("wherry witness joins two servers by a token, and the loss 
   expect(await ready(witness)).toBe("ready witness=w port=2380\n");
   expect(await listed("b", /tolerates the loss of 1 more/)).toMatch(/^w +[0-9a-f]+ +witness +connected /m);
 
-  // It has no secret of the cluster, and comes back without being told whom to join.
+  // The witness stores none of the cluster's secrets, and restarts without --server.
   expect(
     spawnSync("grep", ["-rlE", "BEGIN CERTIFICATE|token", join(directory, "w")])
       .stdout.toString()

@@ -75,7 +75,7 @@ export interface WitnessConfig {
   readonly logFormat: "text" | "json";
 }
 
-/** Throws ConfigError, and NoAddressYet. */
+/** Throws ConfigError for invalid settings, and NoAddressYet if the host's network is not up. */
 export function readWitnessConfig(
   sources: SettingSources & { readonly hostName: () => string; readonly hostAddress: () => string | undefined },
 ): WitnessConfig {

@@ -16,7 +16,7 @@ interface OtherNode {
 export interface AddressUsers {
   /** The source addresses of the agent's tunnels, as the servers saw them. */
   readonly observed: readonly string[];
-  /** The server that decides. */
+  /** The name of the server that runs this check. */
   readonly serverName: string;
   /** The cluster's pod and Service CIDRs. */
   readonly clusterCidrs: readonly string[];

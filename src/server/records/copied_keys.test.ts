@@ -17,7 +17,7 @@ async function join(nodeName: string, role: Member["role"], connectedMs: number,
     members: () => [{ id: 2n, name: "two", role, publicKey: "key", peerAddresses: [], clientUrls: [] }],
     connections: () => [{ id: 2n, connected: clock.monotonicMs() < untilMs }],
     status: () => ({ memberId }),
-    // The check of the name is the first to read the store.
+    // The name check is the first step that reads the store, so this error shows that the key check passed.
     range: () => Promise.reject(new Error("passed")),
   };
   const client = { get: async () => ({ ...stored, data }) };

@@ -1,4 +1,4 @@
-/** The one check of a node's name. Every join and every rename passes it. See DESIGN.md. */
+/** Checks that a node's name is available. Every join and every rename uses this check. See DESIGN.md. */
 import { objectKey } from "../../api/registry/storage/keys.ts";
 import type { JoinRole } from "../../kinds/core/bootstrap_token.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -84,7 +84,7 @@ export async function readNameProblem(sources: NameSources, applicant: Applicant
 
 /**
  * Calls `write`, which records the applicant under its name, while no other applicant can take that name. Rejects with
- * StoreError: InvalidArgument if the name is in use, and Unavailable if another applicant is asking for it right now.
+ * StoreError: InvalidArgument if the name is in use, and Unavailable if another applicant is claiming it right now.
  */
 export async function claimName<T>(sources: NameSources, applicant: Applicant, write: () => Promise<T>): Promise<T> {
   const { store } = sources;
@@ -92,13 +92,13 @@ export async function claimName<T>(sources: NameSources, applicant: Applicant, w
     const problem = await readNameProblem(sources, applicant);
     if (problem !== undefined) throw new StoreError("InvalidArgument", problem);
   };
-  // Before the lock too, so that a rejected applicant causes no writes, however often it asks.
+  // Check before locking too, so that a rejected applicant causes no writes, however often it retries.
   await check();
   const key = keyBytes(locksPrefix + applicant.name);
   const value = new TextEncoder().encode(`${applicant.role} ${applicant.publicKey}`);
   const [held] = (await store.range({ key })).kvs;
   const busy = new StoreError("Unavailable", `another node is asking for the name "${applicant.name}"; try again`);
-  // An applicant that asks again need not wait for its own lock to expire.
+  // An applicant that retries need not wait for its own lock to expire.
   if (held !== undefined && !Buffer.from(held.value).equals(value)) throw busy;
   const { id: lease } = await store.leaseGrant(lockSeconds);
   const { succeeded } = await store.txn({

@@ -33,7 +33,7 @@ export class NodeRecords {
     this.#registry = registry;
   }
 
-  /** An earlier release let a member take a name that was in use. The agent had it first, and a server precedes a witness. */
+  /** An earlier release allowed duplicate names. An agent takes precedence, then a server, then a witness. */
   get(name: string): NodeRecord | undefined {
     const agent = this.#registry.get(name);
     if (agent !== undefined) return recordOfAgent(agent);

@@ -22,7 +22,7 @@ const attempts = 50;
 /** Methods reject with StatusError or StoreError. */
 export class PodCidrs {
   readonly #options: PodCidrsOptions;
-  /** Allocations on this server take turns, because all of them want the lowest free CIDR. */
+  /** Allocations on this server are serialized, because all of them compete for the lowest free CIDR. */
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(options: PodCidrsOptions) {
@@ -40,7 +40,7 @@ export class PodCidrs {
     const { registry, client, clusterCidr, isServer } = this.#options;
     const claim: WriteClaim = write ?? ((podCidr, stale) => registry.claimPodCidr(name, podCidr, stale));
     for (let attempt = 0; attempt < attempts; attempt++) {
-      // In this order, because a Node exists before its claim is made.
+      // Read the claims first, because a Node exists before its claim is written.
       const claims = await registry.readPodCidrs();
       const { items } = await client().list(nodeKind);
       const nodes = new Map(items.map(({ metadata, spec }) => [metadata.name, spec.podCIDR]));
@@ -63,7 +63,7 @@ export class PodCidrs {
       }
       const stale = claims.find((one) => one.podCidr === podCidr && !one.isAgent);
       if (ofNode) {
-        // From a release without claims. The node must start even if the store cannot be written now.
+        // A release without claims assigned this CIDR. The node must start even if the claim cannot be written now.
         if (!others.has(ofNode)) await claim(ofNode, stale).catch(() => false);
         return ofNode;
       }

@@ -38,7 +38,7 @@ export class TestNodes {
   install: Installation["handle"] = unused;
   /** The number of upgraded connections that the serving side has not closed. */
   openConnections = 0;
-  /** By server: how wrong its clock is. */
+  /** The clock skew of each server. */
   readonly skewsMs = new Map<string, number>();
   readonly #servers = new Map<string, Rpc>();
   readonly #handlers = new Map<string, NodeOperations>();

@@ -9,7 +9,7 @@ const log = { pod, container: "c", follow: false, previous: true, timestamps: fa
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const frame = (channel: number, content: string) => Uint8Array.of(channel, ...new TextEncoder().encode(content));
 
-/** A server of the pod's node that says `frames`, and remembers what it is told. */
+/** A fake server on the pod's node. It sends `frames`, and records the URLs and frames that it receives. */
 function neighbour(frames: readonly Uint8Array[], answer: () => Response = () => new Response("")) {
   const sent: Uint8Array[] = [];
   const urls: string[] = [];

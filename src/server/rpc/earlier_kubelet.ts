@@ -41,7 +41,7 @@ export function earlierKubelet(options: EarlierKubeletOptions): KubeletLink {
     const path = `/api/v1/namespaces/${encodeURIComponent(pod.namespace)}/pods/${encodeURIComponent(pod.name)}/${subresource}`;
     return `${server}${path}?${new URLSearchParams(query.map(([name, value]) => [name, value]))}`;
   };
-  /** The node's server may be gone, and its Node not yet known to be. */
+  /** Converts a connection failure into a 503. The server may be down although its Node is still Ready. */
   const reached = async <T>(answer: Promise<T>): Promise<T> => {
     try {
       return await answer;
@@ -99,7 +99,7 @@ function statusOf(code: number, text: string): StatusError {
   return status.reason === "" ? new StatusError(status.code, "InternalError", status.message, status.details) : status;
 }
 
-/** The streams of a process, out of the channels of a WebSocket (v5). */
+/** Demultiplexes a process's streams from the channels of a v5.channel.k8s.io WebSocket. */
 function containerStream(connection: WebSocketClientConnection): ContainerStream {
   const exit = Promise.withResolvers<number | undefined>();
   exit.promise.catch(() => undefined);

@@ -29,7 +29,7 @@ const noBody = new Uint8Array();
 
 export class ServerLinks {
   readonly #options: ServerLinksOptions;
-  /** The URLs of the servers that are known to serve the route. A failure removes one, because it may be a rollback. */
+  /** The URLs of servers that are known to serve the route. A failure removes the URL, in case of a rollback. */
   readonly #current = new Set<string>();
 
   constructor(options: ServerLinksOptions) {
@@ -82,7 +82,7 @@ export class ServerLinks {
     };
   }
 
-  /** Whether the server runs a release without the route. It sends no credential, and rejects if it cannot tell. */
+  /** Whether the server runs a release without the route. Sends no credential, and rejects if the check fails. */
   async isEarlier({ url }: ServerAddress, signal?: Signal): Promise<boolean> {
     const { httpClient, caPem } = this.#options;
     const response = await this.#connecting(signal, async (signal) => {

@@ -12,7 +12,7 @@ export const readHistory = {
   allowed: "servers",
   isAlwaysAvailable: true,
   request: z.object({ namespace: z.string().optional(), sinceMs: z.number() }),
-  // Sound: the other server built them from entries that it has validated.
+  // The items are not validated again, because the other server built them from validated entries.
   result: z.object({ items: z.array(z.custom<Observed<Event>>((item) => typeof item === "object")) }),
 } as const;
 

@@ -1,4 +1,6 @@
-/** Serves the calls of other servers, in front of the API. It accepts only their credentials, and the API never does. */
+/**
+ * Serves the calls of other servers, in front of the API. It accepts only their credentials, and the API never does.
+ */
 import type { ApiHandler } from "../../api/http/app.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { errorResponse } from "../../api/http/respond.ts";

@@ -18,7 +18,7 @@ const Response = z.union([z.object({ status: NodeStatus }), z.object({ error: z.
 const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
 
-/** The link gives up before the caller does, because its error is more specific. */
+/** The link times out this much earlier than the caller, because its error is more specific. */
 const marginMs = 1000;
 
 /** Undefined if no witness has that name. */
@@ -47,7 +47,7 @@ export function witnessLink(
   return { open: async (request) => operations.open(request), kubelet: undefined };
 }
 
-/** The witness's side. */
+/** Serves a call on the witness. */
 export async function serveWitnessCall(installation: Installation, request: Uint8Array): Promise<Uint8Array> {
   try {
     return encode({ status: await installation.handle(NodeRequest.parse(decode(request))) });

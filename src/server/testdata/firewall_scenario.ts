@@ -48,7 +48,7 @@ function check(pid: number, open: readonly Target[], closed: readonly Target[] =
   assert.deepEqual(reached, open);
 }
 
-/** Closes the firewall, and returns a command by which its owner lets the stranger into the cluster. */
+/** Sets up the default-deny firewall. Returns a command that allows the outside host into the cluster. */
 function closeFirewall(): string | undefined {
   if (backend === "firewalld") return undefined;
   if (backend.startsWith("iptables")) {
@@ -84,8 +84,8 @@ function closeFirewall(): string | undefined {
 
 try {
   const [neighbour, pod] = await Promise.all([namespace(), namespace()]);
-  // 192.0.2.2 is this node, but not the link's primary address. The neighbour plays a stranger (.1), another node (.3)
-  // with its pod, and a host that spoofs pod addresses.
+  // 192.0.2.2 is this node, but not the link's primary address. The neighbour acts as an outside host (.1), as another
+  // node (.3) with its pod, and as a host that spoofs pod addresses.
   shell(
     node,
     `ip link set lo up; ip link add up0 type veth peer name up0 netns ${neighbour}; ip link set up0 up`,

@@ -58,7 +58,7 @@ function exitCodeOf(outcome: unknown): number | undefined {
   return exitCode;
 }
 
-/** The kubelet at the other end of a tunnel. Its own errors arrive as the StatusErrors that they are. */
+/** The kubelet at the other end of a tunnel. Its StatusErrors are rethrown unchanged. */
 export function tunnelKubelet(tunnel: Tunnel, nodeName: string): KubeletLink {
   const lost = (error: unknown) =>
     error instanceof StatusError

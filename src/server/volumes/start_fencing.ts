@@ -1,4 +1,4 @@
-/** Starts the fence. It comes before the kubelet, which must start containers through the runtime that it returns. */
+/** Starts volume fencing. Call this before starting the kubelet, which must use the returned runtime. */
 import { EventRecorder } from "../../client/events.ts";
 import { Informer } from "../../client/informer.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -24,7 +24,7 @@ export async function startFencing(
   const events = new EventRecorder({ client, clock, log, component: "volume-fencing", host: nodeName });
   const fencedPods = new FencedPods(runtime, guard);
   const fence = new Fence({ client, events, guard, pods: fencedPods, runtime, nodeName, clock, log });
-  // Replication starts later, and knows whether a copy is fresh.
+  // Do not arm failover yet. Replication starts later, and replaces this with a check that the copy is fresh.
   fence.armOnlyIf(() => false);
   await fence.recover();
   const volumes = new Informer(persistentVolumeKind, { client, clock, random, log });

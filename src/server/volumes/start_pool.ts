@@ -33,7 +33,7 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
     claims: informers.of(persistentVolumeClaimKind),
     volumes: informers.of(persistentVolumeKind),
     events: new EventRecorder({ client, clock, log, component: `${replicatedDriver}_${nodeName}` }),
-    // An agent may not read the record of formats, and can only have joined a cluster that is new enough.
+    // An agent may not read the record of stored formats, but any cluster that accepts agents is new enough.
     checkCluster: config.agent ? undefined : () => useFormat(client, "replicated-volumes"),
     isInUse: (volumeName: string) => isLocalVolumeInUse(files, podsDir, volumeName),
   };

@@ -65,7 +65,7 @@ export function startReplicaController(
     random,
     log: log.with({ area: "replication" }),
     isServer: (nodeName: string) => nodeName === ownName || servers.urlOf(nodeName) !== undefined,
-    // The limits of node_lifecycle.ts, with a margin: for a peer, an agent, and a server that only has a Lease.
+    // The timeouts of node_lifecycle.ts plus a margin: for a member, an agent, and a server known only by its Lease.
     detectionMs(nodeName: string) {
       if (servers.reachability(nodeName) !== undefined) return 10_000;
       return servers.urlOf(nodeName) === undefined ? 25_000 : 60_000;

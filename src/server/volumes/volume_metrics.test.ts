@@ -24,7 +24,7 @@ test("a replicated volume that is behind and was never backed up has a series fo
     },
     status: { phase: "Bound" },
   };
-  // Sound: no other fields are read.
+  // The cast is safe, because no other fields are read.
   const rows = volumeProtection({ volumes: [volume] } as unknown as ProtectionInput);
   const lines = exposition(volumeFamilies(rows, Date.parse(copiedAt) + 90_000)).split("\n");
   const labels = 'namespace="shop",persistentvolumeclaim="data",persistentvolume="pv1"';
