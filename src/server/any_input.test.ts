@@ -37,13 +37,13 @@ async function all<T>(source: AsyncIterable<T>): Promise<T[]> {
   return found;
 }
 
-async function* inPieces(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+async function* inChunks(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += 7) yield bytes.subarray(at, at + 7);
 }
 
-interface Reader<T> {
+interface Parser<T> {
   /** Inputs that must parse without an error. */
-  readonly right: readonly T[];
+  readonly valid: readonly T[];
   read(input: T): unknown;
   /** The error classes that the parser may throw or reject with. */
   readonly errors: readonly (new (
@@ -65,60 +65,65 @@ const inspected = {
   HostConfig: {},
 };
 
-const texts: Readonly<Record<string, Reader<string>>> = {
+const texts: Readonly<Record<string, Parser<string>>> = {
   YAML: {
-    right: ["a: &x [1, 'b', {c: d}]\ne: *x\nf: |\n  g\n", "- a\n- <<: {b: 1}\n  c: 0x1f\n"],
+    valid: ["a: &x [1, 'b', {c: d}]\ne: *x\nf: |\n  g\n", "- a\n- <<: {b: 1}\n  c: 0x1f\n"],
     read: parseYaml,
     errors: [YamlError],
   },
   "a kubeconfig": {
-    right: [kubeconfig],
+    valid: [kubeconfig],
     read: (text) =>
-      clusterAccess({ path: "/k", content: quietly(() => parse(text)), overrides: {}, readText: async () => "" }),
+      clusterAccess({
+        path: "/k",
+        content: ignoringErrors(() => parse(text)),
+        overrides: {},
+        readText: async () => "",
+      }),
     errors: [UsageError],
   },
   "a configuration file": {
-    right: [settings],
+    valid: [settings],
     read: (text) =>
       readConfig({
         argv: ["--config", "/c"],
         environment: {},
-        readYaml: () => quietly(() => parse(text)),
+        readYaml: () => ignoringErrors(() => parse(text)),
         hostName: () => "boat",
         hostAddress: () => "192.0.2.7",
       }),
     errors: [ConfigError],
   },
   "a token file": {
-    right: ['0123456789abcdef,ann,1,"a,b"\n# no\n'],
+    valid: ['0123456789abcdef,ann,1,"a,b"\n# no\n'],
     read: readTokenFile,
     errors: [TokenFileError],
   },
-  "a join token": { right: [`w1.${"a".repeat(64)}.abcdef.0123456789abcdef`], read: parseJoinToken, errors: [] },
+  "a join token": { valid: [`w1.${"a".repeat(64)}.abcdef.0123456789abcdef`], read: parseJoinToken, errors: [] },
   "a cron schedule": {
-    right: ["*/5 1-3 * JAN,feb ?", "TZ=Europe/Berlin @daily", "@every 1h30m"],
+    valid: ["*/5 1-3 * JAN,feb ?", "TZ=Europe/Berlin @daily", "@every 1h30m"],
     read: scheduleProblem,
     errors: [],
   },
-  "a field selector": { right: ["metadata.name=a,b!=c\\,d,e==f"], read: parseFieldSelector, errors: [SelectorError] },
+  "a field selector": { valid: ["metadata.name=a,b!=c\\,d,e==f"], read: parseFieldSelector, errors: [SelectorError] },
   "a continue token": {
-    right: ["eyJ2IjoibWV0YS5rOHMuaW8vdjEiLCJydiI6NSwic3RhcnQiOiJhIn0"],
+    valid: ["eyJ2IjoibWV0YS5rOHMuaW8vdjEiLCJydiI6NSwic3RhcnQiOiJhIn0"],
     read: (text) => parseListCursor({ continue: text }),
     errors: [StatusError],
   },
   "a path": {
-    right: ["/apis/apps/v1/namespaces/a/deployments/b/scale", "/api/v1/watch/pods", "/api/v1/nodes/a%3A1/proxy/x"],
+    valid: ["/apis/apps/v1/namespaces/a/deployments/b/scale", "/api/v1/watch/pods", "/api/v1/nodes/a%3A1/proxy/x"],
     read: parseResourcePath,
     errors: [],
   },
-  "a name behind a proxy": { right: ["https:web:8443"], read: parseProxyName, errors: [] },
+  "the target of a proxy subresource": { valid: ["https:web:8443"], read: parseProxyName, errors: [] },
   JSONPath: {
-    right: ['{range .items[?(@.n>1)]}{.s}{"\\t"}{end}', "{..n}{.metadata.labels.b\\.c/d}", "{.items[-1:]['n','s']}"],
+    valid: ['{range .items[?(@.n>1)]}{.s}{"\\t"}{end}', "{..n}{.metadata.labels.b\\.c/d}", "{.items[-1:]['n','s']}"],
     read: (text) => jsonPath(text)(object),
     errors: [JsonPathError],
   },
   "a Go template": {
-    right: [
+    valid: [
       '{{range $i, $x := .items}}{{if gt $x.n 1}}{{$i | printf "%03d"}}{{else}}-{{end}}{{end}}',
       "{{ len .items -}} a",
     ],
@@ -126,29 +131,29 @@ const texts: Readonly<Record<string, Reader<string>>> = {
     errors: [UsageError, Error],
   },
   "a Status": {
-    right: ['{"kind":"Status","message":"no","code":404}'],
+    valid: ['{"kind":"Status","message":"no","code":404}'],
     read: (text) => readStatus(500, text),
     errors: [],
   },
-  "Docker's answer about a container": {
-    right: [JSON.stringify(inspected)],
+  "Docker's response to a container inspection": {
+    valid: [JSON.stringify(inspected)],
     read: (text) => {
-      const parsed = Inspected.safeParse(quietly(() => JSON.parse(text)));
+      const parsed = Inspected.safeParse(ignoringErrors(() => JSON.parse(text)));
       return parsed.success && observedContainer(parsed.data);
     },
     errors: [],
   },
   "Docker's events": {
-    right: ['{"Type":"container","Action":"die","Actor":{"ID":"a","Attributes":{}},"timeNano":1}\n{}\n'],
+    valid: ['{"Type":"container","Action":"die","Actor":{"ID":"a","Attributes":{}},"timeNano":1}\n{}\n'],
     read: async (text) => {
-      for (const each of await all(jsonLines(inPieces(new TextEncoder().encode(text))))) DockerEvent.safeParse(each);
+      for (const each of await all(jsonLines(inChunks(new TextEncoder().encode(text))))) DockerEvent.safeParse(each);
     },
     errors: [SyntaxError],
   },
 };
 
 /** Runs the first step of a two-step parser and ignores its errors, because only the second step is under test. */
-function quietly(read: () => unknown): unknown {
+function ignoringErrors(read: () => unknown): unknown {
   try {
     return read();
   } catch {
@@ -168,9 +173,9 @@ const txn = {
   failure: [],
 } as const;
 
-const binary: Readonly<Record<string, Reader<Uint8Array>>> = {
+const binary: Readonly<Record<string, Parser<Uint8Array>>> = {
   "another server's frame": {
-    right: [
+    valid: [
       encodeFrame({ kind: "version", version: 1, asks: true }),
       encodeFrame({
         kind: "proposals",
@@ -183,18 +188,18 @@ const binary: Readonly<Record<string, Reader<Uint8Array>>> = {
     read: decodeFrame,
     errors: [RangeError],
   },
-  "an entry of the log": {
-    right: [encodeProposal({ session: 1n, number: 2, command: { type: "txn", request: txn } })],
+  "a Raft log entry": {
+    valid: [encodeProposal({ session: 1n, number: 2, command: { type: "txn", request: txn } })],
     read: decodeProposal,
     errors: [RangeError],
   },
-  "Docker's output of a container": {
-    right: [Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 2, 65, 66, 2, 0, 0, 0, 0, 0, 0, 0)],
-    read: (bytes) => all(demultiplex(inPieces(bytes))),
+  "Docker's multiplexed container output": {
+    valid: [Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 2, 65, 66, 2, 0, 0, 0, 0, 0, 0, 0)],
+    read: (bytes) => all(demultiplex(inChunks(bytes))),
     errors: [],
   },
   "a certificate request": {
-    right: [certificateRequest],
+    valid: [certificateRequest],
     // The API reports any error of the library as an unreadable request, so all errors are acceptable.
     read: (bytes) =>
       pki
@@ -205,39 +210,44 @@ const binary: Readonly<Record<string, Reader<Uint8Array>>> = {
 };
 
 const edits = fc.array(
-  fc.record({ at: fc.nat(400), gone: fc.nat(3), added: fc.uint8Array({ maxLength: 4 }), word: fc.nat(200) }),
+  fc.record({
+    at: fc.nat(400),
+    deleted: fc.nat(3),
+    added: fc.uint8Array({ maxLength: 4 }),
+    characterIndex: fc.nat(200),
+  }),
   { maxLength: 6 },
 );
-const words = " \n\"'{}[](),.:;|&*!%@#\\/-+=<>?$0123456789abcefinstx".split("");
+const characters = " \n\"'{}[](),.:;|&*!%@#\\/-+=<>?$0123456789abcefinstx".split("");
 
-function editedText(text: string, changes: readonly { at: number; gone: number; word: number }[]): string {
+function editedText(text: string, changes: readonly { at: number; deleted: number; characterIndex: number }[]): string {
   let edited = text;
-  for (const { at, gone, word } of changes) {
-    const place = at % (edited.length + 1);
-    edited = edited.slice(0, place) + (words[word] ?? "") + edited.slice(place + gone);
+  for (const { at, deleted, characterIndex } of changes) {
+    const offset = at % (edited.length + 1);
+    edited = edited.slice(0, offset) + (characters[characterIndex] ?? "") + edited.slice(offset + deleted);
   }
   return edited;
 }
 
 function editedBytes(
   bytes: Uint8Array,
-  changes: readonly { at: number; gone: number; added: Uint8Array }[],
+  changes: readonly { at: number; deleted: number; added: Uint8Array }[],
 ): Uint8Array {
   let edited = bytes;
-  for (const { at, gone, added } of changes) {
-    const place = at % (edited.length + 1);
-    edited = Uint8Array.from([...edited.subarray(0, place), ...added, ...edited.subarray(place + gone)]);
+  for (const { at, deleted, added } of changes) {
+    const offset = at % (edited.length + 1);
+    edited = Uint8Array.from([...edited.subarray(0, offset), ...added, ...edited.subarray(offset + deleted)]);
   }
   return edited;
 }
 
 async function check<T>(
-  { right, read, errors }: Reader<T>,
+  { valid, read, errors }: Parser<T>,
   edited: (input: T) => fc.Arbitrary<T>,
   empty: T,
 ): Promise<void> {
-  for (const input of right) await read(input);
-  const inputs = fc.constantFrom(...right, empty).chain(edited);
+  for (const input of valid) await read(input);
+  const inputs = fc.constantFrom(...valid, empty).chain(edited);
   await fc.assert(
     fc.asyncProperty(inputs, async (input) => {
       try {
@@ -250,9 +260,9 @@ async function check<T>(
   );
 }
 
-test.each(Object.entries(texts))("%s is read, or refused in words of its own", (_name, reader) =>
+test.each(Object.entries(texts))("%s is parsed, or rejected with the parser's own error", (_name, parser) =>
   check(
-    reader,
+    parser,
     (text) =>
       fc.oneof(
         edits.map((changes) => editedText(text, changes)),
@@ -262,6 +272,6 @@ test.each(Object.entries(texts))("%s is read, or refused in words of its own", (
   ),
 );
 
-test.each(Object.entries(binary))("%s is read, or refused in words of its own", (_name, reader) =>
-  check(reader, (bytes) => edits.map((changes) => editedBytes(bytes, changes)), new Uint8Array(0)),
+test.each(Object.entries(binary))("%s is parsed, or rejected with the parser's own error", (_name, parser) =>
+  check(parser, (bytes) => edits.map((changes) => editedBytes(bytes, changes)), new Uint8Array(0)),
 );

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 
 const hasNamespaces = spawnSync("unshare", ["-n", "true"]).status === 0;
-const walk = join(import.meta.dirname, "testdata", "firewall_scenario.ts");
+const scenario = join(import.meta.dirname, "testdata", "firewall_scenario.ts");
 
 // "nft-dnat" accepts every DNATed connection, as firewalld does.
 for (const backend of ["nft", "nft-dnat", "iptables", "iptables-legacy"]) {
@@ -12,9 +12,9 @@ for (const backend of ["nft", "nft-dnat", "iptables", "iptables-legacy"]) {
   test.skipIf(!hasNamespaces || !hasTool)(
     `${backend}: a neighbour reaches only published ports, while pods and nodes reach the cluster (needs root and this backend's tool)`,
     () => {
-      const ran = spawnSync("unshare", ["-n", process.execPath, walk, backend], { encoding: "utf8" });
-      expect(ran.stderr).toBe("");
-      expect(ran.stdout).toBe("done\n");
+      const result = spawnSync("unshare", ["-n", process.execPath, scenario, backend], { encoding: "utf8" });
+      expect(result.stderr).toBe("");
+      expect(result.stdout).toBe("done\n");
     },
     180_000,
   );

@@ -44,7 +44,7 @@ export function startReencryption(
       });
     }
   };
-  lifecycle.run("encryption", runWhileLeader(store, lifecycle.ending, reseal));
+  lifecycle.run("encryption", runWhileLeader(store, lifecycle.stopSignal, reseal));
 }
 
 /** Takes backups according to the cluster's backup schedule, if there is one. */
@@ -61,7 +61,7 @@ export function startScheduledBackups(
   if (cluster === undefined) return;
   const { admin: client } = api;
   const archive = (hasVolumeData: boolean) =>
-    backupArchive({ ...api, authority: api.ca, ...env, config, client, store: cluster }, hasVolumeData);
+    backupArchive({ ...api, ...env, config, client, store: cluster }, hasVolumeData);
   const incarnation = () => idText(cluster.status().clusterId);
   const log = env.log.with({ area: "backup" });
   const volumes: NonNullable<BackupSources["volumes"]> = async (backup) => {
@@ -71,7 +71,9 @@ export function startScheduledBackups(
   const options = { ...env, client, caller, archive, incarnation, volumes, nodeName: config.nodeName, log };
   lifecycle.run(
     "scheduled backups",
-    restored.then(() => runWhileLeader(store, lifecycle.ending, (_term, signal) => runBackupSchedule(options, signal))),
+    restored.then(() =>
+      runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runBackupSchedule(options, signal)),
+    ),
   );
 }
 
@@ -84,20 +86,20 @@ export function startAlerts(
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): void {
-  const { admin: client, ca: authority } = api;
+  const { admin: client, ca } = api;
   const sources = {
     ...env,
     client,
     kubelets,
     caller,
     servers: () => cluster && listMembers(cluster, env.clock),
-    caPem: authority.certificatePem,
+    caPem: ca.certificatePem,
   };
   const log = env.log.with({ area: "alerts" });
   const options = { ...env, client, log, nodeName, findings: () => alertFindings(sources) };
   lifecycle.run(
     "alerts",
-    runWhileLeader(store, lifecycle.ending, (_term, signal) => runAlerts(options, signal)),
+    runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runAlerts(options, signal)),
   );
 }
 
@@ -126,10 +128,10 @@ export function startControlLoops(
     caPem: async () => (caFile === undefined ? undefined : new TextDecoder().decode(await env.disk.readFile(caFile))),
     userAgent: `wherry/${env.version}`,
   };
-  const issueSecretToken: IssueSecretToken = (...wish) => api.core.authentication.accounts.issueLegacy(...wish);
+  const issueSecretToken: IssueSecretToken = (...args) => api.core.authentication.accounts.issueLegacy(...args);
   const startAllControllers = async (term: number, signal: AbortSignal) => {
     const deletions = new DeletionRecorder({
-      client: api.leadersClient("system:kube-controller-manager", term),
+      client: api.leaderClient("system:kube-controller-manager", term),
       clock,
       log: log.with({ area: "trash" }),
       retentionMs: config.trashRetentionMs,
@@ -140,7 +142,7 @@ export function startControlLoops(
     startControllers(
       {
         deletions,
-        client: api.leadersClient("system:kube-controller-manager", term),
+        client: api.leaderClient("system:kube-controller-manager", term),
         clock,
         random,
         log,
@@ -173,8 +175,8 @@ export function startControlLoops(
       signal,
     );
   const schedule = (term: number, signal: AbortSignal) =>
-    startScheduler({ client: api.leadersClient("system:kube-scheduler", term), clock, random, log }, signal);
-  lifecycle.run("controllers", runWhileLeader(store, lifecycle.ending, startAllControllers));
+    startScheduler({ client: api.leaderClient("system:kube-scheduler", term), clock, random, log }, signal);
+  lifecycle.run("controllers", runWhileLeader(store, lifecycle.stopSignal, startAllControllers));
   if (!config.disable.includes("scheduler"))
-    lifecycle.run("scheduler", runWhileLeader(store, lifecycle.ending, schedule));
+    lifecycle.run("scheduler", runWhileLeader(store, lifecycle.stopSignal, schedule));
 }

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { runWhileLeader } from "./leadership.ts";
 
 /** A fake store whose leadership the test controls. */
-function leading() {
+function fakeStore() {
   const listeners = new Set<(term: number | undefined) => void>();
   let now: number | undefined;
   return {
@@ -13,7 +13,7 @@ function leading() {
         return () => listeners.delete(listener);
       },
     },
-    lead(term: number | undefined) {
+    setTerm(term: number | undefined) {
       now = term;
       for (const listener of listeners) listener(term);
     },
@@ -23,45 +23,45 @@ function leading() {
 
 const settle = () => new Promise<void>((resolve) => setImmediate(resolve));
 
-test("work runs in each term that this server leads, one after the other, and ends with the lead", async () => {
-  const { store, lead, listeners } = leading();
-  const end = new AbortController();
-  const story: string[] = [];
-  const done = runWhileLeader(store, end.signal, async (term, signal) => {
-    story.push(`begin ${term}`);
+test("the work runs once per term as leader, never overlaps, and stops when leadership is lost", async () => {
+  const { store, setTerm, listeners } = fakeStore();
+  const stop = new AbortController();
+  const events: string[] = [];
+  const done = runWhileLeader(store, stop.signal, async (term, signal) => {
+    events.push(`begin ${term}`);
     await new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
     await settle();
-    story.push(`end ${term}`);
+    events.push(`end ${term}`);
   });
   await settle();
-  lead(3);
+  setTerm(3);
   await settle();
-  lead(undefined);
+  setTerm(undefined);
   await settle();
   await settle();
-  lead(5);
+  setTerm(5);
   await settle();
   // Leadership is lost and regained before the previous work has finished.
-  lead(undefined);
-  lead(7);
+  setTerm(undefined);
+  setTerm(7);
   await settle();
   await settle();
-  end.abort();
+  stop.abort();
   await done;
-  expect(story).toEqual(["begin 3", "end 3", "begin 5", "end 5", "begin 7", "end 7"]);
+  expect(events).toEqual(["begin 3", "end 3", "begin 5", "end 5", "begin 7", "end 7"]);
   expect(listeners.size).toBe(0);
 });
 
-test("a server that leads already begins at once, and one that ends leaves nothing behind", async () => {
-  const { store, lead } = leading();
-  lead(1);
-  const end = new AbortController();
+test("the work starts immediately if the server is already the leader", async () => {
+  const { store, setTerm } = fakeStore();
+  setTerm(1);
+  const stop = new AbortController();
   const terms: number[] = [];
-  const done = runWhileLeader(store, end.signal, async (term) => {
+  const done = runWhileLeader(store, stop.signal, async (term) => {
     terms.push(term);
   });
   await settle();
-  end.abort();
+  stop.abort();
   await done;
   expect(terms).toEqual([1]);
 });

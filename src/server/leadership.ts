@@ -17,7 +17,7 @@ export async function runWhileLeader(
     running?.abort();
     wake();
   };
-  const forget = store.onLeadership((term) => {
+  const unsubscribe = store.onLeadership((term) => {
     if (term === wanted) return;
     wanted = term;
     changed();
@@ -42,7 +42,7 @@ export async function runWhileLeader(
         });
     }
   } finally {
-    forget();
+    unsubscribe();
     signal.removeEventListener("abort", changed);
   }
 }

@@ -3,19 +3,19 @@ import { simulate } from "../sim/simulation.ts";
 import { silentLog } from "../store/log.test_support.ts";
 import { Lifecycle } from "./lifecycle.ts";
 
-test("signals come first, then connections are closed, then what runs, and the store at the end", () =>
+test("stop callbacks run first, then listeners close, then background tasks finish, and the store closes last", () =>
   simulate(1, async ({ clock }) => {
     const lifecycle = new Lifecycle({ clock, log: silentLog });
     const order: string[] = [];
     const closing = (name: string) => async () => {
       order.push(name);
     };
-    lifecycle.atEnd("store", closing("store"));
+    lifecycle.closeLast("store", closing("store"));
     lifecycle.run(
       "controllers",
       new Promise<void>((resolve) =>
-        lifecycle.ending.addEventListener("abort", () => {
-          order.push("ending");
+        lifecycle.stopSignal.addEventListener("abort", () => {
+          order.push("aborted");
           clock.schedule(100, () => {
             order.push("controllers");
             resolve();
@@ -23,18 +23,18 @@ test("signals come first, then connections are closed, then what runs, and the s
         }),
       ),
     );
-    lifecycle.first("https", closing("https"));
-    lifecycle.onStop(() => order.push("signal"));
+    lifecycle.closeFirst("https", closing("https"));
+    lifecycle.onStop(() => order.push("callback"));
     await clock.complete(lifecycle.stop(), 1000);
-    expect(order).toEqual(["ending", "signal", "https", "controllers", "store"]);
+    expect(order).toEqual(["aborted", "callback", "https", "controllers", "store"]);
   }));
 
-test("a part that hangs is left behind after five seconds, and what comes after it is closed all the same", () =>
+test("a component that hangs is abandoned after five seconds, and later components are still closed", () =>
   simulate(2, async ({ clock }) => {
     const lifecycle = new Lifecycle({ clock, log: silentLog });
     let isClosed = false;
-    lifecycle.first("https", () => new Promise(() => {}));
-    lifecycle.atEnd("store", async () => {
+    lifecycle.closeFirst("https", () => new Promise(() => {}));
+    lifecycle.closeLast("store", async () => {
       isClosed = true;
     });
     const stopped = lifecycle.stop();

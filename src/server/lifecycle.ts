@@ -3,9 +3,9 @@ import type { Env } from "../env/env.ts";
 import { describeError } from "../env/log.ts";
 
 /** How long the shutdown waits for a component. A hung container runtime or disk must not block the exit. */
-const stopLimitMs = 5000;
+const stopTimeoutMs = 5000;
 
-interface Closing {
+interface Closer {
   readonly part: string;
   close(): Promise<unknown>;
 }
@@ -15,62 +15,62 @@ interface Closing {
  */
 export class Lifecycle {
   readonly #env: Pick<Env, "clock" | "log">;
-  readonly #ending = new AbortController();
-  readonly #signals: (() => void)[] = [];
-  readonly #connections: Closing[] = [];
-  readonly #running: Closing[] = [];
-  readonly #stores: Closing[] = [];
+  readonly #shutdown = new AbortController();
+  readonly #stopCallbacks: (() => void)[] = [];
+  readonly #listeners: Closer[] = [];
+  readonly #tasks: Closer[] = [];
+  readonly #resources: Closer[] = [];
 
   constructor(env: Pick<Env, "clock" | "log">) {
     this.#env = env;
   }
 
   /** Aborted when the server begins to shut down. */
-  get ending(): AbortSignal {
-    return this.#ending.signal;
+  get stopSignal(): AbortSignal {
+    return this.#shutdown.signal;
   }
 
   /** Registers a background task that the shutdown waits for. A failure before the shutdown is logged as an error. */
   run(part: string, work: Promise<unknown>): void {
-    const ended = work.catch((error: unknown) => {
-      if (this.ending.aborted) return;
+    const finished = work.catch((error: unknown) => {
+      if (this.stopSignal.aborted) return;
       this.#env.log.error("a server component stopped unexpectedly", { part, error: describeError(error) });
     });
-    this.#running.push({ part, close: () => ended });
+    this.#tasks.push({ part, close: () => finished });
   }
 
   /** Called before anything is closed. */
-  onStop(signal: () => void): void {
-    this.#signals.push(signal);
+  onStop(callback: () => void): void {
+    this.#stopCallbacks.push(callback);
   }
 
   /** Registers a listener, which is closed before the shutdown waits for the background tasks. */
-  first(part: string, close: () => Promise<unknown>): void {
-    this.#connections.push({ part, close });
+  closeFirst(part: string, close: () => Promise<unknown>): void {
+    this.#listeners.push({ part, close });
   }
 
   /** Registers a resource that is closed after all background tasks have stopped. */
-  atEnd(part: string, close: () => Promise<unknown>): void {
-    this.#stores.push({ part, close });
+  closeLast(part: string, close: () => Promise<unknown>): void {
+    this.#resources.push({ part, close });
   }
 
   async stop(): Promise<void> {
-    this.#ending.abort();
-    for (const signal of this.#signals) signal();
-    for (const closings of [this.#connections, this.#running, this.#stores])
-      await Promise.all(closings.splice(0).map((closing) => this.#close(closing)));
+    this.#shutdown.abort();
+    for (const callback of this.#stopCallbacks) callback();
+    for (const closers of [this.#listeners, this.#tasks, this.#resources])
+      await Promise.all(closers.splice(0).map((closer) => this.#close(closer)));
   }
 
-  async #close({ part, close }: Closing): Promise<void> {
+  async #close({ part, close }: Closer): Promise<void> {
     const { clock, log } = this.#env;
     const done = new AbortController();
-    const late = sleep(clock, stopLimitMs, done.signal).then(() => {
+    const timedOut = sleep(clock, stopTimeoutMs, done.signal).then(() => {
       if (!done.signal.aborted)
         log.warn("a server component did not stop in time; continuing the shutdown without it", {
           part,
-          waitedMs: stopLimitMs,
+          waitedMs: stopTimeoutMs,
         });
     });
-    await Promise.race([close().finally(() => done.abort()), late]);
+    await Promise.race([close().finally(() => done.abort()), timedOut]);
   }
 }

@@ -124,24 +124,24 @@ const scraped = simulate(21, async (sim) => {
   };
   for (const [path, text] of Object.entries(texts)) kernelFiles.texts.set(path, text);
   const token = new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
-  const scrape = async (place: string) => {
-    const request = new Request(`https://boat:${place}`, { headers: { authorization: `Bearer ${token}` } });
-    return (await clock.complete(node.http.fetch(Number(place.split("/")[0]), request), 5000)).text();
+  const scrape = async (endpoint: string) => {
+    const request = new Request(`https://boat:${endpoint}`, { headers: { authorization: `Bearer ${token}` } });
+    return (await clock.complete(node.http.fetch(Number(endpoint.split("/")[0]), request), 5000)).text();
   };
   // The API's request metrics appear only after its first response.
   await clock.complete(client.list(podKind), 1000);
-  const answers = new Map<string, string>();
-  for (const place of Object.keys(queried)) answers.set(place, await scrape(place));
+  const responses = new Map<string, string>();
+  for (const endpoint of Object.keys(queried)) responses.set(endpoint, await scrape(endpoint));
   await clock.complete(node.stop(), 12_000);
-  return answers;
+  return responses;
 });
 
 const served = scraped.then(({ value }) => value);
 
-describe("published queries find", () => {
-  for (const [place, names] of Object.entries(queried))
-    test(`all that they ask of ${place}`, async () => {
-      const lines = ((await served).get(place) ?? "").split("\n");
+describe("the metrics for kube-prometheus", () => {
+  for (const [endpoint, names] of Object.entries(queried))
+    test(`include every queried series at ${endpoint}`, async () => {
+      const lines = ((await served).get(endpoint) ?? "").split("\n");
       const missing = names
         .trim()
         .split(/\n */)
@@ -156,7 +156,7 @@ describe("published queries find", () => {
       expect(missing).toEqual([]);
     });
 
-  test("no family twice, and nothing but numbers", async () => {
+  test("have no duplicate families, and only numeric values", async () => {
     for (const text of (await served).values()) {
       const names = [...text.matchAll(/^# TYPE (\S+) /gm)].map(([, name]) => name);
       expect(names).toEqual([...new Set(names)]);

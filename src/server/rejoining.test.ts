@@ -15,7 +15,7 @@ test("a follower whose disk was rolled back rejoins with one start, and no ackno
     await simulate(seed, async (sim) => {
       const { clock } = sim;
       const [first, second, third] = await fleet(sim);
-      if (!first || !second || !third) throw new Error("there are three");
+      if (!first || !second || !third) throw new Error("expected three servers");
       const idOfSecond = async () => (await membersAt(first, sim)).members.find(({ name }) => name === "n2")?.id;
       const oldId = await idOfSecond();
       const image = second.disk.copy(sim.random.fork());

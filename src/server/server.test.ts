@@ -18,7 +18,7 @@ async function boot(sim: Simulation) {
   return { node, clock, start };
 }
 
-test("a node ends in time though an engine hangs, and goes on afterwards", () =>
+test("a node stops in time although the container runtime hangs, and works after a restart", () =>
   simulate(11, async (sim) => {
     const { node, clock, start } = await boot(sim);
     const { client } = node;
@@ -29,7 +29,7 @@ test("a node ends in time though an engine hangs, and goes on afterwards", () =>
       1000,
     );
     await clock.advance(5000);
-    await clock.complete(node.stop(), 12_000, "the end of a node whose engine hangs");
+    await clock.complete(node.stop(), 12_000, "the shutdown of a node whose container runtime hangs");
     node.engine.fail("create", 0);
     await start();
     const runs = async () => (await client.get(podKind, name)).status.phase === "Running";
@@ -38,13 +38,13 @@ test("a node ends in time though an engine hangs, and goes on afterwards", () =>
     await clock.complete(node.stop(), 12_000);
   }));
 
-test("pods' files, secrets among them, are the node's alone", () =>
+test("only the owner can access the directory with the pods' files and Secrets", () =>
   simulate(12, async (sim) => {
     const { node } = await boot(sim);
     expect(node.files.directories.get("/var/lib/wherry/kubelet/pods")).toBe(0o700);
   }));
 
-test("a data directory that was in a cluster, and holds no store, founds no other cluster", () =>
+test("a data directory that belongs to a cluster but has no store does not create a new cluster", () =>
   simulate(14, async (sim) => {
     const node = new SimulatedNode(sim);
     await sim.clock.complete(node.disk.makeDirectory("/var/lib/wherry"), 1000);
@@ -58,7 +58,7 @@ test("a data directory that was in a cluster, and holds no store, founds no othe
     expect(await sim.clock.complete(node.disk.exists("/var/lib/wherry/store"), 1000)).toBe(false);
   }));
 
-test("a node starts again on a full disk, and answers what it has", () =>
+test("a node restarts on a full disk, and serves reads", () =>
   simulate(13, async (sim) => {
     const { node, clock, start } = await boot(sim);
     await clock.complete(node.stop(), 12_000);
@@ -72,7 +72,7 @@ test("a node starts again on a full disk, and answers what it has", () =>
     ).toBe(404);
   }));
 
-test("what people change in the node's kubeconfig outlasts a restart, unless it leads elsewhere then", () =>
+test("edits to the node's kubeconfig survive a restart, unless they change the server", () =>
   simulate(15, async (sim) => {
     const { node, clock, start } = await boot(sim);
     const path = "/var/lib/wherry/kubeconfig.yaml";
@@ -80,34 +80,34 @@ test("what people change in the node's kubeconfig outlasts a restart, unless it 
     const write = (text: string) =>
       clock.complete(node.disk.writeFileAtomic(path, new TextEncoder().encode(text)), 1000);
     const written = await read();
-    const mine = written.replace("    user: wherry\n", "    user: wherry\n    namespace: harbour\n");
-    expect(mine).not.toBe(written);
-    await write(mine);
+    const edited = written.replace("    user: wherry\n", "    user: wherry\n    namespace: harbour\n");
+    expect(edited).not.toBe(written);
+    await write(edited);
     await clock.complete(node.stop(), 12_000);
     await start();
-    expect(await read()).toBe(mine);
+    expect(await read()).toBe(edited);
     await clock.complete(node.stop(), 12_000);
-    await write(mine.replace(/https:[^"]+/, "https://127.0.0.1:1"));
+    await write(edited.replace(/https:[^"]+/, "https://127.0.0.1:1"));
     await start();
     expect(await read()).toBe(written);
   }));
 
-test("metrics.k8s.io is another server's while an APIService says so, and ours before and after", () =>
+test("an APIService replaces the built-in metrics.k8s.io until it is deleted", () =>
   simulate(15, async (sim) => {
     const { node, clock } = await boot(sim);
     const { client } = node;
-    const answer = async () => {
+    const listMetrics = async () => {
       const list = client.list(nodeMetricsKind).then(
-        () => "answered",
+        () => "served",
         (error: unknown) => describeError(error),
       );
       return clock.complete(list, 10_000);
     };
     const until = async (wanted: string) => {
-      for (let tries = 0; tries < 50 && !(await answer()).includes(wanted); tries++) await clock.advance(100);
-      expect(await answer()).toContain(wanted);
+      for (let tries = 0; tries < 50 && !(await listMetrics()).includes(wanted); tries++) await clock.advance(100);
+      expect(await listMetrics()).toContain(wanted);
     };
-    await until("answered");
+    await until("served");
     const metadata = { name: "v1beta1.metrics.k8s.io" };
     const service = { namespace: "kube-system", name: "metrics-server" };
     const spec = {
@@ -120,11 +120,11 @@ test("metrics.k8s.io is another server's while an APIService says so, and ours b
     await clock.complete(client.create(apiServiceKind, { metadata, spec }), 5000);
     await until('services "metrics-server" not found');
     await clock.complete(client.delete(apiServiceKind, metadata), 5000);
-    await until("answered");
+    await until("served");
     await clock.complete(node.stop(), 12_000);
   }));
 
-test("who may look at a namespace may see what its pods use", () =>
+test("the view role can read pod metrics", () =>
   simulate(16, async (sim) => {
     const { node, clock } = await boot(sim);
     const rules = async () => (await node.client.get(clusterRoleKind, { name: "view" })).rules ?? [];

@@ -57,17 +57,24 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   // The store comes first, because every other component depends on it.
   const datastore =
     config.datastore === undefined
-      ? await openEmbeddedDatastore(config, env, credentials, lifecycle.ending)
+      ? await openEmbeddedDatastore(config, env, credentials, lifecycle.stopSignal)
       : await openExternalEtcd(config.datastore, config, env, credentials);
-  lifecycle.atEnd("store", () => datastore.store.close());
-  lifecycle.run("membership", datastore.maintainMembership(lifecycle.ending));
+  lifecycle.closeLast("store", () => datastore.store.close());
+  lifecycle.run("membership", datastore.maintainMembership(lifecycle.stopSignal));
 
   const agents = await openAgentHub(datastore, config, env, lifecycle);
   const meters = new ControllerMetrics(env.clock);
   let node: RunningNode | undefined;
   const ca = await loadCa(env.pki, credentials);
   const rpc = openRpc(
-    { ...datastore, ...agents, nodeName: config.nodeName, ca, kubelet: () => node?.kubelet, ending: lifecycle.ending },
+    {
+      ...datastore,
+      ...agents,
+      nodeName: config.nodeName,
+      ca,
+      kubelet: () => node?.kubelet,
+      stopSignal: lifecycle.stopSignal,
+    },
     env,
   );
   const { kubelets } = rpc;
@@ -78,8 +85,13 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   await saveClusterUid(disk, config.dataDir, clusterUid);
 
   // Set up the HTTP API for external clients.
-  const front = await createRequestFilters({ api, store: datastore.store, credentials }, config, env, lifecycle.ending);
-  lifecycle.atEnd("audit log", () => front.close());
+  const front = await createRequestFilters(
+    { api, store: datastore.store, credentials },
+    config,
+    env,
+    lifecycle.stopSignal,
+  );
+  lifecycle.closeLast("audit log", () => front.close());
   const history = runHistory(api, datastore, rpc, config, env, lifecycle);
   // Resume a restore before the API listens, because a running agent would act on the restored store immediately.
   const { restored } = await resumeClusterRestore(api, rpc.caller, config, env, lifecycle);
@@ -105,8 +117,8 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   await startApiAddress(apiAddress, api, datastore, rpc, config, env, lifecycle);
   const { etcdPort } = config;
   if (etcdPort !== undefined && datastore.cluster !== undefined) {
-    const port = await serveEtcd(datastore.cluster, { ...config, etcdPort }, env, lifecycle.ending);
-    lifecycle.first("etcd's port", () => port.close());
+    const port = await serveEtcd(datastore.cluster, { ...config, etcdPort }, env, lifecycle.stopSignal);
+    lifecycle.closeFirst("etcd's port", () => port.close());
     lifecycle.run("etcd's certificates", port.renewing);
   }
 
@@ -115,7 +127,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   if (history !== undefined) {
     const options = { ...env, registry: agents.registry, client: api.admin, kubelets, store: datastore.store };
     const record = (_term: number, signal: AbortSignal) => recordAgentCrashLogs(options, signal);
-    lifecycle.run("last container log lines of agents", runWhileLeader(datastore.store, lifecycle.ending, record));
+    lifecycle.run("last container log lines of agents", runWhileLeader(datastore.store, lifecycle.stopSignal, record));
   }
   startAlerts(api, datastore, { kubelets, caller: rpc.caller }, config, env, lifecycle);
   // On a new cluster, wait for the default RBAC roles: the components started below get their permissions from them.
@@ -133,7 +145,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
     if (history !== undefined) {
       const { nodeName } = config;
       const options = { ...env, pods, kubelet, store: datastore.store, nodeName };
-      lifecycle.run("last container log lines", recordCrashLogs(options, lifecycle.ending));
+      lifecycle.run("last container log lines", recordCrashLogs(options, lifecycle.stopSignal));
     }
     lifecycle.run(
       "kubelet metrics",

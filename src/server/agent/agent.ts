@@ -47,14 +47,14 @@ export async function startAgent(config: Config, env: ServerEnv): Promise<Server
   }
 }
 
-async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): Promise<Server> {
+async function startParts(flagConfig: Config, env: ServerEnv, lifecycle: Lifecycle): Promise<Server> {
   const { clock } = env;
-  const { ending } = lifecycle;
+  const { stopSignal } = lifecycle;
   const log = env.log.with({ area: "agent" });
-  await env.disk.makeDirectory(given.dataDir);
-  const identity = await AgentIdentity.open(given, { ...env, log }, ending);
-  const config = withClusterSettings(given, identity.settings);
-  if (wantsIngress(given) && !wantsIngress(config))
+  await env.disk.makeDirectory(flagConfig.dataDir);
+  const identity = await AgentIdentity.open(flagConfig, { ...env, log }, stopSignal);
+  const config = withClusterSettings(flagConfig, identity.settings);
+  if (wantsIngress(flagConfig) && !wantsIngress(config))
     log.warn(
       "this agent does not serve Ingresses, because it ran with --disable ingress before and gave up that right. " +
         "To regain it, start the agent once with --server and a valid --token",
@@ -63,7 +63,7 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
   const started = Promise.withResolvers<RunningNode>();
   const { bootId } = await env.readHostInfo();
   const rejected = Promise.withResolvers<ConfigError>();
-  const handlers = new NodeOperations(config.nodeName, clock, ending);
+  const handlers = new NodeOperations(config.nodeName, clock, stopSignal);
   const pool = new ServerPool(
     {
       ...env,
@@ -74,10 +74,10 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
       rejected: (error) =>
         rejected.resolve(error.reason === clonedReason ? agentCloned(config, error) : agentRemoved(config)),
     },
-    ending,
+    stopSignal,
   );
   // Close the tunnels last, because components still write while they stop, such as to disarm a volume's failover.
-  lifecycle.atEnd("tunnels", async () => pool.close());
+  lifecycle.closeLast("tunnels", async () => pool.close());
   pool.setServers(serverUrls(config, identity.settings));
   const cache = new OfflineCache(poolTransport(pool, "kubelet"), {
     disk: env.disk,
@@ -90,11 +90,11 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
   const first = await Promise.race([failure, pool.preferred().catch(() => undefined)]);
   if (first instanceof ConfigError) throw first;
   void failure.then(env.failed);
-  lifecycle.run("cluster settings", followCluster(pool, identity, config, { ...env, log }, ending));
+  lifecycle.run("cluster settings", syncWithCluster(pool, identity, config, { ...env, log }, stopSignal));
 
   const caller = nodeCaller(async (request) => {
     if (request.nodeName === config.nodeName) return handlers.open({ ...request, access: "servers" });
-    return operateElsewhere(pool, request);
+    return callThroughServer(pool, request);
   }, clock);
   const access = agentAccess(pool, cache, identity.settings, env);
   const node = await startNode(access, { handlers, caller }, config, env, lifecycle);
@@ -104,7 +104,7 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
     url: config.server ?? identity.settings.servers[0] ?? "",
     client: access.client,
     // The cached Node is Ready too, so a connection is needed as well.
-    ready: node.ready.then(() => pool.untilConnected(ending)),
+    ready: node.ready.then(() => pool.untilConnected(stopSignal)),
     stop: () => lifecycle.stop(),
   };
 }
@@ -159,7 +159,7 @@ function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSetti
  * Calls another node through a server. During a volume move, only the server that runs the move permits the call, so
  * each server is tried in turn.
  */
-async function operateElsewhere(
+async function callThroughServer(
   pool: ServerPool,
   { nodeName, operation, body, signal }: Omit<NodeOperationRequest, "access">,
 ) {
@@ -177,7 +177,7 @@ async function operateElsewhere(
 }
 
 /** Refreshes the list of servers and renews the certificate, until `signal` is aborted. */
-async function followCluster(
+async function syncWithCluster(
   pool: ServerPool,
   identity: AgentIdentity,
   config: Config,

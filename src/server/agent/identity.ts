@@ -167,7 +167,7 @@ async function join(config: Config, env: IdentityEnv, key: string, signal: Abort
     );
   const applicant = { nodeName, publicKeyPem: await env.pki.publicKeyOf(key), ingress: wantsIngress(config) };
   const granted = await requestJoin(
-    { server, token, role: "agent", path: agentPaths.join, applicant, answer: AgentGrant },
+    { server, token, role: "agent", path: agentPaths.join, applicant, responseSchema: AgentGrant },
     env,
     signal,
   );

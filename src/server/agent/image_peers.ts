@@ -24,15 +24,15 @@ const Offer = z.object({
 export function imagePeers({ clock, others, request }: ImagePeersOptions): ImagePeers {
   const get = async (server: string, query: Record<string, string>, signal: AbortSignal) => {
     const url = `${server}${imagePath}?${new URLSearchParams(query)}`;
-    const answer = await request(url, signal);
-    if (answer.ok) return answer;
-    await answer.body?.cancel();
-    throw new Error(`it responded with HTTP status ${answer.status}`);
+    const response = await request(url, signal);
+    if (response.ok) return response;
+    await response.body?.cancel();
+    throw new Error(`it responded with HTTP status ${response.status}`);
   };
-  const ask = async (server: string, name: string): Promise<PeerOffer[]> => {
-    const limit = abortAfter(clock, offerTimeoutMs);
+  const fetchOffers = async (server: string, name: string): Promise<PeerOffer[]> => {
+    const timeout = abortAfter(clock, offerTimeoutMs);
     try {
-      const offer = Offer.parse(await (await get(server, { name }, limit.signal)).json());
+      const offer = Offer.parse(await (await get(server, { name }, timeout.signal)).json());
       const archive = async (signal: AbortSignal) =>
         bodyChunks((await get(server, { name, id: offer.id }, signal)).body);
       return [{ ...offer, node: new URL(server).hostname, archive }];
@@ -40,8 +40,8 @@ export function imagePeers({ clock, others, request }: ImagePeersOptions): Image
       // The server lacks the image, is unreachable, or runs a release that does not serve images.
       return [];
     } finally {
-      limit.cancel();
+      timeout.cancel();
     }
   };
-  return { offers: async (image) => (await Promise.all(others().map((server) => ask(server, image)))).flat() };
+  return { offers: async (image) => (await Promise.all(others().map((server) => fetchOffers(server, image)))).flat() };
 }

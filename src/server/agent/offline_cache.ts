@@ -24,7 +24,7 @@ type Subject = z.infer<typeof Subject>;
 /** `object` is null if the server responded with NotFound. */
 const Entry = z.object({ epoch: z.string(), subject: Subject, object: z.unknown() });
 
-interface Known {
+interface IndexEntry {
   readonly subject: Subject;
   /** A hash of the file's content, so that only changes are written. */
   readonly digest: string;
@@ -76,7 +76,7 @@ export class OfflineCache implements Transport {
   readonly #inner: Transport;
   readonly #options: OfflineCacheOptions;
   /** By file name. */
-  readonly #known = new Map<string, Known>();
+  readonly #index = new Map<string, IndexEntry>();
   /** Changes of the files run one at a time. */
   #lastChange: Promise<unknown>;
   /** True if the kubelet's pods came from the cache, and so have no resourceVersion to watch from. */
@@ -133,7 +133,7 @@ export class OfflineCache implements Transport {
 
   /** Deletes all entries. */
   async clear(): Promise<void> {
-    await this.#change(() => this.#remove([...this.#known.keys()]));
+    await this.#change(() => this.#remove([...this.#index.keys()]));
   }
 
   async #listPods(call: ApiCall, signal: AbortSignal | undefined): Promise<unknown> {
@@ -167,14 +167,14 @@ export class OfflineCache implements Transport {
   }
 
   async #cachedPods(): Promise<unknown[] | undefined> {
-    if (!this.#known.has(fileOf(podList))) return undefined;
+    if (!this.#index.has(fileOf(podList))) return undefined;
     return Promise.all(this.#filesOf("pods").map((file) => this.#get(file)));
   }
 
   async #putPod(pod: Observed<Pod>): Promise<void> {
     const subject = podSubject(pod);
     const file = fileOf(subject);
-    if (!this.#known.has(file)) {
+    if (!this.#index.has(file)) {
       // A volume may have been put on hold since it was cached, and a new pod must then not start on it.
       const { claims } = podReferences(pod.spec, pod.metadata.name);
       for (const name of claims) {
@@ -182,7 +182,7 @@ export class OfflineCache implements Transport {
         const volume = fileOf({
           plural: "persistentvolumes",
           namespace: "",
-          name: this.#known.get(claim)?.volumeName ?? "",
+          name: this.#index.get(claim)?.volumeName ?? "",
         });
         await this.#remove([claim, volume]);
       }
@@ -193,7 +193,7 @@ export class OfflineCache implements Transport {
   /** Also deletes the entries that no remaining pod needs. */
   async #dropPods(files: readonly string[]): Promise<void> {
     await this.#remove(files);
-    const entries = [...this.#known];
+    const entries = [...this.#index];
     const pods = entries.flatMap(([, { subject, references }]) => (references ? [{ ...subject, ...references }] : []));
     const isNeeded = ({ plural, namespace, name }: Subject): boolean => {
       const own = pods.filter((pod) => pod.namespace === namespace);
@@ -209,11 +209,11 @@ export class OfflineCache implements Transport {
   }
 
   #filesOf(plural: string): string[] {
-    return [...this.#known].flatMap(([file, { subject }]) => (subject.plural === plural ? [file] : []));
+    return [...this.#index].flatMap(([file, { subject }]) => (subject.plural === plural ? [file] : []));
   }
 
   async #get(file: string): Promise<unknown> {
-    if (!this.#known.has(file)) return undefined;
+    if (!this.#index.has(file)) return undefined;
     const { disk, directory } = this.#options;
     return Entry.parse(JSON.parse(new TextDecoder().decode(await disk.readFile(`${directory}/${file}`)))).object;
   }
@@ -223,15 +223,15 @@ export class OfflineCache implements Transport {
     // A list's own resourceVersion changes with every write to the store.
     const stable = subject.plural === "services" && subject.name === "" ? { items: fieldOf(object, "items") } : object;
     const text = JSON.stringify({ epoch, subject, object: stable });
-    if (this.#known.get(file)?.digest === hash(text)) return;
+    if (this.#index.get(file)?.digest === hash(text)) return;
     await disk.writeFileAtomic(`${directory}/${file}`, new TextEncoder().encode(text));
-    this.#remember(file, subject, object, text);
+    this.#addToIndex(file, subject, object, text);
   }
 
-  #remember(file: string, subject: Subject, object: unknown, text: string): void {
+  #addToIndex(file: string, subject: Subject, object: unknown, text: string): void {
     const pod = subject.plural === "pods" ? asPod(object) : undefined;
     const volumeName = fieldOf(fieldOf(object, "spec"), "volumeName");
-    this.#known.set(file, {
+    this.#index.set(file, {
       subject,
       digest: hash(text),
       volumeName: typeof volumeName === "string" ? volumeName : undefined,
@@ -241,7 +241,7 @@ export class OfflineCache implements Transport {
 
   async #remove(files: readonly string[]): Promise<void> {
     const { disk, directory } = this.#options;
-    for (const file of files) if (this.#known.delete(file)) await disk.remove(`${directory}/${file}`);
+    for (const file of files) if (this.#index.delete(file)) await disk.remove(`${directory}/${file}`);
   }
 
   async #load(): Promise<void> {
@@ -252,7 +252,7 @@ export class OfflineCache implements Transport {
       // Other names are temporary files of a write that was interrupted.
       const text = /^[0-9a-f]{32}$/.test(file) ? new TextDecoder().decode(await disk.readFile(path)) : undefined;
       const entry = text === undefined ? undefined : Entry.parse(JSON.parse(text));
-      if (text !== undefined && entry?.epoch === epoch) this.#remember(file, entry.subject, entry.object, text);
+      if (text !== undefined && entry?.epoch === epoch) this.#addToIndex(file, entry.subject, entry.object, text);
       else await disk.remove(path);
     }
   }
@@ -273,7 +273,7 @@ export class OfflineCache implements Transport {
         error: describeError(error),
       });
     this.#hasWarned = true;
-    this.#known.clear();
+    this.#index.clear();
     for (const file of await disk.list(directory).catch(() => []))
       await disk.remove(`${directory}/${file}`).catch(() => undefined);
     return undefined;

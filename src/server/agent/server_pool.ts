@@ -36,7 +36,7 @@ const maxRedialMs = 2000;
 /** After the last tunnel is lost, requests wait this long for another. Later requests fail at once. */
 const reconnectGraceMs = 5000;
 /** The minimum time between switches of server. It matters when all servers fail, such as without a quorum. */
-const minStayMs = 3000;
+const minSwitchIntervalMs = 3000;
 
 export class ServerPool {
   readonly #options: ServerPoolOptions;
@@ -85,9 +85,9 @@ export class ServerPool {
   /** Waits briefly for a connection. Rejects with StatusError 503 if there is none. */
   async preferred(): Promise<PreferredServer> {
     const { clock } = this.#options;
-    const leftMs = this.#chosenMs + reconnectGraceMs - clock.monotonicMs();
-    if (this.#preferred === undefined && leftMs > 0) {
-      const limit = abortAfter(clock, leftMs);
+    const remainingMs = this.#chosenMs + reconnectGraceMs - clock.monotonicMs();
+    if (this.#preferred === undefined && remainingMs > 0) {
+      const limit = abortAfter(clock, remainingMs);
       await this.untilConnected(limit.signal).finally(() => limit.cancel());
     }
     if (this.#preferred !== undefined) return this.#preferred.server;
@@ -113,7 +113,7 @@ export class ServerPool {
   reportFailure(server: PreferredServer): void {
     const urls = [...this.#connected.keys()];
     if (server.superseded.aborted || urls.length < 2) return;
-    if (this.#options.clock.monotonicMs() - this.#chosenMs < minStayMs) return;
+    if (this.#options.clock.monotonicMs() - this.#chosenMs < minSwitchIntervalMs) return;
     this.#prefer(urls[(urls.indexOf(server.url) + 1) % urls.length]);
   }
 
@@ -138,7 +138,7 @@ export class ServerPool {
     const { clock, random, log, rejected } = this.#options;
     for (let failures = 0; !signal.aborted; ) {
       try {
-        const reason = await this.#hold(url, await this.#dial(url, signal), signal);
+        const reason = await this.#runTunnel(url, await this.#dial(url, signal), signal);
         if (!signal.aborted) log.warn("lost the connection to a server; reconnecting", { server: url, reason });
         failures = 0;
       } catch (error) {
@@ -153,7 +153,7 @@ export class ServerPool {
   }
 
   /** Resolves with the reason when the tunnel has closed. */
-  async #hold(url: string, connection: RawConnection, signal: AbortSignal): Promise<string> {
+  async #runTunnel(url: string, connection: RawConnection, signal: AbortSignal): Promise<string> {
     const { clock, random, serve } = this.#options;
     const tunnel = new Tunnel({ connection, clock, serve, isDialer: true });
     const close = () => tunnel.close("the agent no longer uses this server");

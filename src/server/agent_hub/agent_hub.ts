@@ -61,9 +61,9 @@ export async function openAgentHub(
   const registry = new AgentRegistry(datastore.store, env);
   await registry.load();
   if (registry.get(nodeName) !== undefined) throw new ConfigError(nameOfAgent(nodeName));
-  lifecycle.run("agents", registry.run(lifecycle.ending));
+  lifecycle.run("agents", registry.run(lifecycle.stopSignal));
   const tunnels = new AgentTunnels({ ...env, registry, servers: datastore.servers, nodeName });
-  lifecycle.run("agent tunnels", tunnels.run(lifecycle.ending));
+  lifecycle.run("agent tunnels", tunnels.run(lifecycle.stopSignal));
   lifecycle.onStop(() => tunnels.closeAll("this server is shutting down"));
 
   let admin: Client | undefined;
@@ -108,7 +108,7 @@ export async function openAgentHub(
       // Start these watches only once an agent serves Ingresses.
       const watchRoutes = () => {
         if (references === undefined && registry.list().some(({ ingress }) => ingress))
-          references = new RouteReferences({ ...env, client: api.admin, clusterDomain }, lifecycle.ending);
+          references = new RouteReferences({ ...env, client: api.admin, clusterDomain }, lifecycle.stopSignal);
       };
       watchRoutes();
       registry.onChange(watchRoutes);
@@ -141,7 +141,7 @@ export async function openAgentHub(
           // Agents need a token with an external etcd too, although servers do not.
           createToken: (request) =>
             request.role === "agent"
-              ? createJoinToken({ ...parts, authority: api.ca }, request)
+              ? createJoinToken({ ...parts, ca: api.ca }, request)
               : members.createToken(request),
           agents: () =>
             registry.list().map(({ name, ingress, joinedAt, clone }) => ({

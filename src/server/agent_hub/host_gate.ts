@@ -25,7 +25,7 @@ const settleMs = 5000;
 /** A host that was found to be a clone must not take over while the original merely restarts or reboots. */
 const cloneWaitMs = 300_000;
 
-const notYet = (message: string) => new StatusError(503, "ServiceUnavailable", message, {});
+const retryLater = (message: string) => new StatusError(503, "ServiceUnavailable", message, {});
 
 export class HostGate {
   readonly #options: HostGateOptions;
@@ -46,13 +46,13 @@ export class HostGate {
     const { name } = agent;
     await this.#probe(agent, host);
     if (tunnels.hasOtherHost(name, host.id))
-      throw notYet(`the agent "${name}" is still connected from another host, or from before its host restarted`);
+      throw retryLater(`the agent "${name}" is still connected from another host, or from before its host restarted`);
     const recorded = registry.get(name)?.host;
     // Admit the recorded host without a write, so that an agent can reconnect while the store has no quorum.
     if ((recorded?.id ?? "") === host.id) return;
     if (recorded !== undefined) this.#requireSettled(agent, recorded, host);
     const stored = await registry.read(name);
-    const changed = notYet(`the record of the agent "${name}" has just changed`);
+    const changed = retryLater(`the record of the agent "${name}" has just changed`);
     if (stored?.record.id !== agent.id) throw changed;
     if (stored.record.host?.id === host.id) return;
     if (stored.record.host?.id !== recorded?.id) throw changed;
@@ -67,11 +67,11 @@ export class HostGate {
   /** Waits until this server's tunnels to other hosts of the agent close. Rejects if one of those hosts is alive. */
   async #probe(agent: AgentRecord, host: AgentHost): Promise<void> {
     const { tunnels, clock } = this.#options;
-    const askedMs = clock.monotonicMs();
-    while (clock.monotonicMs() - askedMs < probeMs) {
+    const probeStartMs = clock.monotonicMs();
+    while (clock.monotonicMs() - probeStartMs < probeMs) {
       const others = tunnels.held(agent.name).filter((held) => held.host.id !== host.id);
       if (others.length === 0) return;
-      const alive = others.find(({ tunnel }) => tunnel.lastHeardMs > askedMs + inTransitMs);
+      const alive = others.find(({ tunnel }) => tunnel.lastHeardMs > probeStartMs + inTransitMs);
       if (alive !== undefined) return this.#rejectClone(agent, alive.host, host);
       await sleep(clock, probeStepMs);
     }
@@ -96,9 +96,9 @@ export class HostGate {
     this.#observe();
     const nowMs = this.#options.clock.monotonicMs();
     const { sinceMs = this.#startedMs, lostMs = nowMs } = this.#seen.get(name) ?? {};
-    if (nowMs - sinceMs < settleMs) throw notYet(`waiting for the last host of the agent "${name}" to connect`);
+    if (nowMs - sinceMs < settleMs) throw retryLater(`waiting for the last host of the agent "${name}" to connect`);
     if (clone?.id === host.id && nowMs - lostMs < cloneWaitMs)
-      throw notYet(
+      throw retryLater(
         `this host was rejected as a clone of the agent "${name}". It is admitted once the other host ` +
           `(${recorded.address}) has been disconnected for ${cloneWaitMs / 60_000} minutes`,
       );

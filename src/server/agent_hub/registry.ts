@@ -221,19 +221,19 @@ export class AgentRegistry {
   }
 
   async #watch(signal: AbortSignal): Promise<void> {
-    const over = Promise.withResolvers<void>();
+    const finished = Promise.withResolvers<void>();
     const range = { key: keyBytes(prefix), end: keyBytes(afterPrefix), startRevision: this.#revision + 1 };
     const watch = this.#store.watch(range, {
       events: (_revision, events) => {
         for (const { type, kv } of events) this.#apply(type, kv);
         if (events.length > 0) this.#notify();
       },
-      ended: over.reject,
+      ended: finished.reject,
     });
-    const stop = () => over.resolve();
+    const stop = () => finished.resolve();
     signal.addEventListener("abort", stop);
     if (signal.aborted) stop();
-    await over.promise.finally(() => {
+    await finished.promise.finally(() => {
       signal.removeEventListener("abort", stop);
       watch.cancel();
     });

@@ -125,9 +125,9 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
           serve: async (header, stream) =>
             serveHttpStream(HttpStreamHeader.parse(header), stream, origin, (one) => serve(one, peer).catch(rejection)),
         });
-        const forget = onRevoked(agent, () => tunnel.close("its rights were revoked"));
-        const forgetHost = onReplaced(agent, host.id, () => tunnel.close("another host has taken its place"));
-        await tunnels.hold(agent.name, host, tunnel).finally(forget).finally(forgetHost);
+        const unsubscribe = onRevoked(agent, () => tunnel.close("its rights were revoked"));
+        const unsubscribeHost = onReplaced(agent, host.id, () => tunnel.close("another host has taken its place"));
+        await tunnels.hold(agent.name, host, tunnel).finally(unsubscribe).finally(unsubscribeHost);
       },
     };
   };
@@ -151,13 +151,13 @@ function rejection(error: unknown): Response {
 function revocable(response: Response, subscribe: (revoke: () => void) => () => void): Response {
   const reader = (response.body ?? new ReadableStream<Uint8Array>()).getReader();
   const cancel = () => void reader.cancel().catch(() => undefined);
-  const forget = subscribe(cancel);
+  const unsubscribe = subscribe(cancel);
   const next = async (): Promise<IteratorResult<Uint8Array>> => {
     const { done, value } = await reader.read();
     return done ? { done, value: undefined } : { value };
   };
   const release = () => {
-    forget();
+    unsubscribe();
     cancel();
   };
   const body = pullStream({ source: { next }, encode: (bytes) => bytes, release });

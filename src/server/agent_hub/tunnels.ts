@@ -92,7 +92,7 @@ export class AgentTunnels {
   async run(signal: AbortSignal): Promise<void> {
     const { registry, nodeName, clock, log } = this.#options;
     const wake = () => this.#wake();
-    const forget = registry.onChange(wake);
+    const unsubscribe = registry.onChange(wake);
     signal.addEventListener("abort", wake, { once: true });
     while (!signal.aborted) {
       const connected = new Map([...this.#tunnels].map(([agent, held]) => [agent, held.at(-1)?.host.id ?? ""]));
@@ -111,7 +111,7 @@ export class AgentTunnels {
         await sleep(clock, retryMs, signal);
       }
     }
-    forget();
+    unsubscribe();
   }
 
   closeAll(reason: string): void {

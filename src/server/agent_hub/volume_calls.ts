@@ -18,10 +18,10 @@ const delegated: ReadonlyMap<string, readonly string[]> = new Map([
   ["move-discard", ["directory-inspect"]],
 ]);
 /** Any agent may call these. They list volume names and epochs, from which a node detects that its copy is stale. */
-const open: ReadonlySet<string> = new Set(["replica-volumes", "replica-status"]);
+const unrestricted: ReadonlySet<string> = new Set(["replica-volumes", "replica-status"]);
 
-const OfMove = z.object({ volumeName: z.string() });
-const OfReplica = z.object({ volume: z.string() });
+const MoveRequest = z.object({ volumeName: z.string() });
+const ReplicaRequest = z.object({ volume: z.string() });
 
 export class AgentVolumeCalls {
   readonly #client: () => Client;
@@ -61,14 +61,14 @@ export class AgentVolumeCalls {
   /** Rejects with StatusError 403 unless the agent may make the call. */
   async authorize(agent: string, call: Pick<NodeOperationRequest, "nodeName" | "operation" | "body">): Promise<void> {
     const { nodeName, operation, body } = call;
-    if (open.has(operation)) return;
-    const moved = OfMove.safeParse(body).data?.volumeName;
+    if (unrestricted.has(operation)) return;
+    const moved = MoveRequest.safeParse(body).data?.volumeName;
     for (const running of this.#running) {
       const isDelegated = running.nodeName === agent && delegated.get(running.operation)?.includes(operation);
-      if (isDelegated && moved !== undefined && OfMove.safeParse(running.body).data?.volumeName === moved) return;
+      if (isDelegated && moved !== undefined && MoveRequest.safeParse(running.body).data?.volumeName === moved) return;
     }
     if (operation === "replica-sync" || operation === "replica-stream") {
-      const record = await this.#replicaRecord(OfReplica.safeParse(body).data?.volume);
+      const record = await this.#replicaRecord(ReplicaRequest.safeParse(body).data?.volume);
       const [holder, standby] = operation === "replica-sync" ? [agent, nodeName] : [nodeName, agent];
       if (record?.holder === holder && record.standby === standby) return;
     }

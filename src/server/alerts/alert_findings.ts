@@ -79,7 +79,7 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
   const reachable = nodes.items.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
   const nodeStorage = await readNodeHealth(sources, reachable, volumes.items);
   const workloads = { deployments: deployments.items, statefulSets: statefulSets.items, daemonSets: daemonSets.items };
-  const facts: ClusterSnapshot = {
+  const snapshot: ClusterSnapshot = {
     nowMs: clock.now(),
     servers: servers(),
     nodes: nodes.items,
@@ -95,9 +95,9 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
     certificates: certificates,
   };
   const applications = { ...workloads, pods: pods.items, jobs: jobs.items };
-  const disks = await Promise.all(nodes.items.map(({ metadata: { name } }) => diskOf(name, sources)));
+  const disks = await Promise.all(nodes.items.map(({ metadata: { name } }) => nodeDiskFindings(name, sources)));
   return [
-    ...clusterFindings(facts).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),
+    ...clusterFindings(snapshot).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),
     ...applicationFindings(applications),
     ...(await reachabilityFindings(client, applications, clock.now())),
     ...disks.flat(),
@@ -129,25 +129,25 @@ async function backupState(client: Client, nowMs: number): Promise<ClusterSnapsh
 interface CertificateQuery {
   readonly resourceVersion?: string;
   /** Selects the namespaces whose Secrets are included (default: all). */
-  readonly isSeen?: (namespace: string) => boolean;
+  readonly isVisible?: (namespace: string) => boolean;
 }
 
 /** Returns the cluster's CA certificate and the certificates in TLS Secrets. */
 export async function servedCertificates(
   { client, pki, caPem }: Pick<FindingSources, "client" | "pki" | "caPem">,
-  { isSeen = () => true, ...from }: CertificateQuery = {},
+  { isVisible = () => true, ...from }: CertificateQuery = {},
 ): Promise<CertificateView[]> {
   const secrets = await client.list(secretKind, { ...from, fieldSelector: "type=kubernetes.io/tls" });
-  const items = secrets.items.filter(({ metadata }) => isSeen(metadata.namespace ?? ""));
+  const items = secrets.items.filter(({ metadata }) => isVisible(metadata.namespace ?? ""));
   const read = async ({ metadata, data }: (typeof items)[number]): Promise<CertificateView[]> => {
     const { namespace = "", name } = metadata;
-    const facts = await pki.inspect(Buffer.from(data?.["tls.crt"] ?? "", "base64").toString()).catch(() => undefined);
-    if (facts === undefined) return [];
+    const info = await pki.inspect(Buffer.from(data?.["tls.crt"] ?? "", "base64").toString()).catch(() => undefined);
+    if (info === undefined) return [];
     return [
       {
         name: `the certificate in the Secret ${namespace}/${name}`,
-        notBeforeMs: facts.notBefore,
-        notAfterMs: facts.notAfter,
+        notBeforeMs: info.notBefore,
+        notAfterMs: info.notAfter,
         isRenewedAutomatically: isRenewedAutomatically(metadata),
         command: `wherry describe secret ${name} -n ${namespace}`,
       },
@@ -175,18 +175,18 @@ const Summary = z.object({
       .optional(),
   }),
 });
-const diskLimitMs = 5000;
+const diskTimeoutMs = 5000;
 
 /** Returns nothing for a node that does not respond, because other checks report that. */
-async function diskOf(node: string, { kubelets, clock }: FindingSources): Promise<Finding[]> {
-  const limit = abortAfter(clock, diskLimitMs);
+async function nodeDiskFindings(node: string, { kubelets, clock }: FindingSources): Promise<Finding[]> {
+  const timeout = abortAfter(clock, diskTimeoutMs);
   try {
-    const answer = await kubelets(node)?.serve("GET", "/stats/summary", limit.signal);
-    const { fs } = Summary.parse(await answer?.json()).node;
+    const response = await kubelets(node)?.serve("GET", "/stats/summary", timeout.signal);
+    const { fs } = Summary.parse(await response?.json()).node;
     if (fs === undefined) return [];
     const { availableBytes, capacityBytes, inodes, inodesFree } = fs;
-    const facts = { path: "/var/lib", sizeBytes: capacityBytes, availableBytes, inodes, freeInodes: inodesFree };
-    return diskFindings(facts).map((finding) => ({
+    const info = { path: "/var/lib", sizeBytes: capacityBytes, availableBytes, inodes, freeInodes: inodesFree };
+    return diskFindings(info).map((finding) => ({
       ...finding,
       about: node,
       finding: finding.finding.replace("of /var/lib ", `of the node ${node} `),
@@ -194,6 +194,6 @@ async function diskOf(node: string, { kubelets, clock }: FindingSources): Promis
   } catch {
     return [];
   } finally {
-    limit.cancel();
+    timeout.cancel();
   }
 }

@@ -21,7 +21,7 @@ to:
     server: smtp://mail.example.com
 alive: {url: https://alive.example.com/secret, every: 5m}
 `;
-const lost: Finding = {
+const nodeNotReady: Finding = {
   id: "NodeNotReady",
   about: "n2",
   severity: "high",
@@ -31,14 +31,14 @@ const lost: Finding = {
   autoFixable: false,
 };
 
-class World {
+class AlertHarness {
   readonly cluster: TestCluster;
   findings: readonly Finding[] = [];
   /** The hosts that do not respond. */
-  readonly away = new Set<string>();
+  readonly unreachable = new Set<string>();
   /** Custom responses, by host. */
   readonly responses = new Map<string, () => Promise<Response>>();
-  readonly called: string[] = [];
+  readonly requests: string[] = [];
   readonly payloads: unknown[] = [];
   readonly mails: Mail[] = [];
 
@@ -47,17 +47,17 @@ class World {
   }
 
   /** Starts the alert loop as a new leader. Returns a function that ends its term. */
-  lead(): () => void {
+  startLeader(): () => void {
     const term = new AbortController();
     const { clock, client, log, sim } = this.cluster;
     const httpClient = {
       fetch: async (url: string, init?: { readonly body?: unknown }) => {
         const { host } = new URL(url);
-        if (this.away.has(host)) throw new Error(`cannot reach ${url}`);
+        if (this.unreachable.has(host)) throw new Error(`cannot reach ${url}`);
         const payload = JSON.parse(String(init?.body ?? "{}"));
         const { title = "" } = payload;
         if (init?.body !== undefined) this.payloads.push(payload);
-        this.called.push(`${host} ${title}`.trim());
+        this.requests.push(`${host} ${title}`.trim());
         return this.responses.get(host)?.() ?? new Response("ok");
       },
     };
@@ -74,8 +74,8 @@ class World {
     await client.create(secretKind, { metadata: alertsObject, data });
   }
 
-  told(host: string): string[] {
-    return this.called.filter((one) => one.startsWith(host));
+  requestsTo(host: string): string[] {
+    return this.requests.filter((one) => one.startsWith(host));
   }
 
   async problem(): Promise<string | undefined> {
@@ -87,153 +87,158 @@ class World {
   }
 }
 
-const inWorld = (check: (world: World) => Promise<void>) => simulate(3, (sim) => check(new World(testCluster(sim))));
+const withHarness = (check: (harness: AlertHarness) => Promise<void>) =>
+  simulate(3, (sim) => check(new AlertHarness(testCluster(sim))));
 
-test("a fault is told everybody once, whoever leads, and so is its end", () =>
-  inWorld(async (world) => {
-    await world.set(settings);
-    const end = world.lead();
-    await world.advance(10);
-    world.findings = [lost];
-    await world.advance(5);
-    end();
-    await world.advance(1);
-    world.lead();
-    await world.advance(30);
-    expect(world.told("hooks")).toEqual(["hooks.example.com harbour: the node n2 is not ready"]);
-    world.findings = [];
-    await world.advance(10);
-    expect(world.told("hooks")).toHaveLength(2);
-    expect(world.mails.map(({ subject }) => subject)).toEqual([
+test("a problem and its resolution are each sent once to every target, even across a leader change", () =>
+  withHarness(async (harness) => {
+    await harness.set(settings);
+    const endTerm = harness.startLeader();
+    await harness.advance(10);
+    harness.findings = [nodeNotReady];
+    await harness.advance(5);
+    endTerm();
+    await harness.advance(1);
+    harness.startLeader();
+    await harness.advance(30);
+    expect(harness.requestsTo("hooks")).toEqual(["hooks.example.com harbour: the node n2 is not ready"]);
+    harness.findings = [];
+    await harness.advance(10);
+    expect(harness.requestsTo("hooks")).toHaveLength(2);
+    expect(harness.mails.map(({ subject }) => subject)).toEqual([
       "harbour: the node n2 is not ready",
       "harbour: resolved: the node n2 is not ready",
     ]);
-    expect(world.mails[0]).toMatchObject({ to: ["ops@example.com"], mustEncrypt: true });
+    expect(harness.mails[0]).toMatchObject({ to: ["ops@example.com"], mustEncrypt: true });
   }));
 
 test("a webhook gets severity and gravity, and the stored state keeps the keys that earlier releases read", () =>
-  inWorld(async (world) => {
-    await world.set(settings);
-    world.lead();
-    world.findings = [lost];
-    await world.advance(5);
-    expect(world.payloads).toMatchObject([{ version: 1, alerts: [{ severity: "high", gravity: "high" }] }]);
-    const { data } = await world.cluster.client.get(configMapKind, alertsObject);
+  withHarness(async (harness) => {
+    await harness.set(settings);
+    harness.startLeader();
+    harness.findings = [nodeNotReady];
+    await harness.advance(5);
+    expect(harness.payloads).toMatchObject([{ version: 1, alerts: [{ severity: "high", gravity: "high" }] }]);
+    const { data } = await harness.cluster.client.get(configMapKind, alertsObject);
     const [alert] = JSON.parse(data?.["state.json"] ?? "{}").alerts;
     expect(Object.keys(alert).sort()).toEqual(["command", "finding", "gravity", "key", "risk", "sinceMs", "told"]);
     expect(Object.values(alert.told)[0]).toEqual({ atMs: expect.any(Number), gravity: "high" });
   }));
 
-test("who does not answer is named, keeps nobody waiting, and hears of it later; the sign of life ends meanwhile", () =>
-  inWorld(async (world) => {
-    await world.set(settings);
-    world.lead();
-    world.away.add("hooks.example.com");
-    world.findings = [lost];
-    await world.advance(60);
-    expect(world.mails).toHaveLength(1);
-    expect(await world.problem()).toBe("webhook at hooks.example.com: hooks.example.com does not respond");
-    const events = world.cluster.api.stored(eventKind).map(({ reason, count }) => [reason, count]);
+test("an unreachable target is reported and retried without delaying others, and the heartbeat stops meanwhile", () =>
+  withHarness(async (harness) => {
+    await harness.set(settings);
+    harness.startLeader();
+    harness.unreachable.add("hooks.example.com");
+    harness.findings = [nodeNotReady];
+    await harness.advance(60);
+    expect(harness.mails).toHaveLength(1);
+    expect(await harness.problem()).toBe("webhook at hooks.example.com: hooks.example.com does not respond");
+    const events = harness.cluster.api.stored(eventKind).map(({ reason, count }) => [reason, count]);
     expect(events).toEqual([["AlertNotSent", 1]]);
     // The alert is first sent after three minutes. The heartbeat stops after ten more minutes of failures.
-    const before = world.told("alive").length;
+    const before = harness.requestsTo("alive").length;
     expect(before).toBeGreaterThanOrEqual(2);
     expect(before).toBeLessThanOrEqual(4);
-    world.away.clear();
-    await world.advance(20);
-    expect(world.told("hooks")).toEqual(["hooks.example.com harbour: the node n2 is not ready"]);
-    expect(await world.problem()).toBeUndefined();
-    expect(world.told("alive").length).toBeGreaterThan(before);
-    expect(world.mails).toHaveLength(1);
+    harness.unreachable.clear();
+    await harness.advance(20);
+    expect(harness.requestsTo("hooks")).toEqual(["hooks.example.com harbour: the node n2 is not ready"]);
+    expect(await harness.problem()).toBeUndefined();
+    expect(harness.requestsTo("alive").length).toBeGreaterThan(before);
+    expect(harness.mails).toHaveLength(1);
   }));
 
-test("a cluster that is well says so at its times, and writes nothing", () =>
-  inWorld(async (world) => {
-    await world.set(settings);
-    world.lead();
-    await world.advance(1);
-    const version = (await world.cluster.client.get(configMapKind, alertsObject)).metadata.resourceVersion;
-    await world.advance(60);
-    expect(world.told("alive")).toHaveLength(13);
-    expect((await world.cluster.client.get(configMapKind, alertsObject)).metadata.resourceVersion).toBe(version);
+test("a healthy cluster sends heartbeats on schedule, and writes nothing", () =>
+  withHarness(async (harness) => {
+    await harness.set(settings);
+    harness.startLeader();
+    await harness.advance(1);
+    const version = (await harness.cluster.client.get(configMapKind, alertsObject)).metadata.resourceVersion;
+    await harness.advance(60);
+    expect(harness.requestsTo("alive")).toHaveLength(13);
+    expect((await harness.cluster.client.get(configMapKind, alertsObject)).metadata.resourceVersion).toBe(version);
   }));
 
-test("settings that are wrong are named in an event and in the report, until they are right", () =>
-  inWorld(async (world) => {
-    world.lead();
-    await world.advance(1);
-    await world.set("to: [{ntfy: https://ntfy.sh}]");
-    await world.advance(10);
+test("invalid settings are reported in an event and in the ConfigMap until they are fixed", () =>
+  withHarness(async (harness) => {
+    harness.startLeader();
+    await harness.advance(1);
+    await harness.set("to: [{ntfy: https://ntfy.sh}]");
+    await harness.advance(10);
     const problem = "invalid alert settings: to[0].ntfy: must end with the topic, as in https://ntfy.sh/TOPIC";
-    expect(await world.problem()).toBe(problem);
-    const events = world.cluster.api.stored(eventKind).map(({ reason, message, count }) => [reason, message, count]);
+    expect(await harness.problem()).toBe(problem);
+    const events = harness.cluster.api.stored(eventKind).map(({ reason, message, count }) => [reason, message, count]);
     expect(events).toEqual([["AlertsMisconfigured", problem, 1]]);
-    expect(world.called).toEqual([]);
-    await world.set(settings);
-    await world.advance(1);
-    expect(await world.problem()).toBeUndefined();
-    await world.cluster.client.delete(secretKind, alertsObject);
-    await world.advance(1);
-    expect(world.cluster.api.stored(configMapKind)).toEqual([]);
+    expect(harness.requests).toEqual([]);
+    await harness.set(settings);
+    await harness.advance(1);
+    expect(await harness.problem()).toBeUndefined();
+    await harness.cluster.client.delete(secretKind, alertsObject);
+    await harness.advance(1);
+    expect(harness.cluster.api.stored(configMapKind)).toEqual([]);
   }));
 
 test.each(["hooks", "alive"])(
   "a call to %s that never returns delays neither other targets nor the heartbeat",
   (stuck) =>
-    inWorld(async (world) => {
-      world.responses.set(`${stuck}.example.com`, () => new Promise(() => undefined));
-      await world.set(settings);
-      world.lead();
-      world.findings = [lost];
-      await world.advance(10);
-      world.findings = [];
-      await world.advance(11);
-      expect(world.mails).toHaveLength(2);
-      expect([world.told("hooks").length, world.told("alive").length]).toEqual(stuck === "hooks" ? [1, 5] : [2, 1]);
+    withHarness(async (harness) => {
+      harness.responses.set(`${stuck}.example.com`, () => new Promise(() => undefined));
+      await harness.set(settings);
+      harness.startLeader();
+      harness.findings = [nodeNotReady];
+      await harness.advance(10);
+      harness.findings = [];
+      await harness.advance(11);
+      expect(harness.mails).toHaveLength(2);
+      expect([harness.requestsTo("hooks").length, harness.requestsTo("alive").length]).toEqual(
+        stuck === "hooks" ? [1, 5] : [2, 1],
+      );
     }),
 );
 
 test("a slow delivery is recorded once, even if the fault has cleared meanwhile", () =>
-  inWorld(async (world) => {
-    world.responses.set("hooks.example.com", () => sleep(world.cluster.clock, 18_000).then(() => new Response("ok")));
-    await world.set("{name: harbour, wait: 5s, pause: 5s, to: [{webhook: 'https://hooks.example.com/'}]}");
-    world.lead();
-    world.findings = [lost];
-    while (world.called.length === 0) await world.advance(1 / 60);
-    world.findings = [];
-    await world.advance(5);
-    expect(world.called).toEqual([
+  withHarness(async (harness) => {
+    harness.responses.set("hooks.example.com", () =>
+      sleep(harness.cluster.clock, 18_000).then(() => new Response("ok")),
+    );
+    await harness.set("{name: harbour, wait: 5s, pause: 5s, to: [{webhook: 'https://hooks.example.com/'}]}");
+    harness.startLeader();
+    harness.findings = [nodeNotReady];
+    while (harness.requests.length === 0) await harness.advance(1 / 60);
+    harness.findings = [];
+    await harness.advance(5);
+    expect(harness.requests).toEqual([
       "hooks.example.com harbour: the node n2 is not ready",
       "hooks.example.com harbour: resolved: the node n2 is not ready",
     ]);
   }));
 
 test("a test message is sent once and reported, even if its target is slow", () =>
-  inWorld(async (world) => {
-    const { client, clock } = world.cluster;
-    world.responses.set("hooks.example.com", () => sleep(clock, 18_000).then(() => new Response("ok")));
-    await world.set(settings);
-    world.lead();
+  withHarness(async (harness) => {
+    const { client, clock } = harness.cluster;
+    harness.responses.set("hooks.example.com", () => sleep(clock, 18_000).then(() => new Response("ok")));
+    await harness.set(settings);
+    harness.startLeader();
     await client.patch(secretKind, alertsObject, "application/merge-patch+json", {
       metadata: { annotations: { [testAlertAnnotation]: "1" } },
     });
-    await world.advance(0.5);
+    await harness.advance(0.5);
     const { trial } = readReport((await client.get(configMapKind, alertsObject)).data);
     expect(trial?.results).toEqual([{ to: "webhook at hooks.example.com" }, { to: "mail to ops@example.com" }]);
-    expect(world.told("hooks")).toHaveLength(1);
+    expect(harness.requestsTo("hooks")).toHaveLength(1);
   }));
 
 test("a target's Retry-After is honoured", () =>
-  inWorld(async (world) => {
-    world.responses.set(
+  withHarness(async (harness) => {
+    harness.responses.set(
       "hooks.example.com",
       async () => new Response("", { status: 429, headers: { "retry-after": "1200" } }),
     );
-    await world.set(settings);
-    world.lead();
-    world.findings = [lost];
-    await world.advance(20);
-    expect(world.told("hooks")).toHaveLength(1);
-    await world.advance(5);
-    expect(world.told("hooks")).toHaveLength(2);
+    await harness.set(settings);
+    harness.startLeader();
+    harness.findings = [nodeNotReady];
+    await harness.advance(20);
+    expect(harness.requestsTo("hooks")).toHaveLength(1);
+    await harness.advance(5);
+    expect(harness.requestsTo("hooks")).toHaveLength(2);
   }));

@@ -38,9 +38,9 @@ export async function runAlerts(options: AlertOptions, signal: AbortSignal): Pro
       await loop.sync(signal);
       failure = "";
     } catch (error) {
-      const why = describeError(error);
-      if (why !== failure) log.warn("cannot evaluate or send alerts; retrying", { error: why });
-      failure = why;
+      const reason = describeError(error);
+      if (reason !== failure) log.warn("cannot evaluate or send alerts; retrying", { error: reason });
+      failure = reason;
     }
     await nextAlignedTick(clock, syncIntervalMs, signal);
   }
@@ -49,48 +49,48 @@ export async function runAlerts(options: AlertOptions, signal: AbortSignal): Pro
 class AlertLoop {
   readonly #options: AlertOptions;
   readonly #events: EventRecorder;
-  readonly #messenger: Notifier;
+  readonly #notifier: Notifier;
   /** The ConfigMap's data as JSON; "" if it does not exist, and undefined before it is read. */
   #written: string | undefined;
   #report: AlertReport = { state: undefined, problem: undefined, trial: undefined };
-  #wrongVersion = "";
+  #invalidVersion = "";
   #evaluatedMs = Number.NEGATIVE_INFINITY;
   #heartbeatMs = Number.NEGATIVE_INFINITY;
   #isSendingHeartbeat = false;
   /** The last `wherry alerts test` that this leader started. */
-  #startedTrial: string | undefined;
+  #startedTestId: string | undefined;
 
   constructor(options: AlertOptions) {
     const { client, clock, log, nodeName: host } = options;
     this.#options = options;
     this.#events = new EventRecorder({ client, clock, log, component: "wherry-alerts", host });
-    this.#messenger = new Notifier(options);
+    this.#notifier = new Notifier(options);
   }
 
   async sync(signal: AbortSignal): Promise<void> {
     const { client, clock } = this.#options;
-    const secret = await client.get(secretKind, alertsObject).catch(absent);
+    const secret = await client.get(secretKind, alertsObject).catch(ignoreNotFound);
     if (this.#written === undefined) await this.#read();
-    if (secret === undefined) return this.#forget();
+    if (secret === undefined) return this.#deleteState();
     const settings = this.#settingsOf(secret);
     if (settings === undefined) return this.#write();
-    await this.#startTrial(secret, settings);
+    await this.#startTest(secret, settings);
     await this.#record(secret, settings);
     if (clock.monotonicMs() - this.#evaluatedMs < Math.min(evaluationIntervalMs, settings.for)) return;
     const findings = await this.#options.findings();
     // Another server may be the leader by now.
     if (signal.aborted) return;
     this.#evaluatedMs = clock.monotonicMs();
-    const targets = settings.to.map((target) => this.#messenger.idOf(target));
+    const targets = settings.to.map((target) => this.#notifier.idOf(target));
     const state = observed(withTargets(this.#report.state ?? noAlerts, targets), findings, settings, clock.now());
     this.#report = { ...this.#report, state };
-    await this.#briefly(this.#messenger.start(state, settings));
+    await this.#waitBriefly(this.#notifier.start(state, settings));
     await this.#record(secret, settings);
-    if (!this.#messenger.isStuck()) void this.#sendHeartbeat(settings, secret);
+    if (!this.#notifier.isStuck()) void this.#sendHeartbeat(settings, secret);
   }
 
   /** Waits for `work` for at most `deliveryGraceMs`. */
-  async #briefly(work: Promise<void>): Promise<void> {
+  async #waitBriefly(work: Promise<void>): Promise<void> {
     const finished = new AbortController();
     await Promise.race([work, sleep(this.#options.clock, deliveryGraceMs, finished.signal)]).finally(() =>
       finished.abort(),
@@ -99,7 +99,7 @@ class AlertLoop {
 
   /** Stores the results of finished deliveries. */
   async #record(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
-    const { state, problem } = this.#messenger.collect(this.#report.state ?? noAlerts, settings);
+    const { state, problem } = this.#notifier.collect(this.#report.state ?? noAlerts, settings);
     if (problem !== undefined && problem !== this.#report.problem) this.#warn(secret, "AlertNotSent", problem);
     this.#report = { ...this.#report, state, problem };
     await this.#write();
@@ -109,29 +109,29 @@ class AlertLoop {
   #settingsOf(secret: Observed<Secret>): AlertSettings | undefined {
     try {
       const settings = readSettings(secret.data);
-      if (this.#wrongVersion !== "") this.#report = { ...this.#report, problem: undefined };
-      this.#wrongVersion = "";
+      if (this.#invalidVersion !== "") this.#report = { ...this.#report, problem: undefined };
+      this.#invalidVersion = "";
       return settings;
     } catch (error) {
       if (!(error instanceof InvalidSettingsError)) throw error;
       const problem = `invalid alert settings: ${error.message}`;
       const { resourceVersion } = secret.metadata;
-      if (resourceVersion !== this.#wrongVersion) this.#warn(secret, "AlertsMisconfigured", problem);
-      this.#wrongVersion = resourceVersion;
+      if (resourceVersion !== this.#invalidVersion) this.#warn(secret, "AlertsMisconfigured", problem);
+      this.#invalidVersion = resourceVersion;
       this.#report = { ...this.#report, problem };
       return undefined;
     }
   }
 
   /** Sends the test message that `wherry alerts test` requested, if any. */
-  async #startTrial(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
-    const asked = secret.metadata.annotations?.[testAlertAnnotation];
-    if (asked === undefined || asked === this.#report.trial?.asked || asked === this.#startedTrial) return;
-    this.#startedTrial = asked;
-    const trial = this.#messenger.tryAll(settings).then((results) => {
-      if (this.#startedTrial === asked) this.#report = { ...this.#report, trial: { asked, results } };
+  async #startTest(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
+    const testId = secret.metadata.annotations?.[testAlertAnnotation];
+    if (testId === undefined || testId === this.#report.trial?.asked || testId === this.#startedTestId) return;
+    this.#startedTestId = testId;
+    const trial = this.#notifier.sendTest(settings).then((results) => {
+      if (this.#startedTestId === testId) this.#report = { ...this.#report, trial: { asked: testId, results } };
     });
-    await this.#briefly(trial);
+    await this.#waitBriefly(trial);
   }
 
   /** Never rejects. */
@@ -160,7 +160,7 @@ class AlertLoop {
   }
 
   async #read(): Promise<void> {
-    const known = await this.#options.client.get(configMapKind, alertsObject).catch(absent);
+    const known = await this.#options.client.get(configMapKind, alertsObject).catch(ignoreNotFound);
     this.#report = readReport(known?.data);
     this.#written = known === undefined ? "" : JSON.stringify(reportData(this.#report));
   }
@@ -186,16 +186,16 @@ class AlertLoop {
   }
 
   /** Deletes the alert state after the Secret was deleted. */
-  async #forget(): Promise<void> {
-    if (this.#written !== "") await this.#options.client.delete(configMapKind, alertsObject).catch(absent);
+  async #deleteState(): Promise<void> {
+    if (this.#written !== "") await this.#options.client.delete(configMapKind, alertsObject).catch(ignoreNotFound);
     this.#written = "";
-    this.#startedTrial = undefined;
+    this.#startedTestId = undefined;
     this.#report = { state: undefined, problem: undefined, trial: undefined };
     this.#evaluatedMs = Number.NEGATIVE_INFINITY;
   }
 }
 
-function absent(error: unknown): undefined {
+function ignoreNotFound(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
   return undefined;
 }

@@ -10,9 +10,9 @@ import { nextBackoffMs } from "../../lib/backoff.ts";
 
 interface Failure {
   readonly sinceMs: number;
-  readonly pauseMs: number;
+  readonly backoffMs: number;
   readonly untilMs: number;
-  readonly why: string;
+  readonly reason: string;
 }
 
 interface Delivery {
@@ -21,21 +21,21 @@ interface Delivery {
   status: "pending" | "delivered" | "failed";
 }
 
-const [firstPauseMs, longestPauseMs] = [30_000, 600_000];
+const [minBackoffMs, maxBackoffMs] = [30_000, 600_000];
 /** The heartbeat stops after a target has failed for this long, so that the external monitor raises an alarm. */
 const stuckMs = 600_000;
 
-const longestRetryAfterMs = 3_600_000;
+const maxRetryAfterMs = 3_600_000;
 
 /** Sends to each target in the background, so that a stuck target delays nothing else. */
 export class Notifier {
-  readonly #means: DeliveryContext;
+  readonly #context: DeliveryContext;
   readonly #failures = new Map<string, Failure>();
   /** By target. An entry stays until `collect` has taken its result. */
   readonly #deliveries = new Map<string, Delivery>();
 
-  constructor(means: DeliveryContext) {
-    this.#means = means;
+  constructor(context: DeliveryContext) {
+    this.#context = context;
   }
 
   /** Hashes the address, because it may be secret and the ID is stored in a ConfigMap. */
@@ -44,13 +44,13 @@ export class Notifier {
   }
 
   isStuck(): boolean {
-    const nowMs = this.#means.clock.monotonicMs();
+    const nowMs = this.#context.clock.monotonicMs();
     return [...this.#failures.values()].some(({ sinceMs }) => nowMs - sinceMs >= stuckMs);
   }
 
   /** Starts the deliveries that are due. Resolves when they have finished, and never rejects. */
   async start(state: AlertState, settings: AlertSettings): Promise<void> {
-    const { clock } = this.#means;
+    const { clock } = this.#context;
     const timeZone = clock.timeZone ?? "UTC";
     const ms = clock.now();
     const time = new Intl.DateTimeFormat("en-GB", { timeZone, hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
@@ -66,7 +66,7 @@ export class Notifier {
         if (message === undefined) return;
         const delivery: Delivery = { message, startedMs: ms, status: "pending" };
         this.#deliveries.set(id, delivery);
-        delivery.status = await this.#send(id, target, sentOf(message, settings.name, ms, timeZone));
+        delivery.status = await this.#send(id, target, payloadOf(message, settings.name, ms, timeZone));
       }),
     );
   }
@@ -83,30 +83,30 @@ export class Notifier {
     }
     const problems = settings.to.flatMap((target) => {
       const failure = this.#failures.get(this.idOf(target));
-      return failure === undefined ? [] : [`${nameOf(target)}: ${failure.why}`];
+      return failure === undefined ? [] : [`${nameOf(target)}: ${failure.reason}`];
     });
     return { state, problem: problems.length === 0 ? undefined : problems.join("; ") };
   }
 
-  async #send(id: string, target: Target, sent: AlertPayload): Promise<"delivered" | "failed"> {
+  async #send(id: string, target: Target, payload: AlertPayload): Promise<"delivered" | "failed"> {
     try {
-      await deliver(target, sent, this.#means);
+      await deliver(target, payload, this.#context);
       this.#failures.delete(id);
       return "delivered";
     } catch (error) {
-      const nowMs = this.#means.clock.monotonicMs();
+      const nowMs = this.#context.clock.monotonicMs();
       const failure = this.#failures.get(id);
-      const pauseMs = nextBackoffMs(failure?.pauseMs ?? 0, longestPauseMs, firstPauseMs);
+      const backoffMs = nextBackoffMs(failure?.backoffMs ?? 0, maxBackoffMs, minBackoffMs);
       const requestedMs = error instanceof DeliveryRejected ? (error.retryAfterMs ?? 0) : 0;
-      const untilMs = nowMs + Math.max(pauseMs, Math.min(requestedMs, longestRetryAfterMs));
-      this.#failures.set(id, { sinceMs: failure?.sinceMs ?? nowMs, pauseMs, untilMs, why: describeError(error) });
+      const untilMs = nowMs + Math.max(backoffMs, Math.min(requestedMs, maxRetryAfterMs));
+      this.#failures.set(id, { sinceMs: failure?.sinceMs ?? nowMs, backoffMs, untilMs, reason: describeError(error) });
       return "failed";
     }
   }
 
   /** Sends a test message to every target. */
-  async tryAll({ to, name: cluster }: AlertSettings) {
-    const sent: AlertPayload = {
+  async sendTest({ to, name: cluster }: AlertSettings) {
+    const payload: AlertPayload = {
       cluster,
       status: "test",
       isHighSeverity: false,
@@ -117,7 +117,7 @@ export class Notifier {
     return Promise.all(
       to.map(async (target) => {
         const name = nameOf(target);
-        return deliver(target, sent, this.#means).then(
+        return deliver(target, payload, this.#context).then(
           () => {
             this.#failures.delete(this.idOf(target));
             return { to: name };
@@ -129,9 +129,9 @@ export class Notifier {
   }
 }
 
-function sentOf(message: Message, cluster: string, nowMs: number, timeZone: string): AlertPayload {
+function payloadOf(message: Message, cluster: string, nowMs: number, timeZone: string): AlertPayload {
   const { firing, reminders, resolved } = message;
-  const wrong = [...firing, ...reminders];
+  const active = [...firing, ...reminders];
   const view = (status: "firing" | "resolved") => (alert: Message["resolved"][number]) => {
     const { key, gravity, finding, risk, command, sinceMs } = alert;
     return { status, key, severity: gravity, gravity, finding, risk, command, since: rfc3339(sinceMs) };
@@ -139,8 +139,8 @@ function sentOf(message: Message, cluster: string, nowMs: number, timeZone: stri
   return {
     ...messageText(message, { cluster, nowMs, timeZone }),
     cluster,
-    status: wrong.length > 0 ? "firing" : "resolved",
-    isHighSeverity: wrong.some(({ gravity }) => gravity === "high"),
-    alerts: [...wrong.map(view("firing")), ...resolved.map(view("resolved"))],
+    status: active.length > 0 ? "firing" : "resolved",
+    isHighSeverity: active.some(({ gravity }) => gravity === "high"),
+    alerts: [...active.map(view("firing")), ...resolved.map(view("resolved"))],
   };
 }

@@ -18,10 +18,10 @@ const podOnSecond = (name: string) => ({
 async function withFullDisk(sim: Simulation) {
   const { clock } = sim;
   const [first, second, third] = await fleet(sim);
-  if (!first || !second || !third) throw new Error("there are three");
+  if (!first || !second || !third) throw new Error("expected three servers");
   const run = <T>(work: Promise<T>) => clock.complete(work, 20_000);
-  const until = async (what: string, holds: () => Promise<boolean>, limitMs = 10_000) => {
-    for (const endMs = clock.monotonicMs() + limitMs; !(await holds()); await clock.advance(250))
+  const until = async (what: string, condition: () => Promise<boolean>, limitMs = 10_000) => {
+    for (const endMs = clock.monotonicMs() + limitMs; !(await condition()); await clock.advance(250))
       if (clock.monotonicMs() > endMs) throw new Error(`not within ${limitMs} ms: ${what}`);
   };
   const { client } = third;
@@ -39,12 +39,12 @@ async function withFullDisk(sim: Simulation) {
     await clock.advance(100);
   }
   await clock.advance(3000);
-  const refusal = await run(second.client.create(configMapKind, { metadata: at("refused") }).catch(String));
-  expect(refusal).toContain("is full");
+  const rejection = await run(second.client.create(configMapKind, { metadata: at("refused") }).catch(String));
+  expect(rejection).toContain("is full");
   return { first, second, third, client, run, until, statusOf, isReady, nodeStatus };
 }
 
-test("a node with a full disk keeps running pods and reporting them, and counts as unable to write", async () => {
+test("a node with a full disk keeps running and reporting its pods, and is listed as unable to write", async () => {
   await simulate(1, async (sim) => {
     const { first, second, client, run, until, statusOf, isReady, nodeStatus } = await withFullDisk(sim);
     const servers = await membersAt(first, sim);

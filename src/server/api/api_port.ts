@@ -75,7 +75,7 @@ export async function serveApi(
   lifecycle: Lifecycle,
 ): Promise<{ readonly port: number; readonly clientAs: ClientAs }> {
   const { api, front, datastore, rpc } = options;
-  const { core, ca: authority } = api;
+  const { core, ca } = api;
   const { clock, disk, random, log } = env;
   const certificate = await loadCertificate(options, config, env);
   let isNew = true;
@@ -83,7 +83,7 @@ export async function serveApi(
     isNew = false;
   });
   const clientAs: ClientAs = (identity, options) =>
-    identityClient(handler, identity, { signal: lifecycle.ending, ...options });
+    identityClient(handler, identity, { signal: lifecycle.stopSignal, ...options });
   const handler: ApiHandler = createHttpHandler({
     core,
     kinds: api.kinds,
@@ -95,19 +95,19 @@ export async function serveApi(
     authorizer: core.authorizer,
     issuer: core.authentication,
     kubelets: rpc.kubelets,
-    traffic: (isSeen) => clusterTraffic({ client: api.admin, kubelets: rpc.kubelets, clock }, isSeen),
+    traffic: (isVisible) => clusterTraffic({ client: api.admin, kubelets: rpc.kubelets, clock }, isVisible),
     stats: clusterStats({
       ...env,
       client: api.admin,
       kubelets: rpc.kubelets,
-      caPem: authority.certificatePem,
+      caPem: ca.certificatePem,
     }),
     clock,
     log: log.with({ area: "api" }),
     build: { version: env.version },
     cluster: options.agents.clusterService(
       datastore.cluster === undefined
-        ? externalEtcdClusterService(authority)
+        ? externalEtcdClusterService(ca)
         : createClusterService({
             store: datastore.cluster,
             config,
@@ -115,7 +115,7 @@ export async function serveApi(
             clock,
             random,
             log,
-            authority,
+            ca,
             adminToken: api.adminToken,
             version: env.version,
             encryption: api.encryption,
@@ -131,7 +131,7 @@ export async function serveApi(
       problem: datastore.problem,
       isLoading: () => core.authorizer.loading !== undefined,
       isNew: () => isNew,
-      ending: lifecycle.ending,
+      stopSignal: lifecycle.stopSignal,
     }),
     metrics: async () =>
       exposition([...options.meters.families(), ...api.requests.families(), ...front.families()]) +
@@ -142,7 +142,7 @@ export async function serveApi(
   const { consoleApp } = env;
   const oidc = await oidcSettings(config.oidc, disk);
   const clientSecret = await readOidcClientSecret(config, disk);
-  const cookieKey = { caKeyPem: authority.privateKeyPem, clock, random };
+  const cookieKey = { caKeyPem: ca.privateKeyPem, clock, random };
   const served =
     consoleApp === undefined
       ? handler
@@ -160,11 +160,11 @@ export async function serveApi(
       address: config.bindAddress,
       dualStack: true,
       port: config.httpsListenPort,
-      tls: { ...certificate, clientCaPem: authority.certificatePem },
+      tls: { ...certificate, clientCaPem: ca.certificatePem },
     },
     withPublicHost(rpc.serve(options.agents.handler(served), handler), sessionCookie(cookieKey)),
   );
-  lifecycle.first("https", () => listening.close(1000));
+  lifecycle.closeFirst("https", () => listening.close(1000));
   lifecycle.run(
     "certificates",
     renewCertificate(
@@ -173,13 +173,13 @@ export async function serveApi(
       { ...options, admin: api.admin },
       config,
       env,
-      lifecycle.ending,
+      lifecycle.stopSignal,
     ),
   );
 
   const local = config.bindAddress === "0.0.0.0" ? "127.0.0.1" : config.bindAddress;
   const server = `https://${local}:${listening.port}`;
-  const access = { server, caPem: authority.certificatePem, token: api.adminToken };
+  const access = { server, caPem: ca.certificatePem, token: api.adminToken };
   await writeKubeconfig(disk, config.writeKubeconfig, access);
   return { port: listening.port, clientAs };
 }
@@ -234,7 +234,7 @@ export async function renewCertificate(
   signal: AbortSignal,
 ): Promise<void> {
   const { clock, disk, log } = env;
-  let present = certificatePem;
+  let currentPem = certificatePem;
   let added: readonly string[] = await readAddedNames(disk, config.dataDir);
   let pause = abortedWith(signal);
   const changed = (names: readonly string[]) => {
@@ -250,9 +250,9 @@ export async function renewCertificate(
     try {
       if (watching !== undefined) await saveAddedNames(disk, config.dataDir, added);
       const renewed = await loadCertificate(options, config, env);
-      if (renewed.certificatePem === present) continue;
+      if (renewed.certificatePem === currentPem) continue;
       listening.renew(renewed);
-      present = renewed.certificatePem;
+      currentPem = renewed.certificatePem;
       log.info("renewed the API server's certificate", { area: "api" });
     } catch (error) {
       log.warn("cannot renew the API server's certificate; retrying", { area: "api", error: describeError(error) });

@@ -29,7 +29,7 @@ import { adoptEncryptionKeys } from "../rpc/server_operations.ts";
 import { ApiFailover } from "./api_failover.ts";
 import { authenticationOptions } from "./authentication.ts";
 import { frontProxyCaKey } from "./front_proxy.ts";
-import { agentOf, componentIdentity, inProcessTransport } from "./in_process_transport.ts";
+import { componentIdentity, fieldManagerOf, inProcessTransport } from "./in_process_transport.ts";
 
 export interface ApiServer {
   readonly core: RunningApiCore;
@@ -50,7 +50,7 @@ export interface ApiServer {
   /** A client for a Wherry component, acting as that user. Uses another server while this server's disk is full. */
   clientOf(name: string, group?: string): Client;
   /** A client for a component that runs on the leader. Its writes are rejected once another term has begun. */
-  leadersClient(name: string, term: number): Client;
+  leaderClient(name: string, term: number): Client;
 }
 
 /** Rejects if the credentials cannot be read or created, and with ConfigError if a configured file cannot be used. */
@@ -65,8 +65,8 @@ export async function openApiServer(
 ): Promise<ApiServer> {
   const { clock, random, log } = env;
   // Sensitive values are encrypted before they reach the store.
-  const authority = await loadCa(env.pki, credentials);
-  const encryptionKeys = await loadEncryptionKeys(credentials, authority.privateKeyPem);
+  const ca = await loadCa(env.pki, credentials);
+  const encryptionKeys = await loadEncryptionKeys(credentials, ca.privateKeyPem);
   const cipher = new ValueCipher(random, keyBytes(encryptionKeys), [
     ...config.encryptResources.map((resource) => collectionPrefix(resource)),
     frontProxyCaKey,
@@ -107,21 +107,23 @@ export async function openApiServer(
   await core.authorizer.loading;
   lifecycle.run(
     "api endpoints",
-    runWhileLeader(store, lifecycle.ending, (_term, signal) => syncApiAddresses(servers, env, ensureObjects, signal)),
+    runWhileLeader(store, lifecycle.stopSignal, (_term, signal) =>
+      syncApiAddresses(servers, env, ensureObjects, signal),
+    ),
   );
 
   const requests = new ClientMetrics(clock, `${config.nodeIp}:${config.httpsListenPort}`);
   const failover = new ApiFailover({ ...env, servers, rpc });
-  lifecycle.run("api failover", failover.run(lifecycle.ending));
+  lifecycle.run("api failover", failover.run(lifecycle.stopSignal));
   // Tokens are verified with these keys, and a full disk would prevent reading them later.
   core.authentication.keys.load().catch(() => undefined);
   const clientOf = (name: string, group?: string) => {
     const local = inProcessTransport(
       core,
       componentIdentity(name, ...(group === undefined ? [] : [group])),
-      agentOf(name),
+      fieldManagerOf(name),
     );
-    return new Client(requests.instrument(failover.transport(local, { name, group }, agentOf(name))));
+    return new Client(requests.instrument(failover.transport(local, { name, group }, fieldManagerOf(name))));
   };
   const encryption = new KeyRing(
     { credentials, cipher, callServers: rpc.callServers, reseal: () => core.reseal(), log },
@@ -131,16 +133,16 @@ export async function openApiServer(
   return {
     core,
     kinds,
-    ca: authority,
+    ca,
     adminToken,
     cipher,
     encryption,
     admin: clientOf("system:wherry", "system:masters"),
-    takeoverClient: new Client(inProcessTransport(core, takeoverIdentity, agentOf(takeoverIdentity.name))),
+    takeoverClient: new Client(inProcessTransport(core, takeoverIdentity, fieldManagerOf(takeoverIdentity.name))),
     defaultRoles,
     requests,
     clientOf,
-    leadersClient: (name, term) =>
-      new Client(requests.instrument(inProcessTransport(core, componentIdentity(name), agentOf(name), term))),
+    leaderClient: (name, term) =>
+      new Client(requests.instrument(inProcessTransport(core, componentIdentity(name), fieldManagerOf(name), term))),
   };
 }

@@ -24,9 +24,9 @@ export async function openAudit(
   }
   const policy = AuditPolicy.safeParse(text);
   if (!policy.success) {
-    const faults = policy.error.issues.map(({ path, message }) => `${path.join(".") || "it"}: ${message}`);
+    const problems = policy.error.issues.map(({ path, message }) => `${path.join(".") || "it"}: ${message}`);
     throw new ConfigError(
-      `--audit-policy-file ${policyFile} is not a valid audit.k8s.io/v1 Policy: ${faults.join("; ")}`,
+      `--audit-policy-file ${policyFile} is not a valid audit.k8s.io/v1 Policy: ${problems.join("; ")}`,
     );
   }
   const file = new AuditFile({ ...config, disk, clock, log: log.with({ area: "audit" }) });

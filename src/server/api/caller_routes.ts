@@ -34,7 +34,7 @@ export function callerRoutes(env: CallerRoutesEnv, lifecycle: Lifecycle): Caller
       path: `${deployPath}/:action`,
       handle: async (request, caller) => {
         deploy ??= import("./deploy_route.ts").then(({ deployRoute }) =>
-          deployRoute({ ...env, read: env.readDeployInput, signal: lifecycle.ending }),
+          deployRoute({ ...env, read: env.readDeployInput, signal: lifecycle.stopSignal }),
         );
         return (await deploy)(request, caller);
       },

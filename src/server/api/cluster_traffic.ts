@@ -16,14 +16,14 @@ export interface ClusterTrafficOptions {
   readonly clock: Clock;
 }
 
-const answerLimitMs = 3000;
+const responseTimeoutMs = 3000;
 /** Reads from this server's cache, which is recent enough and works without a quorum. */
 const fromMemory = { resourceVersion: "0" };
 
 /** `isVisible` returns whether the client may see the pods of a namespace. */
 export async function clusterTraffic(
   { client, kubelets, clock }: ClusterTrafficOptions,
-  isSeen: (namespace: string) => boolean,
+  isVisible: (namespace: string) => boolean,
 ): Promise<ClusterTraffic> {
   const [nodes, pods, services, replicaSets, jobs] = await Promise.all([
     client.list(nodeKind, fromMemory),
@@ -32,22 +32,22 @@ export async function clusterTraffic(
     client.list(replicaSetKind, fromMemory),
     client.list(jobKind, fromMemory),
   ]);
-  const limit = abortAfter(clock, answerLimitMs);
-  const ask = async (node: string) => {
+  const timeout = abortAfter(clock, responseTimeoutMs);
+  const fetchReport = async (node: string) => {
     try {
-      const answer = await kubelets(node)?.serve("GET", nodeTrafficPath, limit.signal);
-      return { node, report: answer?.ok ? NodeTraffic.parse(await answer.json()) : undefined };
+      const response = await kubelets(node)?.serve("GET", nodeTrafficPath, timeout.signal);
+      return { node, report: response?.ok ? NodeTraffic.parse(await response.json()) : undefined };
     } catch {
       return { node, report: undefined };
     }
   };
-  const asked = nodes.items.map(({ metadata }) => ask(metadata.name));
-  const answers = await Promise.all(asked).finally(() => limit.cancel());
-  const reports = answers.flatMap(({ report }) => report ?? []);
-  const objects = { pods: pods.items, services: services.items, makers: [...replicaSets.items, ...jobs.items] };
+  const requests = nodes.items.map(({ metadata }) => fetchReport(metadata.name));
+  const results = await Promise.all(requests).finally(() => timeout.cancel());
+  const reports = results.flatMap(({ report }) => report ?? []);
+  const objects = { pods: pods.items, services: services.items, controllers: [...replicaSets.items, ...jobs.items] };
   return {
     seconds: Math.max(0, ...reports.map(({ seconds }) => seconds)),
-    calls: namedTraffic(reports, objects, isSeen),
-    silent: answers.filter(({ report }) => report === undefined).map(({ node }) => node),
+    calls: namedTraffic(reports, objects, isVisible),
+    silent: results.filter(({ report }) => report === undefined).map(({ node }) => node),
   };
 }

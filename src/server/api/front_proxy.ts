@@ -17,13 +17,13 @@ export const frontProxyCaKey = "/wherry/front-proxy-authority";
 const frontProxy = {
   key: frontProxyCaKey,
   commonName: "wherry-front-proxy-ca",
-  of: "extension servers",
+  purpose: "extension servers",
 };
 const commonName = "front-proxy-client";
-const where = { namespace: "kube-system", name: "extension-apiserver-authentication" };
+const configMapName = { namespace: "kube-system", name: "extension-apiserver-authentication" };
 
 /** How long the certificate is cached before it is checked for renewal. */
-const keptMs = 3_600_000;
+const cacheMs = 3_600_000;
 
 /** Returns a function that loads the certificate. It is issued on first use, and renewed before it expires. */
 export function frontProxyCertificate(
@@ -31,18 +31,18 @@ export function frontProxyCertificate(
   cipher: ValueCipher,
   { pki, clock, ...credentials }: CredentialOptions & Pick<Env, "pki" | "clock">,
 ): () => Promise<KeyPair> {
-  let kept: { readonly pair: Promise<KeyPair>; readonly until: number } | undefined;
+  let cached: { readonly pair: Promise<KeyPair>; readonly until: number } | undefined;
   const load = async () => {
     const ca = await loadStoredCa(store, pki, frontProxy, cipher);
     const options = { ...credentials, nowMs: clock.now() };
     return loadCertificate(pki, ca, commonName, { commonName, usages: ["client"] }, options);
   };
   return () => {
-    if (kept && clock.monotonicMs() < kept.until) return kept.pair;
+    if (cached && clock.monotonicMs() < cached.until) return cached.pair;
     const pair = load();
-    kept = { pair, until: clock.monotonicMs() + keptMs };
+    cached = { pair, until: clock.monotonicMs() + cacheMs };
     pair.catch(() => {
-      kept = undefined;
+      cached = undefined;
     });
     return pair;
   };
@@ -67,12 +67,12 @@ export async function publishFrontProxy(
     "requestheader-extra-headers-prefix": '["X-Remote-Extra-"]',
   };
   try {
-    const present = await client.get(configMapKind, where);
-    if (Object.entries(data).every(([key, value]) => present.data?.[key] === value)) return;
-    await client.patch(configMapKind, where, "application/merge-patch+json", { data });
+    const existing = await client.get(configMapKind, configMapName);
+    if (Object.entries(data).every(([key, value]) => existing.data?.[key] === value)) return;
+    await client.patch(configMapKind, configMapName, "application/merge-patch+json", { data });
   } catch (error) {
     if (!isNotFound(error)) throw error;
-    await client.create(configMapKind, { metadata: where, data }).catch((failure: unknown) => {
+    await client.create(configMapKind, { metadata: configMapName, data }).catch((failure: unknown) => {
       if (!isAlreadyExists(failure)) throw failure;
     });
   }

@@ -2,10 +2,10 @@ import { expect, test } from "bun:test";
 import { membersOf } from "../../store/membership/members.test_support.ts";
 import { healthChecks } from "./health_checks.ts";
 
-test("a server without a leader is not ready, and a restart would not help it", async () => {
+test("a server without a leader fails its readiness check, but not its liveness check", async () => {
   const cluster = await membersOf(3);
   const [first, ...others] = cluster.machines;
-  if (first === undefined) throw new Error("there are three");
+  if (first === undefined) throw new Error("expected three servers");
   const { signal } = new AbortController();
   const { store } = first;
   const checks = healthChecks({
@@ -13,7 +13,7 @@ test("a server without a leader is not ready, and a restart would not help it", 
     problem: undefined,
     isLoading: () => false,
     isNew: () => false,
-    ending: signal,
+    stopSignal: signal,
   });
   const failing = async () => {
     const found = await Promise.all(

@@ -10,11 +10,11 @@ export interface HealthState {
   /** True until the default roles have been written. */
   isNew(): boolean;
   /** Aborted when the server shuts down. */
-  readonly ending: AbortSignal;
+  readonly stopSignal: AbortSignal;
 }
 
 /** The checks of /readyz and /livez. They have Kubernetes' names, so that `?exclude=` works as usual. */
-export function healthChecks({ store, problem, isLoading, isNew, ending }: HealthState): HealthCheck[] {
+export function healthChecks({ store, problem, isLoading, isNew, stopSignal }: HealthState): HealthCheck[] {
   return [
     problem === undefined
       ? {
@@ -41,6 +41,6 @@ export function healthChecks({ store, problem, isLoading, isNew, ending }: Healt
       live: false,
       check: () => (isNew() ? "the default RBAC roles are being created" : undefined),
     },
-    { name: "shutdown", live: false, check: () => (ending.aborted ? "the server is shutting down" : undefined) },
+    { name: "shutdown", live: false, check: () => (stopSignal.aborted ? "the server is shutting down" : undefined) },
   ];
 }

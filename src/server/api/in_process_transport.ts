@@ -39,7 +39,7 @@ export function inProcessTransport(
 }
 
 /** A component's name in managedFields. It follows Kubernetes, such as "kubelet" or "kube-controller-manager". */
-export function agentOf(identityName: string): string {
+export function fieldManagerOf(identityName: string): string {
   return identityName.startsWith("system:node:") ? "kubelet" : identityName.replace(/^system:/, "");
 }
 

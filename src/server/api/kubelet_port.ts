@@ -21,8 +21,8 @@ export async function serveKubelet(
   env: Env,
   lifecycle: Lifecycle,
 ): Promise<void> {
-  const { core, ca: authority } = options.api;
-  const { ending } = lifecycle;
+  const { core, ca } = options.api;
+  const { stopSignal } = lifecycle;
   const authenticate = createAuthenticator(core.authentication.tokens);
   const handler = createKubeletHandler({
     nodeName: config.nodeName,
@@ -34,23 +34,23 @@ export async function serveKubelet(
     authorizer: core.authorizer,
     kubelet,
   });
-  let told = false;
-  while (!ending.aborted) {
+  let hasWarned = false;
+  while (!stopSignal.aborted) {
     try {
       const certificate = await loadCertificate(options, config, env);
-      const tls = { ...certificate, clientCaPem: authority.certificatePem };
+      const tls = { ...certificate, clientCaPem: ca.certificatePem };
       const listening = await env.http.listen({ address: config.bindAddress, port: config.kubeletPort, tls }, handler);
-      lifecycle.first("kubelet port", () => listening.close(1000));
-      await renewCertificate(listening, certificate.certificatePem, options, config, env, ending);
+      lifecycle.closeFirst("kubelet port", () => listening.close(1000));
+      await renewCertificate(listening, certificate.certificatePem, options, config, env, stopSignal);
     } catch (error) {
       const { kubeletPort: port } = config;
-      if (!told)
+      if (!hasWarned)
         env.log.warn("cannot serve metrics on the kubelet port; retrying", {
           port,
           error: describeError(error),
         });
-      told = true;
-      await sleep(env.clock, retryMs, ending);
+      hasWarned = true;
+      await sleep(env.clock, retryMs, stopSignal);
     }
   }
 }

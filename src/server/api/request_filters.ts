@@ -74,25 +74,25 @@ export async function createRequestFilters(
   const changed = () => flowControl.changed();
   flowSchemas.on({ add: changed, update: changed, delete: changed });
   priorityLevels.on({ add: changed, update: changed, delete: changed });
-  const replaced = () => {
-    const elsewhere = apiServices.list().filter(({ spec }) => spec.service);
-    api.kinds.setReplaced(new Set(elsewhere.map(({ spec }) => `${spec.group}/${spec.version}`)));
+  const updateReplacedKinds = () => {
+    const external = apiServices.list().filter(({ spec }) => spec.service);
+    api.kinds.setReplaced(new Set(external.map(({ spec }) => `${spec.group}/${spec.version}`)));
   };
-  const losses = new Counter(
+  const unavailableCount = new Counter(
     "aggregator_unavailable_apiservice_total",
     "Counter of APIServices which are marked as unavailable broken down by APIService name and reason.",
   );
   const availability = ({ status }: Observed<APIService>) =>
     status.conditions?.find(({ type }) => type === "Available");
   apiServices.on({
-    add: replaced,
+    add: updateReplacedKinds,
     update: (apiService, before) => {
-      replaced();
+      updateReplacedKinds();
       const { status, reason = "" } = availability(apiService) ?? {};
       if (status === "False" && availability(before)?.status !== "False")
-        losses.add({ name: apiService.metadata.name, reason });
+        unavailableCount.add({ name: apiService.metadata.name, reason });
     },
-    delete: replaced,
+    delete: updateReplacedKinds,
   });
   watched.start(signal);
 
@@ -121,7 +121,7 @@ export async function createRequestFilters(
           value: availability(apiService)?.status === "False" ? 1 : 0,
         })),
       },
-      losses.family(),
+      unavailableCount.family(),
     ],
     checkExtension: (apiService) => checkExtensionServer(extensions, apiService),
     async readExtension(path) {

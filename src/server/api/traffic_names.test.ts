@@ -28,7 +28,7 @@ const objects = {
     service("default", "kubernetes", "10.43.0.1"),
     service("kube-system", "kube-dns", "10.43.0.10"),
   ],
-  makers: ["front", "cart", "safe"].map((app) => ({
+  controllers: ["front", "cart", "safe"].map((app) => ({
     metadata: {
       uid: `rs-${app}`,
       namespace: app === "safe" ? "bank" : "shop",
@@ -59,16 +59,16 @@ const reports: NodeTraffic[] = [
     requests: [{ namespace: "shop", service: "cart", requests: 50, bytes: 1000 }],
   },
 ];
-const told = (isSeen: (namespace: string) => boolean) =>
-  namedTraffic(reports, objects, isSeen).map(({ from, to, connections, bytesPerSecond, requestsPerSecond }) => {
-    const [caller, called] = [from, to].map((end) =>
-      "name" in end ? `${end.kind} ${end.namespace}/${end.name}` : end.kind,
+const flows = (isVisible: (namespace: string) => boolean) =>
+  namedTraffic(reports, objects, isVisible).map(({ from, to, connections, bytesPerSecond, requestsPerSecond }) => {
+    const [caller, called] = [from, to].map((peer) =>
+      "name" in peer ? `${peer.kind} ${peer.namespace}/${peer.name}` : peer.kind,
     );
     return [caller, called, connections, bytesPerSecond, requestsPerSecond];
   });
 
-test("calls are between workloads, and those for names are none", () => {
-  expect(told(() => true)).toEqual([
+test("traffic is reported between workloads, and DNS queries are omitted", () => {
+  expect(flows(() => true)).toEqual([
     ["outside", "Deployment shop/cart", 0, 100, 5],
     ["Deployment shop/front", "Deployment shop/cart", 2, 20, undefined],
     ["Deployment shop/cart", "Deployment bank/safe", 1, 10, undefined],
@@ -76,9 +76,9 @@ test("calls are between workloads, and those for names are none", () => {
   ]);
 });
 
-test("nobody learns a name in a namespace whose pods he may not see", () => {
-  const seen = told((namespace) => namespace === "shop");
+test("names are hidden in the namespaces whose pods the client may not see", () => {
+  const seen = flows((namespace) => namespace === "shop");
   expect(seen).toContainEqual(["Deployment shop/cart", "hidden", 1, 10, undefined]);
   expect(JSON.stringify(seen)).not.toMatch(/bank|safe|kubernetes/);
-  expect(told(() => false)).toEqual([]);
+  expect(flows(() => false)).toEqual([]);
 });

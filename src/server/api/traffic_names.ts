@@ -15,10 +15,10 @@ export interface TrafficObjects {
   readonly pods: readonly Observed<Pod>[];
   readonly services: readonly Observed<Service>[];
   /** ReplicaSets and Jobs, which own pods and are owned by other workloads in turn. */
-  readonly makers: readonly Owned[];
+  readonly controllers: readonly Owned[];
 }
 
-type Named = Extract<TrafficPeer, { readonly name: string }>;
+type NamedPeer = Extract<TrafficPeer, { readonly name: string }>;
 type Call = NodeTraffic["calls"][number];
 
 /**
@@ -28,22 +28,23 @@ type Call = NodeTraffic["calls"][number];
 export function namedTraffic(
   reports: readonly NodeTraffic[],
   objects: TrafficObjects,
-  isSeen: (namespace: string) => boolean,
+  isVisible: (namespace: string) => boolean,
 ): TrafficFlow[] {
-  const names = new Names(objects);
+  const index = new WorkloadIndex(objects);
   const found = new Map<string, TrafficFlow>();
-  const shown = (end: TrafficPeer): TrafficPeer => ("name" in end && !isSeen(end.namespace) ? { kind: "hidden" } : end);
-  const add = (whole: Pick<TrafficFlow, "from" | "to">, more: Omit<TrafficFlow, "from" | "to">) => {
-    const [from, to] = [shown(whole.from), shown(whole.to)];
+  const redact = (peer: TrafficPeer): TrafficPeer =>
+    "name" in peer && !isVisible(peer.namespace) ? { kind: "hidden" } : peer;
+  const add = (peers: Pick<TrafficFlow, "from" | "to">, counts: Omit<TrafficFlow, "from" | "to">) => {
+    const [from, to] = [redact(peers.from), redact(peers.to)];
     if (!("name" in from || "name" in to)) return;
     const key = JSON.stringify([from, to]);
     const known = found.get(key);
-    const requests = (known?.requestsPerSecond ?? 0) + (more.requestsPerSecond ?? 0);
+    const requests = (known?.requestsPerSecond ?? 0) + (counts.requestsPerSecond ?? 0);
     found.set(key, {
       from,
       to,
-      connections: (known?.connections ?? 0) + more.connections,
-      bytesPerSecond: (known?.bytesPerSecond ?? 0) + more.bytesPerSecond,
+      connections: (known?.connections ?? 0) + counts.connections,
+      bytesPerSecond: (known?.bytesPerSecond ?? 0) + counts.bytesPerSecond,
       ...(requests === 0 ? {} : { requestsPerSecond: requests }),
     });
   };
@@ -51,33 +52,33 @@ export function namedTraffic(
     const rate = (count: number) => (seconds === 0 ? 0 : count / seconds);
     for (const call of calls) {
       const from: TrafficPeer | undefined =
-        call.from === "outside" || call.from === "node" ? { kind: call.from } : names.ofPod(call.from);
-      const to = names.called(call);
+        call.from === "outside" || call.from === "node" ? { kind: call.from } : index.workloadAt(call.from);
+      const to = index.targetOf(call);
       if (from !== undefined && to !== undefined)
         add({ from, to }, { connections: call.connections, bytesPerSecond: rate(call.bytes) });
     }
     for (const { namespace, service, requests: count, bytes } of requests) {
-      const more = { connections: 0, bytesPerSecond: rate(bytes), requestsPerSecond: rate(count) };
-      add({ from: { kind: "outside" }, to: names.behind(namespace, service) }, more);
+      const counts = { connections: 0, bytesPerSecond: rate(bytes), requestsPerSecond: rate(count) };
+      add({ from: { kind: "outside" }, to: index.workloadBehind(namespace, service) }, counts);
     }
   }
   return [...found.values()].sort((a, b) => b.bytesPerSecond - a.bytesPerSecond || b.connections - a.connections);
 }
 
 /** Traffic to the cluster's DNS server is omitted, because every pod uses it. */
-const isNameServer = ({ metadata }: Observed<Service>) =>
+const isDnsService = ({ metadata }: Observed<Service>) =>
   metadata.namespace === "kube-system" && metadata.name === "kube-dns";
 
-class Names {
-  readonly #pods = new Map<string, Named>();
+class WorkloadIndex {
+  readonly #pods = new Map<string, NamedPeer>();
   readonly #services = new Map<string, Observed<Service>>();
   readonly #objects: TrafficObjects;
-  readonly #owners: ReadonlyMap<string, Named>;
+  readonly #owners: ReadonlyMap<string, NamedPeer>;
 
   constructor(objects: TrafficObjects) {
     this.#objects = objects;
     this.#owners = new Map(
-      objects.makers.flatMap(({ metadata }) => {
+      objects.controllers.flatMap(({ metadata }) => {
         const owner = ownerOf(metadata);
         return owner === undefined ? [] : [[metadata.uid ?? "", owner] as const];
       }),
@@ -93,47 +94,47 @@ class Names {
         if (address && address !== "None") this.#services.set(address, service);
   }
 
-  ofPod(address: string): Named | undefined {
+  workloadAt(address: string): NamedPeer | undefined {
     return this.#pods.get(address);
   }
 
   /** The workload that served the call. If its pod is gone, the workload that the Service selects now. */
-  called({ to, endpoint }: Call): Named | undefined {
+  targetOf({ to, endpoint }: Call): NamedPeer | undefined {
     const service = this.#services.get(to);
-    if (service !== undefined && isNameServer(service)) return undefined;
+    if (service !== undefined && isDnsService(service)) return undefined;
     const pod = endpoint === undefined ? undefined : this.#pods.get(endpoint);
     if (pod !== undefined || service === undefined) return pod;
     return this.#selectedBy(service);
   }
 
-  behind(namespace: string, name: string): Named {
+  workloadBehind(namespace: string, name: string): NamedPeer {
     const service = this.#objects.services.find(
       ({ metadata }) => metadata.namespace === namespace && metadata.name === name,
     );
     return service === undefined ? { kind: "Service", namespace, name } : this.#selectedBy(service);
   }
 
-  #selectedBy({ metadata, spec }: Observed<Service>): Named {
-    const wanted = Object.entries(spec.selector ?? {});
+  #selectedBy({ metadata, spec }: Observed<Service>): NamedPeer {
+    const selector = Object.entries(spec.selector ?? {});
     const pod = this.#objects.pods.find(
       (one) =>
-        wanted.length > 0 &&
+        selector.length > 0 &&
         one.metadata.namespace === metadata.namespace &&
         !isDone(one) &&
-        wanted.every(([key, value]) => one.metadata.labels?.[key] === value),
+        selector.every(([key, value]) => one.metadata.labels?.[key] === value),
     );
     if (pod !== undefined) return this.#workloadOf(pod);
     return { kind: "Service", namespace: metadata.namespace ?? "default", name: metadata.name };
   }
 
-  #workloadOf({ metadata }: Observed<Pod>): Named {
+  #workloadOf({ metadata }: Observed<Pod>): NamedPeer {
     const own = { kind: "Pod", namespace: metadata.namespace ?? "default", name: metadata.name };
-    const maker = metadata.ownerReferences?.find(({ controller }) => controller === true);
-    return this.#owners.get(maker?.uid ?? "") ?? ownerOf(metadata) ?? own;
+    const controller = metadata.ownerReferences?.find(({ controller }) => controller === true);
+    return this.#owners.get(controller?.uid ?? "") ?? ownerOf(metadata) ?? own;
   }
 }
 
-function ownerOf({ namespace = "default", ownerReferences }: DeepReadonly<ObjectMeta>): Named | undefined {
+function ownerOf({ namespace = "default", ownerReferences }: DeepReadonly<ObjectMeta>): NamedPeer | undefined {
   const owner = ownerReferences?.find(({ controller }) => controller === true);
   return owner === undefined ? undefined : { kind: owner.kind, namespace, name: owner.name };
 }

@@ -44,7 +44,7 @@ export async function openApiAddress(
   if (apiAddress === undefined) return undefined;
   const link = await env.floatingAddress?.(apiAddress);
   if (link === undefined) throw new ConfigError("--api-address is not supported in this environment");
-  lifecycle.atEnd("API address", async () => link.close());
+  lifecycle.closeLast("API address", async () => link.close());
   await link.release();
   const problem = await link.problem();
   if (problem === undefined) return link;
@@ -105,7 +105,7 @@ export async function startApiAddress(
         for await (const { ok } of rpc.callServers(confirmQuorum, {}, requestTimeoutMs)) if (ok) return;
         throw new Error("no other server has a quorum");
       },
-      heardHolder(mac) {
+      onHolderDetected(mac) {
         const atMs = clock.monotonicMs();
         if (mac !== verified.mac) verified = { mac, atMs: Number.NEGATIVE_INFINITY, failures: 0 };
         const current = verified;
@@ -127,7 +127,7 @@ export async function startApiAddress(
         );
       },
     },
-    lifecycle.ending,
+    lifecycle.stopSignal,
   );
   lifecycle.run("API address", election);
 }

@@ -17,7 +17,7 @@ export interface ElectionOptions {
   /** Resolves when a quorum has confirmed a read of another server. */
   confirmOtherQuorum(): Promise<unknown>;
   /** Called on every poll that detects another host with the address. */
-  heardHolder(mac: string): void;
+  onHolderDetected(mac: string): void;
 }
 
 const tickMs = 200;
@@ -98,7 +98,7 @@ export async function runElection(options: ElectionOptions, signal: AbortSignal)
     silentTicks = holder === undefined && !holding.isHeld ? silentTicks + 1 : 0;
     if (silentTicks === 0) silentSinceMs = nowMs;
     conflicts = holder !== undefined && holding.isHeld ? conflicts + 1 : 0;
-    if (holder !== undefined) options.heardHolder(holder);
+    if (holder !== undefined) options.onHolderDetected(holder);
     const wanted = shouldHold({
       isHolding: holding.isHeld,
       isEligible: isEligible && otherQuorum.passedMs - ownQuorum.passedMs < doubtMs,

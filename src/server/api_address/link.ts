@@ -9,11 +9,11 @@ export interface FloatingAddressLink {
   /** Sends gratuitous ARP. */
   announce(): void;
   /** Returns what was received since the last call, then sends ARP probes for the address and for `neighbours`. */
-  poll(neighbours: readonly string[]): Heard;
+  poll(neighbours: readonly string[]): PollResult;
   close(): void;
 }
 
-export interface Heard {
+export interface PollResult {
   /** The MAC address of another host that has the address. */
   readonly holder: string | undefined;
   /** Whether a packet from any other host was received. */

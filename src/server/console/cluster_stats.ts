@@ -35,53 +35,55 @@ const NodeForecastResponse = z.object({
   nowMs: z.number(),
 });
 
-const figures = z.array(z.number().nullable());
-const counted = z.array(z.object({ name: z.string(), counts: z.array(z.number()) }));
+const Samples = z.array(z.number().nullable());
+const CountSeriesList = z.array(z.object({ name: z.string(), counts: z.array(z.number()) }));
 const NodeTimeSeriesResponse = z.object({
   stepMinutes: z.number(),
-  pods: z.array(z.object({ name: z.string(), cpuMillis: figures, memoryBytes: figures })),
-  restarts: counted,
-  requests: counted,
+  pods: z.array(z.object({ name: z.string(), cpuMillis: Samples, memoryBytes: Samples })),
+  restarts: CountSeriesList,
+  requests: CountSeriesList,
 });
 
-const answerLimitMs = 3000;
+const responseTimeoutMs = 3000;
 const fromMemory = { resourceVersion: "0" };
 
 export function clusterStats(options: ClusterStatsOptions): StatsService {
   return {
     async forecast(maySeeSecrets) {
-      const askedMs = options.clock.now();
-      const [{ told, silent }, certificates] = await Promise.all([
-        askNodes(options, legacyForecastPath, NodeForecastResponse),
-        servedCertificates(options, { ...fromMemory, isSeen: maySeeSecrets }),
+      const startMs = options.clock.now();
+      const [{ reports, silent }, certificates] = await Promise.all([
+        queryNodes(options, legacyForecastPath, NodeForecastResponse),
+        servedCertificates(options, { ...fromMemory, isVisible: maySeeSecrets }),
       ]);
-      const answeredMs = options.clock.now();
-      const aheadMs = (nowMs: number) => nowMs - Math.min(answeredMs, Math.max(askedMs, nowMs));
-      const nodes = told.map(({ name, report }) => ({ name, ...report, clockAheadMs: aheadMs(report.nowMs) }));
+      const endMs = options.clock.now();
+      const aheadMs = (nowMs: number) => nowMs - Math.min(endMs, Math.max(startMs, nowMs));
+      const nodes = reports.map(({ name, report }) => ({ name, ...report, clockAheadMs: aheadMs(report.nowMs) }));
       return { nodes, silent, certificates };
     },
     async timeSeries(query) {
-      const { told, silent } = await askNodes(
+      const { reports, silent } = await queryNodes(
         options,
         `${legacyTimeSeriesPath}?${formatTimeSeriesQuery(query)}`,
         NodeTimeSeriesResponse,
       );
-      return { nodes: told.map(({ report }) => report), silent };
+      return { nodes: reports.map(({ report }) => report), silent };
     },
     closedRoutes: (check) => findClosedRoutes(checkedReader(options.client, check), undefined, options.clock.now()),
   };
 }
 
-async function askNodes<T>({ client, kubelets, clock }: ClusterStatsOptions, path: string, form: z.ZodType<T>) {
+async function queryNodes<T>({ client, kubelets, clock }: ClusterStatsOptions, path: string, schema: z.ZodType<T>) {
   const names = (await client.list(nodeKind, fromMemory)).items.map(({ metadata }) => metadata.name);
-  const limit = abortAfter(clock, answerLimitMs);
+  const timeout = abortAfter(clock, responseTimeoutMs);
   // The in-process kubelet ignores the signal.
-  const late = new Promise<[]>((resolve) => limit.signal.addEventListener("abort", () => resolve([])));
-  const ask = async (name: string) => {
-    const answer = await kubelets(name)?.serve("GET", path, limit.signal);
-    return answer?.ok ? [{ name, report: form.parse(await answer.json()) }] : [];
+  const timedOut = new Promise<[]>((resolve) => timeout.signal.addEventListener("abort", () => resolve([])));
+  const queryNode = async (name: string) => {
+    const response = await kubelets(name)?.serve("GET", path, timeout.signal);
+    return response?.ok ? [{ name, report: schema.parse(await response.json()) }] : [];
   };
-  const told = (await Promise.all(names.map((name) => Promise.race([ask(name).catch(() => []), late])))).flat();
-  limit.cancel();
-  return { told, silent: names.filter((name) => !told.some((one) => one.name === name)) };
+  const reports = (
+    await Promise.all(names.map((name) => Promise.race([queryNode(name).catch(() => []), timedOut])))
+  ).flat();
+  timeout.cancel();
+  return { reports, silent: names.filter((name) => !reports.some((one) => one.name === name)) };
 }

@@ -4,50 +4,50 @@ import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
 
 export const dayMinutes = 1440;
 /** Above this limit, the namespace with the most keys loses its least recently increased keys. */
-const mostKeys = 1000;
+const maxKeys = 1000;
 
 export class DayCounts {
   /** By key, then by minute. The most recently increased key comes last. */
-  readonly #grown = new Map<string, Map<number, number>>();
+  readonly #increases = new Map<string, Map<number, number>>();
   #totals: ReadonlyMap<string, number> | undefined;
 
   /**
    * Records the current totals. `minute` increases by one each minute. The first call only sets the baseline. A total
    * that has decreased is treated as a counter reset.
    */
-  note(minute: number, totals: ReadonlyMap<string, number>): void {
+  record(minute: number, totals: ReadonlyMap<string, number>): void {
     const before = this.#totals ?? totals;
     this.#totals = totals;
     for (const [key, total] of totals) {
-      const more = total - (before.get(key) ?? 0);
-      const grown = more < 0 ? total : more;
-      if (grown === 0) continue;
-      const minutes = this.#grown.get(key) ?? new Map<number, number>();
-      minutes.set(minute, (minutes.get(minute) ?? 0) + grown);
-      this.#grown.delete(key);
-      this.#grown.set(key, minutes);
+      const delta = total - (before.get(key) ?? 0);
+      const increase = delta < 0 ? total : delta;
+      if (increase === 0) continue;
+      const minutes = this.#increases.get(key) ?? new Map<number, number>();
+      minutes.set(minute, (minutes.get(minute) ?? 0) + increase);
+      this.#increases.delete(key);
+      this.#increases.set(key, minutes);
     }
-    for (const [key, minutes] of this.#grown) {
+    for (const [key, minutes] of this.#increases) {
       for (const old of minutes.keys()) {
         if (old > minute - dayMinutes) break;
         minutes.delete(old);
       }
-      if (minutes.size === 0) this.#grown.delete(key);
+      if (minutes.size === 0) this.#increases.delete(key);
     }
-    evictFairly(this.#grown, mostKeys);
+    evictFairly(this.#increases, maxKeys);
   }
 
   forget(namespace: string): void {
-    deleteNamespace(this.#grown, namespace);
+    deleteNamespace(this.#increases, namespace);
   }
 
   sum(key: string): number {
-    return [...(this.#grown.get(key)?.values() ?? [])].reduce((sum, count) => sum + count, 0);
+    return [...(this.#increases.get(key)?.values() ?? [])].reduce((sum, count) => sum + count, 0);
   }
 
   /** Returns a series for each key that starts with `prefix`, named without it. The last step ends at `minute`. */
   timeSeries(prefix: string, minute: number, stepMinutes: number, steps: number): CountSeries[] {
-    return [...this.#grown].flatMap(([key, minutes]) => {
+    return [...this.#increases].flatMap(([key, minutes]) => {
       if (!key.startsWith(prefix)) return [];
       const counts = new Array<number>(steps).fill(0);
       for (const [at, count] of minutes) {

@@ -38,7 +38,7 @@ test(
 
 test("only the counts of the deleted namespace are forgotten", () => {
   const counts = new DayCounts();
-  for (const minute of [0, 1]) counts.note(minute, new Map(["team/web", "teams/web"].map((key) => [key, minute])));
+  for (const minute of [0, 1]) counts.record(minute, new Map(["team/web", "teams/web"].map((key) => [key, minute])));
   counts.forget("team");
   expect([counts.sum("team/web"), counts.sum("teams/web")]).toEqual([0, 1]);
 });

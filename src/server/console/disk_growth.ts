@@ -2,7 +2,7 @@
 import { dayMinutes } from "./day_counts.ts";
 
 /** A shorter measurement gives no meaningful estimate. */
-const leastMinutes = 10;
+const minMinutes = 10;
 /** In a shorter measurement, one image pull would dominate the slope. */
 const settledMinutes = 120;
 
@@ -10,7 +10,7 @@ export class DiskGrowth {
   /** The available bytes, by minute. */
   readonly #available = new Map<number, number>();
 
-  note(minute: number, availableBytes: number): void {
+  record(minute: number, availableBytes: number): void {
     this.#available.set(minute, availableBytes);
     for (const old of this.#available.keys()) {
       if (old > minute - dayMinutes) break;
@@ -24,7 +24,7 @@ export class DiskGrowth {
    */
   bytesPerDay(): number | undefined {
     const points = [...this.#available];
-    if (points.length <= leastMinutes) return undefined;
+    if (points.length <= minMinutes) return undefined;
     if (points.length >= settledMinutes) return growthPerDay(points);
     const bound = (third: number) => Math.round((third * points.length) / 3);
     return Math.min(...[0, 1, 2].map((third) => growthPerDay(points.slice(bound(third), bound(third + 1)))));

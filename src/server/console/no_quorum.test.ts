@@ -2,11 +2,11 @@ import { expect, test } from "bun:test";
 import { fleet } from "../../sim/fleet.ts";
 import { simulate } from "../../sim/simulation.ts";
 
-test("the last server of three answers all that the console reads", async () => {
+test("a server without quorum serves everything that the console reads", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
     const [first, ...others] = await fleet(sim);
-    if (!first) throw new Error("there are three");
+    if (!first) throw new Error("expected three servers");
     const token = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
     const get = (path: string) => {
       const request = new Request(`https://n1:6443${path}`, { headers: { authorization: `Bearer ${token}` } });

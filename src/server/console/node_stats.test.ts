@@ -32,14 +32,14 @@ function node() {
           ? undefined
           : { sizeBytes: 100 * giga, freeBytes: 0, availableBytes: now.availableBytes, inodes: 0, freeInodes: 0 },
     },
-    folders: async () => ["/data", "/images", "/gone"],
+    dataDirectories: async () => ["/data", "/images", "/gone"],
     pods: () => [pod("shop"), pod("other")] as unknown as Observed<Pod>[],
     requests: async () => (now.requests === undefined ? undefined : new Map([["shop/web", now.requests]])),
     revision: () => 42,
   });
   const { signal } = new AbortController();
   void stats.run(signal);
-  const pass = async (minutes: number, each = () => {}) => {
+  const advance = async (minutes: number, each = () => {}) => {
     for (let minute = 0; minute < minutes; minute++) {
       await clock.advance(minuteMs / 2);
       each();
@@ -49,55 +49,55 @@ function node() {
   return {
     stats,
     now,
-    pass,
+    advance,
     signal,
-    course: () => stats.timeSeries({ namespace: "shop", minutes: 15, steps: 3 }, signal),
+    timeSeries: () => stats.timeSeries({ namespace: "shop", minutes: 15, steps: 3 }, signal),
   };
 }
 
-test("a disk's growth is told after ten minutes, once for all folders on it, and follows the last day alone", async () => {
-  const { stats, now, pass } = node();
+test("disk growth is reported after ten minutes, once per file system, and covers only the last day", async () => {
+  const { stats, now, advance } = node();
   const fill = () => {
     now.availableBytes -= 1e6;
   };
-  await pass(5, fill);
+  await advance(5, fill);
   expect((await stats.forecast()).disks).toMatchObject([{ path: "/data", growthBytesPerDay: undefined }]);
-  await pass(60, fill);
+  await advance(60, fill);
   expect(await stats.forecast()).toMatchObject({ watchedMinutes: 65, disks: [{ growthBytesPerDay: 1440e6 }] });
-  await pass(1441);
+  await advance(1441);
   expect(await stats.forecast()).toMatchObject({ watchedMinutes: 1440, disks: [{ growthBytesPerDay: 0 }] });
 });
 
-test("bytes written are those of the last day", async () => {
-  const { stats, now, pass } = node();
-  await pass(2000, () => {
+test("the count of bytes written covers only the last day", async () => {
+  const { stats, now, advance } = node();
+  await advance(2000, () => {
     now.writtenBytes += 100;
   });
   expect((await stats.forecast()).ownWrittenBytes).toBe(144_000);
 });
 
-test("restarts and requests count when they happen: not those from before, nor a proxy's new beginning as fewer", async () => {
-  const { now, pass, course } = node();
-  await pass(4);
-  expect(await course()).toMatchObject({ restarts: [], requests: [] });
+test("restarts and requests are counted from the first sample on, and survive a reset of the proxy's counters", async () => {
+  const { now, advance, timeSeries } = node();
+  await advance(4);
+  expect(await timeSeries()).toMatchObject({ restarts: [], requests: [] });
   Object.assign(now, { restarts: 9, requests: 1030 });
-  await pass(5);
+  await advance(5);
   now.requests = undefined;
-  await pass(2);
+  await advance(2);
   now.requests = 4;
-  await pass(3);
-  expect(await course()).toMatchObject({
+  await advance(3);
+  expect(await timeSeries()).toMatchObject({
     restarts: [{ name: "web", counts: [0, 2, 0] }],
     requests: [{ name: "web", counts: [0, 30, 4] }],
   });
-  await pass(1440);
-  expect(await course()).toMatchObject({ restarts: [], requests: [] });
+  await advance(1440);
+  expect(await timeSeries()).toMatchObject({ restarts: [], requests: [] });
 });
 
-test("the kubelet answers for the diary, and as before for all else", async () => {
+test("the link serves the statistics, and passes other requests to the kubelet", async () => {
   const { stats, signal } = node();
-  const ask = async (path: string) => (await stats.link.serve("GET", path, signal)).json();
-  expect(await ask("/wherry/v1/outlook")).toMatchObject({ revision: 42 });
-  expect(await ask("/wherry/v1/course?namespace=shop")).toMatchObject({ restarts: [] });
-  expect(await ask("/pods")).toMatchObject({ path: "/pods" });
+  const get = async (path: string) => (await stats.link.serve("GET", path, signal)).json();
+  expect(await get("/wherry/v1/outlook")).toMatchObject({ revision: 42 });
+  expect(await get("/wherry/v1/course?namespace=shop")).toMatchObject({ restarts: [] });
+  expect(await get("/pods")).toMatchObject({ path: "/pods" });
 });

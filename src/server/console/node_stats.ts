@@ -27,7 +27,7 @@ export interface NodeStatsRecorderOptions {
   readonly kernelFiles: KernelFiles;
   readonly diskStats: Pick<DiskStats, "fileSystem">;
   /** The directories of the store, the images and the volumes. */
-  readonly folders: () => Promise<readonly string[]>;
+  readonly dataDirectories: () => Promise<readonly string[]>;
   /** This node's pods; undefined until they are known. */
   readonly pods: () => readonly Observed<Pod>[] | undefined;
   /** Request counts since the proxy started, by "namespace/service"; undefined if they are unavailable. */
@@ -37,29 +37,29 @@ export interface NodeStatsRecorderOptions {
 
 const minuteMs = 60_000;
 /** The minimum time between samples, however many requests arrive. */
-const freshMs = 2000;
+const minSampleIntervalMs = 2000;
 
 export class NodeStatsRecorder {
   readonly #options: NodeStatsRecorderOptions;
-  readonly #beganMs: number;
+  readonly #startedMs: number;
   readonly #restarts = new DayCounts();
   readonly #requests = new DayCounts();
   readonly #written = new DayCounts();
   /** By the size of the file system. */
   readonly #growth = new Map<number, DiskGrowth>();
   #disks: readonly (FileSystemStats & { readonly path: string })[] = [];
-  #looking: Promise<void> | undefined;
-  #lookedMs = Number.NEGATIVE_INFINITY;
+  #sampling: Promise<void> | undefined;
+  #sampledMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: NodeStatsRecorderOptions) {
     this.#options = options;
-    this.#beganMs = options.clock.monotonicMs();
+    this.#startedMs = options.clock.monotonicMs();
   }
 
   /** Takes a sample every minute until `signal` is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      void this.#look();
+      void this.#sample();
       await sleep(this.#options.clock, minuteMs, signal);
     }
   }
@@ -68,10 +68,10 @@ export class NodeStatsRecorder {
   get link(): KubeletLink {
     const { kubelet } = this.#options;
     return {
-      logs: (...what) => kubelet.logs(...what),
+      logs: (...args) => kubelet.logs(...args),
       exec: (request) => kubelet.exec(request),
       attach: (request) => kubelet.attach(request),
-      portForward: (...where) => kubelet.portForward(...where),
+      portForward: (...args) => kubelet.portForward(...args),
       serve: async (method, pathAndQuery, signal) => {
         const [path, query] = method === "GET" ? pathAndQuery.split("?") : [];
         if (path === legacyForecastPath) return Response.json(await this.forecast());
@@ -90,9 +90,9 @@ export class NodeStatsRecorder {
 
   async forecast(): Promise<NodeForecast> {
     const { clock, revision } = this.#options;
-    await this.#look();
+    await this.#sample();
     return {
-      watchedMinutes: Math.min(dayMinutes, Math.floor((clock.monotonicMs() - this.#beganMs) / minuteMs)),
+      watchedMinutes: Math.min(dayMinutes, Math.floor((clock.monotonicMs() - this.#startedMs) / minuteMs)),
       disks: this.#disks.map(({ freeBytes: _, ...disk }) => ({
         ...disk,
         growthBytesPerDay: this.#growth.get(disk.sizeBytes)?.bytesPerDay(),
@@ -105,14 +105,14 @@ export class NodeStatsRecorder {
   }
 
   async timeSeries(range: TimeSeriesQuery, signal: AbortSignal): Promise<NodeTimeSeries> {
-    await this.#look();
-    const answer = await this.#options.kubelet.serve(
+    await this.#sample();
+    const response = await this.#options.kubelet.serve(
       "GET",
       `${usageTimeSeriesPath}?${formatTimeSeriesQuery(range)}`,
       signal,
     );
     // The cast is safe, because the response comes from this process.
-    const { stepMinutes, node, pods } = (await answer.json()) as UsageTimeSeries;
+    const { stepMinutes, node, pods } = (await response.json()) as UsageTimeSeries;
     const steps = [`${range.namespace}/`, this.#minute(), stepMinutes, node.cpuMillis.length] as const;
     return {
       stepMinutes,
@@ -127,40 +127,40 @@ export class NodeStatsRecorder {
   }
 
   /** Only one sample is taken at a time, so that a hung disk blocks at most one thread. */
-  #look(): Promise<void> {
+  #sample(): Promise<void> {
     const { clock } = this.#options;
-    if (clock.monotonicMs() - this.#lookedMs >= freshMs)
-      this.#looking ??= this.#note().finally(() => {
-        this.#looking = undefined;
-        this.#lookedMs = clock.monotonicMs();
+    if (clock.monotonicMs() - this.#sampledMs >= minSampleIntervalMs)
+      this.#sampling ??= this.#takeSample().finally(() => {
+        this.#sampling = undefined;
+        this.#sampledMs = clock.monotonicMs();
       });
-    return this.#looking ?? Promise.resolve();
+    return this.#sampling ?? Promise.resolve();
   }
 
   /** Never rejects. */
-  async #note(): Promise<void> {
+  async #takeSample(): Promise<void> {
     const { pods, requests, kernelFiles } = this.#options;
     const minute = this.#minute();
     const own = pods();
-    if (own !== undefined) this.#restarts.note(minute, new Map(own.map(restartsOf)));
-    this.#written.note(minute, writtenBytes(kernelFiles));
+    if (own !== undefined) this.#restarts.record(minute, new Map(own.map(restartsOf)));
+    this.#written.record(minute, writtenBytes(kernelFiles));
     const totals = await requests().catch(() => undefined);
-    if (totals !== undefined) this.#requests.note(minute, totals);
+    if (totals !== undefined) this.#requests.record(minute, totals);
     this.#disks = await this.#fileSystems().catch(() => []);
     for (const { sizeBytes, availableBytes } of this.#disks) {
       const growth = this.#growth.get(sizeBytes) ?? new DiskGrowth();
-      growth.note(minute, availableBytes);
+      growth.record(minute, availableBytes);
       this.#growth.set(sizeBytes, growth);
     }
   }
 
   /** Directories whose file systems have exactly the same size are assumed to share one file system. */
   async #fileSystems() {
-    const { folders, diskStats } = this.#options;
+    const { dataDirectories, diskStats } = this.#options;
     const found = new Map<number, FileSystemStats & { readonly path: string }>();
-    for (const path of await folders()) {
-      const figures = await diskStats.fileSystem(path);
-      if (figures?.sizeBytes && !found.has(figures.sizeBytes)) found.set(figures.sizeBytes, { path, ...figures });
+    for (const path of await dataDirectories()) {
+      const stats = await diskStats.fileSystem(path);
+      if (stats?.sizeBytes && !found.has(stats.sizeBytes)) found.set(stats.sizeBytes, { path, ...stats });
     }
     return [...found.values()];
   }

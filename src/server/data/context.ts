@@ -13,10 +13,10 @@ export interface BackupContext extends VolumeCluster {
   readonly random: Random;
   readonly disk: Disk;
   readonly destinations: Destinations;
-  readonly ending: AbortSignal;
+  readonly stopSignal: AbortSignal;
   archive(hasVolumeData: boolean): Promise<AsyncIterable<Uint8Array>>;
   /** Runs `work` when no other backup is being decrypted. */
-  decryptInTurn<T>(work: () => Promise<T>): Promise<T>;
+  withDecryptionLock<T>(work: () => Promise<T>): Promise<T>;
 }
 
 export async function requireSchedule({ client }: BackupContext): Promise<BackupSchedule> {

@@ -16,13 +16,13 @@ export function dataRoute(
   caller: NodeCaller,
   { nodeName }: Config,
   env: Env,
-  { ending }: Lifecycle,
+  { stopSignal }: Lifecycle,
 ): CallerRoute {
   let service: Promise<DataService> | undefined;
   const load = async () => {
     const { DataService } = await import("./data_service.ts");
     return new DataService({
-      ...{ ...env, store, nodeName, ending },
+      ...{ ...env, store, nodeName, stopSignal },
       log: env.log.with({ area: "console" }),
       clusterId: () => idText(store.status().clusterId),
       authorizer: api.core.authorizer,

@@ -127,13 +127,13 @@ export class DataService {
 
   #backupContext({ identity, api }: Caller): BackupContext {
     this.#checkBackupRights(identity);
-    const { clock, random, disk, ending } = this.#options;
+    const { clock, random, disk, stopSignal } = this.#options;
     return {
       ...connectedCluster(api, clock),
-      ...{ random, disk, ending, destinations: this.#destinations },
+      ...{ random, disk, stopSignal, destinations: this.#destinations },
       archive: (hasVolumeData) =>
-        api.stream({ method: "GET", path: archivePath(hasVolumeData), accept: "*/*" }, ending),
-      decryptInTurn: (work) => {
+        api.stream({ method: "GET", path: archivePath(hasVolumeData), accept: "*/*" }, stopSignal),
+      withDecryptionLock: (work) => {
         const result = this.#decrypting.then(work);
         // The chain must not retain a decrypted backup.
         this.#decrypting = result.then(() => undefined).catch(() => undefined);

@@ -22,10 +22,10 @@ function cluster({ clock, random }: Pick<JobsOptions, "clock" | "random">) {
     },
   };
   const server = (nodeName: string) => {
-    const ending = new AbortController();
+    const shutdown = new AbortController();
     const options = { store, clock, random, nodeName, log: { info() {} }, clusterId: () => state.clusterId };
-    const jobs = new Jobs({ ...options, ending: ending.signal } as unknown as JobsOptions);
-    return { jobs, stop: () => ending.abort(), state: async () => (await jobs.list())[0]?.state };
+    const jobs = new Jobs({ ...options, stopSignal: shutdown.signal } as unknown as JobsOptions);
+    return { jobs, stop: () => shutdown.abort(), state: async () => (await jobs.list())[0]?.state };
   };
   return { state, server };
 }

@@ -15,7 +15,7 @@ export interface JobsOptions extends Pick<Env, "clock" | "random" | "log"> {
   readonly nodeName: string;
   /** The store's cluster ID, which a restore of the cluster replaces. */
   readonly clusterId: () => string;
-  readonly ending: AbortSignal;
+  readonly stopSignal: AbortSignal;
 }
 
 export interface JobOutput {
@@ -71,7 +71,7 @@ export class Jobs {
   }
 
   async #run(started: DataJob, work: JobWork): Promise<void> {
-    const { clock, log, ending } = this.#options;
+    const { clock, log, stopSignal } = this.#options;
     let job = started;
     const change = (changes: Partial<DataJob>) => {
       job = { ...job, ...changes, updatedAt: rfc3339(clock.now()) };
@@ -79,7 +79,7 @@ export class Jobs {
     };
     const add = (isWarning: boolean) => async (text: string) =>
       change(withLine(job, { text: text.slice(0, maxLineLength), isWarning }));
-    const finished = abortedWith(ending);
+    const finished = abortedWith(stopSignal);
     const recording = (async () => {
       for (;;) {
         await sleep(clock, saveEveryMs, finished.signal);
@@ -96,7 +96,7 @@ export class Jobs {
       } satisfies JobOutput;
       change({ state: (await work(output)) ? "succeeded" : "incomplete", progress: undefined });
     } catch (error) {
-      if (ending.aborted) return;
+      if (stopSignal.aborted) return;
       change({ state: "failed", progress: undefined, error: describeError(error).slice(0, 4 * maxLineLength) });
     } finally {
       finished.abort();
@@ -104,7 +104,7 @@ export class Jobs {
     await recording;
     const { kind, subject, user, state } = job;
     log.info("an operation from the console has finished", { kind, subject, user, state });
-    while (!ending.aborted && !(await this.#update(job))) await sleep(clock, saveEveryMs, ending);
+    while (!stopSignal.aborted && !(await this.#update(job))) await sleep(clock, saveEveryMs, stopSignal);
     this.#own.delete(job.id);
   }
 

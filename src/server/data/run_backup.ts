@@ -14,7 +14,7 @@ const archiveTimeoutMs = 20 * 60_000;
 
 /** Checks the destination and restic, and returns the backup as a job. */
 export async function prepareBackup(context: BackupContext): Promise<{ subject: string; work: JobWork }> {
-  const { client, clock, destinations, ending: signal } = context;
+  const { client, clock, destinations, stopSignal: signal } = context;
   const schedule = await requireSchedule(context);
   const { to, s3, seal, volumes } = schedule;
   await destinations.use(schedule, (destination) => checkDestination(client, destination));

@@ -87,7 +87,7 @@ export async function openBackup(context: BackupContext, { backup: name, key }: 
     return readSource({ destination, to, s3, name, backup, decryption, random: context.random });
   };
   try {
-    return await context.decryptInTurn(() => context.destinations.use(schedule, open, readTimeoutMs));
+    return await context.withDecryptionLock(() => context.destinations.use(schedule, open, readTimeoutMs));
   } catch (error) {
     if (!(error instanceof WrongKeyError)) throw error;
     throw needsKey(

@@ -9,20 +9,20 @@ import { firstServer, joinToken, membersAt } from "../../sim/fleet.ts";
 import { SharedNetwork, SimulatedNode } from "../../sim/node.ts";
 import { simulate } from "../../sim/simulation.ts";
 
-const till = { metadata: { namespace: "default", name: "till" }, data: { pin: btoa("4711") } };
+const secret = { metadata: { namespace: "default", name: "till" }, data: { pin: btoa("4711") } };
 const dataDir = "/var/lib/wherry";
 
-test("a cluster is restored on another machine with another address, and becomes one of three servers", async () => {
+test("a cluster is restored on a host with another address, and two more servers can join it", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
     const { first: old } = await firstServer(sim, new SharedNetwork(sim));
-    await clock.complete(old.server.client.create(secretKind, till), 1000);
+    await clock.complete(old.server.client.create(secretKind, secret), 1000);
     const token = new TextDecoder().decode(await old.disk.readFile(`${dataDir}/pki/admin.token`)).trim();
-    const ask = (headers: Record<string, string>) =>
+    const requestBackup = (headers: Record<string, string>) =>
       clock.complete(old.http.fetch(6443, new Request("https://n1:6443/wherry/v1/backup", { headers })), 5000);
-    expect((await ask({})).status).toBe(401);
-    const answer = await ask({ authorization: `Bearer ${token}` });
-    const backup = await clock.complete(readArchive("the backup", bodyChunks(answer.body)), 5000);
+    expect((await requestBackup({})).status).toBe(401);
+    const response = await requestBackup({ authorization: `Bearer ${token}` });
+    const backup = await clock.complete(readArchive("the backup", bodyChunks(response.body)), 5000);
     old.kill();
 
     const sharedNetwork = new SharedNetwork(sim);
@@ -30,15 +30,15 @@ test("a cluster is restored on another machine with another address, and becomes
     const env = { clock, disk: restored.disk, random: sim.random.fork(), pki: new SimulatedPki(clock) };
     await clock.complete(restoreBackup(backup, { dataDir }, env), 10_000);
     await clock.complete(restored.start(), 60_000, "the restored server");
-    expect((await clock.complete(restored.client.get(secretKind, till.metadata), 1000)).data).toEqual(till.data);
+    expect((await clock.complete(restored.client.get(secretKind, secret.metadata), 1000)).data).toEqual(secret.data);
 
-    const authority = new TextDecoder().decode(await restored.disk.readFile(`${dataDir}/pki/ca.crt`));
-    const joining = formatJoinToken({ ...joinToken, caSha256: caHash(authority) });
-    const flags = ["--server", "https://192.0.2.11:6443", "--token", joining];
+    const caPem = new TextDecoder().decode(await restored.disk.readFile(`${dataDir}/pki/ca.crt`));
+    const joinTokenText = formatJoinToken({ ...joinToken, caSha256: caHash(caPem) });
+    const flags = ["--server", "https://192.0.2.11:6443", "--token", joinTokenText];
     for (const number of [2, 3]) {
       const node = new SimulatedNode(sim, { name: `m${number}`, address: `192.0.2.1${number}`, sharedNetwork, flags });
       await clock.complete(node.start(), 60_000, `server ${number}`);
-      expect((await clock.complete(node.client.get(secretKind, till.metadata), 1000)).data).toEqual(till.data);
+      expect((await clock.complete(node.client.get(secretKind, secret.metadata), 1000)).data).toEqual(secret.data);
     }
     while ((await membersAt(restored, sim)).tolerates === 0) await clock.advance(100);
     expect((await membersAt(restored, sim)).members.map(({ name }) => name).sort()).toEqual(["m1", "m2", "m3"]);

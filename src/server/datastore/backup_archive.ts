@@ -15,16 +15,16 @@ export interface BackupSource {
   readonly config: Config;
   /** Wherry's version. */
   readonly version: string;
-  readonly authority: KeyPair;
+  readonly ca: KeyPair;
   readonly adminToken: string;
   readonly encryption: Pick<KeyRing, "keys">;
 }
 
 /** Streams the cluster's state and secrets. A consistent read first ensures that this server's copy is current. */
 export async function* backupArchive(source: BackupSource, hasVolumeData?: boolean): AsyncGenerator<Uint8Array> {
-  const { store, clock, client, config, authority, adminToken, encryption, version } = source;
+  const { store, clock, client, config, ca, adminToken, encryption, version } = source;
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
-  const facts: BackupInfo = {
+  const info: BackupInfo = {
     created: rfc3339(clock.now()),
     clusterUid: metadata.uid,
     wherry: version,
@@ -39,10 +39,10 @@ export async function* backupArchive(source: BackupSource, hasVolumeData?: boole
   };
   const encoder = new TextEncoder();
   const credentials: Credentials = {
-    "ca.key": encoder.encode(authority.privateKeyPem),
-    "ca.crt": encoder.encode(authority.certificatePem),
+    "ca.key": encoder.encode(ca.privateKeyPem),
+    "ca.crt": encoder.encode(ca.certificatePem),
     "admin.token": encoder.encode(`${adminToken}\n`),
     "encryption.keys": encoder.encode(`${encryption.keys.join("\n")}\n`),
   };
-  yield* writeArchive(facts, credentials, store.backup());
+  yield* writeArchive(info, credentials, store.backup());
 }

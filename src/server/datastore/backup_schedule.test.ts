@@ -18,8 +18,8 @@ async function withSchedule(
   check: (
     cluster: TestCluster,
     saved: readonly string[],
-    place: { isBroken: boolean },
-    lead: () => void,
+    destination: { isBroken: boolean },
+    startScheduler: () => void,
   ) => Promise<void>,
 ) {
   await simulate(1, async (sim) => {
@@ -36,9 +36,9 @@ async function withSchedule(
     const data = { [scheduleKey]: btoa(JSON.stringify(schedule)) };
     await client.create(secretKind, { metadata: scheduleObject, data });
     const saved: string[] = [];
-    const place = { isBroken: false };
+    const destination = { isBroken: false };
     const save = async () => {
-      if (place.isBroken) throw new BackupError("There is no folder /backups");
+      if (destination.isBroken) throw new BackupError("/backups does not exist");
       const name = rfc3339(clock.now());
       saved.push(name);
       return { name };
@@ -53,8 +53,9 @@ async function withSchedule(
       archive: unused,
       caller: { call: unused, stream: unused },
     };
-    const lead = () => void runBackupSchedule({ ...effects, clock, client, log, save, nodeName: "n1" }, sim.signal);
-    await check(cluster, saved, place, lead);
+    const startScheduler = () =>
+      void runBackupSchedule({ ...effects, clock, client, log, save, nodeName: "n1" }, sim.signal);
+    await check(cluster, saved, destination, startScheduler);
   });
 }
 
@@ -62,10 +63,10 @@ async function stateOf({ client }: TestCluster): Promise<BackupState> {
   return BackupState.parse((await client.get(configMapKind, scheduleObject)).data);
 }
 
-describe("a schedule of backups", () => {
-  test("begins with one, and goes on at its times", async () => {
-    await withSchedule(async (cluster, saved, _, lead) => {
-      lead();
+describe("a backup schedule", () => {
+  test("takes a backup immediately, and then at the scheduled times", async () => {
+    await withSchedule(async (cluster, saved, _, startScheduler) => {
+      startScheduler();
       await cluster.clock.advance(minuteMs);
       expect(saved).toHaveLength(1);
       await cluster.clock.advance(3 * 60 * minuteMs);
@@ -74,33 +75,33 @@ describe("a schedule of backups", () => {
     });
   });
 
-  test("makes up by one for what was missed while nobody led, which was not silent", async () => {
-    await withSchedule(async (cluster, saved, _, lead) => {
-      lead();
+  test("reports the backups that were missed without a leader, and replaces them with a single one", async () => {
+    await withSchedule(async (cluster, saved, _, startScheduler) => {
+      startScheduler();
       await cluster.clock.advance(minuteMs);
       const later = cluster.clock.now() + 100 * 60 * minuteMs;
       expect(backupProblem(await stateOf(cluster), later)).toStartWith("MISSED, the last backup was at ");
       expect(saved).toHaveLength(1);
     });
-    await withSchedule(async (cluster, saved, _, lead) => {
+    await withSchedule(async (cluster, saved, _, startScheduler) => {
       await cluster.clock.advance(100 * 60 * minuteMs);
-      lead();
+      startScheduler();
       await cluster.clock.advance(minuteMs);
       expect(saved).toHaveLength(1);
     });
   });
 
-  test("says what failed in the state and in an event, and tries again until it succeeds", async () => {
-    await withSchedule(async (cluster, saved, place, lead) => {
-      place.isBroken = true;
-      lead();
+  test("reports a failure in its state and in an event, and retries until it succeeds", async () => {
+    await withSchedule(async (cluster, saved, destination, startScheduler) => {
+      destination.isBroken = true;
+      startScheduler();
       await cluster.clock.advance(25 * minuteMs);
       const problem = backupProblem(await stateOf(cluster), cluster.clock.now());
-      expect(problem).toBe("FAILED, no backup has succeeded yet: on n1: There is no folder /backups");
+      expect(problem).toBe("FAILED, no backup has succeeded yet: on n1: /backups does not exist");
       expect(cluster.api.stored(eventKind).map(({ reason, type, count }) => ({ reason, type, count }))).toEqual([
         { reason: "BackupFailed", type: "Warning", count: 3 },
       ]);
-      place.isBroken = false;
+      destination.isBroken = false;
       await cluster.clock.advance(11 * minuteMs);
       expect(saved).toHaveLength(1);
       expect(backupProblem(await stateOf(cluster), cluster.clock.now())).toBeUndefined();
@@ -201,7 +202,7 @@ describe("a destination that does not respond", () => {
     });
   });
 
-  test("to deletions raises a warning, but the backup counts and is not repeated", async () => {
+  test("causes only a warning if just the pruning fails, and the backup is not repeated", async () => {
     await withStuckDestination(async (cluster, attempts, { moveTo }) => {
       await moveTo("/locked");
       await cluster.clock.advance(30 * minuteMs);

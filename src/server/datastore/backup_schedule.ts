@@ -27,7 +27,7 @@ const retryMs = 10 * 60_000;
 /** An attempt that finds the earlier backups missing writes nothing, so it can be repeated sooner. */
 const vanishedRetryMs = 60_000;
 /** Keeps the state far below the size limit of a ConfigMap. Only the oldest retained backups are listed. */
-const mostKept = 500;
+const maxKeptListed = 500;
 /** An attempt that moves no data for this long fails. Requests to a bucket have shorter timeouts of their own. */
 const stallMs = 20 * 60_000;
 /** A backup of volumes can take hours. It is recorded as active this often, so that it is not reported as missed. */
@@ -149,14 +149,20 @@ class Scheduler {
   ): Promise<void> {
     const { clock, log } = this.#options;
     const { to } = schedule;
-    const made: BackupState = { ...stateOfSchedule(schedule), ...volumes, due: startedAt, last: startedAt, file: name };
-    const next = dueAt(schedule, made, clock.timeZone ?? "UTC");
+    const state: BackupState = {
+      ...stateOfSchedule(schedule),
+      ...volumes,
+      due: startedAt,
+      last: startedAt,
+      file: name,
+    };
+    const next = dueAt(schedule, state, clock.timeZone ?? "UTC");
     const subject = await this.#writeState({
-      ...made,
+      ...state,
       // A schedule with no next time is never late.
       due: next === undefined ? "9999-12-31T23:59:59Z" : rfc3339(next),
       pruneProblem: pruned?.problem,
-      kept: kept.length === 0 ? undefined : JSON.stringify(kept.slice(-mostKept)),
+      kept: kept.length === 0 ? undefined : JSON.stringify(kept.slice(-maxKeptListed)),
       unadopted: pruned?.unadopted ? String(pruned.unadopted) : undefined,
     });
     log.info("the cluster was backed up", { to, file: name });
@@ -205,9 +211,9 @@ class Scheduler {
   }
 }
 
-const findState = (client: Client) => client.get(configMapKind, scheduleObject).catch(absent);
+const findState = (client: Client) => client.get(configMapKind, scheduleObject).catch(ignoreNotFound);
 
-function absent(error: unknown): undefined {
+function ignoreNotFound(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
   return undefined;
 }

@@ -34,7 +34,7 @@ export async function openEmbeddedDatastore(
   config: Config,
   env: EmbeddedDatastoreEnv,
   credentials: CredentialOptions,
-  ending: AbortSignal,
+  stopSignal: AbortSignal,
 ): Promise<Datastore> {
   const { clock, disk, random, log } = env;
   const identity = await loadPeerIdentity(env.pki, config.nodeName, credentials);
@@ -47,12 +47,12 @@ export async function openEmbeddedDatastore(
   const grant =
     server === undefined || hasJoined
       ? undefined
-      : await joinAsServer({ ...config, server }, env, identity.publicKeySha256, env.version, ending);
+      : await joinAsServer({ ...config, server }, env, identity.publicKeySha256, env.version, stopSignal);
   const notice = grant && faultToleranceNotice(grant);
   if (notice !== undefined) log.warn(notice);
   if (grant !== undefined) await adoptCredentials(credentials, grant);
   if (grant?.encryptionKeys) await saveEncryptionKeys(credentials, grant.encryptionKeys);
-  else await refuseToFoundAnother(disk, config.dataDir, directory);
+  else await rejectMissingStore(disk, config.dataDir, directory);
   let names: NameSources | undefined;
   const guardRename: RenameGuard = async ({ name, role, publicKey }, write) => {
     if (names === undefined) throw new StoreError("Unavailable", "This server is starting");
@@ -81,24 +81,24 @@ export async function openEmbeddedDatastore(
   const cluster = await startWithQuorumRecovery(
     options,
     founder,
-    { ...config, isWanted: config.recover === "majority" },
-    ending,
+    { ...config, isRequested: config.recover === "majority" },
+    stopSignal,
   );
-  const whyShutOut = () => memberCloned(cluster, config.dataDir) ?? serverRemoved(config, cluster.members());
-  const removed = untilRemoved(cluster, env, ending);
+  const rejectionError = () => memberCloned(cluster, config.dataDir) ?? serverRemoved(config, cluster.members());
+  const removed = untilRemoved(cluster, env, stopSignal);
   const settled = Promise.race([cluster.ready, removed]);
-  const isPortFree = serveUntilStoreReady(cluster, config, env, credentials, settled, ending);
+  const portReleased = serveUntilStoreReady(cluster, config, env, credentials, settled, stopSignal);
   // Also watch for removal, because a removed server would wait for the others forever.
   const isRemoved = await settled
-    .finally(() => isPortFree)
+    .finally(() => portReleased)
     .catch(async (error: unknown) => {
       await cluster.close();
       throw error;
     });
   if (isRemoved) {
-    const why = whyShutOut();
+    const rejection = rejectionError();
     await cluster.close();
-    throw why;
+    throw rejection;
   }
   const datastore = { store: cluster, cluster, servers: memberServers(cluster, config.nodeIp) };
   names = datastore;
@@ -109,12 +109,12 @@ export async function openEmbeddedDatastore(
   return {
     ...datastore,
     async maintainMembership(signal) {
-      const told = { clock, log: log.with({ area: "store" }) };
-      const leave = removed.then((isOver) => isOver && env.failed(whyShutOut()));
+      const storeEnv = { clock, log: log.with({ area: "store" }) };
+      const exitIfRemoved = removed.then((wasRemoved) => wasRemoved && env.failed(rejectionError()));
       await Promise.all([
         maintainMembership(cluster, config, env, signal),
-        logLeaderChanges(cluster, told, signal),
-        leave,
+        logLeaderChanges(cluster, storeEnv, signal),
+        exitIfRemoved,
       ]);
     },
   };
@@ -137,7 +137,7 @@ async function rejectTakenName(sources: NameSources, name: string, publicKey: st
  * Rejects if the data directory belongs to a cluster but has no store, such as when --datastore-endpoint is omitted.
  * The server would otherwise create an empty cluster, and treat its running pods as orphans.
  */
-async function refuseToFoundAnother(disk: Disk, dataDir: string, directory: string): Promise<void> {
+async function rejectMissingStore(disk: Disk, dataDir: string, directory: string): Promise<void> {
   const hasStore = (await disk.exists(directory)) || (await disk.exists(recovering(directory)));
   if (hasStore || !(await disk.exists(clusterUidPath(dataDir)))) return;
   throw new ConfigError(

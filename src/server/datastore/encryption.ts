@@ -86,10 +86,10 @@ export class KeyRing {
     try {
       const added = Buffer.from(this.#options.credentials.random.bytes(32)).toString("base64");
       const old = this.#keys;
-      await this.#everywhere([...old, added]);
-      await this.#everywhere([added, ...old]);
+      await this.#distribute([...old, added]);
+      await this.#distribute([added, ...old]);
       const rewritten = await this.#options.reseal();
-      await this.#everywhere([added]);
+      await this.#distribute([added]);
       this.#options.log.info("the encryption key was rotated", { rewritten });
       return rewritten;
     } finally {
@@ -97,20 +97,20 @@ export class KeyRing {
     }
   }
 
-  async #everywhere(keys: readonly string[]): Promise<void> {
+  async #distribute(keys: readonly string[]): Promise<void> {
     // Wait for all of them, so that no call of this rotation overlaps with the next one.
     const outcomes = await Array.fromAsync(this.#options.callServers(adoptEncryptionKeys, [...keys], requestTimeoutMs));
     for (const outcome of outcomes)
-      if (!outcome.ok) throw notEverywhere(outcome.nodeName, describeError(outcome.error), outcome.error);
+      if (!outcome.ok) throw distributionError(outcome.nodeName, describeError(outcome.error), outcome.error);
     await this.adopt(keys);
   }
 }
 
-function notEverywhere(server: string, why: string, cause?: unknown): StatusError {
+function distributionError(server: string, reason: string, cause?: unknown): StatusError {
   return new StatusError(
     503,
     "ServiceUnavailable",
-    `Cannot rotate the encryption key: every server needs the new key, but sending it to ${server} failed: ${why}. Try again when that server is back, or remove it from the cluster`,
+    `Cannot rotate the encryption key: every server needs the new key, but sending it to ${server} failed: ${reason}. Try again when that server is back, or remove it from the cluster`,
     {},
     cause,
   );

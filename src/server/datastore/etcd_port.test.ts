@@ -53,18 +53,18 @@ const load = (node: string, clock: Clock = realClock, from = store) =>
 const fileOf = (node: string, name: string) => join(directory, node, "pki", "etcd", name);
 const read = (node: string, name: string) => readFileSync(fileOf(node, name), "utf8");
 
-test("servers that start at once share one authority, and each has a certificate for its own names", async () => {
+test("servers that start at the same time share one CA, and each gets a certificate for its own names", async () => {
   const [one, two] = await Promise.all([load("n1"), load("n2")]);
   expect(one.clientCa).toBe(two.clientCa);
   expect(read("n2", "ca.crt")).toBe(one.clientCa);
-  const facts = await pki.inspect(one.certificate);
-  expect(facts.dnsNames).toEqual(["localhost", "n1"]);
-  expect(facts.ipAddresses).toEqual(expect.arrayContaining(["127.0.0.1", "192.0.2.7"]));
+  const info = await pki.inspect(one.certificate);
+  expect(info.dnsNames).toEqual(["localhost", "n1"]);
+  expect(info.ipAddresses).toEqual(expect.arrayContaining(["127.0.0.1", "192.0.2.7"]));
   for (const name of ["client.key", "client.crt", "server.key"])
     expect(statSync(fileOf("n1", name)).mode & 0o777).toBe(0o600);
 });
 
-test("certificates are kept until they end soon, and are made again for another authority", async () => {
+test("certificates are reused until they are about to expire, and are reissued if the CA changes", async () => {
   const first = await load("n1");
   const client = read("n1", "client.crt");
   expect(await load("n1")).toEqual(first);
@@ -85,83 +85,83 @@ test("certificates are kept until they end soon, and are made again for another 
   expect(read("n1", "ca.crt")).toBe(other.clientCa);
 });
 
-test("a damaged authority is named, with what to do, and nothing of it is told", async () => {
+test("the error for a corrupt CA names the key and the fix, and does not reveal the content", async () => {
   for (const damaged of ["{}", '{"certificatePem":"","privateKeyPem":SECRET}']) {
     const value = new TextEncoder().encode(damaged);
     await store.txn({ compare: [], success: [{ type: "put", key, value }], failure: [] });
-    const told = await load("n1").then(() => "", describeError);
-    expect(told).toContain("/wherry/etcd-authority. Delete that key");
-    expect(told).not.toContain("SECRET");
+    const message = await load("n1").then(() => "", describeError);
+    expect(message).toContain("/wherry/etcd-authority. Delete that key");
+    expect(message).not.toContain("SECRET");
   }
 });
 
-test("a store that does not answer when the certificate is looked after puts that off, and does not end it", async () => {
+test("certificate renewal is retried if the store is unavailable", async () => {
   let nowMs = realClock.now();
-  const looks: (() => void)[] = [];
+  const checks: (() => void)[] = [];
   const clock: Clock = {
     ...realClock,
     now: () => nowMs,
     schedule: (delayMs, callback) => {
       if (delayMs < 60_000) return realClock.schedule(delayMs, callback);
-      looks.push(callback);
+      checks.push(callback);
       return { cancel: () => undefined };
     },
   };
   const env = { disk: realDisk, random: realRandom, pki, clock, log: silentLog, startEtcdServer };
-  const ending = new AbortController();
+  const shutdown = new AbortController();
   const config = { ...configOf("n1"), bindAddress: "127.0.0.1", etcdPort: 0 };
-  const served = await serveEtcd(store, config, env, ending.signal);
-  let end: unknown;
+  const served = await serveEtcd(store, config, env, shutdown.signal);
+  let outcome: unknown;
   served.renewing.then(
     () => {
-      end = "ended";
+      outcome = "ended";
     },
     (error: unknown) => {
-      end = error;
+      outcome = error;
     },
   );
-  const nextLook = async () => {
-    while (looks.length === 0 && end === undefined)
+  const runNextCheck = async () => {
+    while (checks.length === 0 && outcome === undefined)
       await new Promise<void>((resolve) => realClock.schedule(1, resolve));
-    expect(end).toBeUndefined();
-    looks.shift()?.();
+    expect(outcome).toBeUndefined();
+    checks.shift()?.();
   };
   const first = read("n1", "server.crt");
   nowMs += 300 * dayMs;
   const range = spyOn(store, "range").mockRejectedValueOnce(new StoreError("Unavailable", "There is no leader"));
-  await nextLook();
-  await nextLook();
-  while (looks.length === 0) await new Promise<void>((resolve) => realClock.schedule(1, resolve));
+  await runNextCheck();
+  await runNextCheck();
+  while (checks.length === 0) await new Promise<void>((resolve) => realClock.schedule(1, resolve));
   expect(range).toHaveBeenCalledTimes(2);
   expect(read("n1", "server.crt")).not.toBe(first);
-  ending.abort();
+  shutdown.abort();
   await served.close();
   await served.renewing;
 });
 
-test("the port lets in who has the client's certificate; a port that is taken is named", async () => {
+test("the port accepts only clients with a certificate, and a port conflict is reported", async () => {
   const env = { disk: realDisk, random: realRandom, pki, clock: realClock, log: silentLog, startEtcdServer };
-  const ending = new AbortController();
+  const shutdown = new AbortController();
   const config = { ...configOf("n1"), bindAddress: "127.0.0.1" };
-  const served = await serveEtcd(store, { ...config, etcdPort: 0 }, env, ending.signal);
+  const served = await serveEtcd(store, { ...config, etcdPort: 0 }, env, shutdown.signal);
   const common = { endpoints: [`https://127.0.0.1:${served.port}`], log: silentLog, clock: realClock };
   const tls = {
     authority: read("n1", "ca.crt"),
     certificate: read("n1", "client.crt"),
     key: read("n1", "client.key"),
   };
-  const ask = (channel: ReturnType<typeof openChannel>) =>
+  const listMembers = (channel: ReturnType<typeof openChannel>) =>
     channel.unary(methods.memberList.path, methods.memberList.request.encode({}));
-  const friend = openChannel({ ...common, tls });
-  const stranger = openChannel({ ...common, tls: { authority: tls.authority } });
-  expect(methods.memberList.response.decode(await ask(friend)).members).toHaveLength(1);
-  await expect(ask(stranger)).rejects.toThrow();
-  await expect(serveEtcd(store, { ...config, etcdPort: served.port }, env, ending.signal)).rejects.toThrow(
+  const authenticated = openChannel({ ...common, tls });
+  const anonymous = openChannel({ ...common, tls: { authority: tls.authority } });
+  expect(methods.memberList.response.decode(await listMembers(authenticated)).members).toHaveLength(1);
+  await expect(listMembers(anonymous)).rejects.toThrow();
+  await expect(serveEtcd(store, { ...config, etcdPort: served.port }, env, shutdown.signal)).rejects.toThrow(
     `Cannot serve the etcd API on 127.0.0.1:${served.port} (--etcd-port)`,
   );
-  friend.close();
-  stranger.close();
-  ending.abort();
+  authenticated.close();
+  anonymous.close();
+  shutdown.abort();
   await served.close();
   await served.renewing;
 });
@@ -171,12 +171,12 @@ test("a removed server's client certificate is rejected, and its open connection
   if (own === undefined) throw new Error("the store has no member");
   const members = spyOn(store, "members").mockReturnValue([own, { ...own, name: "n2" }]);
   const env = { disk: realDisk, random: realRandom, pki, clock: realClock, log: silentLog, startEtcdServer };
-  const ending = new AbortController();
+  const shutdown = new AbortController();
   const served = await serveEtcd(
     store,
     { ...configOf("n1"), bindAddress: "127.0.0.1", etcdPort: 0 },
     env,
-    ending.signal,
+    shutdown.signal,
   );
   await load("n2");
   const open = (node: string) => {
@@ -199,7 +199,7 @@ test("a removed server's client certificate is rejected, and its open connection
     // An idle HTTP/1.1 connection would be closed too, but only after five seconds.
     expect(realClock.monotonicMs() - removedMs).toBeLessThan(4000);
   } finally {
-    ending.abort();
+    shutdown.abort();
     await served.close();
   }
 });

@@ -49,7 +49,7 @@ export async function serveEtcd(
     [config.nodeName, ...serverNames()].includes(commonName.slice(clientPrefix.length));
   const serverNames = () => store.members().flatMap(({ name, role }) => (role === "witness" ? [] : [name]));
   let tls = { ...(await loadEtcdCredentials(store, config, env)), admits };
-  const face = await env
+  const server = await env
     .startEtcdServer({ store, listen: { address, port }, tls, clock, log })
     .catch((cause: unknown) => {
       throw new Error(`Cannot serve the etcd API on ${address}:${port} (--etcd-port)`, { cause });
@@ -70,7 +70,7 @@ export async function serveEtcd(
       }
       if (renewed.certificate === tls.certificate) continue;
       tls = { ...renewed, admits };
-      face.setTls(tls);
+      server.setTls(tls);
       log.info("renewed the etcd API's certificate");
     }
   };
@@ -78,15 +78,15 @@ export async function serveEtcd(
     for (let before = serverNames().join(); !signal.aborted; ) {
       await nextAlignedTick(clock, store.members().length === 1 ? checkAloneEveryMs : checkEveryMs, signal);
       const now = serverNames().join();
-      if (now !== before && !signal.aborted) face.setTls(tls);
+      if (now !== before && !signal.aborted) server.setTls(tls);
       before = now;
     }
   };
   const renewing = Promise.all([renew(), closeRemovedClients()]).then(() => undefined);
-  return { port: face.port, renewing, close: () => face.close() };
+  return { port: server.port, renewing, close: () => server.close() };
 }
 
-const etcdClients = { key: "/wherry/etcd-authority", commonName: "wherry-etcd-ca", of: "etcd's clients" };
+const etcdClients = { key: "/wherry/etcd-authority", commonName: "wherry-etcd-ca", purpose: "etcd's clients" };
 
 /**
  * Loads the port's TLS credentials. Also writes ca.crt, client.crt and client.key to DATA-DIR/pki/etcd for local use.
@@ -100,8 +100,8 @@ export async function loadEtcdCredentials(
   const caPath = `${dataDir}/pki/etcd/ca.crt`;
   const ca = new TextEncoder().encode(issuer.certificatePem);
   // ca.crt is written last. If it is missing or differs, another CA may have signed the certificates beside it.
-  const known = (await disk.exists(caPath)) && Buffer.compare(await disk.readFile(caPath), ca) === 0;
-  if (!known) for (const name of ["server", "client"]) await disk.remove(`${dataDir}/pki/etcd/${name}.crt`);
+  const isSameCa = (await disk.exists(caPath)) && Buffer.compare(await disk.readFile(caPath), ca) === 0;
+  if (!isSameCa) for (const name of ["server", "client"]) await disk.remove(`${dataDir}/pki/etcd/${name}.crt`);
   const options = { disk, random, dataDir, nowMs: clock.now() };
   const bound = bindAddress === "0.0.0.0" ? [] : [bindAddress];
   const server = await loadCertificate(
@@ -123,7 +123,7 @@ export async function loadEtcdCredentials(
     { commonName: clientPrefix + nodeName, usages: ["client"] },
     options,
   );
-  if (!known) await disk.writeFileAtomic(caPath, ca, { mode: 0o644 });
+  if (!isSameCa) await disk.writeFileAtomic(caPath, ca, { mode: 0o644 });
   return {
     certificate: server.certificatePem,
     key: server.privateKeyPem,

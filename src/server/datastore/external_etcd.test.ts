@@ -21,19 +21,19 @@ const pki = realPki(realClock, realRandom);
 let etcd: Store;
 let directory: string;
 let opened: EtcdStoreOptions[];
-let ending: AbortController;
+let shutdown: AbortController;
 
 beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), "wherry-shared-"));
   opened = [];
-  ending = new AbortController();
+  shutdown = new AbortController();
   const random = new SeededRandom(1);
   const disk = new SimulatedDisk({ random });
   const options = { disk, clock: realClock, random, log: silentLog, directory: "/data", compaction: "off" } as const;
   etcd = await openEmbeddedStore(options);
 });
 afterEach(async () => {
-  ending.abort();
+  shutdown.abort();
   await etcd.close();
   rmSync(directory, { recursive: true });
 });
@@ -78,7 +78,7 @@ async function until(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise<void>((resolve) => realClock.schedule(5, resolve));
 }
 
-test("servers take over the authority and the token of the first one", async () => {
+test("later servers adopt the CA and the admin token of the first one", async () => {
   await openAs(configOf("a"));
   await openAs(configOf("b"));
   for (const name of ["ca.crt", "ca.key", "admin.token"]) expect(pkiFile("b", name)).toBe(pkiFile("a", name));
@@ -88,12 +88,12 @@ test("servers take over the authority and the token of the first one", async () 
   expect(pkiFile("a", "ca.crt")).toBe(before);
 });
 
-test("two servers that are the first at the same time agree", async () => {
+test("two servers that start on an empty etcd at the same time get the same credentials", async () => {
   await Promise.all(["a", "b"].map((name) => openAs(configOf(name))));
   for (const name of ["ca.crt", "ca.key", "admin.token"]) expect(pkiFile("b", name)).toBe(pkiFile("a", name));
 });
 
-test("who does not belong to the cluster in that etcd is refused, and keeps what it has", async () => {
+test("a server that does not match the cluster in etcd is rejected, and keeps its own CA", async () => {
   await openAs(configOf("a", "--token", "a-token-of-16-characters"));
   await expect(openAs(configOf("b", "--cluster-cidr", "10.50.0.0/16"))).rejects.toThrow(
     "Cannot use the cluster in that etcd: this server has --cluster-cidr 10.50.0.0/16, but the cluster has 10.42.0.0/16",
@@ -112,7 +112,7 @@ test("who does not belong to the cluster in that etcd is refused, and keeps what
   expect(pkiFile("a", "ca.crt")).toBe(own);
 });
 
-test("a data directory of another store is not led to an etcd that is empty", async () => {
+test("a data directory that belongs to another store cannot be used with an empty etcd", async () => {
   const [embedded, moved] = [configOf("a"), configOf("b")];
   await realDisk.makeDirectory(join(embedded.dataDir, "store"));
   await expect(openAs(embedded)).rejects.toThrow("contains an embedded store");
@@ -128,7 +128,7 @@ test("a data directory of another store is not led to an etcd that is empty", as
   await expect(openAs(moved)).rejects.toThrow("belongs to a cluster, but that etcd contains no cluster");
 });
 
-test("credentials that cannot be read are named by their key, and not shown", async () => {
+test("the error for unreadable credentials names their key, and does not reveal them", async () => {
   const key = new TextEncoder().encode("/wherry/credentials");
   const value = new TextEncoder().encode('{"adminToken":"secret-of-somebody"}');
   await etcd.txn({ compare: [], success: [{ type: "put", key, value }], failure: [] });
@@ -137,12 +137,12 @@ test("credentials that cannot be read are named by their key, and not shown", as
   expect(Bun.inspect(error)).not.toContain("secret-of-somebody");
 });
 
-test("servers know of each other as long as they live", async () => {
+test("servers discover each other, and detect when one stops", async () => {
   const [a, b] = [await openAs(configOf("a")), await openAs(configOf("b"))];
-  const bEnds = new AbortController();
+  const stopB = new AbortController();
   expect(a.servers.reachability("b")).toBeUndefined();
-  const aKept = a.maintainMembership(ending.signal);
-  const bKept = b.maintainMembership(bEnds.signal);
+  const aRunning = a.maintainMembership(shutdown.signal);
+  const bRunning = b.maintainMembership(stopB.signal);
   await until(() => a.servers.reachability("b") === true && b.servers.reachability("a") === true);
   expect(a.servers.urlOf("b")).toBe("https://192.0.2.98:6443");
   expect(b.servers.apiAddresses()).toEqual(["192.0.2.97", "192.0.2.98"]);
@@ -152,17 +152,17 @@ test("servers know of each other as long as they live", async () => {
   await expect(openAs(configOf("b"))).rejects.toThrow(
     'A server named "b" with a different data directory already uses that etcd',
   );
-  bEnds.abort();
-  await bKept;
+  stopB.abort();
+  await bRunning;
   await until(() => a.servers.reachability("b") === false);
   expect([a.servers.urlOf("b"), a.servers.apiAddresses()]).toEqual([undefined, ["192.0.2.97"]]);
   await openAs(configOf("b"));
-  ending.abort();
-  await aKept;
+  shutdown.abort();
+  await aRunning;
   expect((await etcd.leaseList()).length).toBe(0);
 });
 
-test("a server whose etcd is silent says so", async () => {
+test("a server reports a problem if etcd stops responding", async () => {
   let now = 0;
   const clock = { ...realClock, monotonicMs: () => now };
   const own = { name: "a", url: "https://192.0.2.1:6443", publicKey: "key" };
@@ -176,7 +176,7 @@ test("a server whose etcd is silent says so", async () => {
   expect(servers.problem()).toBeUndefined();
 });
 
-test("an etcd that is reached over a network without TLS is worth a warning", async () => {
+test("a remote etcd without TLS causes a warning", async () => {
   const warnings: string[] = [];
   const log: Log = { ...silentLog, warn: (message) => void warnings.push(message), with: () => log };
   await openAs(configOf("a"), log);
@@ -187,7 +187,7 @@ test("an etcd that is reached over a network without TLS is worth a warning", as
   expect(warnings.join()).toContain("does not use TLS");
 });
 
-test("files of certificates are read; one that is missing, or is none, is named", async () => {
+test("certificate files are read, and a missing or invalid one is reported", async () => {
   const file = (name: string, content: string) => {
     writeFileSync(join(directory, name), content);
     return join(directory, name);
@@ -206,12 +206,12 @@ test("files of certificates are read; one that is missing, or is none, is named"
   expect(opened).toHaveLength(1);
 });
 
-test("what is of the embedded store's members says where to go instead", async () => {
-  const desk = externalEtcdClusterService({ certificatePem: "ca", privateKeyPem: "" });
+test("member operations are rejected with an external etcd", async () => {
+  const service = externalEtcdClusterService({ certificatePem: "ca", privateKeyPem: "" });
   for (const work of [
-    () => desk.members(),
-    () => desk.remove("a"),
-    () => desk.createToken({ ttlSeconds: 60, description: "" }),
+    () => service.members(),
+    () => service.remove("a"),
+    () => service.createToken({ ttlSeconds: 60, description: "" }),
   ])
     await expect(work()).rejects.toThrow("the store is an external etcd (--datastore-endpoint)");
 });

@@ -61,11 +61,11 @@ export async function openExternalEtcd(
     readPem(disk, "datastore-certfile", datastore.certFile),
     readPem(disk, "datastore-keyfile", datastore.keyFile),
   ]);
-  const inTheClear = datastore.endpoints.filter(isInTheClear);
-  if (inTheClear.length > 0)
+  const unencrypted = datastore.endpoints.filter(isUnencrypted);
+  if (unencrypted.length > 0)
     log.warn(
       "the connection to etcd does not use TLS, so anyone who can capture traffic on that network can read every Secret and the cluster's keys. Use https URLs in --datastore-endpoint",
-      { etcd: inTheClear.join(", ") },
+      { etcd: unencrypted.join(", ") },
     );
   const store = await env.openEtcdStore({
     endpoints: datastore.endpoints,
@@ -94,7 +94,7 @@ export async function openExternalEtcd(
 }
 
 /** Whether the endpoint uses plain HTTP to another host. */
-function isInTheClear(endpoint: string): boolean {
+function isUnencrypted(endpoint: string): boolean {
   const { protocol, hostname } = new URL(endpoint);
   return protocol === "http:" && !/^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
 }
@@ -178,7 +178,7 @@ export class EtcdServers implements Servers {
   /** Every server seen so far, by name. The value is undefined while that server is down. */
   readonly #servers = new Map<string, ServerRecord | undefined>();
   /** When etcd last responded. */
-  #answeredMs = Number.NEGATIVE_INFINITY;
+  #respondedMs = Number.NEGATIVE_INFINITY;
 
   constructor(store: Store, own: ServerRecord, env: Pick<Env, "clock" | "log">) {
     this.#store = store;
@@ -215,12 +215,12 @@ export class EtcdServers implements Servers {
   }
 
   problem(): string | undefined {
-    const silentMs = this.#env.clock.monotonicMs() - this.#answeredMs;
+    const silentMs = this.#env.clock.monotonicMs() - this.#respondedMs;
     return silentMs < ttlSeconds * 1000 ? undefined : `etcd has not responded for ${Math.round(silentMs / 1000)} s`;
   }
 
-  #answered(): void {
-    this.#answeredMs = this.#env.clock.monotonicMs();
+  #recordResponse(): void {
+    this.#respondedMs = this.#env.clock.monotonicMs();
   }
 
   /**
@@ -228,11 +228,11 @@ export class EtcdServers implements Servers {
    */
   async read(): Promise<number> {
     const found = await this.#store.range({ key: bytes(serversPrefix), end: bytes(afterServers) });
-    this.#answered();
+    this.#recordResponse();
     for (const name of this.#servers.keys()) this.#servers.set(name, undefined);
-    for (const kv of found.kvs) this.#take(kv);
-    const namesake = this.#servers.get(this.#own.name);
-    if (namesake !== undefined && namesake.publicKey !== this.#own.publicKey)
+    for (const kv of found.kvs) this.#recordServer(kv);
+    const sameName = this.#servers.get(this.#own.name);
+    if (sameName !== undefined && sameName.publicKey !== this.#own.publicKey)
       throw new JoinError(
         `A server named "${this.#own.name}" with a different data directory already uses that etcd: choose another --node-name` +
           `. If that server is permanently gone, its name is released ${ttlSeconds} s after it stopped`,
@@ -240,7 +240,7 @@ export class EtcdServers implements Servers {
     return found.revision;
   }
 
-  #take(kv: KeyValue): void {
+  #recordServer(kv: KeyValue): void {
     try {
       const server = Server.parse(JSON.parse(text(kv.value)));
       this.#servers.set(server.name, server);
@@ -253,7 +253,7 @@ export class EtcdServers implements Servers {
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    await Promise.all([this.#follow(signal), this.#register(signal)]);
+    await Promise.all([this.#watchServers(signal), this.#register(signal)]);
   }
 
   async #register(signal: AbortSignal): Promise<void> {
@@ -266,7 +266,7 @@ export class EtcdServers implements Servers {
         const value = bytes(JSON.stringify(this.#own));
         await this.#store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });
         while (!signal.aborted) {
-          this.#answered();
+          this.#recordResponse();
           await sleep(clock, (ttlSeconds * 1000) / 3, signal);
           if (!signal.aborted) await this.#store.leaseKeepAlive(lease);
         }
@@ -281,7 +281,7 @@ export class EtcdServers implements Servers {
     }
   }
 
-  async #follow(signal: AbortSignal): Promise<void> {
+  async #watchServers(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#env;
     while (!signal.aborted)
       try {
@@ -300,7 +300,7 @@ export class EtcdServers implements Servers {
       const watch = this.#store.watch(range, {
         events: (_revision, events) => {
           for (const { type, kv } of events)
-            if (type === "put") this.#take(kv);
+            if (type === "put") this.#recordServer(kv);
             else this.#servers.set(text(kv.key).slice(serversPrefix.length), undefined);
         },
         ended: reject,
@@ -316,24 +316,23 @@ export class EtcdServers implements Servers {
 }
 
 /** Rejects member operations: etcd manages its own members, and servers join by starting with the same endpoint. */
-export function externalEtcdClusterService(authority: KeyPair): ClusterService {
+export function externalEtcdClusterService(ca: KeyPair): ClusterService {
   const rejection = (what: string) =>
     new StatusError(409, "Conflict", `the store is an external etcd (--datastore-endpoint): ${what}`);
-  const refuse = async (what: string): Promise<never> => {
+  const fail = async (what: string): Promise<never> => {
     throw rejection(what);
   };
   const join = "to add a server, start it with the same --datastore-endpoint; no token is needed";
   return {
-    caPem: authority.certificatePem,
-    admit: () => refuse(join),
-    createToken: () => refuse(`${join}. For an agent, use --role agent`),
-    members: () => refuse("list its members with etcdctl member list"),
+    caPem: ca.certificatePem,
+    admit: () => fail(join),
+    createToken: () => fail(`${join}. For an agent, use --role agent`),
+    members: () => fail("list its members with etcdctl member list"),
     backup: () => {
       throw rejection("back it up with etcdctl snapshot save");
     },
-    rotateEncryptionKey: () =>
-      refuse("the encryption key comes from the cluster's CA key, which is also stored in etcd"),
-    adoptEncryptionKeys: () => refuse("the encryption key comes from the cluster's CA key"),
-    remove: () => refuse("remove its members with etcdctl member remove"),
+    rotateEncryptionKey: () => fail("the encryption key comes from the cluster's CA key, which is also stored in etcd"),
+    adoptEncryptionKeys: () => fail("the encryption key comes from the cluster's CA key"),
+    remove: () => fail("remove its members with etcdctl member remove"),
   };
 }

@@ -5,29 +5,31 @@ import { fleet, joinToken, membersAt } from "../../sim/fleet.ts";
 import { SimulatedNode } from "../../sim/node.ts";
 import { simulate } from "../../sim/simulation.ts";
 
-const boat = { metadata: { namespace: "default", name: "boat" }, data: { oars: "4" } };
+const configMap = { metadata: { namespace: "default", name: "boat" }, data: { oars: "4" } };
 const withFlag = (node: SimulatedNode) =>
   Object.assign(node, { config: { ...node.config, recover: "majority" as const } });
 
-test("the last server of three goes on alone with all that it has, when it is told to, and others can join it", async () => {
+test("with --recover majority, the last of three servers continues alone with its data, and others can join it", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
     const [first, second, third] = await fleet(sim);
-    if (!first || !second || !third) throw new Error("there are three");
-    await clock.complete(first.server.client.create(configMapKind, boat), 1000);
+    if (!first || !second || !third) throw new Error("expected three servers");
+    await clock.complete(first.server.client.create(configMapKind, configMap), 1000);
     await clock.advance(1000);
     for (const node of [first, second, third]) node.kill();
     withFlag(third);
     await clock.complete(third.start(), 60_000, "the start of the last server");
-    expect((await clock.complete(third.client.get(configMapKind, boat.metadata), 1000)).data).toEqual(boat.data);
+    expect((await clock.complete(third.client.get(configMapKind, configMap.metadata), 1000)).data).toEqual(
+      configMap.data,
+    );
     expect(await membersAt(third, sim)).toMatchObject({ hasQuorum: true, members: [{ name: "n3" }] });
     // If the flag is left in place, the next start does not recover again.
     const { clusterId } = await membersAt(third, sim);
     third.kill();
     await clock.complete(third.start(), 60_000, "the next start");
     expect((await membersAt(third, sim)).clusterId).toBe(clusterId);
-    const authority = new TextDecoder().decode(await third.disk.readFile("/var/lib/wherry/pki/ca.crt"));
-    const token = formatJoinToken({ ...joinToken, caSha256: caHash(authority) });
+    const caPem = new TextDecoder().decode(await third.disk.readFile("/var/lib/wherry/pki/ca.crt"));
+    const token = formatJoinToken({ ...joinToken, caSha256: caHash(caPem) });
     const flags = ["--server", `https://${third.address}:6443`, "--token", token];
     const fourth = new SimulatedNode(sim, {
       name: "n4",
@@ -36,11 +38,13 @@ test("the last server of three goes on alone with all that it has, when it is to
       flags,
     });
     await clock.complete(fourth.start(), 60_000, "a server that joins");
-    expect((await clock.complete(fourth.client.get(configMapKind, boat.metadata), 1000)).data).toEqual(boat.data);
+    expect((await clock.complete(fourth.client.get(configMapKind, configMap.metadata), 1000)).data).toEqual(
+      configMap.data,
+    );
   });
 });
 
-test("a majority that is only late is waited for, and nothing is recovered", async () => {
+test("with --recover majority, nothing is recovered if the other servers are only late", async () => {
   await simulate(2, async (sim) => {
     const { clock } = sim;
     const nodes = await fleet(sim);
@@ -53,7 +57,7 @@ test("a majority that is only late is waited for, and nothing is recovered", asy
     );
     await clock.complete(Promise.all(starting), 120_000, "the start of all");
     const [node] = nodes;
-    if (!node) throw new Error("there are three");
+    if (!node) throw new Error("expected three servers");
     expect((await membersAt(node, sim)).members).toHaveLength(3);
   });
 });

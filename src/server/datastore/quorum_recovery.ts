@@ -10,7 +10,7 @@ const peerWaitMs = 30_000;
 export interface QuorumRecoveryOptions {
   readonly dataDir: string;
   /** Whether `--recover majority` was given. */
-  readonly isWanted: boolean;
+  readonly isRequested: boolean;
 }
 
 /**
@@ -23,16 +23,16 @@ export interface QuorumRecoveryOptions {
 export async function startWithQuorumRecovery(
   options: EmbeddedStoreOptions,
   founder: FoundingMember,
-  { dataDir, isWanted }: QuorumRecoveryOptions,
-  ending: AbortSignal,
+  { dataDir, isRequested }: QuorumRecoveryOptions,
+  stopSignal: AbortSignal,
 ): ReturnType<typeof startEmbeddedStore> {
   const { disk, clock, log, directory } = options;
-  const mark = `${dataDir}/majority-recovered`;
-  if (!isWanted) {
-    await disk.remove(mark);
+  const markerPath = `${dataDir}/majority-recovered`;
+  if (!isRequested) {
+    await disk.remove(markerPath);
     return startEmbeddedStore(options);
   }
-  if (await disk.exists(mark)) {
+  if (await disk.exists(markerPath)) {
     log.warn(
       "ignoring --recover majority because this recovery already ran. Remove the flag; it takes effect again only after one start without it",
     );
@@ -42,23 +42,23 @@ export async function startWithQuorumRecovery(
   if (!isDamaged) {
     const store = await startEmbeddedStore(options);
     log.warn("--recover majority: waiting 30 seconds for the other servers to respond", { waitsMs: peerWaitMs });
-    const isThere = store.ready.then(() => true);
-    isThere.catch(() => undefined);
-    const isWell = await Promise.race([isThere, sleep(clock, peerWaitMs, ending).then(() => false)]);
-    if (ending.aborted) return store;
-    if (isWell) {
+    const becameReady = store.ready.then(() => true);
+    becameReady.catch(() => undefined);
+    const hasQuorum = await Promise.race([becameReady, sleep(clock, peerWaitMs, stopSignal).then(() => false)]);
+    if (stopSignal.aborted) return store;
+    if (hasQuorum) {
       log.info("the cluster has quorum; nothing to recover");
-      await disk.writeFileAtomic(mark, new Uint8Array(0));
+      await disk.writeFileAtomic(markerPath, new Uint8Array(0));
       return store;
     }
     await store.close();
   }
-  tell(log, await forceNewCluster(options, founder));
-  await disk.writeFileAtomic(mark, new Uint8Array(0));
+  logRecovery(log, await forceNewCluster(options, founder));
+  await disk.writeFileAtomic(markerPath, new Uint8Array(0));
   return startEmbeddedStore(options);
 }
 
-function tell(log: EmbeddedStoreOptions["log"], { aside, left, newest }: ForcedClusterResult): void {
+function logRecovery(log: EmbeddedStoreOptions["log"], { aside, left, newest }: ForcedClusterResult): void {
   // Objects contain the time of their last write, unless they are encrypted.
   const times = new TextDecoder().decode(newest?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];
   const names = left.map(({ id, name }) => name || id.toString(16)).join(", ");

@@ -56,25 +56,25 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   const incarnation = sources.incarnation();
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
   const owner = ownerOf(metadata.uid, incarnation, scheduleIdOf(schedule));
-  const place = destinationAt(to, s3, sources, signal);
+  const destination = destinationAt(to, s3, sources, signal);
   const encryption = "passphrase" in seal ? { ...seal, workFactor: lightWorkFactor } : seal;
   // Nodes and restic have their own time limits, and may move no data for a long time.
-  const delegate = async <T>(work: Promise<T>): Promise<T> => {
+  const withKeepAlive = async <T>(work: Promise<T>): Promise<T> => {
     const done = new AbortController();
     void (async () => {
       for (; !done.signal.aborted; await sleep(clock, 60_000, done.signal)) attempt.progressed();
     })();
     return work.finally(() => done.abort());
   };
-  await checkDestination(client, place);
+  await checkDestination(client, destination);
   const volumes =
     schedule.volumes && sources.volumes
-      ? await sources.volumes({ schedule, destination: place, encryption, signal })
+      ? await sources.volumes({ schedule, destination, encryption, signal })
       : undefined;
   const { name } = await saveBackup({
     archive: sources.archive(volumes?.hasVolumeData ?? false),
     encryption,
-    destination: place,
+    destination,
     nowMs: clock.now(),
     owner,
     yieldToOthers: () => {
@@ -83,20 +83,20 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
       return sleep(clock, 0);
     },
   });
-  await recordBackup(client, place, name);
-  const volumeProblem = volumes && (await delegate(volumes.save(name)));
-  if (volumes !== undefined) await recordBackup(client, place, name);
+  await recordBackup(client, destination, name);
+  const volumeProblem = volumes && (await withKeepAlive(volumes.save(name)));
+  if (volumes !== undefined) await recordBackup(client, destination, name);
   // --keep may have been raised during the upload.
   const current = await attempt.reread();
   if (current === undefined) return { name };
   const { maintainDestination } = await import("../../volumes/backup/maintenance.ts");
   const { checked, checkedPart, checkProblem } = attempt.before ?? {};
   const maintenance = {
-    destination: place,
+    destination,
     target: { to, s3, memoryLimitBytes: (schedule.volumes || schedule.pausedVolumes)?.memoryLimitBytes },
     retention: { schedule: current, owner, incarnation, latest: name },
     before: volumes !== undefined || checkProblem !== undefined ? { checked, checkedPart, checkProblem } : undefined,
   };
-  const { check, pruned, kept } = await delegate(maintainDestination(sources, maintenance, signal));
+  const { check, pruned, kept } = await withKeepAlive(maintainDestination(sources, maintenance, signal));
   return { name, pruned, kept, volumes: { volumeProblem, ...check } };
 }

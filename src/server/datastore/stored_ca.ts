@@ -12,38 +12,38 @@ export interface StoredCa {
   readonly key: string;
   readonly commonName: string;
   /** What the CA is used for, in error messages. */
-  readonly of: string;
+  readonly purpose: string;
 }
 
 /**
  * Loads the CA from the store, or creates it. It is encrypted if `cipher` covers its key. If two servers create it at
  * the same time, both use the one that was written first.
  */
-export async function loadStoredCa(store: Store, pki: Pki, which: StoredCa, cipher?: ValueCipher): Promise<KeyPair> {
-  const key = new TextEncoder().encode(which.key);
-  const present = (await store.range({ key })).kvs[0];
-  if (present !== undefined) return parse(present.value, which, cipher);
-  const made = await createCa(pki, which.commonName);
-  const plain = new TextEncoder().encode(JSON.stringify(made));
-  const value = cipher?.covers(which.key) ? cipher.encrypt(which.key, plain) : plain;
+export async function loadStoredCa(store: Store, pki: Pki, spec: StoredCa, cipher?: ValueCipher): Promise<KeyPair> {
+  const key = new TextEncoder().encode(spec.key);
+  const existing = (await store.range({ key })).kvs[0];
+  if (existing !== undefined) return parse(existing.value, spec, cipher);
+  const created = await createCa(pki, spec.commonName);
+  const plain = new TextEncoder().encode(JSON.stringify(created));
+  const value = cipher?.covers(spec.key) ? cipher.encrypt(spec.key, plain) : plain;
   const { results } = await store.txn({
     compare: [{ key, target: "create", result: "=", operand: 0 }],
     success: [{ type: "put", key, value }],
     failure: [{ type: "range", request: { key } }],
   });
   const [result] = results;
-  const others = result?.type === "range" ? result.kvs[0] : undefined;
-  return others === undefined ? made : parse(others.value, which, cipher);
+  const winner = result?.type === "range" ? result.kvs[0] : undefined;
+  return winner === undefined ? created : parse(winner.value, spec, cipher);
 }
 
-function parse(value: Uint8Array, { key, of }: StoredCa, cipher: ValueCipher | undefined): KeyPair {
+function parse(value: Uint8Array, { key, purpose }: StoredCa, cipher: ValueCipher | undefined): KeyPair {
   try {
     const plain = value[0] === encryptedValueVersion && cipher ? cipher.decrypt(key, value) : value;
     return StoredCaSchema.parse(JSON.parse(new TextDecoder().decode(plain)));
   } catch {
     // Omit the cause, because it may quote a secret.
     throw new Error(
-      `Cannot read the CA for ${of} in the store key ${key}. Delete that key and restart the server to generate a new CA`,
+      `Cannot read the CA for ${purpose} in the store key ${key}. Delete that key and restart the server to generate a new CA`,
     );
   }
 }

@@ -40,8 +40,8 @@ export async function recordAgentCrashLogs(options: AgentCrashLogOptions, signal
         followed.delete(name);
       }
   };
-  const forget = registry.onChange(update);
+  const unsubscribe = registry.onChange(update);
   update();
   await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
-  forget();
+  unsubscribe();
 }

@@ -6,12 +6,12 @@ import { fleet } from "../../sim/fleet.ts";
 import { simulate } from "../../sim/simulation.ts";
 
 test(
-  "every server tells who changed which fields of a workload, without values, and it is no Event",
+  "every server reports which user changed which fields of a workload, without values and without creating an Event",
   () =>
     simulate(23, async (sim) => {
       const { clock } = sim;
       const [n1, n2] = await fleet(sim);
-      if (n1 === undefined || n2 === undefined) throw new Error("a fleet has three");
+      if (n1 === undefined || n2 === undefined) throw new Error("expected three servers");
       const done = <T>(work: Promise<T>) => clock.complete(work, 10_000);
       const [web, labels] = [{ namespace: "default", name: "web" }, { app: "web" }];
       const template = { metadata: { labels }, spec: { containers: [{ name: "app", image: "nginx:1" }] } };

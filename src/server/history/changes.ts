@@ -15,17 +15,17 @@ import type { Store } from "../../store/store.ts";
 import { storeHistoryRecord } from "./recent_events.ts";
 
 const workloads = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch"]);
-const mostFields = 8;
+const maxFields = 8;
 
 export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | "log">): ChangeListener {
   const expiry = new TtlLeases(store, clock);
   return ({ kind, identity: { name: user } }, old, now) => {
-    if (!workloads.has(`${kind.plural}.${kind.group}`) || isPartOfCluster(user)) return;
+    if (!workloads.has(`${kind.plural}.${kind.group}`) || isSystemComponent(user)) return;
     const { namespace = "", name, uid, generation } = now.metadata;
     const fields = generation === old.metadata.generation ? [] : differences(old.spec, now.spec, "");
     if (fields.length === 0) return;
-    const named = fields.slice(0, mostFields).map((field) => field.replace(/^\.(.*template\.spec\.)?/, ""));
-    const more = fields.length > mostFields ? ` and ${fields.length - mostFields} more` : "";
+    const named = fields.slice(0, maxFields).map((field) => field.replace(/^\.(.*template\.spec\.)?/, ""));
+    const more = fields.length > maxFields ? ` and ${fields.length - maxFields} more` : "";
     const event: HistoryEvent = {
       namespace,
       kind: kind.kind,
@@ -47,7 +47,7 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
 }
 
 /** System components are skipped, because controllers report their actions as Events. */
-const isPartOfCluster = (user: string) => user.startsWith("system:") && !user.startsWith("system:serviceaccount:");
+const isSystemComponent = (user: string) => user.startsWith("system:") && !user.startsWith("system:serviceaccount:");
 
 /** The paths at which two values differ. List entries are identified by name if they all have one. */
 function differences(before: unknown, after: unknown, path: string): string[] {

@@ -26,24 +26,24 @@ export interface CrashLogOptions extends Pick<Env, "clock" | "log"> {
   readonly nodeName: string;
 }
 
-const [mostLines, longestLine] = [10, 300];
-const readLimitMs = 10_000;
+const [maxLines, maxLineLength] = [10, 300];
+const readTimeoutMs = 10_000;
 
 /** Follows the node's pods until `signal` is aborted. */
 export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): Promise<void> {
   const { clock, log, pods, store } = options;
   const expiry = new TtlLeases(store, clock);
-  let last: Promise<void> = Promise.resolve();
-  const look = (pod: Observed<Pod>, before?: Observed<Pod>) => {
+  let queue: Promise<void> = Promise.resolve();
+  const onPodChange = (pod: Observed<Pod>, before?: Observed<Pod>) => {
     for (const crash of newCrashes(pod, before, clock.now() - retentionSeconds * 1000))
-      last = last
-        .then(() => (signal.aborted ? undefined : tell(options, expiry, pod, crash, signal)))
+      queue = queue
+        .then(() => (signal.aborted ? undefined : recordCrash(options, expiry, pod, crash, signal)))
         .catch((error: unknown) =>
           log.debug("cannot record a container's last log lines in the event history", { error: describeError(error) }),
         );
   };
-  pods.on({ add: (pod) => look(pod), update: look });
-  return new Promise((resolve) => signal.addEventListener("abort", () => resolve(last), { once: true }));
+  pods.on({ add: (pod) => onPodChange(pod), update: onPodChange });
+  return new Promise((resolve) => signal.addEventListener("abort", () => resolve(queue), { once: true }));
 }
 
 /** The containers that have failed since `before`. Pods that are being deleted are ignored. */
@@ -51,14 +51,15 @@ export function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined
   if (pod.metadata.deletionTimestamp !== undefined) return [];
   const known = before && statusesOf(before);
   return statusesOf(pod).filter((status) => {
-    const ending = lastTermination(status);
-    if (ending === undefined || ending.exitCode === 0 || (timeMs(ending.finishedAt) ?? 0) < sinceMs) return false;
+    const termination = lastTermination(status);
+    if (termination === undefined || termination.exitCode === 0 || (timeMs(termination.finishedAt) ?? 0) < sinceMs)
+      return false;
     const old = known?.find(({ name }) => name === status.name);
-    return old === undefined || lastTermination(old)?.containerID !== ending.containerID;
+    return old === undefined || lastTermination(old)?.containerID !== termination.containerID;
   });
 }
 
-async function tell(
+async function recordCrash(
   options: CrashLogOptions,
   expiry: TtlLeases,
   { metadata }: Observed<Pod>,
@@ -66,15 +67,15 @@ async function tell(
   signal: AbortSignal,
 ): Promise<void> {
   const { clock, nodeName, store } = options;
-  const ending = lastTermination(status);
-  if (ending === undefined) return;
+  const termination = lastTermination(status);
+  if (termination === undefined) return;
   const { namespace = "default", name, uid } = metadata;
   const key = keyBytes(`${crashLogPrefix}${uid}/${status.name}`);
-  const endedMs = timeMs(ending.finishedAt) ?? clock.now();
+  const finishedMs = timeMs(termination.finishedAt) ?? clock.now();
   const { kvs } = await store.range({ key, serializable: true });
-  const told = kvs[0] && (JSON.parse(new TextDecoder().decode(kvs[0].value)) as HistoryEvent);
+  const recorded = kvs[0] && (JSON.parse(new TextDecoder().decode(kvs[0].value)) as HistoryEvent);
   // After a restart, the informer delivers every pod again, so this crash may already be recorded.
-  if (told !== undefined && told.lastMs >= endedMs) return;
+  if (recorded !== undefined && recorded.lastMs >= finishedMs) return;
   const event: HistoryEvent = {
     namespace,
     kind: "Pod",
@@ -82,10 +83,10 @@ async function tell(
     part: `spec.containers{${status.name}}`,
     type: "Warning",
     reason: crashReason,
-    message: `the container ${status.name} exited: ${terminationText(ending)}`,
+    message: `the container ${status.name} exited: ${terminationText(termination)}`,
     by: `kubelet/${nodeName}`,
-    firstMs: told?.firstMs ?? endedMs,
-    lastMs: endedMs,
+    firstMs: recorded?.firstMs ?? finishedMs,
+    lastMs: finishedMs,
     uid: `${uid}/${status.name}`,
     count: Math.max(1, status.restartCount + (status.state?.terminated === undefined ? 0 : 1)),
     before: 0,
@@ -106,18 +107,18 @@ async function lastLines(
     follow: false,
     previous: status.state?.terminated === undefined,
     timestamps: false,
-    tailLines: mostLines,
+    tailLines: maxLines,
     limitBytes: 64 * 1024,
   };
-  const limit = abortAfter(clock, readLimitMs);
+  const timeout = abortAfter(clock, readTimeoutMs);
   try {
     const decoder = new TextDecoder();
     let text = "";
-    const chunks = await kubelet.logs(request, AbortSignal.any([signal, limit.signal]));
+    const chunks = await kubelet.logs(request, AbortSignal.any([signal, timeout.signal]));
     for await (const chunk of chunks) text += decoder.decode(chunk, { stream: true });
     const lines = text.split("\n").filter((line) => line.trim() !== "");
-    return lines.slice(-mostLines).map((line) => line.slice(0, longestLine));
+    return lines.slice(-maxLines).map((line) => line.slice(0, maxLineLength));
   } finally {
-    limit.cancel();
+    timeout.cancel();
   }
 }

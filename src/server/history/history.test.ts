@@ -23,23 +23,23 @@ const crashing = (nodeName?: string): Pod => ({
 
 async function history(sim: Simulation, node: SimulatedNode, token?: string, query = "") {
   const path = "/var/lib/wherry/pki/admin.token";
-  const shown = token ?? new TextDecoder().decode(await node.disk.readFile(path)).trim();
+  const bearer = token ?? new TextDecoder().decode(await node.disk.readFile(path)).trim();
   const request = new Request(`https://n1:6443${historyPath}${query}`, {
-    headers: { authorization: `Bearer ${shown}` },
+    headers: { authorization: `Bearer ${bearer}` },
   });
-  const answer = await sim.clock.complete(node.http.fetch(6443, request), 10_000);
-  const { items = [] } = (await answer.json()) as { readonly items?: readonly Observed<Event>[] };
+  const response = await sim.clock.complete(node.http.fetch(6443, request), 10_000);
+  const { items = [] } = (await response.json()) as { readonly items?: readonly Observed<Event>[] };
   const crash = items.find(({ reason }) => reason === crashReason);
-  return { status: answer.status, items, crash, lines: crash?.metadata.annotations?.[lastLinesAnnotation] };
+  return { status: response.status, items, crash, lines: crash?.metadata.annotations?.[lastLinesAnnotation] };
 }
 
 test(
-  "how a container ended and what it wrote last is told after its pod is gone, by every server, also without the one it ran on",
+  "every server reports a container's exit code and last log lines, even after its pod and its node are gone",
   () =>
     simulate(21, async (sim) => {
       const { clock } = sim;
       const [n1, n2, n3] = await fleet(sim);
-      if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("a fleet has three");
+      if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("expected three servers");
       await clock.complete(n1.client.create(podKind, crashing("n3")), 5000);
       for (let tries = 0; tries < 100 && (await history(sim, n1)).crash === undefined; tries++)
         await clock.advance(1000);
@@ -58,7 +58,7 @@ test(
 );
 
 test(
-  "who may list a namespace's events is told its past, and only who may read logs what containers wrote",
+  "reading the history requires permission to list events, and its log lines require permission to read logs",
   () =>
     simulate(22, async (sim) => {
       const { clock } = sim;
@@ -86,10 +86,10 @@ test(
       expect((await history(sim, node)).lines).toBe("no database");
       expect((await history(sim, node, token, "?namespace=default")).status).toBe(403);
       await allow("events", "list", "events");
-      const told = await history(sim, node, token, "?namespace=default");
-      expect(told.crash?.message).toContain("exit code 3");
-      expect(told.lines).toBeUndefined();
-      expect(JSON.stringify(told.items)).not.toContain("no database");
+      const result = await history(sim, node, token, "?namespace=default");
+      expect(result.crash?.message).toContain("exit code 3");
+      expect(result.lines).toBeUndefined();
+      expect(JSON.stringify(result.items)).not.toContain("no database");
       expect((await history(sim, node, token, "?namespace=kube-system")).status).toBe(403);
       expect((await history(sim, node, token)).status).toBe(403);
       await allow("logs", "get", "pods/log");

@@ -20,9 +20,9 @@ export interface HistoryServiceOptions {
 }
 
 /** The timeout for another server's history. The local history is usually complete without it. */
-const waitMs = 2000;
+const peerTimeoutMs = 2000;
 /** Only this many of the latest events are returned. */
-const most = 5000;
+const maxEvents = 5000;
 
 /** Merges the histories of all servers, because one that was down has gaps. Also serves this one's to the others. */
 export function historyService(options: HistoryServiceOptions): HistoryService {
@@ -35,13 +35,13 @@ export function historyService(options: HistoryServiceOptions): HistoryService {
         namespace === undefined || (event.namespace === namespace && (owner === undefined || belongsTo(event, owner)));
       const [own, outcomes] = await Promise.all([
         history.read(sinceMs, isWanted),
-        isOwn ? [] : Array.fromAsync(rpc.callServers(readHistory, { namespace, sinceMs }, waitMs)),
+        isOwn ? [] : Array.fromAsync(rpc.callServers(readHistory, { namespace, sinceMs }, peerTimeoutMs)),
       ]);
       const all = new Map<string, HistoryEvent>();
       for (const { namespaceUid: _, ...event } of own) addTo(all, event);
       const others = outcomes.flatMap((outcome) => (outcome.ok ? outcome.result.items.map(historyEventOf) : []));
       for (const event of others.filter(isWanted)) addTo(all, event, mergeReplicas);
-      const latest = [...all.values()].sort((a, b) => a.lastMs - b.lastMs).slice(-most);
+      const latest = [...all.values()].sort((a, b) => a.lastMs - b.lastMs).slice(-maxEvents);
       return latest.map(({ lastLines, ...event }) => asEvent(withLines && lastLines ? { ...event, lastLines } : event));
     },
   };

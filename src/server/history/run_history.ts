@@ -27,6 +27,6 @@ export function runHistory(
     maxBytes: limits.maxSizeMb * 1_000_000,
     recent: (afterRevision) => recentEvents(api.admin, store, afterRevision),
   });
-  lifecycle.run("history", history.run(lifecycle.ending));
+  lifecycle.run("history", history.run(lifecycle.stopSignal));
   return historyService({ history, namespaces: () => readNamespaces(api.admin), rpc });
 }

@@ -3,25 +3,25 @@ import { openNode, twoIdentities } from "../../env/real/peer/link.test_support.t
 import { until } from "../../env/real/real.test_support.ts";
 import { linkWithFallbackAddresses, withFallbackAddresses } from "./fallback_addresses.ts";
 
-test("a member is looked for where it was last, then by its name, then at the server that was given", () => {
+test("a member is tried at its last address, then by its name, then at the host in --server", () => {
   const peer = { publicKey: "k", addresses: ["192.0.2.7:2390"], name: "boat" };
-  const places = { peerPort: 2380, server: "https://198.51.100.7:6443" };
-  expect(withFallbackAddresses(peer, places).addresses).toEqual(["192.0.2.7:2390", "boat:2390", "198.51.100.7:2390"]);
-  expect(withFallbackAddresses({ ...peer, addresses: [] }, places).addresses).toEqual([]);
+  const options = { peerPort: 2380, server: "https://198.51.100.7:6443" };
+  expect(withFallbackAddresses(peer, options).addresses).toEqual(["192.0.2.7:2390", "boat:2390", "198.51.100.7:2390"]);
+  expect(withFallbackAddresses({ ...peer, addresses: [] }, options).addresses).toEqual([]);
 });
 
 test.each([
   ["its name", "localhost", undefined],
-  ["the server that was given", "nobody.invalid", "https://127.0.0.1:6443"],
-])("a member whose address is another one now is found by %s", async (_, name, server) => {
+  ["the host in --server", "nobody.invalid", "https://127.0.0.1:6443"],
+])("a member whose address has changed is found by %s", async (_, name, server) => {
   const [one, other] = await twoIdentities();
   const moved = await openNode(other, [one.publicKeySha256]);
-  const seeking = await openNode(one, [other.publicKeySha256]);
-  const link = linkWithFallbackAddresses({ open: async () => seeking.network }, { peerPort: 2380, server });
+  const dialer = await openNode(one, [other.publicKeySha256]);
+  const link = linkWithFallbackAddresses({ open: async () => dialer.network }, { peerPort: 2380, server });
   const network = await link.open({ listen: undefined, identity: one, clusterId: () => 7n }, neverCalled);
   // No process listens on this address.
   network.setPeers([{ publicKey: other.publicKeySha256, addresses: [`127.0.0.9:${moved.network.port}`], name }]);
-  await until(() => seeking.events.includes("connected"), "a connection");
+  await until(() => dialer.events.includes("connected"), "a connection");
   await Promise.all([network.close(), moved.network.close()]);
 });
 

@@ -6,31 +6,31 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { silentLog } from "../../store/log.test_support.ts";
 import { requestJoin } from "./join.ts";
 
-const authority = "-----BEGIN CERTIFICATE-----";
+const caPem = "-----BEGIN CERTIFICATE-----";
 const token = formatJoinToken({
-  caSha256: caHash(authority),
+  caSha256: caHash(caPem),
   id: "abcdef",
   secret: "0123456789abcdef",
 });
-const place = { clusterId: "1", memberId: "2", members: [] };
+const grant = { clusterId: "1", memberId: "2", members: [] };
 
 /**
  * Joins a fake server that sends the given responses in order, and then repeats the last one. Returns the outcome and
  * the number of join requests.
  */
 async function join(
-  answers: { readonly cacerts?: (() => Response)[]; readonly join?: (() => Response)[] },
+  responses: { readonly cacerts?: (() => Response)[]; readonly join?: (() => Response)[] },
   stalls = 0,
 ) {
-  const { cacerts = [() => new Response(authority)], join = [() => Response.json(place)] } = answers;
+  const { cacerts = [() => new Response(caPem)], join = [() => Response.json(grant)] } = responses;
   const clock = new VirtualClock();
-  let asked = 0;
+  let joinRequests = 0;
   const next = (of: (() => Response)[]) => (of.length > 1 ? of.shift() : of[0])?.() ?? Response.error();
   const httpClient = {
     async fetch(url: string, init?: RequestInit) {
       if (stalls-- > 0) await new Promise((_, reject) => init?.signal?.addEventListener("abort", reject));
       if (url.endsWith("/cacerts")) return next(cacerts);
-      asked++;
+      joinRequests++;
       return next(join);
     },
   };
@@ -47,59 +47,57 @@ async function join(
         role: "witness",
         version: "0.1.0",
       },
-      answer: MemberGrant,
+      responseSchema: MemberGrant,
     },
     { httpClient, clock, log: silentLog },
     new AbortController().signal,
   );
   const outcome = await clock.complete(joining.then(JSON.stringify, describeError), 60_000, "the end of joining");
-  return { outcome, asked };
+  return { outcome, joinRequests };
 }
 
-const joined = { outcome: JSON.stringify(place), asked: 1 };
+const joined = { outcome: JSON.stringify(grant), joinRequests: 1 };
 const broken = () => {
   const fail = (controller: ReadableStreamDefaultController) => controller.error(new Error("connection reset"));
   return new Response(new ReadableStream({ start: fail }), { status: 500 });
 };
 
-test("a place is asked for once the authority is the token's", async () => {
+test("the join request is sent only if the CA matches the token", async () => {
   expect(await join({})).toEqual(joined);
-  const { outcome, asked } = await join({ cacerts: [() => new Response("another")] });
+  const { outcome, joinRequests } = await join({ cacerts: [() => new Response("another")] });
   expect(outcome).toContain("the token is for a different cluster");
-  expect(asked).toBe(0);
+  expect(joinRequests).toBe(0);
 });
 
-test("a server that cannot tell its authority now is asked again; one that has none is no server of Wherry's", async () => {
-  expect(await join({ cacerts: [() => new Response("", { status: 503 }), () => new Response(authority)] })).toEqual(
-    joined,
-  );
+test("/cacerts is retried after a 503, and a 404 fails the join", async () => {
+  expect(await join({ cacerts: [() => new Response("", { status: 503 }), () => new Response(caPem)] })).toEqual(joined);
   const { outcome } = await join({ cacerts: [() => new Response("", { status: 404 })] });
   expect(outcome).toContain("Cannot join https://192.0.2.7:6443: /cacerts returned HTTP status 404");
 });
 
-test("a place that cannot be read is said to be so, and none is asked for again and again", async () => {
-  const { outcome, asked } = await join({ join: [() => Response.json({ clusterId: 1 })] });
+test("an unreadable response fails the join without a retry", async () => {
+  const { outcome, joinRequests } = await join({ join: [() => Response.json({ clusterId: 1 })] });
   expect(outcome).toContain("this version does not understand its response");
-  expect(asked).toBe(1);
+  expect(joinRequests).toBe(1);
 });
 
-test("a refusal is told; one that breaks off, and one for the moment, are not", async () => {
-  const refusal = () => Response.json({ message: "the token has expired" }, { status: 401 });
-  expect((await join({ join: [refusal] })).outcome).toBe(
+test("a rejection is reported, but an interrupted response or a 503 is retried", async () => {
+  const rejection = () => Response.json({ message: "the token has expired" }, { status: 401 });
+  expect((await join({ join: [rejection] })).outcome).toBe(
     "Cannot join https://192.0.2.7:6443: the token has expired. To get a new token, run wherry token create --role witness on a server",
   );
   const busy = () => Response.json({ message: "no leader" }, { status: 503 });
-  expect(await join({ join: [broken, busy, () => Response.json(place)] })).toEqual({ ...joined, asked: 3 });
+  expect(await join({ join: [broken, busy, () => Response.json(grant)] })).toEqual({ ...joined, joinRequests: 3 });
 });
 
-test("who answers without an end when it is asked for its authority takes no memory", async () => {
+test("an endless response from /cacerts is cut off and retried", async () => {
   let sent = 0;
   const pull = (controller: ReadableStreamDefaultController<Uint8Array>) => {
     sent++;
     controller.enqueue(new Uint8Array(10_000));
   };
   const endless = () => new Response(new ReadableStream({ pull }));
-  expect(await join({ cacerts: [endless, () => new Response(authority)] })).toEqual(joined);
+  expect(await join({ cacerts: [endless, () => new Response(caPem)] })).toEqual(joined);
   expect(sent).toBeLessThan(20);
 });
 

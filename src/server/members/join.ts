@@ -50,7 +50,7 @@ export interface JoinRequest<T> {
   /** Defaults to the route for servers and witnesses. */
   readonly path?: string;
   readonly applicant: JoiningMember | AgentJoinRequest;
-  readonly answer: z.ZodType<T>;
+  readonly responseSchema: z.ZodType<T>;
 }
 
 /**
@@ -58,7 +58,7 @@ export interface JoinRequest<T> {
  * request, or if the token is for another cluster.
  */
 export async function requestJoin<T>(
-  { server, token: text, role, path = "/wherry/v1/join", applicant, answer }: JoinRequest<T>,
+  { server, token: text, role, path = "/wherry/v1/join", applicant, responseSchema }: JoinRequest<T>,
   env: Pick<Env, "httpClient" | "clock" | "log">,
   signal: AbortSignal,
 ): Promise<T> {
@@ -68,8 +68,8 @@ export async function requestJoin<T>(
       `Cannot join ${server}: --token is ${text === undefined ? "missing" : "not a join token"}. ` +
         `To create one, run wherry token create --role ${role} on a server of the cluster`,
     );
-  const again = async (why: string, error: string, delayMs: number) => {
-    env.log.warn(why, { server, error });
+  const waitBeforeRetry = async (message: string, error: string, delayMs: number) => {
+    env.log.warn(message, { server, error });
     await sleep(env.clock, delayMs, signal);
     if (signal.aborted) throw new JoinError(`Joining ${server} was cancelled`);
   };
@@ -99,20 +99,20 @@ export async function requestJoin<T>(
       body = await response.text();
     } catch (error) {
       if (error instanceof JoinError) throw error;
-      await again("cannot reach the cluster to join; retrying", describeError(error), 2000);
+      await waitBeforeRetry("cannot reach the cluster to join; retrying", describeError(error), 2000);
       continue;
     } finally {
       timeout.cancel();
       attempt.abort();
     }
-    if (status === 200) return readGrant(body, answer, server);
+    if (status === 200) return readGrant(body, responseSchema, server);
     if (status === 401)
       throw new JoinError(
         `Cannot join ${server}: ${messageOf(body)}. To get a new token, run wherry token create --role ${role} on a server`,
       );
     // 503 and 429 are temporary: an election is in progress, or another server is joining.
     if (status !== 503 && status !== 429) throw new JoinError(`Cannot join ${server}: ${messageOf(body)}`);
-    await again("the cluster cannot add a member yet; retrying", messageOf(body), 1000);
+    await waitBeforeRetry("the cluster cannot add a member yet; retrying", messageOf(body), 1000);
   }
 }
 
@@ -129,9 +129,9 @@ export async function fetchCa(server: string, env: Pick<Env, "httpClient">, sign
 }
 
 /** An unreadable response is not retried, because every join request adds a member. */
-function readGrant<T>(body: string, answer: z.ZodType<T>, server: string): T {
+function readGrant<T>(body: string, responseSchema: z.ZodType<T>, server: string): T {
   try {
-    return answer.parse(JSON.parse(body));
+    return responseSchema.parse(JSON.parse(body));
   } catch {
     // Omit the cause, because it may quote a secret.
     throw new JoinError(
@@ -159,7 +159,7 @@ export function joinAsServer(
     role: "server",
     settings: settingsOf(config),
   };
-  return requestJoin({ server, token, role: "server", applicant, answer: JoinGrant }, env, signal);
+  return requestJoin({ server, token, role: "server", applicant, responseSchema: JoinGrant }, env, signal);
 }
 
 /** Advice for a server that has just made the number of voting members even; undefined if none is needed. */

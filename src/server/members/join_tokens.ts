@@ -26,7 +26,7 @@ interface TokenOptions extends Pick<Env, "clock"> {
 }
 
 export async function createJoinToken(
-  { client, clock, random, authority }: TokenOptions & Pick<Env, "random"> & { readonly authority: KeyPair },
+  { client, clock, random, ca }: TokenOptions & Pick<Env, "random"> & { readonly ca: KeyPair },
   { ttlSeconds, description, role }: JoinTokenRequest,
 ): Promise<GrantedToken> {
   if (role !== undefined) await useFormat(client, "role-bound-tokens");
@@ -34,7 +34,7 @@ export async function createJoinToken(
   const [id, secret] = [characters(6), characters(16)];
   const expiresAt = rfc3339(clock.now() + ttlSeconds * 1000);
   await client.create(secretKind, bootstrapTokenSecret(id, secret, expiresAt, description, role));
-  return { token: formatJoinToken({ caSha256: caHash(authority.certificatePem), id, secret }), expiresAt };
+  return { token: formatJoinToken({ caSha256: caHash(ca.certificatePem), id, secret }), expiresAt };
 }
 
 export interface CheckedToken {
@@ -45,15 +45,15 @@ export interface CheckedToken {
 /** Rejects with StatusError 401 unless the token is valid. */
 export async function checkJoinToken({ client, clock }: TokenOptions, text: string): Promise<CheckedToken> {
   const token = parseJoinToken(text);
-  const refused = (why: string) => new StatusError(401, "Unauthorized", why);
-  if (token === undefined) throw refused("this is not a join token");
+  const unauthorized = (problem: string) => new StatusError(401, "Unauthorized", problem);
+  if (token === undefined) throw unauthorized("this is not a join token");
   const key = { namespace: bootstrapTokenNamespace, name: bootstrapTokenName(token.id) };
   const stored = await client.get(secretKind, key).catch((error: unknown) => {
     if (isNotFound(error)) return undefined;
     throw error;
   });
-  const why = joinTokenProblem(stored, token.secret, clock.now());
-  if (why !== undefined) throw refused(why);
+  const problem = joinTokenProblem(stored, token.secret, clock.now());
+  if (problem !== undefined) throw unauthorized(problem);
   const roles = joinRolesOf(stored);
   return {
     requireRole(role) {

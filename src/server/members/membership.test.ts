@@ -33,7 +33,7 @@ function recorder(lines: string[]): Log {
   return log;
 }
 
-test("the log hears by name who leads and that nobody does, each once; not of a server that was removed", async () => {
+test("each new leader and each loss of the leader is logged once, except on a removed server", async () => {
   const status: StoreStatus = {
     revision: 1,
     compactRevision: 0,
@@ -56,9 +56,9 @@ test("the log hears by name who leads and that nobody does, each once; not of a 
   ];
   const clock = new VirtualClock();
   const lines: string[] = [];
-  const ending = new AbortController();
+  const shutdown = new AbortController();
   const store = { status: () => now, members: () => members, wasRemoved: () => wasRemoved, connections };
-  const done = logLeaderChanges(store, { clock, log: recorder(lines) }, ending.signal);
+  const done = logLeaderChanges(store, { clock, log: recorder(lines) }, shutdown.signal);
   await clock.advance(10_000);
   expect(lines.splice(0)).toEqual(['info the cluster has a leader {"leader":"two","term":2}']);
 
@@ -79,11 +79,11 @@ test("the log hears by name who leads and that nobody does, each once; not of a 
   now = { ...status, leaderId: 0n, term: 5 };
   await clock.advance(10_000);
   expect(lines).toEqual([]);
-  ending.abort();
+  shutdown.abort();
   await done;
 });
 
-test("a server whose store was being made anew when the power went has joined already", async () => {
+test("a server is still a member after a power failure during the rebuild of its store", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   await disk.makeDirectory("/data");
   expect(await containsStore(disk, "/data/store")).toBe(false);
@@ -93,7 +93,7 @@ test("a server whose store was being made anew when the power went has joined al
   expect(await disk.exists("/data/store/snapshot")).toBe(true);
 });
 
-test("a server whose newest snapshot was being put in place when the power went has joined already", async () => {
+test("a server is still a member after a power failure during the installation of a snapshot", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   await disk.makeDirectory("/data/store");
   await disk.writeFileAtomic("/data/store/members.json", new Uint8Array(1));

@@ -32,9 +32,9 @@ export interface ClusterServiceOptions extends BackupSource {
 
 /** Serves join requests and the member administration API. */
 export function createClusterService(options: ClusterServiceOptions): ClusterService {
-  const { store, config, log, authority, adminToken, encryption } = options;
+  const { store, config, log, ca, adminToken, encryption } = options;
   return {
-    caPem: authority.certificatePem,
+    caPem: ca.certificatePem,
 
     async admit(text, readApplicant) {
       const token = await checkJoinToken(options, text);
@@ -62,7 +62,7 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
       if (role === "witness") return memberGrant;
       return {
         ...memberGrant,
-        authority,
+        authority: ca,
         adminToken,
         encryptionKeys: [...encryption.keys],
         settings: settingsOf(config),
@@ -116,7 +116,7 @@ export async function maintainMembership(
     const known = store.members().find(({ id }) => id === memberId);
     try {
       if (known === undefined) return;
-      if (!same(known, self)) await store.memberUpdate(memberId, self);
+      if (!hasDetails(known, self)) await store.memberUpdate(memberId, self);
       else if (known.role !== "learner") return;
       else await store.memberPromote(memberId);
     } catch (error) {
@@ -132,18 +132,18 @@ export async function logLeaderChanges(
   { clock, log }: Pick<Env, "clock" | "log">,
   signal: AbortSignal,
 ): Promise<void> {
-  let [told, seen] = ["", ""];
+  let [logged, seen] = ["", ""];
   while (!signal.aborted) {
     const { leaderId, term } = store.status();
     const members = store.members();
     const nameOf = (id: bigint) => members.find((member) => member.id === id)?.name || idText(id);
     const now = leaderId === 0n ? "none" : `${leaderId} ${term}`;
     // Report a missing leader only after two consecutive checks, because an election takes less time.
-    const lasts = now === seen || leaderId !== 0n;
+    const isStable = now === seen || leaderId !== 0n;
     seen = now;
     // A removed server reports its removal instead (removal.ts).
-    if (now !== told && lasts && !store.wasRemoved()) {
-      told = now;
+    if (now !== logged && isStable && !store.wasRemoved()) {
+      logged = now;
       if (leaderId !== 0n) log.info("the cluster has a leader", { leader: nameOf(leaderId), term });
       else {
         const lost = store.connections().filter(({ connected }) => !connected);
@@ -152,11 +152,11 @@ export async function logLeaderChanges(
         });
       }
     }
-    await nextAlignedTick(clock, members.length === 1 ? lookAloneEveryMs : lookForServersEveryMs, signal);
+    await nextAlignedTick(clock, members.length === 1 ? singleServerPollMs : serverPollMs, signal);
   }
 }
 
-function same(member: Member, self: ReturnType<typeof ownMemberDetails>): boolean {
+function hasDetails(member: Member, self: ReturnType<typeof ownMemberDetails>): boolean {
   return (
     member.name === self.name &&
     member.peerAddresses.join() === self.peerAddresses.join() &&
@@ -266,10 +266,10 @@ export async function syncApiAddresses(
         env.log.debug("cannot update the API server's endpoints; retrying", { error: describeError(error) });
       }
     const isAlone = written !== "" && servers.others().length === 0;
-    await nextAlignedTick(env.clock, isAlone ? lookAloneEveryMs : lookForServersEveryMs, signal);
+    await nextAlignedTick(env.clock, isAlone ? singleServerPollMs : serverPollMs, signal);
   }
 }
 
 /** This delay adds to the three seconds that it takes to detect a silent connection. */
-const lookForServersEveryMs = 2000;
-const lookAloneEveryMs = 5000;
+const serverPollMs = 2000;
+const singleServerPollMs = 5000;

@@ -4,41 +4,41 @@ import { untilRemoved } from "./removal.ts";
 
 const connections = () => [{ id: 2n, connected: true }] as never;
 
-test("a member is taken for removed only when that lasts", async () => {
+test("a removal is confirmed only if the other members keep rejecting this one", async () => {
   const clock = new VirtualClock();
-  let isRefused = true;
-  let isOver = false;
-  const member = { connections, wasRemoved: () => isRefused, hasAppliedRemoval: () => false };
-  const removed = untilRemoved(member, { clock }, new AbortController().signal).then((is) => {
-    isOver = is;
+  let isRejected = true;
+  let isConfirmed = false;
+  const member = { connections, wasRemoved: () => isRejected, hasAppliedRemoval: () => false };
+  const removed = untilRemoved(member, { clock }, new AbortController().signal).then((result) => {
+    isConfirmed = result;
   });
   // A member can briefly appear removed, such as when all members start together.
   await clock.advance(7000);
-  isRefused = false;
+  isRejected = false;
   await clock.advance(2000);
-  isRefused = true;
+  isRejected = true;
   await clock.advance(7000);
-  expect(isOver).toBe(false);
+  expect(isConfirmed).toBe(false);
   await clock.advance(5000);
   await removed;
-  expect(isOver).toBe(true);
+  expect(isConfirmed).toBe(true);
 });
 
-test("a member that has read of its removal waits only for the answer to whoever asked it for that", async () => {
+test("a member that has applied its own removal confirms it after two seconds", async () => {
   const clock = new VirtualClock();
-  let isOver = false;
+  let isConfirmed = false;
   const member = { connections, wasRemoved: () => true, hasAppliedRemoval: () => true };
-  const removed = untilRemoved(member, { clock }, new AbortController().signal).then((is) => {
-    isOver = is;
+  const removed = untilRemoved(member, { clock }, new AbortController().signal).then((result) => {
+    isConfirmed = result;
   });
   await clock.advance(1500);
-  expect(isOver).toBe(false);
+  expect(isConfirmed).toBe(false);
   await clock.advance(1000);
   await removed;
-  expect(isOver).toBe(true);
+  expect(isConfirmed).toBe(true);
 });
 
-test("a look that comes late does not make two of one moment", async () => {
+test("a delayed check does not shorten the interval to the next one", async () => {
   const clock = new VirtualClock();
   let lateMs = 900;
   const busy = {
@@ -51,14 +51,14 @@ test("a look that comes late does not make two of one moment", async () => {
     },
   };
   const untilMs = clock.monotonicMs() + 2500;
-  const lacksItself = () => clock.monotonicMs() < untilMs;
-  const ending = new AbortController();
+  const appearsRemoved = () => clock.monotonicMs() < untilMs;
+  const shutdown = new AbortController();
   const removed = untilRemoved(
-    { connections, wasRemoved: lacksItself, hasAppliedRemoval: lacksItself },
+    { connections, wasRemoved: appearsRemoved, hasAppliedRemoval: appearsRemoved },
     { clock: busy },
-    ending.signal,
+    shutdown.signal,
   );
   await clock.advance(5000);
-  ending.abort();
+  shutdown.abort();
   expect(await removed).toBe(false);
 });

@@ -8,17 +8,17 @@ import { apiUrlOf, type ClusterStore, type Member } from "../../store/cluster.ts
 import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 
-const lookEveryMs = 1000;
+const checkEveryMs = 1000;
 /** The only member of a cluster cannot be removed, so it checks less often, which reduces idle wake-ups. */
-const lookAloneEveryMs = 5000;
+const checkAloneEveryMs = 5000;
 /**
  * Consecutive checks that confirm a removal. Members that start together recognise each other only after an election.
  */
-const sureAfterLooks = 10;
+const requiredChecks = 10;
 /**
  * Fewer checks suffice once the removal is applied. The delay lets this server respond to the removal request first.
  */
-const sureOnceReadAfterLooks = 2;
+const requiredChecksOnceApplied = 2;
 
 /** Resolves with true once this member's removal is confirmed, and with false if `signal` is aborted. Never rejects. */
 export async function untilRemoved(
@@ -26,13 +26,13 @@ export async function untilRemoved(
   { clock }: Pick<Env, "clock">,
   signal: AbortSignal,
 ): Promise<boolean> {
-  let looks = 0;
-  while (looks < (member.hasAppliedRemoval() ? sureOnceReadAfterLooks : sureAfterLooks)) {
+  let checks = 0;
+  while (checks < (member.hasAppliedRemoval() ? requiredChecksOnceApplied : requiredChecks)) {
     // Consecutive checks must be a full second apart, and the aligned tick after a late check could come sooner.
-    if (looks > 0) await sleep(clock, lookEveryMs, signal);
-    else await nextAlignedTick(clock, member.connections().length > 0 ? lookEveryMs : lookAloneEveryMs, signal);
+    if (checks > 0) await sleep(clock, checkEveryMs, signal);
+    else await nextAlignedTick(clock, member.connections().length > 0 ? checkEveryMs : checkAloneEveryMs, signal);
     if (signal.aborted) return false;
-    looks = member.wasRemoved() ? looks + 1 : 0;
+    checks = member.wasRemoved() ? checks + 1 : 0;
   }
   return true;
 }

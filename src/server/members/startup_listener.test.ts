@@ -4,35 +4,35 @@ import { simulate } from "../../sim/simulation.ts";
 
 setDefaultTimeout(60_000);
 
-test("after a power cut the only server that is back says for whom it waits, and serves once another is there", async () => {
+test("a server that starts alone reports which members it is waiting for, and serves once it has quorum", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
     const [first, second, third] = await fleet(sim);
-    if (!first || !second || !third) throw new Error("there are three");
+    if (!first || !second || !third) throw new Error("expected three servers");
     for (const node of [first, second, third]) node.kill();
-    const starts = third.start();
+    const starting = third.start();
     await clock.advance(70_000);
     const token = new TextDecoder().decode(await third.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
-    const ask = async (path: string, headers: HeadersInit = { authorization: `Bearer ${token}` }) => {
+    const get = async (path: string, headers: HeadersInit = { authorization: `Bearer ${token}` }) => {
       const request = new Request(`https://n3:6443${path}`, { headers });
-      const answer = await clock.complete(third.http.fetch(6443, request), 1000);
-      return { code: answer.status, text: await answer.text(), retryAfter: answer.headers.get("retry-after") };
+      const response = await clock.complete(third.http.fetch(6443, request), 1000);
+      return { code: response.status, text: await response.text(), retryAfter: response.headers.get("retry-after") };
     };
-    const refusal = await ask("/api/v1/pods");
-    expect(refusal).toMatchObject({ code: 503, retryAfter: null });
-    const { kind, message } = JSON.parse(refusal.text);
+    const rejection = await get("/api/v1/pods");
+    expect(rejection).toMatchObject({ code: 503, retryAfter: null });
+    const { kind, message } = JSON.parse(rejection.text);
     expect(kind).toBe("Status");
     expect(message).toMatch(
       /no leader for 7\d s.* 1 of 3 .*Unreachable: n1 \(since this server started 70 s ago\), n2 \(since .*recover majority/,
     );
-    expect((await ask("/livez", {})).code).toBe(200);
+    expect((await get("/livez", {})).code).toBe(200);
     // An unauthenticated client gets no details about the cluster.
-    expect((await ask("/wherry/v1/members", {})).text).not.toContain("n1");
+    expect((await get("/wherry/v1/members", {})).text).not.toContain("n1");
     const seen = await membersAt(third, sim);
     expect(seen).toMatchObject({ hasQuorum: false, tolerates: 0 });
     expect(seen.members.find(({ name }) => name === "n1")).toMatchObject({ connected: false, missingSinceStart: true });
 
-    await clock.complete(Promise.all([starts, second.start()]), 60_000, "the start with another server");
-    expect((await ask("/api/v1/pods")).code).toBe(200);
+    await clock.complete(Promise.all([starting, second.start()]), 60_000, "the start with another server");
+    expect((await get("/api/v1/pods")).code).toBe(200);
   });
 });

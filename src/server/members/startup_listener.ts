@@ -13,9 +13,9 @@ import { listMembers } from "./member_list.ts";
 import { adminTokenOf } from "./token_flag.ts";
 
 /** The listener starts after this delay. If all servers are up, the store is ready sooner. */
-const soonMs = 2000;
+const listenDelayMs = 2000;
 
-type Waiting = Pick<ClusterStore, "status" | "members" | "connections" | "fullDisks" | "noLeaderReason"> & {
+type StartingStore = Pick<ClusterStore, "status" | "members" | "connections" | "fullDisks" | "noLeaderReason"> & {
   readonly ready: Promise<void>;
 };
 
@@ -24,21 +24,21 @@ type Waiting = Pick<ClusterStore, "status" | "members" | "connections" | "fullDi
  * response with an explanation. A client with the admin token can also list the members.
  */
 export async function serveUntilStoreReady(
-  store: Waiting,
+  store: StartingStore,
   config: Config,
   env: ApiPortEnv,
   credentials: CredentialOptions,
   settled: Promise<unknown>,
-  ending: AbortSignal,
+  stopSignal: AbortSignal,
 ): Promise<void> {
   const { clock, log } = env;
-  const ended = Promise.withResolvers<void>();
-  ending.addEventListener("abort", () => ended.resolve(), { once: true });
-  const isOver = Promise.race([settled, ended.promise]).then(
+  const stopped = Promise.withResolvers<void>();
+  stopSignal.addEventListener("abort", () => stopped.resolve(), { once: true });
+  const finished = Promise.race([settled, stopped.promise]).then(
     () => true,
     () => true,
   );
-  if (await Promise.race([isOver, sleep(clock, soonMs).then(() => false)])) return;
+  if (await Promise.race([finished, sleep(clock, listenDelayMs).then(() => false)])) return;
   try {
     const ca = await loadCa(env.pki, credentials);
     const token = await loadAdminToken(credentials, adminTokenOf(config));
@@ -51,11 +51,11 @@ export async function serveUntilStoreReady(
         tls: { ...certificate, clientCaPem: ca.certificatePem },
       },
       {
-        fetch: (request) => answer(request, store, token, env),
+        fetch: (request) => respond(request, store, token, env),
         upgrade: async () => rejection("This server is waiting for the other servers"),
       },
     );
-    await isOver;
+    await finished;
     await listening.close(0);
   } catch (error) {
     // The API server reports a problem with the port or the credentials when it starts.
@@ -69,9 +69,9 @@ const checks: readonly HealthCheck[] = [
   { name: "etcd-readiness", live: false, check: () => "this server is waiting for the other servers" },
 ];
 
-async function answer(
+async function respond(
   request: Request,
-  store: Waiting,
+  store: StartingStore,
   token: string,
   { version, clock }: ApiPortEnv,
 ): Promise<Response> {
@@ -85,20 +85,20 @@ async function answer(
     );
   }
   if (pathname === "/version") return Response.json(versionInfo({ version }));
-  const isAdmin = holds(request.headers.get("authorization") ?? "", `Bearer ${token}`);
+  const isAdmin = constantTimeEquals(request.headers.get("authorization") ?? "", `Bearer ${token}`);
   if (!isAdmin)
     return rejection(
       "This server is waiting for the other servers of its cluster. Run wherry status on it to see which are unreachable",
     );
   if (pathname === "/wherry/v1/members") return Response.json(listMembers(store, clock));
   const fullDisk = store.fullDisks().get(store.status().memberId);
-  const why =
+  const reason =
     fullDisk === undefined || store.status().leaderId === 0n
       ? store.noLeaderReason()
       : `The disk of ${fullDisk} is full, so this server cannot catch up and start: free up disk space, or use another server`;
   // kubectl hides the message of a failed discovery request, but prints its warnings.
-  if (/^\/apis?$/.test(pathname)) return rejection(why, { warning: `299 - ${JSON.stringify(why)}` });
-  return rejection(why);
+  if (/^\/apis?$/.test(pathname)) return rejection(reason, { warning: `299 - ${JSON.stringify(reason)}` });
+  return rejection(reason);
 }
 
 /** Omits Retry-After, because kubectl would retry ten times before it prints the message. */
@@ -115,7 +115,7 @@ function rejection(message: string, headers: HeadersInit = {}): Response {
   return Response.json(status, { status: 503, headers });
 }
 
-function holds(shown: string, wanted: string): boolean {
+function constantTimeEquals(actual: string, expected: string): boolean {
   const hash = (text: string) => createHash("sha256").update(text).digest();
-  return timingSafeEqual(hash(shown), hash(wanted));
+  return timingSafeEqual(hash(actual), hash(expected));
 }

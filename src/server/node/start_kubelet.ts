@@ -42,11 +42,11 @@ export function watchNodePods(
 ): Informer<Pod> {
   const select = { fieldSelector: `spec.nodeName=${config.nodeName}` };
   const pods = new Informer(podKind, { client: access.kubeletClient, clock, random, log, select });
-  lifecycle.run("pod informer", pods.run(lifecycle.ending));
+  lifecycle.run("pod informer", pods.run(lifecycle.stopSignal));
   return pods;
 }
 
-interface KubeletNeeds {
+interface KubeletDependencies {
   readonly trash: NodeTrash;
   /** Gives the free space of the pool image back to its disk. Never rejects. */
   readonly shrinkPool: () => Promise<void>;
@@ -75,7 +75,7 @@ export async function startKubelet(
     trash,
     shrinkPool,
     storagePlugins,
-  }: KubeletNeeds,
+  }: KubeletDependencies,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -99,7 +99,7 @@ export async function startKubelet(
     lastFrozenMs: (podUid) => fence.lastFrozenMs(podUid),
     paused: env.freezer,
     podNetwork: env.podNetwork,
-    policies: followPolicies(access, podCidr, proxy, config, env, lifecycle),
+    policies: startNetworkPolicies(access, podCidr, proxy, config, env, lifecycle),
     power: env.shutdownInhibitor,
     files: env.podFiles,
     pki: env.pki,
@@ -138,13 +138,13 @@ export async function startKubelet(
     kubeletPort: config.kubeletPort,
     kubeletVersion: gitVersion({ version: env.version }),
   });
-  lifecycle.run("kubelet", kubelet.run(lifecycle.ending));
+  lifecycle.run("kubelet", kubelet.run(lifecycle.stopSignal));
   return kubelet;
 }
 
 /** The runtime, extended so that Compose services keep the data under their images' VOLUME paths. */
 async function withImageVolumes(
-  { access, pods, runtime, trash }: Pick<KubeletNeeds, "access" | "pods" | "runtime" | "trash">,
+  { access, pods, runtime, trash }: Pick<KubeletDependencies, "access" | "pods" | "runtime" | "trash">,
   { nodeName }: Config,
   { clock, random, log, dockerVolumes, disk, storageDirectories: directories }: ServerEnv,
   lifecycle: Lifecycle,
@@ -156,8 +156,8 @@ async function withImageVolumes(
   const options = { client, docker, discard, pods, nodeName, clock, random, log: log.with({ area: "image-volumes" }) };
   const volumes = new ImageVolumes(options);
   const running = Promise.all([
-    volumes.adoptExisting(lifecycle.ending),
-    reclaimImageVolumes(options, lifecycle.ending),
+    volumes.adoptExisting(lifecycle.stopSignal),
+    reclaimImageVolumes(options, lifecycle.stopSignal),
   ]);
   lifecycle.run(
     "image volumes",
@@ -169,7 +169,7 @@ async function withImageVolumes(
 /** Records this node's 24-hour statistics for the console. Returns the kubelet's link, extended to serve them. */
 export function startNodeStats(
   { link: kubelet, forgetUsage }: { readonly link: KubeletLink; readonly forgetUsage: (namespace: string) => void },
-  { access, pods, runtime, http, httpMetrics }: KubeletNeeds,
+  { access, pods, runtime, http, httpMetrics }: KubeletDependencies,
   { dataDir, localStoragePath }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -177,12 +177,12 @@ export function startNodeStats(
   // The statistics are kept by name, and must not pass to a later namespace of that name.
   const namespaces = new Informer(namespaceKind, { ...env, client: access.client });
   namespaces.on({ delete: ({ metadata }) => forgetUsage(metadata.name) });
-  lifecycle.run("namespace informer", namespaces.run(lifecycle.ending));
+  lifecycle.run("namespace informer", namespaces.run(lifecycle.stopSignal));
   if (env.consoleApp === undefined) return kubelet;
   const stats = new NodeStatsRecorder({
     ...env,
     kubelet,
-    async folders() {
+    async dataDirectories() {
       return [dataDir, (await runtime.imageDirectory().catch(() => undefined)) ?? dataDir, localStoragePath];
     },
     pods: () => (pods.hasSynced ? pods.list() : undefined),
@@ -194,12 +194,12 @@ export function startNodeStats(
     revision: () => access.revision(),
   });
   namespaces.on({ delete: ({ metadata }) => stats.forget(metadata.name) });
-  lifecycle.run("node statistics", stats.run(lifecycle.ending));
+  lifecycle.run("node statistics", stats.run(lifecycle.stopSignal));
   return stats.link;
 }
 
 /** Enforces NetworkPolicies for this node's pods, in this node's kernel. */
-function followPolicies(
+function startNetworkPolicies(
   access: NodeAccess,
   podCidr: string,
   proxy: ProxyController | undefined,
@@ -219,7 +219,7 @@ function followPolicies(
     clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
     restricted: (addresses, admitted) => proxy?.restrict(addresses, admitted),
   });
-  lifecycle.run("network policies", policies.run(lifecycle.ending));
+  lifecycle.run("network policies", policies.run(lifecycle.stopSignal));
   return policies;
 }
 
@@ -245,7 +245,7 @@ export function startLocalStorage(
       isInUse: (volumeName) => isLocalVolumeInUse(podFiles, podsDir, volumeName),
       discard: (path, volume) => trash.put({ path, volume, reason: "deleted" }),
     },
-    lifecycle.ending,
+    lifecycle.stopSignal,
   );
   lifecycle.run("local volumes", running);
 }

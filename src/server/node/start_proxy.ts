@@ -37,15 +37,15 @@ export function startProxy(
       informers,
       pods,
       isPoliced: pods !== undefined,
-      dns: config.disable.includes("dns") ? undefined : followNames(access, events, config, env, lifecycle),
+      dns: config.disable.includes("dns") ? undefined : watchDnsSources(access, events, config, env, lifecycle),
       http: config.disable.includes("ingress")
         ? undefined
-        : { ...followRoutes(access, env, lifecycle), clusterDomain: config.clusterDomain },
+        : { ...watchRouteSources(access, env, lifecycle), clusterDomain: config.clusterDomain },
       httpSettings: config.ingress,
       link: withHttpPortStatus(
         link,
         { client: access.client, events, clock, log: log.with({ area: "ingress" }), nodeName: config.nodeName },
-        lifecycle.ending,
+        lifecycle.stopSignal,
       ),
       clock,
       log: log.with({ area: "proxy" }),
@@ -59,9 +59,9 @@ export function startProxy(
       serverPorts: localServer?.ports ?? [],
       listeningPorts: env.listeningPorts,
     },
-    lifecycle.ending,
+    lifecycle.stopSignal,
   );
-  informers.start(lifecycle.ending);
+  informers.start(lifecycle.stopSignal);
   return gate;
 }
 
@@ -78,11 +78,11 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
       askCluster: () => access.confirmQuorum(),
       neighbours: () => access.otherServers().map((url) => new URL(url).hostname),
     },
-    lifecycle.ending,
+    lifecycle.stopSignal,
   );
   lifecycle.run("load balancer addresses", announcing);
   const { listeningPorts, localNetworks, localAddresses, clock, log } = env;
-  const machine = {
+  const host = {
     listeningPorts,
     localNetworks,
     localAddresses,
@@ -91,11 +91,11 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
     nodeName: config.nodeName,
     nodeIp: config.nodeIp,
   };
-  lifecycle.run("host information", runHostReport({ ...machine, client: access.kubeletClient }, lifecycle.ending));
+  lifecycle.run("host information", runHostReport({ ...host, client: access.kubeletClient }, lifecycle.stopSignal));
 }
 
 /** Watches the sources of DNS records other than Services. The proxy is also the cluster's DNS server. */
-function followNames(
+function watchDnsSources(
   access: NodeAccess,
   events: EventRecorder,
   config: Config,
@@ -106,21 +106,21 @@ function followNames(
   const informers = new Informers(options);
   const namespaces = informers.of(namespaceKind);
   const nodes = informers.of(nodeKind);
-  informers.start(lifecycle.ending);
+  informers.start(lifecycle.stopSignal);
   // By name, because an agent may not read the other ConfigMaps of kube-system.
   const configMaps = dnsConfigMapNames.map((name) => {
     const select = { namespace: "kube-system", fieldSelector: `metadata.name=${name}` };
     return new Informer(configMapKind, { ...options, select });
   });
-  for (const informer of configMaps) lifecycle.run("custom DNS records", informer.run(lifecycle.ending));
+  for (const informer of configMaps) lifecycle.run("custom DNS records", informer.run(lifecycle.stopSignal));
   const { clusterDomain: domain, clusterDns: address, dnsForward: forwards } = config;
   return { domain, address, forwards, namespaces, nodes, configMaps, log: log.with({ area: "dns" }), events };
 }
 
 /** The informers from which the proxy's HTTP routes are computed. */
-function followRoutes(access: NodeAccess, { clock, random, log }: ServerEnv, lifecycle: Lifecycle): RouteSources {
+function watchRouteSources(access: NodeAccess, { clock, random, log }: ServerEnv, lifecycle: Lifecycle): RouteSources {
   const options = { client: access.client, clock, random, log };
   const informers = new Informers(options);
-  informers.start(lifecycle.ending);
+  informers.start(lifecycle.stopSignal);
   return { ...options, informers };
 }

@@ -13,7 +13,7 @@ function read(argv: string[], environment: Record<string, string> = {}, yaml: un
 }
 
 describe("readConfig", () => {
-  test("fills in the published defaults and what the machine knows", () => {
+  test("fills in the documented defaults and the host's name and address", () => {
     const config = read([]);
     expect(config.dataDir).toBe("/var/lib/wherry");
     expect(config.writeKubeconfig).toBe("/var/lib/wherry/kubeconfig.yaml");
@@ -23,7 +23,7 @@ describe("readConfig", () => {
     expect(config.nodePortRange).toEqual({ from: 30000, to: 32767 });
   });
 
-  test("a flag wins over a variable, a variable over the file", () => {
+  test("a flag overrides a variable, and a variable overrides the file", () => {
     const environment = { WHERRY_HTTPS_LISTEN_PORT: "7000", WHERRY_NODE_NAME: "fromvar" };
     const file = { "https-listen-port": 8000, "node-name": "fromfile", "log-level": "warn" };
     const config = read(["--https-listen-port=6000", "--config", "/etc/w.yaml"], environment, file);
@@ -43,13 +43,13 @@ describe("readConfig", () => {
       expect(() => read([`${flag}=${bad}`])).toThrow(`${flag} "${bad}" must be a whole number of seconds`);
   });
 
-  test("an unknown flag gets the nearest word", () => {
+  test("an unknown flag gets a suggestion", () => {
     expect(() => read(["--data-dri", "/x"])).toThrow(
       new ConfigError('unknown setting --data-dri; did you mean "data-dir"? (see wherry up --help)'),
     );
   });
 
-  test("a bad value is named with its source and what it must be", () => {
+  test("the error for an invalid value names its source and the expected form", () => {
     expect(() => read(["--https-listen-port", "70000"])).toThrow(
       new ConfigError('--https-listen-port "70000" must be at most 65535'),
     );
@@ -58,7 +58,7 @@ describe("readConfig", () => {
     );
   });
 
-  test("a server to join has the API's port unless it names another", () => {
+  test("the port of --server defaults to 6443", () => {
     const server = (url: string) => read(["--server", url, "--token", "0123456789abcdef"]).server;
     expect(server("https://192.0.2.7")).toBe("https://192.0.2.7:6443");
     expect(server("https://boat.example.com/")).toBe("https://boat.example.com:6443");
@@ -67,14 +67,14 @@ describe("readConfig", () => {
     expect(server("https://[2001:db8::7]:7443/")).toBe("https://[2001:db8::7]:7443");
   });
 
-  test("--recover takes the words that there are", () => {
+  test("--recover accepts only snapshot and majority", () => {
     expect(read(["--recover", "snapshot"]).recover).toBe("snapshot");
     expect(read(["--recover", "majority"]).recover).toBe("majority");
     expect(read([]).recover).toBeUndefined();
     expect(() => read(["--recover=all"])).toThrow('--recover "all" must be snapshot or majority');
   });
 
-  test("a port that something else may have is refused before anything is made", () => {
+  test("conflicting ports are rejected", () => {
     expect(() => read(["--etcd-port", "2380"])).toThrow("peer-port and etcd-port are both 2380");
     expect(() => read(["--peer-port", "6443"])).toThrow("https-listen-port and peer-port are both 6443");
     expect(() => read(["--https-listen-port", "30443"])).toThrow(
@@ -85,7 +85,7 @@ describe("readConfig", () => {
     expect(read([...etcd, "--https-listen-port", "2380"]).httpsListenPort).toBe(2380);
   });
 
-  test("an external etcd is given by its URLs, and by nothing that is the embedded store's", () => {
+  test("an external etcd is configured by URLs, and excludes the flags of the embedded store", () => {
     expect(read([]).datastore).toBeUndefined();
     const urls = "https://192.0.2.1:2379,https://192.0.2.2:2379/";
     const files = ["--datastore-cafile", "/ca", "--datastore-certfile", "/crt", "--datastore-keyfile", "/key"];
@@ -99,20 +99,20 @@ describe("readConfig", () => {
     expect(read(["--config", "/w.yaml"], {}, file).datastore?.endpoints).toEqual(["http://192.0.2.1:2379"]);
     expect(read([], { WHERRY_DATASTORE_ENDPOINT: "http://h:1" }).datastore?.endpoints).toEqual(["http://h:1"]);
 
-    const refuses = (flags: string[], message: string | RegExp) => expect(() => read(flags)).toThrow(message);
+    const expectError = (flags: string[], message: string | RegExp) => expect(() => read(flags)).toThrow(message);
     const etcd = ["--datastore-endpoint", "https://192.0.2.1:2379"];
-    refuses(["--datastore-endpoint", "192.0.2.1:2379"], "must be URLs such as https://192.0.2.7:2379");
-    refuses(["--datastore-endpoint", "etcd://192.0.2.1"], "must be URLs such as https://192.0.2.7:2379");
-    refuses(["--datastore-endpoint", "https://192.0.2.1"], "must be URLs such as https://192.0.2.7:2379");
-    refuses(["--datastore-endpoint", ","], "must name at least one URL");
-    refuses(["--datastore-endpoint", "http://a:1,https://b:1"], "use the same scheme for all");
-    refuses(["--datastore-cafile", "/ca"], "--datastore-cafile requires --datastore-endpoint");
-    refuses([...etcd, "--datastore-keyfile", "/key"], "must be set together");
-    refuses(["--datastore-endpoint", "http://a:1", "--datastore-cafile", "/ca"], "requires https");
-    refuses([...etcd, "--server", "https://192.0.2.1:6443"], "--server cannot be used with --datastore-endpoint");
-    refuses([...etcd, "--etcd-port", "2379"], "--etcd-port cannot be used with --datastore-endpoint");
-    refuses([...etcd, "--recover", "snapshot"], "--recover cannot be used with --datastore-endpoint");
-    refuses([...etcd, "--store-reads", "lease"], "--store-reads cannot be used with --datastore-endpoint");
+    expectError(["--datastore-endpoint", "192.0.2.1:2379"], "must be URLs such as https://192.0.2.7:2379");
+    expectError(["--datastore-endpoint", "etcd://192.0.2.1"], "must be URLs such as https://192.0.2.7:2379");
+    expectError(["--datastore-endpoint", "https://192.0.2.1"], "must be URLs such as https://192.0.2.7:2379");
+    expectError(["--datastore-endpoint", ","], "must name at least one URL");
+    expectError(["--datastore-endpoint", "http://a:1,https://b:1"], "use the same scheme for all");
+    expectError(["--datastore-cafile", "/ca"], "--datastore-cafile requires --datastore-endpoint");
+    expectError([...etcd, "--datastore-keyfile", "/key"], "must be set together");
+    expectError(["--datastore-endpoint", "http://a:1", "--datastore-cafile", "/ca"], "requires https");
+    expectError([...etcd, "--server", "https://192.0.2.1:6443"], "--server cannot be used with --datastore-endpoint");
+    expectError([...etcd, "--etcd-port", "2379"], "--etcd-port cannot be used with --datastore-endpoint");
+    expectError([...etcd, "--recover", "snapshot"], "--recover cannot be used with --datastore-endpoint");
+    expectError([...etcd, "--store-reads", "lease"], "--store-reads cannot be used with --datastore-endpoint");
   });
 
   test("there is no etcd port unless one is given", () => {
@@ -121,13 +121,13 @@ describe("readConfig", () => {
     expect(() => read(["--etcd-port", "0"])).toThrow('--etcd-port "0" must be at least 1');
   });
 
-  test("--disable takes several names, at once and one by one", () => {
+  test("--disable accepts a comma-separated list, and can be repeated", () => {
     expect(read(["--disable", "kubelet,proxy"]).disable).toEqual(["kubelet", "proxy"]);
     expect(read(["--disable", "kubelet", "--disable=proxy"]).disable).toEqual(["kubelet", "proxy"]);
     expect(() => read(["--disable", "kublet"])).toThrow(/must be one or more of/);
   });
 
-  test("the DNS server has the tenth address of the Services' network, or another one of it", () => {
+  test("--cluster-dns defaults to the tenth address of the Service CIDR, and must be in that CIDR", () => {
     expect(read([]).clusterDns).toBe("10.43.0.10");
     expect(read(["--service-cidr", "10.96.0.0/12"]).clusterDns).toBe("10.96.0.10");
     expect(read(["--cluster-dns", "10.43.7.7"]).clusterDns).toBe("10.43.7.7");
@@ -135,7 +135,7 @@ describe("readConfig", () => {
       expect(() => read(["--cluster-dns", address])).toThrow(`--cluster-dns ${address} cannot be the DNS server's`);
   });
 
-  test("--dns-forward gives zones to other servers, as flags, in a variable and in the file", () => {
+  test("--dns-forward maps zones to servers, as a flag or as a variable", () => {
     const forwards = [
       { zone: "corp.example", servers: ["192.0.2.53:53"] },
       { zone: ".", servers: ["192.0.2.54:5353"] },
@@ -147,7 +147,7 @@ describe("readConfig", () => {
       expect(() => read(["--dns-forward", wrong])).toThrow("must be ZONE=IP or ZONE=IP:PORT");
   });
 
-  test("--load-balancer-pool takes ranges and networks, but none of the cluster's own", () => {
+  test("--load-balancer-pool accepts ranges and CIDRs that do not overlap the cluster's networks", () => {
     const poolOf = (...flags: string[]) => read(flags).loadBalancerPool?.toString();
     expect(poolOf()).toBeUndefined();
     const parts = ["192.0.2.100-192.0.2.120", "192.0.2.128/28"];
@@ -157,7 +157,7 @@ describe("readConfig", () => {
     expect(() => poolOf("--load-balancer-pool", "10.43.9.0/24")).toThrow("overlaps service-cidr 10.43.0.0/16");
   });
 
-  test("people sign in with an issuer that is told what the cluster is called there", () => {
+  test("OIDC requires an https issuer and a client ID, and reads its secret from a file or a variable", () => {
     const flags = ["--oidc-issuer-url=https://id.example.com", "--oidc-client-id=wherry", "--oidc-groups-claim=groups"];
     expect(read(flags).oidc).toMatchObject({ usernameClaim: "sub", groupsClaim: "groups", groupsPrefix: "" });
     expect(read([]).oidc).toBeUndefined();
@@ -175,7 +175,7 @@ describe("readConfig", () => {
     );
   });
 
-  test("when a node is short of something is said as to a kubelet, and its mistakes are named", () => {
+  test("eviction flags use the kubelet's syntax, and invalid values are reported", () => {
     const { eviction } = read(["--eviction-hard", "memory.available<5%", "--image-gc-high-threshold=90"]).node;
     expect(eviction.thresholds).toEqual([{ signal: "memory.available", least: { percent: 5 }, graceMs: 0 }]);
     expect(eviction.images.highPercent).toBe(90);
@@ -185,7 +185,7 @@ describe("readConfig", () => {
     expect(() => read(["--eviction-pressure-transition-period", "soon"])).toThrow("must be a duration");
   });
 
-  test("networks that overlap are refused", () => {
+  test("overlapping networks are rejected", () => {
     expect(() => read(["--service-cidr", "10.42.128.0/20"])).toThrow(/overlap/);
     expect(read(["--service-cidr", "10.41.0.0/16"]).serviceCidr).toBe("10.41.0.0/16");
   });
@@ -205,7 +205,7 @@ describe("readConfig", () => {
     expect(() => read([], { WHERRY_NODE_IP: address })).toThrow(`WHERRY_NODE_IP ${address}: pods`);
   });
 
-  test("a machine whose network is not there yet is waited for, unless the address is given; mistakes are told before", () => {
+  test("a host without an address throws NoAddressYet, unless --node-ip is set or a setting is invalid", () => {
     const early = {
       environment: {},
       readYaml: () => undefined,
@@ -229,7 +229,7 @@ describe("readConfig", () => {
     expect(read(["--node-name", nodeName]).nodeName).toBe(nodeName);
   });
 
-  test.each(["my_server", "a..b", "a.-b", "Boat"])("--node-name %s is refused", (name) => {
+  test.each(["my_server", "a..b", "a.-b", "Boat"])("--node-name %s is rejected", (name) => {
     expect(() => read(["--node-name", name])).toThrow("must be lower-case letters");
   });
 });

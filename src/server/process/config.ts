@@ -503,18 +503,18 @@ export function readConfig(sources: ConfigSources): Config {
   if (values["audit-log-path"] !== undefined && values["audit-policy-file"] === undefined)
     throw new ConfigError(`${sourceOf("audit-log-path")} requires --audit-policy-file, which defines what is audited`);
   const datastore = datastoreOf(values, sourceOf);
-  const listened = [
+  const portSettings = [
     "https-listen-port",
     ...(datastore === undefined ? (["peer-port", "etcd-port"] as const) : []),
   ] as const;
   const nodePorts = values["service-node-port-range"];
-  for (const [index, one] of listened.entries()) {
+  for (const [index, one] of portSettings.entries()) {
     const port = values[one];
     if (port !== undefined && port >= nodePorts.from && port <= nodePorts.to)
       throw new ConfigError(
         `${one} ${port} is within service-node-port-range ${nodePorts.from}-${nodePorts.to}: a NodePort Service could take the port; choose a port outside that range`,
       );
-    for (const other of listened.slice(index + 1))
+    for (const other of portSettings.slice(index + 1))
       if (values[one] === values[other])
         throw new ConfigError(
           `${one} and ${other} are both ${values[one]}: two listeners cannot share a port; choose different ports`,
@@ -601,7 +601,7 @@ function datastoreOf(
   if (new Set(endpoints.map((url) => new URL(url).protocol)).size > 1)
     throw new ConfigError(`${given} mixes http and https URLs: use the same scheme for all`);
   // These settings apply only to the embedded store.
-  const clashes = {
+  const conflicts = {
     server: "to add a server, start it with the same --datastore-endpoint",
     "etcd-port": "connect etcd clients to the external etcd directly",
     recover: "restore an external etcd with etcdctl snapshot restore",
@@ -610,7 +610,7 @@ function datastoreOf(
   };
   for (const name of ["server", "etcd-port", "recover", "restore", "store-reads"] as const)
     if (values[name] !== undefined)
-      throw new ConfigError(`${sourceOf(name)} cannot be used with ${given}: ${clashes[name]}`);
+      throw new ConfigError(`${sourceOf(name)} cannot be used with ${given}: ${conflicts[name]}`);
   const [caFile, certFile, keyFile] = files.map((name) => values[name]);
   if ((certFile === undefined) !== (keyFile === undefined))
     throw new ConfigError("--datastore-certfile and --datastore-keyfile must be set together");

@@ -13,13 +13,13 @@ beforeEach(async () => {
 afterEach(() => rm(directory, { recursive: true, force: true }));
 
 describe("lockDataDirectory", () => {
-  test("a directory is given back and can be taken again", async () => {
+  test("a directory can be locked again after it is unlocked", async () => {
     const release = await lockDataDirectory(directory);
     await release();
     await (await lockDataDirectory(directory))();
   });
 
-  test("another live process keeps it", async () => {
+  test("a lock that a running process holds is not taken over", async () => {
     const parent = process.ppid;
     const stat = await Bun.file(`/proc/${parent}/stat`).text();
     const start = stat.slice(stat.lastIndexOf(")") + 2).split(" ")[19];
@@ -27,9 +27,9 @@ describe("lockDataDirectory", () => {
     expect(lockDataDirectory(directory)).rejects.toThrow(DataDirectoryInUse);
   });
 
-  test("the lock of a process that is gone, or whose pid now names another, is taken over", async () => {
-    for (const left of [`${process.ppid} 1\n`, "", "\0\0\0\0"]) {
-      await writeFile(join(directory, "lock"), left);
+  test("a lock is taken over if its process has exited or its pid was reused", async () => {
+    for (const content of [`${process.ppid} 1\n`, "", "\0\0\0\0"]) {
+      await writeFile(join(directory, "lock"), content);
       await (await lockDataDirectory(directory))();
     }
     await symlink(`${process.ppid} 1`, join(directory, "lock"));
@@ -37,7 +37,7 @@ describe("lockDataDirectory", () => {
     expect(await readdir(directory)).toEqual([]);
   });
 
-  test("the lock of a process that was killed and that nobody waits for is taken over", async () => {
+  test("the lock of a zombie process is taken over", async () => {
     // The shell execs a command that never reaps its child, so the killed child stays a zombie.
     const parent = Bun.spawn(["sh", "-c", "sleep 600 & echo $!; exec sleep 600"], { stdout: "pipe" });
     try {
@@ -64,7 +64,7 @@ describe("lockDataDirectory", () => {
     }
   });
 
-  test("of many that start at the same time over a stale lock one gets it", async () => {
+  test("only one of several concurrent processes takes over a stale lock", async () => {
     await symlink(`${process.ppid} 1`, join(directory, "lock"));
     const script = `
       import { lockDataDirectory } from ${JSON.stringify(join(import.meta.dir, "host.ts"))};
@@ -75,14 +75,14 @@ describe("lockDataDirectory", () => {
     const starters = Array.from({ length: 6 }, () =>
       Bun.spawn([process.execPath, "-e", script], { stdin: "pipe", stdout: "pipe" }),
     );
-    const said: string[] = [];
+    const outputs: string[] = [];
     for (const { stdout } of starters) {
       const { value } = await stdout.getReader().read();
-      said.push(new TextDecoder().decode(value).trim());
+      outputs.push(new TextDecoder().decode(value).trim());
     }
     for (const { stdin } of starters) stdin.end();
     await Promise.all(starters.map(({ exited }) => exited));
-    expect(said.filter((word) => word === "mine")).toHaveLength(1);
+    expect(outputs.filter((output) => output === "mine")).toHaveLength(1);
   });
 });
 
@@ -90,7 +90,7 @@ test("the host's address is an IPv4 address", () => {
   expect(hostAddress()).toMatch(/^\d+\.\d+\.\d+\.\d+$/);
 });
 
-test("a network namespace is one node's, which is named to the second, and free again afterwards", async () => {
+test("only one node can lock a network namespace, and the error names the holder", async () => {
   const name = `\0wherry-test-${crypto.randomUUID()}`;
   const release = await lockNetwork("/srv/first", name);
   const second = lockNetwork("/srv/second", name);
@@ -101,7 +101,7 @@ test("a network namespace is one node's, which is named to the second, and free 
   await (await lockNetwork("/srv/second", name))();
 });
 
-test("the node that runs is told by its own word, and by nobody who gives another's pid", async () => {
+test("runningNode finds the lock's holder, and ignores a holder that reports another process's pid", async () => {
   const name = `\0wherry-test-${crypto.randomUUID()}`;
   expect(await runningNode(name)).toBeUndefined();
   const release = await lockNetwork(directory, name);
@@ -112,13 +112,13 @@ test("the node that runs is told by its own word, and by nobody who gives anothe
     await chown(directory, 0, 0);
   }
   await release();
-  const liar = createServer((socket) => void socket.end(`process 1 with the data directory ${directory}`));
-  await new Promise<void>((resolve) => liar.listen({ path: name }, resolve));
+  const impostor = createServer((socket) => void socket.end(`process 1 with the data directory ${directory}`));
+  await new Promise<void>((resolve) => impostor.listen({ path: name }, resolve));
   expect(await runningNode(name)).toBeUndefined();
-  await new Promise((resolve) => liar.close(resolve));
+  await new Promise((resolve) => impostor.close(resolve));
 });
 
-test("a node that is slow to answer is waited for", async () => {
+test("runningNode waits for a node that responds slowly", async () => {
   const name = `\0wherry-test-${crypto.randomUUID()}`;
   const busy = createServer((socket) => {
     setTimeout(() => socket.end(`process ${process.pid} with the data directory ${directory}`), 1500);

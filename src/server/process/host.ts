@@ -40,13 +40,13 @@ export function hostAddress(): string | undefined {
 /**
  * Calls `read` until the host has an address, and prints one message if it must wait. A signal still exits the process.
  */
-export async function waitForAddress<T>(read: () => T, clock: Clock, say: (line: string) => void): Promise<T> {
-  for (let told = false; ; told = true) {
+export async function waitForAddress<T>(read: () => T, clock: Clock, print: (line: string) => void): Promise<T> {
+  for (let hasPrinted = false; ; hasPrinted = true) {
     try {
       return read();
     } catch (error) {
       if (!(error instanceof NoAddressYet)) throw error;
-      if (!told) say(`waiting for the network: ${error.message} (check with "ip -4 address")`);
+      if (!hasPrinted) print(`waiting for the network: ${error.message} (check with "ip -4 address")`);
       await sleep(clock, addressCheckMs);
     }
   }
@@ -59,24 +59,26 @@ const addressCheckMs = 500;
  * link that is temporarily down, or an additional interface, is ignored.
  */
 export async function waitForAddressChange(
-  present: string,
+  current: string,
   clock: Clock,
   interfaces: typeof networkInterfaces,
 ): Promise<string> {
   let device: string | undefined;
-  for (let gone = 0; ; ) {
+  for (let misses = 0; ; ) {
     const now = interfaces();
-    device ??= Object.keys(now).find((name) => now[name]?.some(({ address }) => address === present));
-    const there = (device === undefined ? undefined : now[device]) ?? [];
-    const others = there.flatMap(({ family, address }) => (family === "IPv4" && isReachable(address) ? address : []));
-    gone = others.includes(present) ? 0 : gone + 1;
+    device ??= Object.keys(now).find((name) => now[name]?.some(({ address }) => address === current));
+    const addresses = (device === undefined ? undefined : now[device]) ?? [];
+    const others = addresses.flatMap(({ family, address }) =>
+      family === "IPv4" && isReachable(address) ? address : [],
+    );
+    misses = others.includes(current) ? 0 : misses + 1;
     // Wait for a second check, because the interface may briefly have a temporary address.
-    if (gone > 1 && others[0] !== undefined) return others[0];
-    await nextAlignedTick(clock, followAddressMs);
+    if (misses > 1 && others[0] !== undefined) return others[0];
+    await nextAlignedTick(clock, addressChangePollMs);
   }
 }
 
-const followAddressMs = 5000;
+const addressChangePollMs = 5000;
 
 /** Another process is using the data directory. The message names it. */
 export class DataDirectoryInUse extends Error {
@@ -86,7 +88,7 @@ export class DataDirectoryInUse extends Error {
 /**
  * A process's start time in clock ticks since boot, which with the pid identifies it. Undefined if it is not running.
  */
-async function startOf(pid: number): Promise<string | undefined> {
+async function startTimeOf(pid: number): Promise<string | undefined> {
   try {
     const stat = await readFile(`/proc/${pid}/stat`, "utf8");
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
@@ -108,17 +110,17 @@ async function startOf(pid: number): Promise<string | undefined> {
 export async function lockDataDirectory(dataDir: string): Promise<() => Promise<void>> {
   await mkdir(dataDir, { recursive: true, mode: 0o700 });
   const path = join(dataDir, "lock");
-  const mine = `${process.pid} ${(await startOf(process.pid)) ?? ""}`;
+  const ownLock = `${process.pid} ${(await startTimeOf(process.pid)) ?? ""}`;
   for (let tries = 0; tries < 10; tries++) {
     try {
-      await symlink(mine, path);
+      await symlink(ownLock, path);
       return () => rm(path, { force: true });
     } catch (error) {
       if (!hasCode(error, "EEXIST")) throw error;
     }
     const holder = await holderOf(path);
     const [pid = "", start = ""] = holder.split(" ");
-    const running = pid === "" ? undefined : await startOf(Number(pid));
+    const running = pid === "" ? undefined : await startTimeOf(Number(pid));
     if (running !== undefined && running === start && pid !== String(process.pid)) {
       throw new DataDirectoryInUse(
         `cannot use the data directory ${dataDir}: process ${pid} is using it; stop that process, or choose another directory with --data-dir`,
@@ -137,8 +139,8 @@ function hasCode(error: unknown, code: string): boolean {
 
 /** The content of a lock; "" if the lock is missing or empty. */
 async function holderOf(path: string): Promise<string> {
-  const said = await readlink(path).catch(() => readFile(path, "utf8").catch(() => ""));
-  return said.trim();
+  const content = await readlink(path).catch(() => readFile(path, "utf8").catch(() => ""));
+  return content.trim();
 }
 
 /** Removes the lock if it still names `holder`. If another process has taken it meanwhile, its lock is restored. */
@@ -176,7 +178,7 @@ export async function lockNetwork(dataDir: string, name = networkLock): Promise<
     server.listen({ path: name }, () => resolve(false));
   });
   if (taken) {
-    const holder = (await greetingOf(name, 1000)) || "another process";
+    const holder = (await readHolderMessage(name, 1000)) || "another process";
     const advice = "stop that node, start this one in a separate network namespace, or add --disable kubelet,proxy";
     throw new NetworkInUse(
       `cannot run a second node in this network namespace: ${holder} is already running one; ${advice}`,
@@ -193,8 +195,8 @@ export async function lockNetwork(dataDir: string, name = networkLock): Promise<
  */
 export async function runningNode(name = networkLock): Promise<string | undefined> {
   // Use a long timeout. Commands behave differently on a host without a node, so a busy node must not be missed.
-  const greeting = await greetingOf(name, 20_000);
-  const [, pid, dataDir] = /^process (\d+) with the data directory (.+)$/s.exec(greeting) ?? [];
+  const message = await readHolderMessage(name, 20_000);
+  const [, pid, dataDir] = /^process (\d+) with the data directory (.+)$/s.exec(message) ?? [];
   if (pid === undefined || dataDir === undefined) return undefined;
   try {
     // Check the directory's owner too: a setuid binary such as su runs as root, and may have inherited the socket.
@@ -222,7 +224,7 @@ async function holdsSocket(pid: string, name: string): Promise<boolean> {
 }
 
 /** The message in which the lock's holder identifies itself; "" if none arrives in time. */
-function greetingOf(name: string, timeoutMs: number): Promise<string> {
+function readHolderMessage(name: string, timeoutMs: number): Promise<string> {
   return new Promise((resolve) => {
     let text = "";
     const socket = connect({ path: name });

@@ -43,17 +43,20 @@ test("the first start saves its flags for the service, without the token, and la
   expect(await readText(disk, defaults)).toBe(saved);
 });
 
-test.each(["/var/lib/wherry", "/srv/w"])("a first start in %s that fails late is not the first", async (dataDir) => {
-  const disk = await diskWith({ [unitPath]: unit(), [defaults]: "" });
-  await start(disk, ["--data-dir", dataDir, "--log-level", "warn"], { fails: true });
-  await disk.makeDirectory(`${dataDir}/store`);
-  await start(disk, ["--data-dir", dataDir, "--pod-network", "wireguard"]);
-  await start(disk, ["--log-level", "debug"]);
-  const saved = await readText(disk, defaults);
-  expect(saved).toContain("WHERRY_POD_NETWORK=wireguard");
-  expect(saved).not.toContain("LOG_LEVEL");
-  expect(await readText(disk, pointer)).toBe(`${dataDir}\n`);
-});
+test.each(["/var/lib/wherry", "/srv/w"])(
+  "the service is still set up after a failed first start in %s",
+  async (dataDir) => {
+    const disk = await diskWith({ [unitPath]: unit(), [defaults]: "" });
+    await start(disk, ["--data-dir", dataDir, "--log-level", "warn"], { fails: true });
+    await disk.makeDirectory(`${dataDir}/store`);
+    await start(disk, ["--data-dir", dataDir, "--pod-network", "wireguard"]);
+    await start(disk, ["--log-level", "debug"]);
+    const saved = await readText(disk, defaults);
+    expect(saved).toContain("WHERRY_POD_NETWORK=wireguard");
+    expect(saved).not.toContain("LOG_LEVEL");
+    expect(await readText(disk, pointer)).toBe(`${dataDir}\n`);
+  },
+);
 
 test.each<[string, Record<string, string>, string?]>([
   ["has a node", { "/var/lib/wherry/cluster-uid": "" }],

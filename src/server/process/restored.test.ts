@@ -9,27 +9,27 @@ const main = join(import.meta.dir, "../../main.ts");
 const oldBackups = join(import.meta.dir, "../../backup/testdata");
 const environment = { ...process.env, WHERRY_BACKUP_PASSPHRASE: "a passphrase for tests" };
 
-const run = (words: readonly string[], more: Readonly<Record<string, string>> = {}) =>
-  Bun.spawn([process.execPath, main, ...words], {
-    env: { ...environment, ...more },
+const run = (args: readonly string[], extraEnv: Readonly<Record<string, string>> = {}) =>
+  Bun.spawn([process.execPath, main, ...args], {
+    env: { ...environment, ...extraEnv },
     stdin: "ignore",
     stdout: "pipe",
     stderr: "pipe",
   });
 
-async function wherry(words: readonly string[], more?: Readonly<Record<string, string>>): Promise<string> {
-  const command = run(words, more);
+async function wherry(args: readonly string[], extraEnv?: Readonly<Record<string, string>>): Promise<string> {
+  const command = run(args, extraEnv);
   const [out, err, code] = await Promise.all([
     new Response(command.stdout).text(),
     new Response(command.stderr).text(),
     command.exited,
   ]);
-  if (code !== 0) throw new Error(`wherry ${words.join(" ")} ended with ${code}: ${err}`);
+  if (code !== 0) throw new Error(`wherry ${args.join(" ")} ended with ${code}: ${err}`);
   return out;
 }
 
 /** Runs `work` while a server without a kubelet or a proxy runs on `dataDir`. */
-async function whileUp(dataDir: string, work: (kubeconfig: Readonly<Record<string, string>>) => Promise<void>) {
+async function withServer(dataDir: string, work: (kubeconfig: Readonly<Record<string, string>>) => Promise<void>) {
   const port = String(await freePort());
   const flags = ["--data-dir", dataDir, "--https-listen-port", port, "--bind-address", "127.0.0.1"];
   const node = run(["up", ...flags, "--node-ip", "192.0.2.7", "--disable", "kubelet,proxy"]);
@@ -44,7 +44,7 @@ async function whileUp(dataDir: string, work: (kubeconfig: Readonly<Record<strin
   }
 }
 
-test("a backup of every release becomes a server that has its objects and reads its Secrets, and so does a backup of that one", async () => {
+test("a backup from each release restores with its objects and Secrets, and so does a new backup of the result", async () => {
   const directory = await mkdtemp(join(tmpdir(), "wherry-restored-"));
   const pin = ["get", "secret", "till", "-n", "shop", "-o", "jsonpath={.data.pin}"];
   try {
@@ -54,8 +54,8 @@ test("a backup of every release becomes a server that has its objects and reads 
       expect(await wherry(["restore", join(oldBackups, file), "--data-dir", first])).toContain(
         "Restored the backup of",
       );
-      let made = "";
-      await whileUp(first, async (kubeconfig) => {
+      let newBackup = "";
+      await withServer(first, async (kubeconfig) => {
         expect(await wherry(pin, kubeconfig)).toBe(btoa("4711"));
         expect(await wherry(["get", "deployments", "-n", "shop", "-o", "name"], kubeconfig)).toBe(
           "deployment.apps/web\n",
@@ -64,14 +64,14 @@ test("a backup of every release becomes a server that has its objects and reads 
         const again = await wherry(["restore", join(oldBackups, file), "-n", "shop"], kubeconfig);
         expect(again).toContain("secrets/till restored\ndeployments/web already exists, unchanged\n");
         expect(await wherry(pin, kubeconfig)).toBe(btoa("4711"));
-        const words = ["backup", "now", "--to", join(directory, "backups")];
-        made = (await wherry(words, kubeconfig)).split(" ")[0] ?? "";
+        const args = ["backup", "now", "--to", join(directory, "backups")];
+        newBackup = (await wherry(args, kubeconfig)).split(" ")[0] ?? "";
       });
-      await wherry(["restore", made, "--data-dir", second]);
+      await wherry(["restore", newBackup, "--data-dir", second]);
       expect(await readFile(join(second, "pki/ca.crt"), "utf8")).toBe(
         await readFile(join(first, "pki/ca.crt"), "utf8"),
       );
-      await whileUp(second, async (kubeconfig) => expect(await wherry(pin, kubeconfig)).toBe(btoa("4711")));
+      await withServer(second, async (kubeconfig) => expect(await wherry(pin, kubeconfig)).toBe(btoa("4711")));
     }
   } finally {
     await rm(directory, { recursive: true, force: true });

@@ -118,25 +118,25 @@ export interface SettingSources {
   readonly inherited?: { readonly source: string; readonly values: Settings } | undefined;
 }
 
-function unknownSetting(of: ServerCommand, given: string, shown: string): ConfigError {
-  const names = settingsOf(of).map(({ name }) => name);
-  return new ConfigError(`unknown setting ${shown}${didYouMean(given, names)} (see wherry ${of.name} --help)`);
+function unknownSetting(command: ServerCommand, given: string, shown: string): ConfigError {
+  const names = settingsOf(command).map(({ name }) => name);
+  return new ConfigError(`unknown setting ${shown}${didYouMean(given, names)} (see wherry ${command.name} --help)`);
 }
 
-function fromFlags(of: ServerCommand, argv: readonly string[]): Record<string, unknown> {
+function fromFlags(command: ServerCommand, argv: readonly string[]): Record<string, unknown> {
   const values: Record<string, unknown> = {};
   for (let at = 0; at < argv.length; at++) {
-    const word = argv[at] ?? "";
-    const match = /^--([^=]+)(?:=([\s\S]*))?$/.exec(word);
+    const argument = argv[at] ?? "";
+    const match = /^--([^=]+)(?:=([\s\S]*))?$/.exec(argument);
     if (!match)
       throw new ConfigError(
-        `unexpected argument "${word}": wherry ${of.name} takes only flags; see wherry ${of.name} --help`,
+        `unexpected argument "${argument}": wherry ${command.name} takes only flags; see wherry ${command.name} --help`,
       );
     const name = match[1] ?? "";
-    const setting = settingsOf(of).find((one) => one.name === name);
-    if (setting === undefined) throw unknownSetting(of, name, `--${name}`);
+    const setting = settingsOf(command).find((one) => one.name === name);
+    if (setting === undefined) throw unknownSetting(command, name, `--${name}`);
     const value = match[2] ?? (setting.value === "" ? "true" : argv[++at]);
-    if (value === undefined) throw new ConfigError(`--${name} needs a value; see wherry ${of.name} --help`);
+    if (value === undefined) throw new ConfigError(`--${name} needs a value; see wherry ${command.name} --help`);
     // Repeatable flags accumulate. For any other flag, the last value wins.
     values[name] =
       repeatableSettings.has(name) && typeof values[name] === "string" ? `${values[name]},${value}` : value;
@@ -144,58 +144,60 @@ function fromFlags(of: ServerCommand, argv: readonly string[]): Record<string, u
   return values;
 }
 
-function fromEnvironment(of: ServerCommand, environment: SettingSources["environment"]): Record<string, unknown> {
+function fromEnvironment(command: ServerCommand, environment: SettingSources["environment"]): Record<string, unknown> {
   const values: Record<string, unknown> = {};
-  for (const { name } of settingsOf(of)) {
+  for (const { name } of settingsOf(command)) {
     const value = environment[variableOf(name)];
     if (value !== undefined && value !== "") values[name] = value;
   }
   return values;
 }
 
-function fromFile(of: ServerCommand, path: string, readYaml: SettingSources["readYaml"]): Record<string, unknown> {
+function fromFile(command: ServerCommand, path: string, readYaml: SettingSources["readYaml"]): Record<string, unknown> {
   let content: unknown;
   try {
     content = readYaml(path);
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause);
-    throw new ConfigError(`cannot read the configuration file ${path}: ${why}`, { cause });
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    throw new ConfigError(`cannot read the configuration file ${path}: ${reason}`, { cause });
   }
   if (content === null || content === undefined) return {};
   const record = z.record(z.string(), z.unknown()).safeParse(content);
   if (!record.success) throw new ConfigError(`the configuration file ${path} must be a YAML mapping of keys to values`);
   for (const name of Object.keys(record.data))
-    if (!settingsOf(of).some((setting) => setting.name === name))
-      throw unknownSetting(of, name, `"${name}" in ${path}`);
+    if (!settingsOf(command).some((setting) => setting.name === name))
+      throw unknownSetting(command, name, `"${name}" in ${path}`);
   return record.data;
 }
 
 /** The settings in this process's own flags and variables. Throws ConfigError. */
-export function commandLineSettings(of: ServerCommand, { argv, environment }: SettingSources): Settings {
-  const values = { ...fromEnvironment(of, environment), ...fromFlags(of, argv) };
+export function commandLineSettings(command: ServerCommand, { argv, environment }: SettingSources): Settings {
+  const values = { ...fromEnvironment(command, environment), ...fromFlags(command, argv) };
   return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, settingText(value)]));
 }
 
 /** The settings that are not left at their defaults, as they would be written in flags. Throws ConfigError. */
-export function givenSettings(of: ServerCommand, sources: SettingSources): Settings {
-  const { values } = readSettings(of, z.record(z.string(), z.unknown()), sources);
+export function givenSettings(command: ServerCommand, sources: SettingSources): Settings {
+  const { values } = readSettings(command, z.record(z.string(), z.unknown()), sources);
   return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, settingText(value)]));
 }
 
 /** Flags override variables, variables override the file, and the file overrides the defaults. Throws ConfigError. */
 export function readSettings<T>(
-  of: ServerCommand,
+  command: ServerCommand,
   schema: z.ZodType<T>,
   sources: SettingSources,
 ): { readonly values: T; readonly given: readonly string[]; readonly sourceOf: (name: string) => string } {
-  const flags = fromFlags(of, sources.argv);
-  const variables = fromEnvironment(of, sources.environment);
+  const flags = fromFlags(command, sources.argv);
+  const variables = fromEnvironment(command, sources.environment);
   const inherited = Object.fromEntries(
-    Object.entries(sources.inherited?.values ?? {}).filter(([name]) => settingsOf(of).some((one) => one.name === name)),
+    Object.entries(sources.inherited?.values ?? {}).filter(([name]) =>
+      settingsOf(command).some((one) => one.name === name),
+    ),
   );
   const ownPath = flags.config ?? variables.config;
   const path = ownPath ?? inherited.config;
-  const file = typeof path === "string" ? fromFile(of, path, sources.readYaml) : {};
+  const file = typeof path === "string" ? fromFile(command, path, sources.readYaml) : {};
   const lower = ownPath === undefined ? { ...file, ...inherited } : { ...inherited, ...file };
   const merged: Record<string, unknown> = { ...sources.defaults, ...lower, ...variables, ...flags };
   const fileOf = (name: string) =>

@@ -22,7 +22,7 @@ import { directoriesOf, removeEmpty, removeNode, surveyNode, unmountBelow } from
 const recordRole = (dataDir: string, role: string) =>
   writeFileSync(join(dataDir, "installation.json"), JSON.stringify({ role }));
 
-test("a data directory on a disk of its own stays after uninstall, without an error (needs root)", async () => {
+test("a data directory that is a mount point is left in place, without an error (needs root)", async () => {
   const directory = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", directory]).status).toBe(0);
   try {
@@ -34,10 +34,10 @@ test("a data directory on a disk of its own stays after uninstall, without an er
   }
 });
 
-test("a volume that is still in use is unmounted before files are removed, and keeps its own (needs root)", async () => {
+test("a volume that is still in use is unmounted first, so that its files are not deleted (needs root)", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   const [storage, volume] = [join(dataDir, "storage"), join(dataDir, "kubelet")];
-  for (const folder of [storage, volume]) mkdirSync(folder);
+  for (const directory of [storage, volume]) mkdirSync(directory);
   writeFileSync(join(storage, "file"), "kept");
   recordRole(dataDir, "server");
   expect(spawnSync("mount", ["--bind", storage, volume]).status).toBe(0);
@@ -59,32 +59,35 @@ test("an empty data directory is removed", async () => {
   expect(existsSync(directory)).toBe(false);
 });
 
-test("of a witness its directory is removed, and nothing that a node beside it may use", async () => {
+test("for a witness, only the data directory is removed", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   for (const entry of ["pki", "witness"]) mkdirSync(join(dataDir, entry));
   writeFileSync(join(dataDir, "pki/peer.key"), "");
   const node = { dataDir, dockerHost: undefined };
   expect(await surveyNode(node)).toEqual([`${dataDir} (witness, pki), including the witness's voting state`]);
-  const said: string[] = [];
-  await removeNode(node, async (line) => void said.push(line));
-  expect(said).toEqual([`Removed ${dataDir}.`]);
+  const output: string[] = [];
+  await removeNode(node, async (line) => void output.push(line));
+  expect(output).toEqual([`Removed ${dataDir}.`]);
   expect(existsSync(dataDir)).toBe(false);
 });
 
-test("the folder of volumes goes when it is empty, and stays with a word when it is not", async () => {
+test("the storage directory is removed if it is empty, and is otherwise kept and reported", async () => {
   const uninstalled = async (...volumes: string[]) => {
     const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
     for (const entry of ["witness", "storage", ...volumes]) mkdirSync(join(dataDir, entry));
     recordRole(dataDir, "witness");
-    const said: string[] = [];
-    await removeNode({ dataDir, dockerHost: undefined }, async (line) => void said.push(line.replace(dataDir, "DIR")));
+    const output: string[] = [];
+    await removeNode(
+      { dataDir, dockerHost: undefined },
+      async (line) => void output.push(line.replace(dataDir, "DIR")),
+    );
     const left = existsSync(dataDir) ? readdirSync(dataDir, { recursive: true }) : undefined;
     rmSync(dataDir, { recursive: true, force: true });
-    return { said, left };
+    return { output, left };
   };
-  expect(await uninstalled()).toEqual({ said: ["Removed DIR."], left: undefined });
+  expect(await uninstalled()).toEqual({ output: ["Removed DIR."], left: undefined });
   expect(await uninstalled("storage/pvc-1")).toEqual({
-    said: [
+    output: [
       "Volume data was kept in DIR/storage. Delete that directory if you no longer need it.",
       "Removed the node's other data.",
     ],
@@ -149,15 +152,15 @@ test("the containers and the network of another node on the host are kept", asyn
     return join(top, name);
   };
   const uninstall = async (dataDir: string, otherNode?: string) => {
-    const said: string[] = [];
+    const output: string[] = [];
     const node = { dataDir, dockerHost: `unix://${top}/docker.sock` };
     await removeNode(
       node,
-      async (line) => void said.push(line),
+      async (line) => void output.push(line),
       async () => otherNode,
     );
     expect(existsSync(dataDir)).toBe(false);
-    return said.join("\n");
+    return output.join("\n");
   };
   try {
     const restored = create("restored", "kubelet", "uid");

@@ -61,13 +61,13 @@ export async function surveyHost(node: LocalNode): Promise<string[]> {
 /**
  * Disables a service before deleting its data, and removes the executable last, so that a failed run can be repeated.
  */
-export async function cleanHost(node: LocalNode, say: (line: string) => Promise<void>): Promise<void> {
+export async function cleanHost(node: LocalNode, print: (line: string) => Promise<void>): Promise<void> {
   for (const dataDir of await directoriesOf(node)) {
     const services = await servicesOf(realDisk, dataDir);
     for (const { unit } of services) await stopService(unit);
-    if ((await surveyNode({ dataDir })).length > 0) await removeNode({ ...node, dataDir }, say);
+    if ((await surveyNode({ dataDir })).length > 0) await removeNode({ ...node, dataDir }, print);
     for (const kind of services) {
-      for (const line of await releaseService(realDisk, kind, !node.program)) await say(line);
+      for (const line of await releaseService(realDisk, kind, !node.program)) await print(line);
       // It stays if it has the other service's pointer, or the administrator's files.
       await rmdir(dirname(kind.pointer)).catch(() => undefined);
     }
@@ -75,15 +75,15 @@ export async function cleanHost(node: LocalNode, say: (line: string) => Promise<
   if (!node.program) return;
   const hasFiles = (await installedFiles()).length > 0;
   if (hasFiles) await removeInstallation();
-  if (isPackaged()) await say('The Debian package is still installed. To remove it, run "apt remove wherry".');
-  else if (hasFiles) await say("Removed the service and the binary.");
+  if (isPackaged()) await print('The Debian package is still installed. To remove it, run "apt remove wherry".');
+  else if (hasFiles) await print("Removed the service and the binary.");
 }
 
 /** Describes what would be removed of one node. Empty if the directory contains no node. */
 export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promise<string[]> {
   const present = await ownEntriesIn(realDisk, dataDir);
   if (present.length === 0) return [];
-  if (isOfWitness(dataDir)) return [`${dataDir} (${present.join(", ")}), including the witness's voting state`];
+  if (isWitnessDirectory(dataDir)) return [`${dataDir} (${present.join(", ")}), including the witness's voting state`];
   return [
     "all containers of this node's pods",
     "the proxy process, its nftables rules and its private address",
@@ -98,19 +98,19 @@ export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promi
  */
 export async function removeNode(
   { dataDir, dockerHost }: Pick<LocalNode, "dataDir" | "dockerHost">,
-  say: (line: string) => Promise<void>,
+  print: (line: string) => Promise<void>,
   findRunningNode: () => Promise<string | undefined> = runningNode,
 ): Promise<void> {
   const unlock = await lockDataDirectory(dataDir);
   const trashes = trashDirectoriesOf(dataDir);
   try {
     // A witness's host may also run a node, which then owns the containers and the network.
-    if (!isOfWitness(dataDir)) await removeFromHost(dataDir, dockerHost, await findRunningNode(), say);
+    if (!isWitnessDirectory(dataDir)) await removeFromHost(dataDir, dockerHost, await findRunningNode(), print);
     const keptImage = await releasePool(dataDir);
     if (keptImage !== undefined)
-      await say(`Replicated volumes were kept in ${keptImage}. Delete that file if you no longer need them.`);
+      await print(`Replicated volumes were kept in ${keptImage}. Delete that file if you no longer need them.`);
     for (const entry of (await ownEntriesIn(realDisk, dataDir)).filter((name) => name !== "lock"))
-      await removeEntry(join(dataDir, entry), say);
+      await removeEntry(join(dataDir, entry), print);
   } finally {
     await unlock();
   }
@@ -118,7 +118,7 @@ export async function removeNode(
   for (const trash of trashes.filter((path) => existsSync(path)))
     if (readdirSync(trash).length === 0) await removeEmpty(trash);
     else
-      await say(
+      await print(
         `Deleted volumes were kept in ${trash}, and no longer expire. Delete that directory to free the space.`,
       );
   const storage = join(dataDir, "storage");
@@ -126,20 +126,20 @@ export async function removeNode(
   if (volumes === 0) await removeEmpty(storage);
   const others = readdirSync(dataDir).filter((name) => !["storage", poolImageName, keepFile].includes(name));
   if (volumes && readdirSync(storage).some((name) => name !== trashDirectoryName))
-    await say(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
+    await print(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
   const kept = (await keptEntriesIn(realDisk, dataDir)).filter((name) => others.includes(name));
   if (kept.length > 0)
-    await say(
+    await print(
       `These entries existed before the node, and were kept. They may still contain some of its files: ${kept.join(", ")}.`,
     );
   else await rm(join(dataDir, keepFile), { force: true });
   if (others.length > 0)
-    await say(
+    await print(
       `Removed the node's data; ${dataDir} was kept because it contains files that Wherry did not create: ${others.join(", ")}.`,
     );
-  else if (readdirSync(dataDir).length > 0) await say("Removed the node's other data.");
-  else if (await removeEmpty(dataDir)) await say(`Removed ${dataDir}.`);
-  else await say(`Removed the node's data; ${dataDir} was kept because it is a mount point.`);
+  else if (readdirSync(dataDir).length > 0) await print("Removed the node's other data.");
+  else if (await removeEmpty(dataDir)) await print(`Removed ${dataDir}.`);
+  else await print(`Removed the node's data; ${dataDir} was kept because it is a mount point.`);
 }
 
 /**
@@ -150,7 +150,7 @@ async function removeFromHost(
   dataDir: string,
   dockerHost: string | undefined,
   otherNode: string | undefined,
-  say: (line: string) => Promise<void>,
+  print: (line: string) => Promise<void>,
 ): Promise<void> {
   const { log, clock } = realEnv({ logLevel: "error", logFormat: "text" });
   const clusterUid = clusterUidOf(dataDir);
@@ -167,39 +167,39 @@ async function removeFromHost(
   // Docker cannot stop a container that is frozen.
   await removeGuard(dataDir, clock, log);
   if (clusterUid === undefined && hasRun)
-    await say(`No containers were removed, because ${clusterUidPath(dataDir)} is missing. Check "docker ps --all".`);
-  else if (clusterUid === undefined || sharesContainers) await say("The node never started a container.");
+    await print(`No containers were removed, because ${clusterUidPath(dataDir)} is missing. Check "docker ps --all".`);
+  else if (clusterUid === undefined || sharesContainers) await print("The node never started a container.");
   else {
     const host = dockerHost ?? process.env.DOCKER_HOST ?? defaultDockerHost;
     const runtime = createDockerRuntime({ dockerHost: host, clusterUid, dataDir, clock, log });
     const count = await removeContainers(runtime);
     await rm(markerDirectory(dataDir), { recursive: true, force: true });
     await removeBrokenLogLinks(realPodFiles);
-    await say(`Removed ${count} containers.`);
+    await print(`Removed ${count} containers.`);
   }
   const keepsDirectory = (await keptEntriesIn(realDisk, dataDir)).includes("proxy");
   await stopProxy(join(dataDir, "proxy"), { clock, log, keepsRules: otherNode !== undefined, keepsDirectory });
-  if (otherNode !== undefined) await say(`The pod network was kept, because the node in ${otherNode} uses it.`);
-  else if (hasRun) await removeNetwork(dataDir, log, say);
+  if (otherNode !== undefined) await print(`The pod network was kept, because the node in ${otherNode} uses it.`);
+  else if (hasRun) await removeNetwork(dataDir, log, print);
   await unmountBelow(dataDir);
   await rm(offlineCacheDirectory(dataDir), { recursive: true, force: true });
 }
 
 /** A symbolic link is not followed, because its target may also contain other files. */
-async function removeEntry(path: string, say: (line: string) => Promise<void>): Promise<void> {
+async function removeEntry(path: string, print: (line: string) => Promise<void>): Promise<void> {
   const target = existsSync(path) && lstatSync(path).isSymbolicLink() ? realpathSync(path) : undefined;
   await removeUnlessMounted(path);
   if (target !== undefined)
-    await say(`${path} was a symbolic link, so ${target} was kept. Delete the node's data and keys there yourself.`);
+    await print(`${path} was a symbolic link, so ${target} was kept. Delete the node's data and keys there yourself.`);
 }
 
 /** Removes the pod network and the other host-wide state, whichever node created it. */
-async function removeNetwork(dataDir: string, log: Log, say: (line: string) => Promise<void>): Promise<void> {
-  await say("Removed the proxy and its rules.");
+async function removeNetwork(dataDir: string, log: Log, print: (line: string) => Promise<void>): Promise<void> {
+  await print("Removed the proxy and its rules.");
   await createPodNetwork(log, defaultPrivateAddress, join(dataDir, "wireguard.key")).removeNode();
   await new LoadBalancerAddresses(log).hold([]);
   await removePolicies();
-  await say("Removed the pod network.");
+  await print("Removed the pod network.");
   for (const path of [logindSettings, oldLogindSettings]) await rm(path, { force: true });
 }
 
@@ -215,7 +215,7 @@ export async function removeEmpty(directory: string): Promise<boolean> {
 }
 
 /** Whether the directory belongs to a witness, which runs no pods. */
-function isOfWitness(dataDir: string): boolean {
+function isWitnessDirectory(dataDir: string): boolean {
   return existsSync(join(dataDir, "witness")) && !existsSync(join(dataDir, "store"));
 }
 

@@ -26,50 +26,38 @@ function start(port: number, ...more: string[]) {
 
 const namespaces = Bun.spawnSync(["unshare", "-n", "-u", "true"]).success;
 
-test.skipIf(!namespaces)(
-  "a node that boots before its network waits for an address, follows the one it has, and any host name will do",
-  async () => {
-    const main = join(import.meta.dir, "../../main.ts");
-    const node = [process.execPath, main, "up", "--data-dir", directory, "--disable", "kubelet,proxy"];
-    const boot = ["unshare", "-n", "-u", "sh", "-c", 'echo my_server >/proc/sys/kernel/hostname; exec "$@"', "sh"];
-    const early = Bun.spawn([...boot, ...node], { stdin: "ignore", stdout: "pipe", stderr: "pipe" });
-    const inside = (...command: string[]) => {
-      const ran = Bun.spawnSync(["nsenter", "-t", String(early.pid), "-n", ...command]);
-      return ran.success ? ran.stdout.toString() : ran.stderr.toString();
-    };
-    try {
-      const said = await early.stderr.getReader().read();
-      expect(new TextDecoder().decode(said.value)).toStartWith("waiting for the network: ");
-      const links =
-        "ip link set lo up; ip link add uplink type veth peer name far; ip link set far up; ip link set uplink up";
-      expect(inside("sh", "-c", `${links}; ip addr add 192.0.2.9/24 dev uplink`)).toBe("");
-      const out = early.stdout.getReader();
-      const line = async () => new TextDecoder().decode((await out.read()).value);
-      expect(await line()).toBe("ready https://192.0.2.9:6443 node=my-server\n");
+test.skipIf(!namespaces)("a node waits for an IP address, follows its changes, and accepts any hostname", async () => {
+  const main = join(import.meta.dir, "../../main.ts");
+  const node = [process.execPath, main, "up", "--data-dir", directory, "--disable", "kubelet,proxy"];
+  const boot = ["unshare", "-n", "-u", "sh", "-c", 'echo my_server >/proc/sys/kernel/hostname; exec "$@"', "sh"];
+  const early = Bun.spawn([...boot, ...node], { stdin: "ignore", stdout: "pipe", stderr: "pipe" });
+  const inside = (...command: string[]) => {
+    const result = Bun.spawnSync(["nsenter", "-t", String(early.pid), "-n", ...command]);
+    return result.success ? result.stdout.toString() : result.stderr.toString();
+  };
+  try {
+    const stderr = await early.stderr.getReader().read();
+    expect(new TextDecoder().decode(stderr.value)).toStartWith("waiting for the network: ");
+    const links =
+      "ip link set lo up; ip link add uplink type veth peer name far; ip link set far up; ip link set uplink up";
+    expect(inside("sh", "-c", `${links}; ip addr add 192.0.2.9/24 dev uplink`)).toBe("");
+    const out = early.stdout.getReader();
+    const line = async () => new TextDecoder().decode((await out.read()).value);
+    expect(await line()).toBe("ready https://192.0.2.9:6443 node=my-server\n");
 
-      expect(inside("sh", "-c", "ip addr flush dev uplink; ip addr add 192.0.2.91/24 dev uplink")).toBe("");
-      expect(await line()).toBe("ready https://192.0.2.91:6443 node=my-server\n");
-      const certificate = new X509Certificate(await readFile(join(directory, "pki/apiserver.crt")));
-      expect(certificate.subjectAltName).toContain("192.0.2.91");
-      const kubeconfig = join(directory, "kubeconfig.yaml");
-      const get = [
-        process.execPath,
-        main,
-        "--kubeconfig",
-        kubeconfig,
-        "get",
-        "endpoints",
-        "kubernetes",
-        "--no-headers",
-      ];
-      let endpoints = "";
-      while (!endpoints.includes(" 192.0.2.91:6443 ")) endpoints = inside(...get);
-    } finally {
-      early.kill("SIGTERM");
-    }
-    expect(await early.exited).toBe(0);
-  },
-);
+    expect(inside("sh", "-c", "ip addr flush dev uplink; ip addr add 192.0.2.91/24 dev uplink")).toBe("");
+    expect(await line()).toBe("ready https://192.0.2.91:6443 node=my-server\n");
+    const certificate = new X509Certificate(await readFile(join(directory, "pki/apiserver.crt")));
+    expect(certificate.subjectAltName).toContain("192.0.2.91");
+    const kubeconfig = join(directory, "kubeconfig.yaml");
+    const get = [process.execPath, main, "--kubeconfig", kubeconfig, "get", "endpoints", "kubernetes", "--no-headers"];
+    let endpoints = "";
+    while (!endpoints.includes(" 192.0.2.91:6443 ")) endpoints = inside(...get);
+  } finally {
+    early.kill("SIGTERM");
+  }
+  expect(await early.exited).toBe(0);
+});
 
 async function firstLine(node: ReturnType<typeof start>): Promise<string> {
   const { value } = await node.stdout.getReader().read();
@@ -81,7 +69,7 @@ async function version(port: number): Promise<number> {
   return (await fetch(`https://127.0.0.1:${port}/version`, { tls })).status;
 }
 
-test("a node outlives the reader of its log, and ends with 0 on SIGTERM", async () => {
+test("a node survives a closed log pipe, and exits with 0 on SIGTERM", async () => {
   const port = await freePort();
   const node = start(port);
   const out = node.stdout.getReader();
@@ -94,7 +82,7 @@ test("a node outlives the reader of its log, and ends with 0 on SIGTERM", async 
   expect(await node.exited).toBe(0);
 });
 
-test("a port that is taken is said with the port, and the directory is free again", async () => {
+test("a port conflict is reported with the port, and the data directory is unlocked", async () => {
   const port = await freePort();
   const other = createServer();
   await new Promise<void>((resolve) => other.listen(port, "127.0.0.1", resolve));
@@ -110,7 +98,7 @@ test("a port that is taken is said with the port, and the directory is free agai
   expect(await again.exited).toBe(0);
 });
 
-test("a damaged store is refused with file, byte and flag; with the flag it serves what is whole, and says what is lost", async () => {
+test("a corrupt store fails the start with its location, and --recover snapshot serves the intact part and logs the loss", async () => {
   const port = await freePort();
   const node = start(port);
   await firstLine(node);
@@ -134,9 +122,9 @@ test("a damaged store is refused with file, byte and flag; with the flag it serv
   bytes[at] = 0;
   await writeFile(log, bytes);
 
-  const refused = start(port);
-  const text = await new Response(refused.stderr).text();
-  expect(await refused.exited).toBe(1);
+  const failed = start(port);
+  const text = await new Response(failed.stderr).text();
+  expect(await failed.exited).toBe(1);
   const error = text.split("\n").find((line) => line.startsWith("error: "));
   expect(error).toMatch(/wal\/000000000001\.wal is damaged at byte \d+: .*--recover snapshot/);
 
@@ -145,8 +133,8 @@ test("a damaged store is refused with file, byte and flag; with the flag it serv
   const found = (name: string) => fetch(`${url}/${name}`, { headers, tls }).then(({ status }) => status);
   expect([await found("first"), await found("second"), await found("third")]).toEqual([200, 404, 404]);
   again.kill("SIGTERM");
-  const said = await new Response(again.stderr).text();
+  const stderr = await new Response(again.stderr).text();
   expect(await again.exited).toBe(0);
-  const told = said.split("\n").find((line) => line.includes("rebuilt the store from its intact data"));
-  expect(told).toMatch(/damaged=\S+store\.damaged-1 .*lost="?entries \d+ to \d+/);
+  const logLine = stderr.split("\n").find((line) => line.includes("rebuilt the store from its intact data"));
+  expect(logLine).toMatch(/damaged=\S+store\.damaged-1 .*lost="?entries \d+ to \d+/);
 });

@@ -169,15 +169,15 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     env,
   );
 
-  const doors = new NetnsDialer(selfCommand("inner-door"));
+  const netnsDialer = new NetnsDialer(selfCommand("inner-door"));
   releaseMemoryWhenIdle(env.clock);
-  const ended = Promise.withResolvers<number>();
+  const exit = Promise.withResolvers<number>();
   for (const signal of ["SIGTERM", "SIGINT"] as const)
     process.on(signal, () => {
       installation.cancelRestart();
-      ended.resolve(0);
+      exit.resolve(0);
     });
-  void installation.stopping.then(ended.resolve);
+  void installation.stopping.then(exit.resolve);
   // Keep running if the terminal closes, or if the reader of the log exits.
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
@@ -185,7 +185,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     env.log.error("unhandled promise rejection, shutting down; this is a bug in Wherry", {
       error: describeError(error),
     });
-    ended.resolve(1);
+    exit.resolve(1);
   });
 
   const addressLink = new LoadBalancerAddresses(env.log.with({ area: "load-balancer" }));
@@ -207,8 +207,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   const startNode = config.agent
     ? (await import("../agent/agent.ts")).startAgent
     : (await import("../server.ts")).startServer;
-  const start = (present: Config): Promise<Server> =>
-    startNode(present, {
+  const start = (currentConfig: Config): Promise<Server> =>
+    startNode(currentConfig, {
       ...env,
       peers: linkWithFallbackAddresses(env.peers, config),
       version,
@@ -248,7 +248,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       dialer: {
         ...realDialer,
         callGrpc: async (...call) => (await import("../../env/real/net/grpc_call.ts")).callGrpc(...call),
-        connectInside: (...where) => doors.connect(...where),
+        connectInside: (...target) => netnsDialer.connect(...target),
       },
       storageDirectories: realVolumeDirectories,
       directoryCopies: async () => (await import("../../volumes/move/real/directory_copies.ts")).realDirectoryCopies,
@@ -278,39 +278,39 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         }),
       failed: (error) => {
         env.log.error("fatal error, shutting down the node", { error: describeError(error) });
-        ended.resolve(codeOf(error));
+        exit.resolve(codeOf(error));
       },
     });
   let server: Server | undefined;
   try {
     // If the node IP changes, restart the server in this process. Pods, rules and proxied connections are unaffected.
-    for (let present = config; ; ) {
-      const starting = start(present);
+    for (let currentConfig = config; ; ) {
+      const starting = start(currentConfig);
       // If a signal arrives while the start hangs, abandon the start. It needs no cleanup.
       starting.catch(() => undefined);
-      const first = await Promise.race([starting, ended.promise]);
+      const first = await Promise.race([starting, exit.promise]);
       if (typeof first === "number") return first;
       server = first;
       await setup.afterStart(config, env.log);
       first.ready.then(
         async () => {
           await installation.markReady();
-          process.stdout.write(`ready ${first.url} node=${present.nodeName}\n`);
+          process.stdout.write(`ready ${first.url} node=${currentConfig.nodeName}\n`);
         },
         (error) => env.log.debug("the node did not become ready", { error: describeError(error) }),
       );
       const moved = config.isNodeIpGiven
-        ? ended.promise
-        : waitForAddressChange(present.nodeIp, env.clock, cachedInterfaces);
-      const next = await Promise.race([ended.promise, moved]);
+        ? exit.promise
+        : waitForAddressChange(currentConfig.nodeIp, env.clock, cachedInterfaces);
+      const next = await Promise.race([exit.promise, moved]);
       if (typeof next === "number") return next;
       env.log.warn("the host's IP address has changed; restarting the server with the new address", {
-        before: present.nodeIp,
+        before: currentConfig.nodeIp,
         now: next,
       });
       await first.stop();
       server = undefined;
-      present = { ...present, nodeIp: next };
+      currentConfig = { ...currentConfig, nodeIp: next };
     }
   } catch (error) {
     say(`error: ${describeError(error)}`);

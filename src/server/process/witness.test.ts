@@ -8,15 +8,15 @@ import { join } from "node:path";
 setDefaultTimeout(120_000);
 
 const main = join(import.meta.dir, "../../main.ts");
-const canCut = spawnSync("unshare", ["-n", "true"]).status === 0;
+const hasNamespaces = spawnSync("unshare", ["-n", "true"]).status === 0;
 let directory: string;
 let namespace: ReturnType<typeof Bun.spawn>;
 const running: Bun.Subprocess<"ignore", "pipe", "pipe">[] = [];
 
-const inside = (...words: readonly string[]) => ["nsenter", "-t", String(namespace.pid), "-n", ...words];
+const inside = (...args: readonly string[]) => ["nsenter", "-t", String(namespace.pid), "-n", ...args];
 
 beforeEach(async () => {
-  if (!canCut) return;
+  if (!hasNamespaces) return;
   directory = mkdtempSync(join(tmpdir(), "wherry-witness-"));
   namespace = Bun.spawn(["unshare", "-n", "sleep", "600"], { stdio: ["ignore", "ignore", "ignore"] });
   const namespaceOf = (process: string) => readlinkSync(`/proc/${process}/ns/net`);
@@ -33,8 +33,8 @@ afterEach(async () => {
   if (directory !== undefined) rmSync(directory, { recursive: true, force: true });
 });
 
-function start(...words: readonly string[]) {
-  const child = Bun.spawn(inside(process.execPath, main, ...words, "--log-level", "warn"), {
+function start(...args: readonly string[]) {
+  const child = Bun.spawn(inside(process.execPath, main, ...args, "--log-level", "warn"), {
     stdin: "ignore",
     stdout: "pipe",
     stderr: "pipe",
@@ -45,13 +45,13 @@ function start(...words: readonly string[]) {
 
 function startServer(name: string, number: number, ...more: readonly string[]) {
   const address = `192.0.2.${number}`;
-  const place = ["--data-dir", join(directory, name), "--node-name", name, "--node-ip", address];
-  return start("up", ...place, "--bind-address", address, "--disable", "kubelet,proxy,controllers,scheduler", ...more);
+  const flags = ["--data-dir", join(directory, name), "--node-name", name, "--node-ip", address];
+  return start("up", ...flags, "--bind-address", address, "--disable", "kubelet,proxy,controllers,scheduler", ...more);
 }
 
 function startWitness(...more: readonly string[]) {
-  const place = ["--data-dir", join(directory, "w"), "--name", "w", "--address", "192.0.2.3"];
-  return start("witness", ...place, "--bind-address", "192.0.2.3", ...more);
+  const flags = ["--data-dir", join(directory, "w"), "--name", "w", "--address", "192.0.2.3"];
+  return start("witness", ...flags, "--bind-address", "192.0.2.3", ...more);
 }
 
 async function ready(child: ReturnType<typeof start>): Promise<string> {
@@ -62,8 +62,8 @@ async function ready(child: ReturnType<typeof start>): Promise<string> {
 }
 
 /** Runs a command with the admin kubeconfig of `server`. */
-async function wherry(server: string, ...words: readonly string[]) {
-  const child = Bun.spawn(inside(process.execPath, main, ...words), {
+async function wherry(server: string, ...args: readonly string[]) {
+  const child = Bun.spawn(inside(process.execPath, main, ...args), {
     env: { ...process.env, KUBECONFIG: join(directory, server, "kubeconfig.yaml") },
     stdin: "ignore",
     stdout: "pipe",
@@ -73,58 +73,65 @@ async function wherry(server: string, ...words: readonly string[]) {
   return { code: await child.exited, out, error };
 }
 
-async function listed(server: string, wanted: RegExp): Promise<string> {
+async function waitForMembers(server: string, wanted: RegExp): Promise<string> {
   let out = "";
   for (let tries = 0; tries < 40 && !wanted.test(out); tries++) ({ out } = await wherry(server, "member", "list"));
   expect(out).toMatch(wanted);
   return out;
 }
 
-test.skipIf(!canCut)("wherry witness joins two servers by a token, and the loss of one stops nothing", async () => {
-  const first = startServer("a", 1);
-  await ready(first);
-  const server = ["--server", "https://192.0.2.1:6443"];
-  const token = ["--token", (await wherry("a", "token", "create")).out.trim()];
+test.skipIf(!hasNamespaces)(
+  "a witness joins two servers with a token, and the cluster then survives the loss of one",
+  async () => {
+    const first = startServer("a", 1);
+    await ready(first);
+    const server = ["--server", "https://192.0.2.1:6443"];
+    const token = ["--token", (await wherry("a", "token", "create")).out.trim()];
 
-  // A witness cannot join a single-server cluster, and cannot join without --server and --token.
-  const early = startWitness(...server, ...token);
-  expect(await new Response(early.stderr).text()).toContain("it requires two voting members with data");
-  expect(await early.exited).toBe(1);
-  expect(await startWitness().exited).toBe(1);
-  expect(await startWitness(...server).exited).toBe(2);
+    // A witness cannot join a single-server cluster, and cannot join without --server and --token.
+    const early = startWitness(...server, ...token);
+    expect(await new Response(early.stderr).text()).toContain("it requires two voting members with data");
+    expect(await early.exited).toBe(1);
+    expect(await startWitness().exited).toBe(1);
+    expect(await startWitness(...server).exited).toBe(2);
 
-  await ready(startServer("b", 2, ...server, ...token));
-  await listed("a", /2 of 2 voting members connected/);
-  const witness = startWitness(...server, ...token);
-  expect(await ready(witness)).toBe("ready witness=w port=2380\n");
-  expect(await listed("b", /tolerates the loss of 1 more/)).toMatch(/^w +[0-9a-f]+ +witness +connected /m);
+    await ready(startServer("b", 2, ...server, ...token));
+    await waitForMembers("a", /2 of 2 voting members connected/);
+    const witness = startWitness(...server, ...token);
+    expect(await ready(witness)).toBe("ready witness=w port=2380\n");
+    expect(await waitForMembers("b", /tolerates the loss of 1 more/)).toMatch(/^w +[0-9a-f]+ +witness +connected /m);
 
-  // The witness stores none of the cluster's secrets, and restarts without --server.
-  expect(
-    spawnSync("grep", ["-rlE", "BEGIN CERTIFICATE|token", join(directory, "w")])
-      .stdout.toString()
-      .trim(),
-  ).toBe(join(directory, "w", "pki", "peer.crt"));
-  witness.kill("SIGTERM");
-  expect(await witness.exited).toBe(0);
-  await listed("a", /^w .* lost /m);
-  await ready(startWitness());
-  await listed("a", /tolerates the loss of 1 more/);
+    // The witness stores none of the cluster's secrets, and restarts without --server.
+    expect(
+      spawnSync("grep", ["-rlE", "BEGIN CERTIFICATE|token", join(directory, "w")])
+        .stdout.toString()
+        .trim(),
+    ).toBe(join(directory, "w", "pki", "peer.crt"));
+    witness.kill("SIGTERM");
+    expect(await witness.exited).toBe(0);
+    await waitForMembers("a", /^w .* lost /m);
+    await ready(startWitness());
+    await waitForMembers("a", /tolerates the loss of 1 more/);
 
-  first.kill("SIGKILL");
-  const written = await wherry("b", "create", "configmap", "after", "--from-literal=a=b");
-  expect([written.code, written.out, written.error]).toEqual([0, "configmap/after created\n", ""]);
-  await listed("b", /2 of 3 voting members connected: the next failure blocks writes/);
-  await ready(startServer("a", 1));
-  await listed("a", /tolerates the loss of 1 more/);
-  expect((await wherry("a", "get", "configmap", "after")).code).toBe(0);
-});
+    first.kill("SIGKILL");
+    const written = await wherry("b", "create", "configmap", "after", "--from-literal=a=b");
+    expect([written.code, written.out, written.error]).toEqual([0, "configmap/after created\n", ""]);
+    await waitForMembers("b", /2 of 3 voting members connected: the next failure blocks writes/);
+    await ready(startServer("a", 1));
+    await waitForMembers("a", /tolerates the loss of 1 more/);
+    expect((await wherry("a", "get", "configmap", "after")).code).toBe(0);
+  },
+);
 
-test.skipIf(!canCut)("who was removed ends, says what to do, and ends again when it is started again", async () => {
-  const endsAgain = async (first: ReturnType<typeof start>, again: () => ReturnType<typeof start>, told: RegExp) => {
+test.skipIf(!hasNamespaces)("a removed member exits with instructions, and exits again after a restart", async () => {
+  const expectExitTwice = async (
+    first: ReturnType<typeof start>,
+    again: () => ReturnType<typeof start>,
+    expectedError: RegExp,
+  ) => {
     for (const next of [() => first, again]) {
       const process = next();
-      expect(await new Response(process.stderr).text()).toMatch(told);
+      expect(await new Response(process.stderr).text()).toMatch(expectedError);
       expect(await process.exited).toBe(2);
     }
   };
@@ -135,17 +142,18 @@ test.skipIf(!canCut)("who was removed ends, says what to do, and ends again when
   };
   const second = startServer("b", 2, ...(await joining()));
   await ready(second);
-  await listed("a", /2 of 2 voting members connected/);
+  await waitForMembers("a", /2 of 2 voting members connected/);
   const witness = startWitness(...(await joining()));
   await ready(witness);
 
   expect((await wherry("a", "member", "remove", "w")).out).toBe('member "w" removed\n');
-  await endsAgain(witness, () => startWitness(), /witness was removed .*wherry uninstall --data-dir \S+\/w\. /);
+  await expectExitTwice(witness, () => startWitness(), /witness was removed .*wherry uninstall --data-dir \S+\/w\. /);
 
   expect((await wherry("a", "member", "remove", "b")).out).toContain("wherry delete node b");
-  const told = /server was removed .*wherry uninstall --data-dir \S+\/b\. .*--server https:\/\/192.0.2.1:6443 /;
-  await endsAgain(second, () => startServer("b", 2), told);
+  const expectedError =
+    /server was removed .*wherry uninstall --data-dir \S+\/b\. .*--server https:\/\/192.0.2.1:6443 /;
+  await expectExitTwice(second, () => startServer("b", 2), expectedError);
   rmSync(join(directory, "b"), { recursive: true });
   await ready(startServer("b", 2, ...(await joining())));
-  await listed("a", /2 of 2 voting members connected/);
+  await waitForMembers("a", /2 of 2 voting members connected/);
 });

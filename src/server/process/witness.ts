@@ -83,23 +83,23 @@ export async function witness(argv: readonly string[], version: string): Promise
   await setup.beforeStart(config, env.log);
   await recordStart({ dataDir: config.dataDir, role: "witness", executable: process.execPath, version, settings }, env);
   releaseMemoryWhenIdle(env.clock);
-  const ending = new AbortController();
-  const ended = Promise.withResolvers<number>();
+  const shutdown = new AbortController();
+  const exit = Promise.withResolvers<number>();
   for (const signal of ["SIGTERM", "SIGINT"] as const)
     process.on(signal, () => {
       installation.cancelRestart();
-      ending.abort();
-      ended.resolve(0);
+      shutdown.abort();
+      exit.resolve(0);
     });
-  void installation.stopping.then(ended.resolve);
+  void installation.stopping.then(exit.resolve);
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
 
   let running: Witness | undefined;
   const leave = () => {
-    const why = (running && memberCloned(running, config.dataDir)) ?? witnessRemoved(config.dataDir);
-    say(`error: ${why.message}`);
-    ended.resolve(2);
+    const reason = (running && memberCloned(running, config.dataDir)) ?? witnessRemoved(config.dataDir);
+    say(`error: ${reason.message}`);
+    exit.resolve(2);
   };
   const start = async (): Promise<Witness> => {
     const { disk, random, clock, log } = env;
@@ -117,10 +117,10 @@ export async function witness(argv: readonly string[], version: string): Promise
       clientUrls: [],
       role: "witness",
     };
-    const place = (await containsWitness(disk, directory))
+    const grant = (await containsWitness(disk, directory))
       ? undefined
-      : await join(config, applicant, env, ending.signal);
-    if (place !== undefined) await rememberCluster(config, disk);
+      : await join(config, applicant, env, shutdown.signal);
+    if (grant !== undefined) await rememberCluster(config, disk);
     return startWitness({
       disk,
       clock,
@@ -133,22 +133,22 @@ export async function witness(argv: readonly string[], version: string): Promise
         publicKey,
         self,
       },
-      ...(place === undefined ? {} : { slot: place }),
+      ...(grant === undefined ? {} : { slot: grant }),
       onCall: (request) => serveWitnessCall(installation, request),
-      onFailure: (error) => (error instanceof WitnessRemoved ? leave() : ended.resolve(1)),
+      onFailure: (error) => (error instanceof WitnessRemoved ? leave() : exit.resolve(1)),
     });
   };
   try {
     const starting = start();
     starting.catch(() => undefined);
-    const first = await Promise.race([starting, ended.promise]);
+    const first = await Promise.race([starting, exit.promise]);
     if (typeof first === "number") return first;
     running = first;
     await setup.afterStart(config, env.log);
     void installation.markReady();
-    void untilRemoved(running, env, ending.signal).then((isOver) => isOver && leave());
+    void untilRemoved(running, env, shutdown.signal).then((isRemoved) => isRemoved && leave());
     process.stdout.write(`ready witness=${config.name} port=${running.port}\n`);
-    return await ended.promise;
+    return await exit.promise;
   } catch (error) {
     say(`error: ${describeError(error)}`);
     return 1;
@@ -171,6 +171,6 @@ async function join(
         'To get a token, run "wherry token create --role witness" on that server',
     );
   return membershipOf(
-    await requestJoin({ server, token, role: "witness", applicant, answer: MemberGrant }, env, signal),
+    await requestJoin({ server, token, role: "witness", applicant, responseSchema: MemberGrant }, env, signal),
   );
 }

@@ -54,8 +54,8 @@ export function addressProblem({ type, address = "" }: NodeAddress, users: Addre
     .filter((node) => !isBehindNat(node) && !(isOnServer && node.name === users.serverName))
     .find(({ addresses }) => addresses.some((one) => isSame(one.address)));
   if (owner !== undefined) return `node "${owner.name}" has it, and this agent does not connect from it`;
-  const isOfService = !isOnServer && users.serviceAddresses.some(isSame);
-  return isOfService ? "a Service has it, and this agent does not connect from it" : undefined;
+  const isServiceAddress = !isOnServer && users.serviceAddresses.some(isSame);
+  return isServiceAddress ? "a Service has it, and this agent does not connect from it" : undefined;
 }
 
 function canonical(address: string): string {

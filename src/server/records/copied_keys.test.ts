@@ -21,7 +21,7 @@ async function join(nodeName: string, role: Member["role"], connectedMs: number,
     range: () => Promise.reject(new Error("passed")),
   };
   const client = { get: async () => ({ ...stored, data }) };
-  const options = { store, client, clock, config: {}, authority: {} } as unknown as ClusterServiceOptions;
+  const options = { store, client, clock, config: {}, ca: {} } as unknown as ClusterServiceOptions;
   const applicant = { nodeName, publicKey: "key", peerAddresses: [], clientUrls: [], version: "0.2.0" };
   const result = createClusterService(options)
     .admit(token, async () => ({ ...applicant, role: "witness" }))

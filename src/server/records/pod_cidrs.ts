@@ -46,26 +46,26 @@ export class PodCidrs {
       const nodes = new Map(items.map(({ metadata, spec }) => [metadata.name, spec.podCIDR]));
       // A Node's CIDR cannot change, so a claim for another CIDR is left over.
       const live = claims.filter(({ name: owner, podCidr, isAgent }) => {
-        const ofNode = nodes.get(owner);
-        return isAgent || (ofNode ? ofNode === podCidr : nodes.has(owner) || isServer(owner));
+        const nodeCidr = nodes.get(owner);
+        return isAgent || (nodeCidr ? nodeCidr === podCidr : nodes.has(owner) || isServer(owner));
       });
       const others = new Set([
         ...live.flatMap((one) => (one.name === name ? [] : [one.podCidr])),
         ...[...nodes].flatMap(([other, podCidr]) => (other === name || !podCidr ? [] : [podCidr])),
       ]);
-      const ofNode = write === undefined ? nodes.get(name) : undefined;
+      const nodeCidr = write === undefined ? nodes.get(name) : undefined;
       const own = live.find((one) => one.name === name && !others.has(one.podCidr))?.podCidr;
-      if (own !== undefined && write === undefined) return ofNode || own;
-      const podCidr = ofNode || freePodCidr(clusterCidr, others);
+      if (own !== undefined && write === undefined) return nodeCidr || own;
+      const podCidr = nodeCidr || freePodCidr(clusterCidr, others);
       if (podCidr === undefined) {
         const advice = "remove a node, and delete its Node";
         throw new StatusError(409, "Conflict", `no free pod subnet is left in ${clusterCidr}: ${advice}`, {});
       }
       const stale = claims.find((one) => one.podCidr === podCidr && !one.isAgent);
-      if (ofNode) {
+      if (nodeCidr) {
         // A release without claims assigned this CIDR. The node must start even if the claim cannot be written now.
-        if (!others.has(ofNode)) await claim(ofNode, stale).catch(() => false);
-        return ofNode;
+        if (!others.has(nodeCidr)) await claim(nodeCidr, stale).catch(() => false);
+        return nodeCidr;
       }
       if (await claim(podCidr, stale)) return podCidr;
     }

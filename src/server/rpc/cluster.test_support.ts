@@ -24,7 +24,7 @@ import { serveWitnessCall } from "./witness_link.ts";
 export const bytesOf = (text: string) => new TextEncoder().encode(text);
 export const never = new AbortController().signal;
 const unused = () => Promise.reject(new Error("not used in this test"));
-const agentOf: Readonly<Record<string, string>> = { n1: "a1", n2: "a2", old: "a3" };
+const agentsByServer: Readonly<Record<string, string>> = { n1: "a1", n2: "a2", old: "a3" };
 const port = 443;
 
 export class TestNodes {
@@ -54,16 +54,16 @@ export class TestNodes {
   }
 
   server(name = "n1"): Rpc {
-    return found(this.#servers, name);
+    return requireEntry(this.#servers, name);
   }
 
   handlers(name: string): NodeOperations {
-    return found(this.#handlers, name);
+    return requireEntry(this.#handlers, name);
   }
 
   /** Cuts the node's connections, and refuses new ones. */
   stop(name: string): void {
-    found(this.#stops, name)();
+    requireEntry(this.#stops, name)();
   }
 
   /** A client certificate is simulated by its list of groups. */
@@ -72,7 +72,7 @@ export class TestNodes {
       this.sent.push({ url, init });
       const organizations = tls?.certificatePem?.split(",");
       const peer = { address: "192.0.2.1", ...(organizations && { certificate: { commonName: "c", organizations } }) };
-      return found(this.#listeners, new URL(url).host).fetch(port, new Request(url, init), peer);
+      return requireEntry(this.#listeners, new URL(url).host).fetch(port, new Request(url, init), peer);
     },
   };
 
@@ -81,7 +81,7 @@ export class TestNodes {
       this.sent.push({ url, init: { headers } });
       const request = new Request(url, { headers, signal });
       const connect = () => this.#connect();
-      return found(this.#listeners, new URL(url).host).upgrade(port, request, { address: "192.0.2.1" }, connect);
+      return requireEntry(this.#listeners, new URL(url).host).upgrade(port, request, { address: "192.0.2.1" }, connect);
     },
   };
 
@@ -104,9 +104,9 @@ export class TestNodes {
       monotonicMs: () => this.clock.monotonicMs(),
       schedule: (delayMs, work) => this.clock.schedule(delayMs, work),
     };
-    const agent = agentOf[nodeName] ?? "";
+    const agent = agentsByServer[nodeName] ?? "";
     const tunnel = this.#startAgent(agent);
-    const ending = new AbortController();
+    const shutdown = new AbortController();
     const env: RpcEnv = {
       ...{ clock, httpClient, httpRelay },
       pki: {
@@ -124,11 +124,11 @@ export class TestNodes {
         cluster: nodeName === "n1" ? this.#startWitness() : undefined,
         tunnels: {
           to: (name) => (name === agent ? tunnel : undefined),
-          forwardUrl: (name) => this.urls.get(otherNames().find((server) => agentOf[server] === name) ?? ""),
+          forwardUrl: (name) => this.urls.get(otherNames().find((server) => agentsByServer[server] === name) ?? ""),
         },
         volumeCalls: { delegating: (_, send) => send() },
         kubelet: () => testKubelet(nodeName),
-        ending: ending.signal,
+        stopSignal: shutdown.signal,
       },
       env,
     );
@@ -137,7 +137,7 @@ export class TestNodes {
     this.#servers.set(nodeName, rpc);
     this.#handlers.set(nodeName, rpc.handlers);
     this.#listeners.set(nodeName, http);
-    this.#stops.set(nodeName, () => (nodeName === "n1" ? ending.abort() : http.cut()));
+    this.#stops.set(nodeName, () => (nodeName === "n1" ? shutdown.abort() : http.cut()));
   }
 
   /** An earlier release has the same API, without the route in front of it. */
@@ -190,7 +190,7 @@ export class TestNodes {
   }
 }
 
-function found<T>(map: ReadonlyMap<string, T>, name: string): T {
+function requireEntry<T>(map: ReadonlyMap<string, T>, name: string): T {
   const value = map.get(name);
   if (value === undefined) throw new Error(`no route to host ${name}`);
   return value;

@@ -10,7 +10,7 @@ const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const frame = (channel: number, content: string) => Uint8Array.of(channel, ...new TextEncoder().encode(content));
 
 /** A fake server on the pod's node. It sends `frames`, and records the URLs and frames that it receives. */
-function neighbour(frames: readonly Uint8Array[], answer: () => Response = () => new Response("")) {
+function fakeServer(frames: readonly Uint8Array[], respond: () => Response = () => new Response("")) {
   const sent: Uint8Array[] = [];
   const urls: string[] = [];
   const connection: WebSocketClientConnection = {
@@ -29,7 +29,7 @@ function neighbour(frames: readonly Uint8Array[], answer: () => Response = () =>
     httpClient: {
       fetch: async (url) => {
         urls.push(url);
-        return answer();
+        return respond();
       },
     },
     webSocketClient: {
@@ -49,7 +49,7 @@ test("exec goes through the other server: both outputs, input with its end, and 
     reason: "NonZeroExitCode",
     details: { causes: [{ reason: "ExitCode", message: "3" }] },
   };
-  const { link, sent, urls } = neighbour([frame(1, "out"), frame(2, "err"), frame(3, JSON.stringify(status))]);
+  const { link, sent, urls } = fakeServer([frame(1, "out"), frame(2, "err"), frame(3, JSON.stringify(status))]);
   const stream = await link.exec(request);
   await stream.writeStdin(new TextEncoder().encode("in"));
   stream.endStdin();
@@ -68,8 +68,8 @@ test("exec goes through the other server: both outputs, input with its end, and 
   );
 });
 
-test("a stream that breaks off is an error, not an end", async () => {
-  const { link } = neighbour([frame(1, "half")]);
+test("an interrupted stream is reported as an error", async () => {
+  const { link } = fakeServer([frame(1, "half")]);
   const stream = await link.exec(request);
   const read = async () => {
     for await (const _ of stream.output);
@@ -78,21 +78,21 @@ test("a stream that breaks off is an error, not an end", async () => {
   expect(await stream.exitCode.catch((error: unknown) => String(error))).toContain("lost the connection");
 });
 
-test("logs are passed on as they come, and a refusal keeps its code and reason", async () => {
-  const { link, urls } = neighbour([], () => new Response("one\ntwo\n"));
+test("logs are streamed, and an error keeps its code and reason", async () => {
+  const { link, urls } = fakeServer([], () => new Response("one\ntwo\n"));
   let all = "";
   for await (const chunk of await link.logs(log, new AbortController().signal)) all += text(chunk);
   expect(all).toBe("one\ntwo\n");
   expect(urls[0]).toEndWith("/pods/web/log?container=c&previous=true&tailLines=2");
   const body = JSON.stringify({ kind: "Status", reason: "BadRequest", message: "no such container", code: 400 });
-  const refusing = neighbour([], () => new Response(body, { status: 400 }));
-  const error = await refusing.link.logs(log, new AbortController().signal).catch((cause: unknown) => cause);
+  const rejecting = fakeServer([], () => new Response(body, { status: 400 }));
+  const error = await rejecting.link.logs(log, new AbortController().signal).catch((cause: unknown) => cause);
   expect(error).toBeInstanceOf(StatusError);
   if (error instanceof StatusError)
     expect([error.code, error.reason, error.message]).toEqual([400, "BadRequest", "no such container"]);
 });
 
-test("a server that does not answer is told with its node and the reason; one that refuses a stream keeps its words", async () => {
+test("an unreachable server is reported with its node and the cause, and a rejected stream keeps its message", async () => {
   const refused = () => Promise.reject(new Error("dial tcp 192.0.2.8:6443: connect: connection refused"));
   const body = JSON.stringify({ kind: "Status", reason: "BadRequest", message: "no such container", code: 400 });
   const options = { nodeName: "n2", server: "https://192.0.2.8:6443", tls: async () => ({}) };
@@ -103,13 +103,13 @@ test("a server that does not answer is told with its node and the reason; one th
     connect: refused,
   });
   const { signal } = new AbortController();
-  const away = {
+  const unreachable = {
     code: 503,
     reason: "ServiceUnavailable",
     message: 'cannot reach the server of node "n2": dial tcp 192.0.2.8:6443: connect: connection refused',
   };
-  expect(await link.logs(log, signal).catch((cause: unknown) => cause)).toMatchObject(away);
-  expect(await link.serve("GET", "/pods", signal).catch((cause: unknown) => cause)).toMatchObject(away);
+  expect(await link.logs(log, signal).catch((cause: unknown) => cause)).toMatchObject(unreachable);
+  expect(await link.serve("GET", "/pods", signal).catch((cause: unknown) => cause)).toMatchObject(unreachable);
   expect(await link.exec(request).catch((cause: unknown) => cause)).toMatchObject({
     code: 400,
     reason: "BadRequest",

@@ -42,9 +42,9 @@ export function earlierKubelet(options: EarlierKubeletOptions): KubeletLink {
     return `${server}${path}?${new URLSearchParams(query.map(([name, value]) => [name, value]))}`;
   };
   /** Converts a connection failure into a 503. The server may be down although its Node is still Ready. */
-  const reached = async <T>(answer: Promise<T>): Promise<T> => {
+  const withStatusErrors = async <T>(pending: Promise<T>): Promise<T> => {
     try {
-      return await answer;
+      return await pending;
     } catch (error) {
       if (error instanceof WebSocketRejected) throw statusOf(error.status, error.body);
       const node = JSON.stringify(options.nodeName);
@@ -60,10 +60,13 @@ export function earlierKubelet(options: EarlierKubeletOptions): KubeletLink {
     const flags = (["stdin", "stdout", "stderr", "tty"] as const).flatMap((name) =>
       request[name] ? [[name, "true"] as const] : [],
     );
-    const query = [...command.map((word) => ["command", word] as const), ["container", request.container] as const];
+    const query = [
+      ...command.map((argument) => ["command", argument] as const),
+      ["container", request.container] as const,
+    ];
     const url = urlOf(request.pod, subresource, [...query, ...flags]).replace(/^https/, "wss");
     return containerStream(
-      await reached(options.webSocketClient.connect(url, { protocols: [protocol], tls: await tls() })),
+      await withStatusErrors(options.webSocketClient.connect(url, { protocols: [protocol], tls: await tls() })),
     );
   };
   return {
@@ -80,7 +83,7 @@ export function earlierKubelet(options: EarlierKubeletOptions): KubeletLink {
         stream: request.stream,
       }).flatMap(([name, value]) => (value === undefined || value === false ? [] : [[name, String(value)] as const]));
       const url = urlOf(request.pod, "log", query);
-      const response = await reached(options.httpClient.fetch(url, { tls: await tls(), signal }));
+      const response = await withStatusErrors(options.httpClient.fetch(url, { tls: await tls(), signal }));
       if (!response.ok) throw statusOf(response.status, await response.text());
       return bodyChunks(response.body);
     },
@@ -89,7 +92,7 @@ export function earlierKubelet(options: EarlierKubeletOptions): KubeletLink {
     portForward: (pod, port) => options.connect(pod, port),
     serve: async (method, pathAndQuery, signal) => {
       const url = `${server}/api/v1/nodes/${encodeURIComponent(options.nodeName)}/proxy${pathAndQuery}`;
-      return reached(options.httpClient.fetch(url, { method, tls: await tls(), signal }));
+      return withStatusErrors(options.httpClient.fetch(url, { method, tls: await tls(), signal }));
     },
   };
 }

@@ -41,7 +41,7 @@ export interface EarlierServersOptions extends Pick<Env, "clock" | "httpClient">
   readonly pki: Pick<Pki, "issue">;
   readonly dialer: Pick<Dialer, "connect">;
   readonly webSocketClient: WebSocketClient;
-  readonly ending: AbortSignal;
+  readonly stopSignal: AbortSignal;
 }
 
 /** One group at most, because fetch joins repeated headers with commas. */
@@ -103,7 +103,7 @@ export class EarlierServers {
 
   /** The operations for which those releases have a separate route. */
   #translated(server: ServerAddress): NodeOperations {
-    const operations = new NodeOperations(server.name, this.#options.clock, this.#options.ending);
+    const operations = new NodeOperations(server.name, this.#options.clock, this.#options.stopSignal);
     const get = (path: string, query: Record<string, string>, signal: AbortSignal) =>
       this.#fetch(server, `${path}?${new URLSearchParams(query)}`, { signal });
     const json = async (responding: Promise<Response>): Promise<unknown> => (await responding).json();

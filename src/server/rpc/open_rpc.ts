@@ -36,7 +36,7 @@ export interface RpcOptions {
   readonly volumeCalls: Pick<AgentVolumeCalls, "delegating">;
   /** This node's kubelet, once it runs. */
   readonly kubelet: () => KubeletLink | undefined;
-  readonly ending: AbortSignal;
+  readonly stopSignal: AbortSignal;
 }
 
 export interface Rpc {
@@ -58,11 +58,11 @@ export interface Rpc {
 }
 
 export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
-  const { nodeName, ca, servers, cluster, tunnels, volumeCalls, ending } = options;
+  const { nodeName, ca, servers, cluster, tunnels, volumeCalls, stopSignal } = options;
   const { clock } = env;
-  const handlers = new NodeOperations(nodeName, clock, ending);
+  const handlers = new NodeOperations(nodeName, clock, stopSignal);
   const credentials = new CallCredentials(ca.privateKeyPem, clock);
-  const earlier = new EarlierServers({ ...env, nodeName, ca, ending });
+  const earlier = new EarlierServers({ ...env, nodeName, ca, stopSignal });
   const links = new ServerLinks({ ...env, caPem: ca.certificatePem, credentials, earlier });
   const serverNamed = (name: string): ServerAddress | undefined => {
     const url = servers.otherNames().includes(name) ? servers.urlOf(name) : undefined;
@@ -88,7 +88,7 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
         kubelet: tunnelKubelet(tunnel, name),
       };
     },
-    witness: (name) => cluster && witnessLink(cluster, name, clock, ending),
+    witness: (name) => cluster && witnessLink(cluster, name, clock, stopSignal),
     serverOf: (name) => serverNamed(name) ?? serverAt(tunnels.forwardUrl(name)),
     through: (server, name) => links.link(server, name),
   });
@@ -112,6 +112,6 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
         throw unreachable(name, describeError(error));
       });
     },
-    serve: (inner, api) => withServerRoutes(inner, api, { nodeName, router, credentials, clock, ending }),
+    serve: (inner, api) => withServerRoutes(inner, api, { nodeName, router, credentials, clock, stopSignal }),
   };
 }

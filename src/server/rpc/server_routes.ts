@@ -23,7 +23,7 @@ export interface ServerRoutesOptions {
   readonly router: NodeRouter;
   readonly credentials: CallCredentials;
   readonly clock: Clock;
-  readonly ending: AbortSignal;
+  readonly stopSignal: AbortSignal;
 }
 
 /** Above the API's own limit, so that the API reports a body that is too large. */
@@ -35,7 +35,7 @@ const apiHeaders = ["accept", "content-type", "user-agent"];
 export function withServerRoutes(
   inner: HttpHandler,
   api: Pick<ApiHandler, "fetchAs">,
-  { nodeName, router, credentials, clock, ending }: ServerRoutesOptions,
+  { nodeName, router, credentials, clock, stopSignal }: ServerRoutesOptions,
 ): HttpHandler {
   const authenticate = async (request: Request) => {
     const { method, headers } = request;
@@ -101,9 +101,9 @@ export function withServerRoutes(
           },
         });
         const close = () => tunnel.close("the server is shutting down");
-        ending.addEventListener("abort", close);
+        stopSignal.addEventListener("abort", close);
         await tunnel.closed;
-        ending.removeEventListener("abort", close);
+        stopSignal.removeEventListener("abort", close);
       },
     };
   };

@@ -26,11 +26,11 @@ export function witnessLink(
   store: Pick<ClusterStore, "members" | "connections" | "callWitness">,
   name: string,
   clock: Clock,
-  ending: AbortSignal,
+  stopSignal: AbortSignal,
 ): NodeLink | undefined {
   const id = store.members().find((member) => member.role === "witness" && member.name === name)?.id;
   if (id === undefined) return undefined;
-  const operations = new NodeOperations(name, clock, ending);
+  const operations = new NodeOperations(name, clock, stopSignal);
   operations.handle(upgradeOperation, async (request) => {
     const timeoutMs = timeoutMsOf(request) - marginMs;
     const bytes = await store.callWitness(id, encode(request), timeoutMs).catch((error: unknown) => {

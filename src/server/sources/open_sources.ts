@@ -102,7 +102,7 @@ export function openSources(
       serverClientAs = clientAs;
       lifecycle.run(
         "git sources",
-        runWhileLeader(datastore.store, lifecycle.ending, (term, signal) => poll(clientAs, term, signal)),
+        runWhileLeader(datastore.store, lifecycle.stopSignal, (term, signal) => poll(clientAs, term, signal)),
       );
     },
   };

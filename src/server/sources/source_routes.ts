@@ -114,8 +114,10 @@ async function readJson<T>(request: Request, schema: z.ZodType<T>): Promise<T> {
   }
   const parsed = schema.safeParse(value);
   if (parsed.success) return parsed.data;
-  const faults = parsed.error.issues.slice(0, 10).map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
-  throw new SourceError("Invalid", faults.join("; "));
+  const problems = parsed.error.issues
+    .slice(0, 10)
+    .map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
+  throw new SourceError("Invalid", problems.join("; "));
 }
 
 /** A follower requests the times from the leader. If no server responds, clients see when the status last changed. */

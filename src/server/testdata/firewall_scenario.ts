@@ -49,7 +49,7 @@ function check(pid: number, open: readonly Target[], closed: readonly Target[] =
 }
 
 /** Sets up the default-deny firewall. Returns a command that allows the outside host into the cluster. */
-function closeFirewall(): string | undefined {
+function setUpFirewall(): string | undefined {
   if (backend === "firewalld") return undefined;
   if (backend.startsWith("iptables")) {
     const [v4, v6] = [`${backend} -w`, `${backend.replace("ip", "ip6")} -w`];
@@ -110,7 +110,7 @@ try {
         .unref(),
       "listening",
     );
-  const allowStranger = closeFirewall();
+  const allowOutsideHost = setUpFirewall();
 
   const cidrs = { clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
   const [privateAddress, podCidr] = ["169.254.43.1", "10.42.0.0/24"];
@@ -179,8 +179,8 @@ try {
   );
   for (const pid of [node, pod]) assert.match(shell(pid, "nft list table ip seen"), /counter packets 0 /);
 
-  if (allowStranger !== undefined) {
-    shell(node, allowStranger);
+  if (allowOutsideHost !== undefined) {
+    shell(node, allowOutsideHost);
     check(
       neighbour,
       inner.filter(([host]) => host !== "10.43.0.8"),

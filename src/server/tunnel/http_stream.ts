@@ -80,7 +80,7 @@ export async function serveHttpStream(
   const response = await handle(new Request(origin + path, { method, headers, body, signal: stream.signal }));
   try {
     const isShort = Number(response.headers.get("content-length") ?? Number.POSITIVE_INFINITY) <= shortResponseBytes;
-    await (isShort ? sendWhole(response, stream) : sendStreamed(response, stream));
+    await (isShort ? sendBuffered(response, stream) : sendStreamed(response, stream));
   } finally {
     notifyWritten(response);
   }
@@ -88,7 +88,7 @@ export async function serveHttpStream(
 
 const replyOf = ({ status, headers }: Response) => ({ status, headers: [...headers] });
 
-async function sendWhole(response: Response, stream: TunnelStream): Promise<void> {
+async function sendBuffered(response: Response, stream: TunnelStream): Promise<void> {
   const bytes = new Uint8Array(await response.arrayBuffer());
   stream.reply(replyOf(response));
   await stream.writeLast(bytes);

@@ -43,13 +43,13 @@ export function startUpgrades(
   const lead = (signal: AbortSignal) => onChange(context, upgradeKey, signal, () => runUpgrade(cluster, log, signal));
   lifecycle.run(
     "upgrades",
-    runWhileLeader(store, lifecycle.ending, (_term, signal) => lead(signal)),
+    runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => lead(signal)),
   );
   const recordVersion = async () => {
     const required = await requiredRelease(api.admin);
     if (required !== undefined) await requireVersion(env.disk, config.dataDir, required);
   };
-  lifecycle.run("stored formats", onChange(context, formatsKey, lifecycle.ending, recordVersion));
+  lifecycle.run("stored formats", onChange(context, formatsKey, lifecycle.stopSignal, recordVersion));
   return upgradeService(cluster, env.random);
 }
 
@@ -103,7 +103,7 @@ function upgradeCluster(
       cluster &&
       (async () => {
         const { takeUpgradeBackup } = await import("./upgrade_backup.ts");
-        const archive = backupArchive({ ...api, authority: api.ca, ...env, config, client, store: cluster }, false);
+        const archive = backupArchive({ ...api, ...env, config, client, store: cluster }, false);
         return { node: nodeName, ...(await takeUpgradeBackup(archive, config.dataDir, env)) };
       }),
     moveLeader: cluster && ((name) => cluster.moveLeader(memberId(name) ?? 0n)),

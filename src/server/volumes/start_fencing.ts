@@ -33,9 +33,9 @@ export async function startFencing(
     update: (volume) => fence.observe(volume),
     delete: (volume) => fence.observe(volume, true),
   });
-  lifecycle.run("fenced volumes", volumes.run(lifecycle.ending));
-  lifecycle.run("volume leases", fence.run(lifecycle.ending));
-  lifecycle.first("automatic failover", () => fence.disarm());
+  lifecycle.run("fenced volumes", volumes.run(lifecycle.stopSignal));
+  lifecycle.run("volume leases", fence.run(lifecycle.stopSignal));
+  lifecycle.closeFirst("automatic failover", () => fence.disarm());
   // On an agent, the kubelet's client still finds a pod's local volumes while no server is reachable.
   const options = { fence, fencedPods, client: access.kubeletClient, pods, paused: env.freezer };
   return { fence, runtime: fencedRuntime(runtime, options) };

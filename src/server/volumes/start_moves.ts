@@ -21,7 +21,7 @@ export function startMoves(context: VolumeContext, trash: Trash): void {
   });
   moves.serve(context.handlers);
   const cleaning = moves.removeStaging().catch((error: unknown) => {
-    if (lifecycle.ending.aborted) return;
+    if (lifecycle.stopSignal.aborted) return;
     log.warn("cannot remove the partial copies of interrupted moves", { error: describeError(error) });
   });
   lifecycle.run("volume moves", cleaning);

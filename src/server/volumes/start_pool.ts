@@ -47,10 +47,10 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
   });
   serveSnapshots(handlers, { ...options, runtime, freezer: env.freezer, files, podsDir });
   if (!config.disable.includes("local-storage"))
-    lifecycle.run("replicated volume provisioner", runProvisioner(options, lifecycle.ending));
+    lifecycle.run("replicated volume provisioner", runProvisioner(options, lifecycle.stopSignal));
   const maintenance = new PoolMaintenance(options);
-  lifecycle.run("pool maintenance", maintenance.run(lifecycle.ending));
-  informers.start(lifecycle.ending);
+  lifecycle.run("pool maintenance", maintenance.run(lifecycle.stopSignal));
+  informers.start(lifecycle.stopSignal);
   lifecycle.run("pool informers", informers.ended());
   const beforeMount: MountCheck[] = [];
   const plugin = poolStoragePlugin({ client, pool, files, nodeName, podsDir, beforeMount });

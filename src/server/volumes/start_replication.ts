@@ -48,7 +48,7 @@ export function startReplication(
   beforeMount.push((volume) => replicas.beforeMount(volume));
   fence.renewOnlyIf((name) => replicas.mayRenew(name));
   fence.armOnlyIf((name) => replicas.mayArm(name));
-  lifecycle.run("replication", replicas.run(lifecycle.ending));
+  lifecycle.run("replication", replicas.run(lifecycle.stopSignal));
 }
 
 export function startReplicaController(
@@ -74,6 +74,6 @@ export function startReplicaController(
     hasThirdVote: () => cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,
   };
   const control = (term: number, signal: AbortSignal) =>
-    runReplicaController({ ...options, client: api.leadersClient("system:kube-controller-manager", term) }, signal);
-  lifecycle.run("replica controller", runWhileLeader(store, lifecycle.ending, control));
+    runReplicaController({ ...options, client: api.leaderClient("system:kube-controller-manager", term) }, signal);
+  lifecycle.run("replica controller", runWhileLeader(store, lifecycle.stopSignal, control));
 }

@@ -93,7 +93,7 @@ export async function resumeClusterRestore(
     await save({ ...plan, takeover });
   }
   const options = { client, caller, clock, log, save };
-  const completing = completeClusterRestore(options, { ...plan, takeover }, takeover, lifecycle.ending);
+  const completing = completeClusterRestore(options, { ...plan, takeover }, takeover, lifecycle.stopSignal);
   lifecycle.run(
     "restore",
     completing.then(async (unrestored) => {
@@ -108,7 +108,7 @@ export async function resumeClusterRestore(
         });
     }),
   );
-  const ended = abortedWith(lifecycle.ending);
+  const ended = abortedWith(lifecycle.stopSignal);
   void completing.then(
     () => ended.abort(),
     () => ended.abort(),

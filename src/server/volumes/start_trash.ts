@@ -31,6 +31,6 @@ export function startTrash(context: VolumeContext): NodeTrash {
     },
   });
   serveTrash(handlers, trash, { client, diskStats, nodeName });
-  lifecycle.run("trash", trash.run(lifecycle.ending));
+  lifecycle.run("trash", trash.run(lifecycle.stopSignal));
   return trash;
 }

@@ -3,7 +3,7 @@ import { type ProtectionInput, volumeProtection } from "../../diagnosis/storage/
 import { exposition } from "../../lib/prometheus_text.ts";
 import { volumeFamilies } from "./volume_metrics.ts";
 
-test("a replicated volume that is behind and was never backed up has a series for each fact", () => {
+test("a replicated volume that is behind and was never backed up reports its backup, lag, failover and state", () => {
   const copiedAt = "2026-12-19T12:00:00Z";
   const record = {
     version: 1,
