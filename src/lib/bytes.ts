@@ -1,9 +1,10 @@
-import { Buffer } from "node:buffer";
-
-/**
- * Concatenates byte arrays. The result is not a Buffer, because a Buffer's `slice` returns a view instead of a copy.
- */
+/** Concatenates byte arrays. Unlike `Buffer.concat`, it returns an array whose `slice` is a copy and not a view. */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
-  const { buffer, byteOffset, length } = Buffer.concat(parts);
-  return new Uint8Array(buffer, byteOffset, length);
+  const bytes = new Uint8Array(parts.reduce((length, part) => length + part.length, 0));
+  let at = 0;
+  for (const part of parts) {
+    bytes.set(part, at);
+    at += part.length;
+  }
+  return bytes;
 }

@@ -332,7 +332,18 @@ class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
     return this;
   }
 
-  async next(): Promise<IteratorResult<CoreEvent, undefined>> {
+  /** A live watch rejects only with StatusError. Its promise is passed on, to save one for each event and client. */
+  next(): Promise<IteratorResult<CoreEvent, undefined>> {
+    const watch = this.#watch;
+    if (watch instanceof Promise || !watch.isLive) return this.#nextWhileStarting();
+    try {
+      return watch.next();
+    } catch (error) {
+      return Promise.reject(this.#statusOf(error));
+    }
+  }
+
+  async #nextWhileStarting(): Promise<IteratorResult<CoreEvent, undefined>> {
     try {
       if (this.#watch instanceof Promise) this.#watch = await this.#watch;
       return await this.#watch.next();

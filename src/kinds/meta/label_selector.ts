@@ -26,8 +26,12 @@ export function matchesLabels(requirements: LabelRequirements, labels: Labels): 
 
 /** Like `matchesLabels`, but faster for many objects, because the values are indexed once. */
 export function labelMatcher(requirements: LabelRequirements): (labels: Labels) => boolean {
-  const listed = requirements.map(({ values }) => new Set(values));
-  return (labels) => requirements.every((requirement, at) => holds(requirement, labels, listed[at]));
+  const compiled = requirements.map((requirement) => ({ requirement, listed: new Set(requirement.values) }));
+  // A plain loop, because this runs twice for each change and watcher.
+  return (labels) => {
+    for (const { requirement, listed } of compiled) if (!holds(requirement, labels, listed)) return false;
+    return true;
+  };
 }
 
 function holds({ key, operator, values }: LabelRequirement, labels: Labels, listed?: ReadonlySet<string>): boolean {

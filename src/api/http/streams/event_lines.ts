@@ -23,9 +23,11 @@ const linesOf = new WeakMap<JsonBytes, Line[]>();
 /** The line of a watch, made once for all who are sent the same event. Not to be changed. */
 export function eventLine({ type, object }: CoreEvent, jsonBytes: JsonBytes): Uint8Array {
   const lines = linesOf.get(jsonBytes) ?? [];
-  linesOf.set(jsonBytes, lines);
-  const known = lines.findLast((line) => line.object === object && line.type === type);
-  if (known) return known.bytes;
+  if (lines.length === 0) linesOf.set(jsonBytes, lines);
+  for (let at = lines.length - 1; at >= 0; at--) {
+    const line = lines[at];
+    if (line !== undefined && line.object === object && line.type === type) return line.bytes;
+  }
   const bytes = concatBytes([heads[type], jsonBytes(object), lineEnd]);
   lines.push({ type, object, bytes });
   if (lines.length > keptLines) lines.shift();

@@ -1,3 +1,5 @@
+import { type BodyPump, pumpedStream } from "../../../env/body_pump.ts";
+
 export interface PullStream<T> {
   readonly source: Pick<AsyncIterator<T>, "next" | "return">;
   encode(value: T): Uint8Array;
@@ -12,38 +14,31 @@ export interface PullStream<T> {
  * for is the ordinary end of a watch and of a followed log: what still comes from the source is then for nobody.
  */
 export function pullStream<T>({ source, encode, lastWords, release }: PullStream<T>): ReadableStream<Uint8Array> {
-  let gone = false;
-  return new ReadableStream<Uint8Array>(
-    {
-      async pull(controller) {
-        try {
-          const { done, value } = await source.next();
-          if (gone) return;
-          if (done !== true) {
-            controller.enqueue(encode(value));
-            return;
-          }
-        } catch (error) {
-          if (gone) return;
-          gone = true;
-          release();
-          if (!lastWords) throw error;
-          controller.enqueue(lastWords(error));
-          controller.close();
-          return;
-        }
-        gone = true;
-        release();
-        controller.close();
-      },
-      cancel() {
-        if (gone) return;
-        gone = true;
-        release();
-        void Promise.resolve(source.return?.()).catch(() => undefined);
-      },
-    },
-    // Headers leave before the first chunk: the stream is not asked for more than its reader wants.
-    { highWaterMark: 0 },
-  );
+  let isOver = false;
+  const finish = () => {
+    if (isOver) return;
+    isOver = true;
+    release();
+  };
+  const pump: BodyPump = async (write) => {
+    try {
+      while (!isOver) {
+        const { done, value } = await source.next();
+        if (done === true || isOver) break;
+        const backpressure = write(encode(value));
+        if (backpressure) await backpressure;
+      }
+    } catch (error) {
+      if (isOver) return;
+      if (!lastWords) throw error;
+      void write(lastWords(error));
+    } finally {
+      finish();
+    }
+  };
+  return pumpedStream(pump, () => {
+    if (isOver) return;
+    finish();
+    void Promise.resolve(source.return?.()).catch(() => undefined);
+  });
 }

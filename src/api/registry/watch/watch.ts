@@ -91,9 +91,14 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     return this;
   }
 
+  /** True once the initial events have been taken, so that all further events come from the queue. */
+  get isLive(): boolean {
+    return this.#live && this.#initial.length === 0;
+  }
+
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     // Not a generator or an async function, either of which would add promises for each event and client.
-    return this.#live && this.#initial.length === 0 ? this.#inbox.next() : this.#nextInitial();
+    return this.isLive ? this.#inbox.next() : this.#nextInitial();
   }
 
   async #nextInitial(): Promise<IteratorResult<CoreEvent, undefined>> {

@@ -13,6 +13,7 @@ import { errorCode } from "../../../protocols/http2/frames.ts";
 import { encodeHeaderList, encodeHeaders } from "../../../protocols/http2/hpack.ts";
 import { connectionHeaders, type RequestHead, readRequestHead } from "../../../protocols/http2/request_head.ts";
 import { afterTick, SocketDuplex } from "../../../protocols/http2/socket_duplex.ts";
+import { pipeBody } from "../../body_pump.ts";
 import {
   addHeader,
   type HttpHandler,
@@ -179,20 +180,17 @@ class Exchange implements StreamOwner {
   /** Streams the response body, with backpressure. */
   async #streamBody(body: ReadableStream<Uint8Array>): Promise<void> {
     const [http2, stream] = [this.#http2, this.#stream];
-    const reader = body.getReader();
-    stream.whenSent = () => void reader.cancel().catch(() => undefined);
     const yieldAfter = yieldBetweenChunks();
-    for (;;) {
-      const { done, value } = await reader.read();
-      if (done || stream.isOver) break;
-      http2.send(stream, value);
-      const pause = yieldAfter(value.length);
-      if (pause) await pause;
-      if (stream.wasHigh && !stream.isOver)
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve;
-        });
-    }
+    const { done, cancel } = pipeBody(body, (chunk) => {
+      http2.send(stream, chunk);
+      const pause = yieldAfter(chunk.length);
+      if (!stream.wasHigh || stream.isOver) return pause;
+      return new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    });
+    stream.whenSent = cancel;
+    await done;
     stream.whenSent = undefined;
     http2.finish(stream, "end");
   }

@@ -1,0 +1,61 @@
+/**
+ * Lets a server write a streamed body without reading its ReadableStream. Each read costs several promises, which is a
+ * third of the CPU time of a watch event.
+ */
+
+/** Accepts a chunk. If it returns a promise, the next chunk must not be produced before that promise resolves. */
+export type ChunkWriter = (chunk: Uint8Array) => Promise<void> | undefined;
+
+/** Writes every chunk of a body, in order. Resolves at the end of the body, and rejects if the body fails. */
+export type BodyPump = (write: ChunkWriter) => Promise<void>;
+
+/** The pumps that have not started, by their streams. */
+const pumps = new WeakMap<ReadableStream<Uint8Array>, BodyPump>();
+
+/** A stream that runs `pump` no faster than it is read. After `cancel` is called, the pump must not write. */
+export function pumpedStream(pump: BodyPump, cancel: () => void): ReadableStream<Uint8Array> {
+  let isCancelled = false;
+  let demand: PromiseWithResolvers<void> | undefined;
+  const start = (controller: ReadableStreamDefaultController<Uint8Array>) =>
+    pump((chunk) => {
+      demand = Promise.withResolvers();
+      controller.enqueue(chunk);
+      return demand.promise;
+    }).then(
+      () => isCancelled || controller.close(),
+      (error: unknown) => controller.error(error),
+    );
+  const stream: ReadableStream<Uint8Array> = new ReadableStream<Uint8Array>(
+    {
+      pull(controller) {
+        if (pumps.delete(stream)) void start(controller);
+        else demand?.resolve();
+      },
+      cancel() {
+        isCancelled = true;
+        cancel();
+        demand?.resolve();
+      },
+    },
+    { highWaterMark: 0 },
+  );
+  pumps.set(stream, pump);
+  return stream;
+}
+
+/** For servers: writes any body. `cancel` resolves `done` without waiting for the body's source. */
+export function pipeBody(
+  body: ReadableStream<Uint8Array>,
+  write: ChunkWriter,
+): { readonly done: Promise<void>; cancel(): void } {
+  const reader = body.getReader();
+  const readAll: BodyPump = async () => {
+    for (let next = await reader.read(); !next.done; next = await reader.read()) await write(next.value);
+  };
+  const pump = pumps.get(body);
+  pumps.delete(body);
+  return {
+    done: pump ? Promise.race([pump(write), reader.closed]) : readAll(write),
+    cancel: () => void reader.cancel().catch(() => undefined),
+  };
+}
