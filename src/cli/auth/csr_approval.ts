@@ -17,7 +17,7 @@ import { printChange } from "../output/formats.ts";
 /** The maximum number of attempts if another client updates the CSR between the read and the write. */
 const attempts = 5;
 
-/** "certificate approve" and "certificate deny", which differ in their words alone. */
+/** Builds `certificate approve` or `certificate deny`, which differ only in the condition that they set. */
 export function csrApprovalCommand(cli: Cli, verb: "approve" | "deny") {
   const [type, other, done] =
     verb === "approve" ? ["Approved", "Denied", "approved"] : ["Denied", "Approved", "denied"];

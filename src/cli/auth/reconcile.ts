@@ -13,11 +13,11 @@ const autoupdate = "rbac.authorization.kubernetes.io/autoupdate";
 
 export interface Reconciliation {
   readonly object: AnyObject;
-  /** "recreate": the role of a binding cannot be changed. */
+  /** "recreate" is needed if a binding's roleRef differs, because roleRef is immutable. */
   readonly operation: "none" | "create" | "update" | "recreate";
-  /** Its annotation asks to leave it alone. */
+  /** The existing object has the annotation autoupdate: "false", so it must not be changed. */
   readonly isProtected: boolean;
-  /** What was lacking, and what was too much and is taken away. */
+  /** Report lines that list the missing entries that were added and the extra entries that were removed. */
   readonly notes: readonly string[];
 }
 
@@ -26,7 +26,7 @@ export interface Removals {
   readonly removeExtraSubjects?: boolean | undefined;
 }
 
-/** `present` undefined: there is none yet. */
+/** `existing` is undefined if the object does not exist yet. */
 export function reconcile(wanted: AnyObject, present: AnyObject | undefined, removals: Removals): Reconciliation {
   const isBinding = wanted.kind?.endsWith("Binding") === true;
   const { object, operation, missing, extra } = isBinding
@@ -54,7 +54,7 @@ function reconcileRole(wanted: AnyObject, present: AnyObject | undefined, remove
   if (present === undefined) return { object: wanted, operation: "create", missing: rules.map(ruleText), extra: [] };
   const old = checkMessage(ClusterRole, present).object;
   const oldRules = old.rules ?? [];
-  // Those of an aggregated role are gathered by a controller.
+  // A controller fills in the rules of an aggregated role, so they are not compared.
   const compares = old.aggregationRule === undefined;
   const missing = compares ? missingGrants(oldRules, rules).map(ruleOfGrant) : [];
   const extra = compares && removeExtra ? missingGrants(rules, oldRules).map(ruleOfGrant) : [];
@@ -96,7 +96,7 @@ const subjectsOf = (binding: AnyObject): readonly Subject[] =>
       : { ...subject, apiGroup: "rbac.authorization.k8s.io" },
   );
 
-/** Its own labels and annotations win. */
+/** Merges labels and annotations. The existing object's values take precedence. */
 function mergedMetadata(wanted: AnyObject, present: AnyObject): AnyMeta {
   const merged = { ...present.metadata };
   for (const field of ["labels", "annotations"] as const) {
@@ -116,7 +116,7 @@ function union<T>(present: readonly T[] = [], wanted: readonly T[]): T[] {
 
 const goWords = (list: readonly string[] = []) => `[${list.join(" ")}]`;
 
-/** As Go prints the struct. */
+/** Formats a rule as Go prints the struct, to match kubectl. */
 function ruleText({ verbs, apiGroups, resources, resourceNames, nonResourceURLs }: Rule | PolicyRule): string {
   const [groups, names] = [goWords(apiGroups), goWords(resourceNames)];
   return `{Verbs:${goWords(verbs)} APIGroups:${groups} Resources:${goWords(resources)} ResourceNames:${names} NonResourceURLs:${goWords(nonResourceURLs)}}`;

@@ -4,7 +4,7 @@ import { alignTabs, tableStops } from "../output/tab_writer.ts";
 
 interface Access {
   readonly verbs: string[];
-  /** "pods", "deployments.apps"; "" for a path. */
+  /** For example "pods" or "deployments/scale". Empty for a non-resource URL. */
   readonly resource: string;
   readonly group: string;
   readonly names: readonly string[];
@@ -19,7 +19,7 @@ export function rulesTable(rules: SubjectRulesReviewStatus, headers: boolean): s
 
 export const ruleHeaders = ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"].join("\t");
 
-/** A line for each resource and name, its cells separated by tabs. */
+/** Returns one tab-separated row per resource, resource name and non-resource URL. */
 export function ruleRows({
   resourceRules,
   nonResourceRules,
@@ -44,7 +44,7 @@ export function ruleRows({
     .sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0))
     .map(({ access: { resource, group, names, urls, verbs } }) =>
       [
-        // "deployments.apps/scale"
+        // The group goes before the subresource, as in "deployments.apps/scale".
         group === "" ? resource : resource.replace(/^[^/]*/, `$&.${group}`),
         ...[urls, names, verbs].map((list) => `[${list.join(" ")}]`),
       ].join("\t"),

@@ -33,7 +33,7 @@ export async function readEncryptionKey(cli: Cli, { passphraseFile, recipient }:
   return { passphrase };
 }
 
-/** age's default key derivation takes 256 MiB, for which a small host would evict pods. */
+/** Uses a lighter key derivation on a small host, where the 256 MiB of age's default would cause pod evictions. */
 export async function withinMemory(
   encryption: Encryption,
   memoryBytes: number | undefined,

@@ -1,4 +1,6 @@
-/** Restores a cluster's store into a data directory, with the plan by which its first server restores the volumes. */
+/**
+ * Restores a cluster's store into a data directory, and writes the plan that the first server uses to restore volumes.
+ */
 
 import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
@@ -52,7 +54,7 @@ const usual: Readonly<Record<string, string>> = {
   "cluster-domain": "cluster.local",
 };
 
-/** Everything that can be checked is checked, and the plan is shown, before the first write. */
+/** Runs all possible checks and prints the plan before it writes anything. */
 export async function restoreCluster(cli: Cli, source: RestoreSource, flags: ClusterRestoreFlags): Promise<void> {
   const { env } = cli;
   const { path, backup, repository } = source;
@@ -137,7 +139,7 @@ async function withSizes<Pending extends PendingVolume | PendingPath>(
 const totalBytes = (items: readonly (PendingVolume | PendingPath)[]) =>
   items.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
 
-/** Unless the user maps a node elsewhere, its data is assumed to come to this host. */
+/** A node's data is assumed to be restored on this host, unless the user maps the node to another one. */
 const comesHere = ({ nodeMap }: ClusterPlan, node: string | undefined) => mappedNode(nodeMap, node ?? "") === undefined;
 
 async function hasData({ env }: Cli, path: string): Promise<boolean> {
@@ -148,7 +150,7 @@ async function hasData({ env }: Cli, path: string): Promise<boolean> {
   return (await files?.list(target))?.some((name) => !placeholders.includes(name)) === true;
 }
 
-/** Each node checks again before it writes. */
+/** Checks the free space on this host. Each node checks again before it writes. */
 async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise<void> {
   const { files } = localEffects(cli);
   const check = async (what: string, directory: string, bytes: number) => {
@@ -215,7 +217,7 @@ async function warnOfPaths(cli: Cli, plan: ClusterPlan, unsaved: readonly Unsave
     await cli.warn(
       `WARNING: workloads mount these host paths, which are NOT IN BACKUPS and may be missing: ${[...absent].join(", ")}. Put them in place. Until then, a pod waits for a missing file, and gets an empty directory for a missing directory`,
     );
-  // A host that was a node does not take the place of the other nodes.
+  // If this host was already a node, it does not replace the other nodes, so their paths cannot collide here.
   if (await exists(`${dataDir}/kubelet`)) return;
   for (const { path, oldNode } of collidingPaths(plan.paths, (node) => mappedNode(plan.nodeMap, node) ?? ""))
     await cli.warn(

@@ -23,7 +23,7 @@ export interface SourceFlags extends DecryptionFlags {
   readonly recoverKey?: boolean | undefined;
 }
 
-/** A time, a day (its end), or a duration before now. Times without a zone are UTC, as in the names of backups. */
+/** Parses a time, a date (meaning the end of that day) or an age. A time without a zone is UTC, as in backup names. */
 export function parsePointInTime(text: string, nowMs: number): number {
   const [, day, time = "23:59:59", zone = "Z"] =
     /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:\d\d)?)?$/.exec(text) ?? [];
@@ -40,7 +40,7 @@ export interface OpenedSource extends RestoreSource {
   readonly openOther?: ((name: string) => Promise<OpenedSource>) | undefined;
 }
 
-/** `given` is an archive of any name, or a destination. `clusterUid` is that of the running cluster to restore into. */
+/** Opens `given`, which is an archive or a destination. `clusterUid` identifies the running cluster to restore into. */
 export async function openSource(
   cli: Cli,
   given: string,
@@ -101,7 +101,7 @@ class Archives implements ArchiveReader {
     );
   }
 
-  /** Rejects if one of the archives that could not be read has a manifest of the same cluster as `chosen`. */
+  /** Rejects if an archive in `locked`, which the key cannot decrypt, belongs to the same cluster as `chosen`. */
   async checkForeign(locked: readonly string[], chosen: string): Promise<void> {
     if (locked.length === 0) return;
     const password = passwordIn((await this.#read(chosen)).backup, this.#cli.env.random);

@@ -1,4 +1,4 @@
-/** The backup schedule and its results, through the command line's connection. */
+/** Reads and writes the backup schedule and its state through the CLI's API connection. */
 import type { BackupSchedule } from "../../backup/schedule.ts";
 import { Client } from "../../client/client.ts";
 import type { ApiConnection } from "../../client/rest/api_connection.ts";

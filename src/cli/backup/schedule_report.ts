@@ -49,7 +49,7 @@ export async function printResult(cli: Cli, state: BackupState | undefined): Pro
     );
 }
 
-/** Undefined if the policy's backups are all there is. */
+/** Lists the backups that are kept beyond the retention policy. Undefined if there are none. */
 export function keptBackupsText(state: BackupState | undefined): string | undefined {
   const kept = keptBackupsOf(state);
   if (state === undefined || kept.length === 0) return undefined;

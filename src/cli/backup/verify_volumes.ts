@@ -107,7 +107,7 @@ function compare(items: readonly ManifestItem[], snapshots: readonly Snapshot[] 
   return { isComplete: faults.length === 0, lines };
 }
 
-/** A backup of an earlier release does not say what it should contain. */
+/** For a backup of an earlier release, which has no manifest: lists the snapshots that are tagged with it. */
 function listTagged(snapshots: readonly LabelledSnapshot[]): Verification {
   const lines = snapshots.map(
     (snapshot) =>

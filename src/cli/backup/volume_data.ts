@@ -45,7 +45,7 @@ export const commandLimitOption = new Option(
   throw new InvalidArgumentError("It must be a duration from 1s to 168h, such as 2h.");
 });
 
-/** Call this before the archive is taken, and `save` when it is stored. Neither rejects. */
+/** Call this before creating the archive, and call `save` after storing it. Neither rejects. */
 export async function prepareVolumeData(
   cli: Cli,
   options: Pick<VolumeBackupOptions, "target" | "destination" | "encryption" | "settings">,
@@ -115,7 +115,7 @@ class ProgressOutput {
   #write(text: string): Promise<void> {
     const { terminal } = this.#cli.env;
     const clear = terminal.outputIsTerminal ? "\r\u001b[K" : "";
-    // A closed standard error must not abandon the backup.
+    // A closed standard error must not abort the backup.
     this.#written = this.#written.then(() => terminal.writeError(clear + text)).catch(() => undefined);
     return this.#written;
   }

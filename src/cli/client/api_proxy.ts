@@ -5,18 +5,18 @@ import { describeError } from "../../env/log.ts";
 
 /** Access rules for the local API proxy, which forwards requests with the kubeconfig's credentials. */
 export interface ApiProxyRules {
-  /** Whatever is false for these, is refused. Hosts are without their ports: the one that was called, and that of the page which calls. */
+  /** Called with the hostnames, without ports, of the Host and Origin headers. Any false result causes a 403. */
   acceptsHost(host: string): boolean;
-  /** The path as the API understands it, however it was written. */
+  /** Called with the normalised path, so that encoding cannot bypass the rule. */
   acceptsPath(path: string): boolean;
   acceptsMethod(method: string): boolean;
-  /** "/" or "/custom/": what stands before the API's own paths. */
+  /** The path prefix under which the API is served, such as "/" or "/custom/". */
   readonly apiPrefix: string;
 }
 
 /**
- * The API without credentials, for programs on this machine. A page of some website in a browser here could ask it too, by a name of its own that leads
- * to this machine, or by ours without being shown the answer: hence the rule about hosts.
+ * Serves the API to local clients without authentication. A web page in a local browser could reach it too, through DNS
+ * rebinding or a cross-origin request, so the Host and Origin headers are checked.
  */
 export function apiProxyHandler(api: ApiConnection, rules: ApiProxyRules): HttpHandler {
   const handOn = async (request: Request): Promise<Response | ProtocolSwitch> => {
@@ -59,7 +59,7 @@ export function apiProxyHandler(api: ApiConnection, rules: ApiProxyRules): HttpH
   };
 }
 
-/** Without escapes and empty parts, which the API passes over. undefined: a broken escape. */
+/** Decodes percent escapes and collapses repeated slashes, as the API does. Undefined if an escape is malformed. */
 function understood(pathname: string): string | undefined {
   try {
     return decodeURIComponent(pathname).replace(/\/{2,}/g, "/");

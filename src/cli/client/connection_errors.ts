@@ -63,7 +63,7 @@ export function connectionFailure({ server, tls }: ClusterAccess, error: unknown
   const { hostname } = new URL(server);
   const name = tls.serverName ?? hostname.replace(/^\[|\]$/g, "");
   const text = codesAndMessages(error);
-  // What a proxy did is reported as it is, because the advice below is about the server.
+  // An HTTP proxy's error is reported unchanged, because the explanations are about the API server.
   const isOfProxy = /\bproxy\b/i.test(text.replaceAll(hostname, "")) && !/certificate/i.test(text);
   if (/ConnectionRefused|ECONNREFUSED|refused|Unable to connect/i.test(text))
     return new ConnectionFailed(

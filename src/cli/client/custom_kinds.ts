@@ -3,8 +3,8 @@ import { discover } from "../../client/rest/discovery.ts";
 import type { Cli } from "../cli.ts";
 
 /**
- * Asks the server for the resources that are not built in, so that their words are known too: `get crontabs`, `apply` of one. Only done when a
- * word is met that nobody knows, or a category. Without an answer the built-in kinds are all there is.
+ * Discovers custom resources, so that commands such as `get crontabs` can resolve them. It is called only for an
+ * unknown resource type or a category. If discovery fails, only the built-in kinds are available.
  */
 export async function discoverCustomKinds(cli: Cli): Promise<void> {
   const groups = await cli

@@ -12,6 +12,6 @@ export async function readEventHistory(
 ): Promise<readonly Observed<Event>[]> {
   const since = new Date(sinceMs).toISOString();
   const answer = await api.json({ method: "GET", path: historyPath, query: query({ namespace, since }) });
-  // Sound: the server made them of Events that it had checked.
+  // Sound: the history contains only Events that the server has validated.
   return isRecord(answer) && Array.isArray(answer.items) ? (answer.items as readonly Observed<Event>[]) : [];
 }

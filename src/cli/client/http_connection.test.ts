@@ -6,7 +6,7 @@ import { splitHeaderValues } from "../../env/http.ts";
 import type { Impersonation } from "../cli.ts";
 import { httpConnection } from "./http_connection.ts";
 
-/** A manual clock that advances only when `pass` is called. */
+/** A manual clock whose timers fire only when `fireTimers` is called. */
 function handClock() {
   const due = new Set<() => void>();
   const clock: Clock = {

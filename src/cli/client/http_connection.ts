@@ -24,16 +24,16 @@ export interface HttpConnectionOptions {
   readonly httpRelay: HttpRelay;
   /** For example "wherry/0.1.0". The server uses the part before the slash as the default field manager. */
   readonly userAgent: string;
-  /** Nobody else when undefined. */
+  /** The identity to impersonate, if any. */
   readonly as?: Impersonation | undefined;
   readonly clock: Clock;
-  /** How long a request may take, its answer's body included; 0: for ever. */
+  /** The timeout of each request, including reading the response body. 0 disables it. */
   readonly requestTimeoutMs: number;
-  /** Called with each text of a Warning header. */
+  /** Called with each message in a response's Warning header. */
   warn(text: string): void;
 }
 
-/** The API over HTTPS. */
+/** Creates an API connection over HTTP or HTTPS. */
 export function httpConnection({
   access,
   httpClient,
@@ -74,13 +74,13 @@ export function httpConnection({
   const lost = (error: unknown, signal: AbortSignal | undefined) => (signal?.aborted ? error : connectionLost(access));
   const textOf = (response: Response, signal: AbortSignal | undefined) =>
     response.text().catch((error: unknown) => Promise.reject(lost(error, signal)));
-  /** Only what is behind the proxy subresource may respond with a web page. */
+  /** An HTML response means that this is not an API server, unless it came through the proxy subresource. */
   const rejection = (path: string, status: number, body: string): Error =>
     /^\s*<(!doctype|html)/i.test(body) && status < 500 && !path.includes("/proxy")
       ? notAnApiServer(access, `it responded with a web page and HTTP status ${status}`)
       : readStatus(status, body);
 
-  /** A request's own signal, and that of the time it may take; `late` says what happened when that was over first. */
+  /** Combines a request's signal with the timeout. `mapError` returns RequestTimedOut if the timeout fired first. */
   const limited = (signal: AbortSignal | undefined) => {
     if (requestTimeoutMs === 0) return { signal, late: (error: unknown) => error, done: () => undefined };
     const limit = abortAfter(clock, requestTimeoutMs);
@@ -156,7 +156,7 @@ function speakingFor({ user, groups, uid, extra }: Impersonation): Record<string
     ...(uid === undefined ? {} : { "impersonate-uid": uid }),
     ...Object.fromEntries(
       Object.entries(extra).map(([key, values]) => [
-        // What a header's name may not hold; the server decodes it.
+        // Percent-encode the characters that are not valid in a header name. The server decodes them.
         `impersonate-extra-${encodeURIComponent(key).replace(/[()]/g, (c) => `%${c.charCodeAt(0).toString(16)}`)}`,
         joinHeaderValues(values),
       ]),

@@ -1,4 +1,4 @@
-/** `up -V`. Anonymous volumes outlive `down` here, because a database may keep its data in one. */
+/** Implements `up -V`. Unlike in Compose, anonymous volumes survive `down`, because one may hold a database. */
 import { refOf } from "../../deploy/manifest.ts";
 import type { RemovalRequest } from "../../deploy/plan/plan.ts";
 import type { Cli } from "../cli.ts";
@@ -7,7 +7,9 @@ import { explainingRejection } from "./hazards.ts";
 import { checkRemoval, deletedBy, isClaim } from "./take_down.ts";
 import { listObjects, workloadKinds } from "./target.ts";
 
-/** Removes those of the workloads that have anonymous volumes, with those volumes. Undefined if there are none. */
+/**
+ * Builds a request to remove the workloads that have anonymous volumes, and those volumes. Undefined if none has any.
+ */
 export async function renewalOf(
   cli: Cli,
   { target, composed, workloads }: Deployment,

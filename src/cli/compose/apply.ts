@@ -1,4 +1,4 @@
-/** `wherry apply -f` of a Compose file: the deploy of `compose up`, with kubectl's flags and output. */
+/** `wherry apply -f` for a Compose file: deploys as `compose up` does, but with kubectl's flags and output. */
 import { applyBundle } from "../../deploy/apply.ts";
 import type { DeployEvent } from "../../deploy/context.ts";
 import { keyOf, type Manifest, podSpecOf, refOf } from "../../deploy/manifest.ts";
@@ -25,7 +25,7 @@ export interface ProjectApplyOptions {
   /** The objects of the other files. The project may need them, so `applyOthers` runs first. */
   readonly others: readonly Manifest[];
   applyOthers(): Promise<void>;
-  /** Applies one object as the command's flags say. */
+  /** Applies one object according to the command's flags. */
   write(manifest: Manifest): Promise<Applied>;
   show(applied: Applied): Promise<void>;
 }
@@ -41,7 +41,8 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
   for (const note of composed.notes) await cli.warn(`note: ${note}`);
   const check = async () => {
     const result = await preview(context, bundle, { only, allow });
-    // Until the other files are applied, only a hazard is certain, and a missing volume may be among their objects.
+    // Before the other files are applied, fail only for a hazard. Ignore a data hazard if those files define claims,
+    // because they may supply the missing volume.
     const hasClaims = others.some(({ kind }) => kind.kind === "PersistentVolumeClaim");
     const isCertain = unconfirmed(result.hazards, allow).some(({ kind }) => kind !== "data" || !hasClaims);
     if (others.length === 0 || isCertain) checkPreview(result, allow);
@@ -68,7 +69,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
         await cli.warn(
           `note: ${image} is not built, so the nodes use the image they already have. Use --build to build it and push it to the nodes`,
         );
-    // If one service gets the image that was pulled under its tag, all do, as with `up`.
+    // If any pod will start with a newly pulled image, update all outdated services too, as `up` does.
     const startsPods = result.changes.some(({ object, action }) => isWorkload(object) && action !== "unchanged");
     const checksAll = startsPods && (await cli.env.runningNode()) !== undefined;
     // If the build ran in a node's own Docker, only the containers still record the previous image.
@@ -112,7 +113,7 @@ function isRebuilt(built: ReadonlyMap<string, PushResult>, manifest: Manifest): 
   return [...initContainers, ...containers].some(({ image = "" }) => built.get(image)?.isNew);
 }
 
-/** As kubectl does, `apply` creates no namespace that the files do not define. */
+/** Like kubectl, `apply` does not create a namespace that the files do not define. */
 async function checkNamespace(cli: Cli, namespace: string, others: readonly Manifest[]): Promise<void> {
   if (namespace === "default" || others.some(({ kind, name }) => kind === namespaceKind && name === namespace)) return;
   if ((await readNamespace(cli, namespace)) === undefined)

@@ -23,7 +23,7 @@ export async function buildImages(cli: Cli, builds: Composed["builds"]): Promise
   const platform = await platformFlags(cli, engines);
   for (const { image, build } of builds) {
     const { context, dockerfile, target, args = {} } = build;
-    // Docker wants the file's own path; compose has it in the context.
+    // Compose's dockerfile is relative to the build context, but `docker build --file` is not.
     const file = dockerfile === undefined || dockerfile.startsWith("/") ? dockerfile : `${context}/${dockerfile}`;
     const words = [
       ...["docker", "build", "--tag", image, ...platform],

@@ -83,7 +83,7 @@ export interface CanonicalForm {
   readonly volumes?: Tree;
 }
 
-/** Has only `names` of the services, and only the networks, volumes, secrets and configs that they use. */
+/** Includes only the services in `names`, and the networks, volumes, secrets and configs that they use. */
 export async function canonicalForm(
   project: Project,
   files: ProjectFiles,

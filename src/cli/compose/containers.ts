@@ -16,7 +16,7 @@ export type ContainerState = "created" | "running" | "restarting" | "removing" |
 
 export interface Container {
   readonly pod: Observed<Pod>;
-  /** In the pod. It is the service's object name. */
+  /** The container's name in the pod, which is the service's object name. */
   readonly name: string;
   /** Counts a service's replicas from 1, oldest first. 0 for a one-off container. */
   readonly index: number;
@@ -27,7 +27,7 @@ export interface Container {
   readonly restarts: number;
   /** When the current state began. */
   readonly sinceMs: number;
-  /** Of the latest run that has finished. */
+  /** The exit code of the latest run that has finished. */
   readonly exitCode: number | undefined;
   readonly isReady: boolean;
   /** Why it is not running, such as ImagePullBackOff. */
@@ -130,12 +130,12 @@ export async function runningContainers(
   return [first, ...others];
 }
 
-/** What the cluster has of a project, and which services a command refers to. */
+/** A project's workloads in the cluster, and the services that a command selects. */
 export interface Services {
   readonly workloads: readonly ProjectObject[];
   /** The name in the Compose file, for a service's object name. */
   nameOf(objectName: string): string;
-  /** The object names of the services that were asked for, or of all. */
+  /** The object names of the requested services, or of all services if none was named. */
   readonly selected: ReadonlySet<string>;
   readonly selectedWorkloads: readonly ProjectObject[];
 }

@@ -7,7 +7,7 @@ import { absolutePath, directoryOf } from "../path.ts";
 import { projectFiles } from "./files.ts";
 import type { ProjectFlags } from "./project_flags.ts";
 
-/** Of each list, the first file that exists is used. */
+/** The first existing file of each list is used. */
 const defaultNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 const overrideNames = ["compose", "docker-compose"].flatMap((base) => [
   `${base}.override.yml`,
@@ -16,14 +16,14 @@ const overrideNames = ["compose", "docker-compose"].flatMap((base) => [
 
 export interface Definition {
   readonly name: string;
-  /** Before Compose's rules for names are applied, as in My.App. `wherry apply` gives a new project this name. */
+  /** The name before Compose's normalisation, such as My.App. `wherry apply` gives a new project this name. */
   readonly givenName: string;
   /** The file's `name`, if COMPOSE_PROJECT_NAME in .env overrides it. */
   readonly overriddenName: string | undefined;
   readonly paths: readonly string[];
-  /** With the services of all profiles. */
+  /** The project with the services of all profiles. */
   readonly whole: Project;
-  /** With the services of the enabled profiles, and of the profiles of `services`. Rejects for an unknown service. */
+  /** The project with the enabled profiles and the profiles of `services`. Rejects for an unknown service. */
   enabled(services?: readonly string[]): Promise<Project>;
   renamed(name: string): Promise<Definition>;
   readonly texts: readonly string[];

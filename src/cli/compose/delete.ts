@@ -1,4 +1,4 @@
-/** `wherry delete -f` of a Compose file: the removal of `compose down --remove-orphans`, with kubectl's output. */
+/** `wherry delete -f` for a Compose file: removes as `compose down --remove-orphans` does, with kubectl's output. */
 import { readLines } from "../../client/rest/watch.ts";
 import type { DeployEvent } from "../../deploy/context.ts";
 import type { ObjectRef } from "../../deploy/manifest.ts";
@@ -13,7 +13,7 @@ import { explainingRejection } from "./hazards.ts";
 import { checkRemoval, deletedBy, isClaim, noteKeptVolumes, remove, removeOneOffs } from "./take_down.ts";
 
 export interface ProjectDeleteOptions {
-  /** Undefined: ask on a terminal. */
+  /** If undefined, the user is prompted on a terminal. */
   readonly volumes: boolean | undefined;
   readonly allow: readonly string[] | undefined;
   readonly isDry: boolean;

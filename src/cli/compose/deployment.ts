@@ -31,7 +31,7 @@ export interface Deployment {
   readonly target: DefinedTarget;
   readonly composed: Composed;
   readonly bundle: Bundle;
-  /** Of the services that are to be applied. */
+  /** The workloads of the services to apply. */
   readonly workloads: readonly Manifest[];
   /** Objects to apply besides those of `workloads`. */
   readonly alsoApplies?: (manifest: Manifest) => boolean;
@@ -79,7 +79,7 @@ export function withReplicas(project: Project, counts: ReadonlyMap<string, numbe
   return { ...project, services: Object.fromEntries(services) };
 }
 
-/** Selects what the chosen workloads use, and what no workload uses. */
+/** Selects the objects that the chosen workloads use, and the objects that no workload uses. */
 export function selection({ bundle, workloads, alsoApplies }: Deployment): (manifest: Manifest) => boolean {
   const all = bundle.manifests.map(({ object }) => object).filter(isWorkload);
   const chosen = workloads.map(({ object }) => object);
@@ -87,7 +87,7 @@ export function selection({ bundle, workloads, alsoApplies }: Deployment): (mani
     belongsToAny(manifest.object, chosen) || !belongsToAny(manifest.object, all) || alsoApplies?.(manifest) === true;
 }
 
-/** Rejects if an import or Docker Compose has the project's data, which the engine cannot see. */
+/** Rejects if an import or Docker Compose is using the project's data. The apply engine cannot detect that. */
 export async function checkHost(cli: Cli, { target, composed, workloads }: Deployment): Promise<void> {
   await checkNoImportInProgress(cli, target);
   const directories = composed.services

@@ -12,8 +12,8 @@ export interface Download {
 }
 
 /**
- * A link can point anywhere, and may come from this archive or from an earlier one. So nothing is written through a link
- * in the copy: it is replaced instead.
+ * A symbolic link can point anywhere, and may come from this archive or from an earlier one. Links in the copy are
+ * therefore replaced, and never written through.
  */
 export async function unpackDownload(
   files: LocalFiles,
@@ -42,9 +42,9 @@ export async function unpackDownload(
 }
 
 interface Destination {
-  /** It exists, and the user has named it, so links in its path are followed. */
+  /** An existing directory that the user named, so links in its path are followed. */
   readonly directory: string;
-  /** The copy's name in it, unless only contents are copied. */
+  /** The copy's name in `directory`. Empty if only the contents are copied. */
   readonly parts: readonly string[];
 }
 

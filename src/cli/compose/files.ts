@@ -59,7 +59,7 @@ export async function localNodeName(cli: Cli): Promise<string | undefined> {
     ({ api }) => readList(api, nodeKind, undefined).catch(() => []),
     () => [],
   );
-  // Each start of a machine has an id of its own; nodes that share a machine have their names.
+  // Find the node by this host's boot ID. If several nodes share the host, fall back to the node name.
   const bootId = await disk.readFile("/proc/sys/kernel/random/boot_id").then(
     (bytes) => new TextDecoder().decode(bytes).trim(),
     () => "",

@@ -13,15 +13,15 @@ export interface ComposeOptions {
   readonly profiles: readonly string[];
   /** The objects are not applied, so differences from Compose do not matter. */
   readonly isLenient?: boolean;
-  /** The project is only converted, and is not looked for in the cluster. */
+  /** Only convert the project, without looking it up in the cluster. */
   readonly isOffline?: boolean;
   /** Called with each object of a project that is only converted. */
   readonly onConverted?: (object: ComposedObject) => void;
-  /** Takes over the project. Its objects are then left out of the result. */
+  /** Receives the project, which the caller then handles. Its objects are left out of the result. */
   readonly onLocated?: (deployment: Deployment) => void;
 }
 
-/** `namespace` is the one that a new project gets. The result has the one in which the project is. */
+/** `namespace` is used for a new project. The result has the project's actual namespace. */
 export async function readComposeObjects(
   cli: Cli,
   given: readonly Source[],

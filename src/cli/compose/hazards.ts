@@ -20,7 +20,7 @@ export const unconfirmed = <T extends Identified>(hazards: readonly T[], allow: 
 export const allowHint = (hazards: readonly Identified[]) =>
   hazards.length === 0 ? "" : `\nTo go ahead anyway, add: ${hazards.map(({ id }) => `--allow ${id}`).join(" ")}`;
 
-/** Throws what an apply would reject with. */
+/** Throws the error that applying the previewed changes would cause. */
 export function checkPreview({ problems, hazards }: Preview, allow: readonly string[] | undefined): void {
   if (problems.length === 0) return;
   const message = `nothing was changed:\n  ${problems.join("\n  ")}`;
@@ -28,7 +28,10 @@ export function checkPreview({ problems, hazards }: Preview, allow: readonly str
   throw open.length > 0 ? new HazardError(message, open) : new DeployError(message);
 }
 
-/** Adds the flags to a rejection of the engine. Compose's commands exit with 1 for it, and `apply` with 2 for a hazard. */
+/**
+ * Adds the --allow hint to a hazard error of the apply engine. For a hazard, Compose commands exit with 1 and `apply`
+ * exits with 2.
+ */
 export async function explainingRejection<T>(work: Promise<T>, hazardCode: 1 | 2 = 1): Promise<T> {
   try {
     return await work;
@@ -39,7 +42,7 @@ export async function explainingRejection<T>(work: Promise<T>, hazardCode: 1 | 2
   }
 }
 
-/** A confirmation in a script outlives its cause, so the log shows what each one covered. */
+/** Logs what each --allow matched, because a script may keep the flag after the original hazard is gone. */
 export async function reportConfirmed(cli: Cli, { hazards }: Pick<Preview, "hazards">, allow: readonly string[] = []) {
   for (const id of allow) {
     const hazard = hazards.find((one) => one.id === id);

@@ -38,7 +38,7 @@ export async function releaseHeldPorts(cli: Cli, manifests: readonly Manifest[])
 
 async function release(cli: Cli, nodeName: string, wanted: readonly string[]): Promise<void> {
   const { api } = await cli.session();
-  // A user who may deploy need not have the right to read Nodes.
+  // A user who may deploy may still lack permission to read Nodes.
   const node = await readObject(api, nodeKind, undefined, nodeName).catch(() => undefined);
   const report = node && hostReportOf(node);
   if (node === undefined || !report?.ports.some((port) => wanted.includes(port))) return;

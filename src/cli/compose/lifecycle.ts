@@ -1,4 +1,4 @@
-/** What the commands that stop, start and watch a project's services have in common. */
+/** Helpers for the commands that stop, start and watch a project's services. */
 import { isFinished, isStopped } from "../../deploy/execute/stopped.ts";
 import { hasCompleted } from "../../kinds/core/pod/compose_settings.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
@@ -23,7 +23,7 @@ export async function noteSharedPods(cli: Cli, { selected, selectedWorkloads, na
       await cli.warn(`note: this also affects ${nameOf(other)}, because it runs in the pod of ${nameOf(name)}`);
 }
 
-/** Whether none of the services runs or is about to run. `containers` are theirs. */
+/** Whether none of the services is running or about to run. `containers` are the containers of those services. */
 export async function haveAllExited(
   cli: Cli,
   target: Target,

@@ -22,7 +22,7 @@ export interface LogOptions {
 const pollMs = 500;
 const colors = [36, 33, 32, 35, 34];
 
-/** "2026-01-02T03:04:05.5Z" with all nine digits, so that timestamps compare as text. */
+/** Pads the fraction of a timestamp to nine digits, so that timestamps can be compared as strings. */
 const padded = (time: string) => time.replace(/(?:\.(\d+))?Z$/, (_, digits = "") => `.${digits.padEnd(9, "0")}Z`);
 
 export class LogPrinter {
@@ -55,7 +55,7 @@ export class LogPrinter {
     for (const id of ids) this.#finished.add(id);
   }
 
-  /** Prints what is there. Resolves to false if the logs of a container cannot be read. */
+  /** Prints the existing logs. Resolves to false if the logs of a container cannot be read. */
   async printAll(): Promise<boolean> {
     let isComplete = true;
     for (const container of (await this.#containers()).filter(({ id }) => id !== ""))
@@ -68,8 +68,8 @@ export class LogPrinter {
   }
 
   /**
-   * Follows the containers, also those that start later, until `signal` is aborted or `isOver` returns true. It
-   * outlasts a restart of the server.
+   * Follows the containers, including those that start later, until `signal` is aborted or `shouldStop` returns true.
+   * It survives a restart of the server.
    */
   async follow(isOver: (containers: readonly Container[]) => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const { clock } = this.#cli.env;

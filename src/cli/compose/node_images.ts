@@ -50,7 +50,7 @@ export async function localImageId(host: DockerHost, { id, imageId }: Container)
   return text.trim() || (await inspectImage(host, imageId))?.Id;
 }
 
-/** The containers whose image name now refers to other content than they run. */
+/** The containers whose image tag now refers to a different image than the one that they run. */
 export async function outdatedContainers(hosts: readonly DockerHost[], containers: readonly Container[]) {
   const outdated: { readonly container: Container; readonly host: DockerHost; readonly newId: string }[] = [];
   for (const host of hosts) {

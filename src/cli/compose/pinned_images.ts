@@ -16,7 +16,7 @@ export async function imagesToKeep(cli: Cli, target: Target, workloads: readonly
   const [containers, hosts] = [await listContainers(cli, target), await reachableHosts(cli)];
   const context = await deployContext(cli);
   const inspect: InspectImage = async (node, reference) => {
-    // Only the node knows the registry digest of an image that it got from another node.
+    // Only the node can report the registry digest of an image that it received from another node.
     const reported = await inspectThroughApi(context)(node, reference);
     if (reported !== "unknown") return reported;
     const host = hosts.find(({ name }) => name === node);

@@ -14,11 +14,11 @@ import { workloadOf } from "./lifecycle.ts";
 import { listObjects, type ProjectObject, type Target, workloadKinds } from "./target.ts";
 
 export interface Goal {
-  /** "started": every container has started, whatever happened then. */
+  /** "started" means that every container has started, even if it has exited since. */
   readonly level: "started" | "healthy" | "completed";
   /** A container without a health check must have run for this long. */
   readonly stableMs?: number | undefined;
-  /** A container that is unhealthy may still recover until the time is over. */
+  /** Keep waiting for an unhealthy container, because it may recover before the timeout. */
   readonly toleratesUnhealthy?: boolean | undefined;
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
@@ -40,7 +40,7 @@ export function startPeriodMs({ definition }: Target, name: string): number {
   return typeof period === "string" ? (seconds(period, `services.${name}.healthcheck`) ?? 0) * 1000 : 0;
 }
 
-/** Whether all pods are of the workload's current version. */
+/** Whether all pods have the workload's current template. */
 function isRolledOut({ kind, object }: ProjectObject, pods: number): boolean {
   const status = (key: string) => Number(fieldOf(object, "status", key) ?? 0);
   if (kind === jobKind) return pods > 0;
@@ -86,7 +86,7 @@ function verdictOf(
   return verdicts.find((one) => typeof one !== "string") ?? (verdicts.includes("pending") ? "pending" : "met");
 }
 
-/** Rejects as soon as one of the workloads fails, or when the time is over. */
+/** Waits until the workloads reach the goal. Rejects as soon as one of them fails, or after the timeout. */
 export async function awaitWorkloads(cli: Cli, target: Target, names: readonly string[], goal: Goal): Promise<void> {
   const { clock } = cli.env;
   const untilMs = clock.monotonicMs() + goal.timeoutMs;

@@ -48,7 +48,7 @@ export async function changeServices(cli: Cli, target: Target, request: ServiceR
   const report: DeployContext["report"] = (event) => (event.type === "object" ? undefined : context.report(event));
   const options: RunOptions = {
     isDeploy: request.action === "resume",
-    // `up` resumes, and takes the newest images.
+    // `up` uses "resume", which takes the newest images instead of pinning them.
     imagesFor: request.action === "resume" ? undefined : (starting) => imagesToKeep(cli, target, starting),
     async around({ type, target: { name } }, perform, signal) {
       await reportStep(cli, "Service", name, type === "stop" ? "Stopping" : "Starting");

@@ -1,4 +1,4 @@
-/** A cluster without controllers, which stores what it is given. */
+/** A fake API server that stores objects and has no controllers. */
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Responder } from "../cluster.test_support.ts";
@@ -11,7 +11,7 @@ function merged(target: unknown, patch: unknown): unknown {
   return { ...target, ...Object.fromEntries(changes) };
 }
 
-/** `present` has objects by their paths. `status` is that of every object; `succeeded` stands in for pods. */
+/** `initial` maps paths to objects. Every object gets `status`, whose `succeeded` count simulates finished pods. */
 export function storedObjects(
   present: Readonly<Record<string, object>> = {},
   status: object = { availableReplicas: 1, updatedReplicas: 1, replicas: 1, observedGeneration: 1, succeeded: 1 },

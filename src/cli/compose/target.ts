@@ -21,7 +21,7 @@ import type { ProjectFlags } from "./project_flags.ts";
 export interface Target {
   readonly name: string;
   readonly namespace: string;
-  /** Undefined if the project is only named. */
+  /** Undefined if the project was selected by name, without its files. */
   readonly definition: Definition | undefined;
 }
 
@@ -83,7 +83,7 @@ export async function withGeneratedValues(cli: Cli, target: DefinedTarget): Prom
     cli.env.random,
     given,
   );
-  // They are read as if they came from the shell, where they would outrank .env.
+  // Generated values override .env, as shell variables do, so pass only those that are not set.
   const missing = Object.fromEntries(Object.entries(values).filter(([variable]) => !given[variable]));
   return { ...target, definition: await definition.withGenerated(missing) };
 }
@@ -102,7 +102,10 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
   return { name: exact, namespace: await namespaceOf(cli, exact, cli.flags.namespace), definition };
 }
 
-/** Where the project has workloads, volumes or a record, with its exact name there. my_app and my-app have the same label. */
+/**
+ * Finds the namespaces in which the project has workloads, volumes or a record, and its exact name in each. The name
+ * can differ, because my_app and my-app have the same label.
+ */
 async function deployments(
   cli: Cli,
   name: string,
@@ -128,7 +131,7 @@ async function deployments(
  */
 export async function locate(cli: Cli, given: Definition, fallback?: string): Promise<DefinedTarget> {
   const chosen = cli.flags.namespace ?? (fallback === "default" ? undefined : fallback);
-  // `up` names a project as Compose does, so a project that it has created under another name is another project.
+  // `up` uses Compose's naming rules, so a project that it created under another name is a different project.
   const applied = async (name: string | undefined) => {
     if (name === undefined || name === given.name) return [];
     const own = await readNamespace(cli, projectNamespace(name));
@@ -150,7 +153,7 @@ export async function locate(cli: Cli, given: Definition, fallback?: string): Pr
   return { name, namespace, definition: name === given.name ? given : await given.renamed(name) };
 }
 
-/** Undefined if it does not exist, and "hidden" if the user has rights in it without the right to read it. */
+/** Returns undefined if the namespace does not exist, and "hidden" if the user may not read the Namespace object. */
 export async function readNamespace(cli: Cli, name: string): Promise<AnyObject | "hidden" | undefined> {
   const { api } = await cli.session();
   return findObject(api, resourcePath(namespaceKind, undefined, name)).catch((error: unknown) => {

@@ -17,7 +17,7 @@ export async function describeConfigMap({ api, namespace, name, nowMs }: Describ
     "====",
     ...Object.keys(data)
       .sort()
-      // A tab in the text is the text's own: it must not become a column.
+      // Expand tabs in the value, so that they are not treated as column separators.
       .flatMap((key) => [`${key}:`, "----", ...(data[key] ?? "").replaceAll("\t", "        ").split("\n"), ""]),
     "",
     "BinaryData",

@@ -37,7 +37,7 @@ function valueLines(title: string, value: unknown, indent: string): string[] {
   ];
 }
 
-/** "creationTimestamp" is "Creation Timestamp", "podIPs" is "Pod IPs", "uid" is "UID". */
+/** Converts a field name to a title: "creationTimestamp" to "Creation Timestamp", and "uid" to "UID". */
 function titleOf(key: string): string {
   const words = key.replace(/([a-z0-9])([A-Z])/g, "$1 $2");
   const title = words.charAt(0).toUpperCase() + words.slice(1);

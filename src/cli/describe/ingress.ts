@@ -41,7 +41,7 @@ export async function describeIngress(subject: DescribeTarget): Promise<string[]
   ];
 }
 
-/** "web:80 (10.42.0.7:8080)" */
+/** Formats a backend with its endpoints, such as "web:80 (10.42.0.7:8080)". */
 async function backendText(
   { api, namespace }: DescribeTarget,
   { service, resource }: DeepReadonly<IngressBackend>,

@@ -12,7 +12,7 @@ export async function describeLimitRange({ api, namespace, name }: DescribeTarge
 const titles = "Type\tResource\tMin\tMax\tDefault Request\tDefault Limit\tMax Limit/Request Ratio";
 export const limitTitles = [titles, titles.replace(/[^\t]/g, "-")];
 
-/** A line for each type and resource. */
+/** Returns one row per limit type and resource. */
 export function limitLines({ spec }: Observed<LimitRange>): string[] {
   return (spec.limits ?? []).flatMap(({ type, ...item }) => {
     const columns = [item.min, item.max, item.defaultRequest, item.default, item.maxLimitRequestRatio];

@@ -8,7 +8,7 @@ export function formatRfc1123(timestamp: string | undefined): string {
   return Number.isNaN(time) ? timestamp : new Date(time).toUTCString().replace("GMT", "+0000");
 }
 
-/** `Labels:\ta=b`, one pair a line; the first line carries the title. */
+/** Formats a map such as labels with one `key=value` per line. The first line has the title. */
 export function pairLines(
   title: string,
   pairs: Readonly<Record<string, string>> | null | undefined,
@@ -19,10 +19,10 @@ export function pairLines(
   return keys.map((key, at) => `${at === 0 ? `${indent}${title}:` : ""}\t${key}=${pairs?.[key]}`);
 }
 
-/** Longer lines are cut, and go below their key. */
+/** A longer annotation value is printed below its key, and truncated. */
 const annotationWidth = 140;
 
-/** The annotation that apply keeps is left out, as kubectl does. */
+/** Formats annotations. Like kubectl, it omits the last-applied-configuration annotation. */
 export function annotationLines(metadata: AnyMeta, indent = ""): string[] {
   const annotations = metadata.annotations ?? {};
   const keys = Object.keys(annotations)

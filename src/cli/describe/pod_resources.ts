@@ -23,7 +23,7 @@ export function sumOf(quantities: readonly Quantity[]): Quantity {
   return quantities.reduce((sum, one) => addQuantities(sum, one), parseQuantity("0"));
 }
 
-/** Whole percent of `all`; 0 where there is none. */
+/** `part` as a percentage of `all`, rounded down. Returns 0 if `all` is zero. */
 export function percentOf(part: Quantity, all: Quantity): number {
   const whole = milliValue(all);
   return whole > 0 ? Math.trunc((milliValue(part) / whole) * 100) : 0;

@@ -9,7 +9,7 @@ import { annotationLines, pairLines } from "./lines.ts";
 
 type ReadonlyContainer = DeepReadonly<Container>;
 
-/** A pod template's lines, titled by the caller. */
+/** Formats a pod template. The caller adds the title. */
 export function podTemplateLines(template: DeepReadonly<PodTemplateSpec> | undefined, indent: string): string[] {
   if (template === undefined) return [`${indent}<unset>`];
   const { metadata, spec } = template;
@@ -113,7 +113,7 @@ function sourceText(source: ValueFrom, container: ReadonlyContainer, pod: AnyMet
   return resourceFieldRef ? `${amountText(container, resourceFieldRef.resource)} (${resourceFieldRef.resource})` : "";
 }
 
-/** "limits.cpu" of a container in whole cores, "limits.memory" in bytes. */
+/** Resolves a resourceFieldRef such as "limits.cpu". CPU is in whole cores, and memory is in bytes. */
 function amountText(container: ReadonlyContainer, path: string): string {
   const [kind, resource = ""] = path.split(".");
   const amounts = kind === "limits" ? container.resources?.limits : container.resources?.requests;
@@ -142,7 +142,7 @@ export const volumeTypeDescriptions: Readonly<Record<string, string>> = {
   downwardAPI: "DownwardAPI (a volume populated by information about the pod)",
   nfs: "NFS (an NFS mount that lasts the lifetime of a pod)",
 };
-/** Shown also where the manifest does not say them; in this order. */
+/** The fields that are shown even if the volume omits them, in display order. */
 const volumeDefaults: Readonly<Record<string, Readonly<Record<string, unknown>>>> = {
   emptyDir: { medium: "", sizeLimit: "<unset>" },
   configMap: { name: "", optional: false },

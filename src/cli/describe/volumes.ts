@@ -206,7 +206,7 @@ async function locationLines(api: ApiConnection, volume: Observed<PersistentVolu
   ];
 }
 
-/** "61.3Gi" */
+/** Formats a quantity such as "61.3Gi". */
 const gibibytes = (quantity: string) => `${(integerValue(parseQuantity(quantity)) / 2 ** 30).toFixed(1)}Gi`;
 
 /** Returns undefined if the read is forbidden or the resource is not found, so that the rest can still be shown. */

@@ -24,7 +24,7 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
   await api.json({ method: "GET", path: "/version" });
   const servers = await readMembers(api).catch(() => undefined);
   const nowMs = cli.env.clock.now();
-  // No server knows then whether what it has is the newest: lists would only fail, after a while.
+  // Without quorum, a server cannot confirm that its data is current, so list requests would time out.
   if (servers?.hasQuorum === false) return { ...nothing, nowMs, servers, volumes: await readLastKnownVolumes(cli) };
   const none = () => [];
   const [nodes, leases, pods, claims, volumes, events, services, backups, certificates] = await Promise.all([
@@ -50,7 +50,7 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
   return { nowMs, servers, ...objects, backups, backupObjects, certificates, nodeStorage, keptData };
 }
 
-/** Those that applications show to the world. Their keys come along, and are not looked at. */
+/** The certificates in TLS Secrets. The list response includes the private keys, but they are not used. */
 async function servedCertificates(cli: Cli): Promise<CertificateView[]> {
   const { api } = await cli.session();
   const secrets = await readList(api, secretKind, undefined, { fieldSelector: "type=kubernetes.io/tls" });
@@ -82,7 +82,7 @@ export async function nodeCertificates({ env }: Cli, dataDir: string): Promise<C
       const { notBefore, notAfter } = await env.pki.inspect(pem);
       return [{ name, notBeforeMs: notBefore, notAfterMs: notAfter, command: "systemctl restart wherry" }];
     } catch {
-      // There is no node, or it is another user's.
+      // This host has no node, or the user may not read the node's files.
       return [];
     }
   };

@@ -10,7 +10,7 @@ export function findingText({ severity, finding, risk, command }: Finding, width
   return [
     ...wrapText(printable(finding), width, indent, titles[severity].padEnd(8)),
     ...wrapText(`Risk: ${risk}`, width, indent, indent),
-    // Never broken into lines: it is there to be copied.
+    // Do not wrap the command, so that it can be copied.
     `${indent}${command}`,
   ].join("\n");
 }

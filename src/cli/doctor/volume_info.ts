@@ -19,7 +19,7 @@ export async function readNodeStorage(cli: Cli, nodes: ClusterSnapshot["nodes"],
 
 const trashTimeoutMs = 3000;
 
-/** Sizes are measured only if the trash keeps something. */
+/** Lists the trash entries that do not expire. Sizes are measured only if there are any. */
 export async function readKeptData(cli: Cli): Promise<KeptData[]> {
   const cluster = await volumeCluster(cli);
   const read = async (sizes: boolean, limitMs: number) => {
@@ -37,7 +37,7 @@ export async function readKeptData(cli: Cli): Promise<KeptData[]> {
 
 const lastKnownTimeoutMs = 2000;
 
-/** The volumes as this server last saw them, which it can report without quorum. Empty if it does not. */
+/** Reads the volumes from the server's cache, which works without quorum. Empty if the request fails or times out. */
 export async function readLastKnownVolumes(cli: Cli): Promise<Volumes> {
   const { client, clock } = await volumeCluster(cli);
   const { signal, cancel } = abortAfter(clock, lastKnownTimeoutMs);

@@ -88,7 +88,7 @@ function clusterReport({ servers, nodes, pods, claims, services }: ClusterSnapsh
 }
 
 const mostEvents = 200;
-/** Events that have a command of a container in them, or what it answered. */
+/** The reasons of events whose messages may contain a container's command or output. */
 const quoting = /^(Unhealthy|ProbeWarning|FailedPostStartHook|FailedPreStopHook)$/;
 
 async function events(cli: Cli) {
@@ -107,7 +107,7 @@ async function events(cli: Cli) {
     }));
 }
 
-/** Other programs' messages may quote a URL with a password, a token, or a setting. */
+/** Masks URL credentials, tokens and secret settings, which messages from other software may contain. */
 export function redactSecrets(text: string): string {
   return text
     .replace(/:\/\/[^\s/@]+@/g, "://***@")

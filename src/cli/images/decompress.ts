@@ -7,7 +7,7 @@ import { waitForSuccess } from "../ssh.ts";
 
 const magicNumbers = { gzip: "1f8b08", zstd: "28b52ffd", xz: "fd377a585a00", bzip2: "425a68" };
 
-/** `read` opens the file, and is called twice. The runtime has no xz or bzip2, so those need their programs. */
+/** `read` opens the file, and is called twice. The runtime lacks xz and bzip2, so those use external commands. */
 export async function* decompressed(
   programs: CommandRunner,
   read: () => AsyncIterable<Uint8Array>,

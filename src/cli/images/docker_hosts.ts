@@ -26,7 +26,10 @@ export interface DockerHost {
 
 const Endpoint = z.object({ dockerHost: z.string(), nodeName: z.string().optional() });
 
-/** An earlier release cannot report its endpoint, and Wherry may not be on the PATH. Then root's Docker is used. */
+/**
+ * Falls back to root's default Docker if the node cannot report its endpoint, because it runs an earlier release or
+ * Wherry is not on the PATH.
+ */
 async function remoteDockerHost(cli: Cli, target: string, node?: string): Promise<DockerHost> {
   const name = node ?? target;
   const query = runOverSsh(cli, target, "timeout 60 $S wherry images endpoint -o json 2>/dev/null || true");
@@ -78,7 +81,7 @@ export async function nodeDockerHosts(cli: Cli, named: readonly string[] = []): 
     );
   for (const { metadata, status } of nodes.filter((node) => !isNotReady(node))) {
     const address = status.addresses?.find(({ type }) => type === "InternalIP")?.address ?? metadata.name;
-    // As it was typed: ssh's configuration may have more to say about that name.
+    // Use the target as the user typed it, because the SSH configuration may have settings for that name.
     const login = address === connected || nodes.length === 1 ? target : user + address;
     hosts.push(await remoteDockerHost(cli, login, metadata.name));
   }

@@ -35,7 +35,7 @@ export async function describeDaemon(host: DockerHost): Promise<Daemon> {
 }
 
 export interface Destination extends Daemon {
-  /** What this node gets from the archive. */
+  /** The images that this node loads from the archive. */
   readonly images: readonly ArchivedImage[];
 }
 
@@ -65,7 +65,7 @@ export async function destinationsOf(
   return destinations;
 }
 
-/** Resolves to Docker's output. If Docker cannot unpack an image, its name gets the previous image back. */
+/** Resolves to Docker's output. If Docker cannot unpack an image, its tags are reset to the previous image. */
 export async function loadArchive(
   { host, images, usesContainerdStore }: Destination,
   archive: AsyncIterable<Uint8Array>,

@@ -29,7 +29,7 @@ export async function* withProgress(
 export function progressText(label: string, sent: number, total: number, elapsedMs: number): string {
   const whole = Math.max(sent, total);
   const rate = elapsedMs <= 0 ? 0 : (sent / elapsedMs) * 1000;
-  // The first moments say nothing: a connection is being made.
+  // Omit the rate in the first second, when connection setup distorts it.
   const left =
     rate === 0 || elapsedMs < 1000 ? "" : `, ${megabytes(rate)} MB/s, ${Math.ceil((whole - sent) / rate)} s left`;
   return `${label}: ${megabytes(sent)} of ${megabytes(whole)} MB${left}`;

@@ -13,7 +13,7 @@ import { withProgress } from "./progress.ts";
 import { sameImage } from "./references.ts";
 
 export interface PushResult {
-  /** On at least one node, the name now refers to other content than before. */
+  /** On at least one node, the tag now refers to a different image than before. */
   readonly isNew: boolean;
 }
 
@@ -48,7 +48,7 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
     yield* saving.output;
     await waitForSuccess(saving, `save ${name}`);
   }
-  // Read once before it is sent, because only its end says which file is which layer.
+  // Scan the archive before sending it, because the manifest that identifies the layers comes last.
   const contents = await scanArchive(save());
   let isNew = false;
   for (const destination of await destinationsOf(cli, contents, daemons, daemons.length < hosts.length)) {

@@ -33,7 +33,7 @@ export interface MergeOptions {
   readonly path: string;
   /** Default: the address at which the server accepted the SSH connection. */
   readonly host?: string | undefined;
-  /** Default: that of the server's kubeconfig. */
+  /** Default: the port in the server's kubeconfig. */
   readonly port?: string | undefined;
   /** The `tls-server-name`. */
   readonly serverName?: string | undefined;

@@ -12,13 +12,13 @@ export interface OpenKubeconfig {
 
 export type NamedContext = Kubeconfig["contexts"][number];
 
-/** The kubeconfig in force. */
+/** Reads and validates the active kubeconfig. */
 export async function openKubeconfig(cli: Cli): Promise<OpenKubeconfig> {
   const { path, content, readText } = await readKubeconfig(cli.env, cli.flags);
   return { path, file: parseKubeconfig(path, content), readText };
 }
 
-/** Writes it with what is changed, in kubectl's order. */
+/** Writes the kubeconfig with `changed` applied, in kubectl's order. */
 export async function saveKubeconfig(
   cli: Cli,
   { path, file }: OpenKubeconfig,
@@ -28,7 +28,7 @@ export async function saveKubeconfig(
   await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(goYaml(whole)), { mode: 0o600 });
 }
 
-/** With what a kubeconfig always has, and its lists by name. */
+/** Sets apiVersion and kind, drops `preferences`, and sorts the lists by name. */
 export function sortedKubeconfig({ preferences: _, ...file }: Kubeconfig): Kubeconfig {
   const byName = (a: { readonly name: string }, b: { readonly name: string }) =>
     a.name === b.name ? 0 : a.name < b.name ? -1 : 1;

@@ -4,7 +4,7 @@ import { UsageError } from "../errors.ts";
 
 /** The address, CA and credentials for a cluster. */
 export interface ClusterAccess {
-  /** Without a slash at the end. */
+  /** The URL, without a trailing slash. */
   readonly server: string;
   readonly tls: ClientTls;
   readonly token: string | undefined;
@@ -18,7 +18,7 @@ const named = <Shape extends z.core.$ZodLooseShape>(shape: Shape) =>
     .nullish()
     .transform((list) => list ?? []);
 
-/** What it says beyond this is kept, for whoever writes it again. */
+/** Unknown fields are preserved, so that rewriting the file does not lose them. */
 const KubeconfigFile = z.looseObject({
   "current-context": z.string().default(""),
   contexts: named({
@@ -52,7 +52,7 @@ const KubeconfigFile = z.looseObject({
 });
 export type Kubeconfig = z.infer<typeof KubeconfigFile>;
 
-/** Throws UsageError with the file and what is wrong in it. `content`: parsed YAML. */
+/** Validates parsed YAML. Throws a UsageError that names the file and the problem. */
 export function parseKubeconfig(path: string, content: unknown): Kubeconfig {
   const parsed = KubeconfigFile.safeParse(content ?? {});
   if (parsed.success) return parsed.data;
@@ -75,7 +75,7 @@ export interface KubeconfigSource {
   readonly content: unknown;
   /** Flags that take precedence over the file. */
   readonly overrides: KubeconfigOverrides;
-  /** Text of a file that the kubeconfig names, by a path relative to it. */
+  /** Reads a file that the kubeconfig refers to. `path` is relative to the kubeconfig. */
   readText(path: string): Promise<string>;
 }
 
@@ -105,7 +105,7 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
   const named = file.users.find(({ name }) => name === wanted.user);
   if (named === undefined && overrides.user !== undefined)
     throw new UsageError(`the kubeconfig ${path} has no user "${overrides.user}" (available: ${list(file.users)})`);
-  // Who says a token wants to be its bearer, whatever certificate the file has.
+  // --token replaces all of the user's credentials, including a client certificate.
   const user = overrides.token === undefined ? (named?.user ?? undefined) : { token: overrides.token };
   const pem = async (what: string, data: string | undefined, file: string | undefined, form: RegExp) => {
     const text = data ? decodeBase64(data) : file ? await readText(file) : undefined;
@@ -132,7 +132,8 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
   const privateKeyPem = await pem("client-key", user?.["client-key-data"], user?.["client-key"], key);
   const token = user?.token ?? (user?.tokenFile === undefined ? undefined : (await readText(user.tokenFile)).trim());
   const server = (overrides.server ?? cluster.server).replace(/\/+$/, "");
-  // As kubectl: whoever listens on the way would have the cluster. What answers there, such as `wherry proxy`, has credentials of its own.
+  // As in kubectl, the token is not sent over plain HTTP, where it could be intercepted. A local endpoint such as
+  // `wherry proxy` adds its own credentials.
   const isInTheClear = /^http:/i.test(server);
   // As in kubectl, --server discards the name that the file has for its own server.
   const serverName = overrides.tlsServerName || (overrides.server === undefined ? cluster["tls-server-name"] : "");
@@ -151,7 +152,7 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
   };
 }
 
-/** What is not base64 gives text that is no PEM either. */
+/** Returns "" for invalid base64, which the caller then rejects as not being PEM. */
 function decodeBase64(text: string): string {
   try {
     return new TextDecoder().decode(Uint8Array.from(atob(text), (char) => char.charCodeAt(0)));

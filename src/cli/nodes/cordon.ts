@@ -15,7 +15,7 @@ export function nodeTargets(names: readonly string[], { selector }: CordonFlags,
   return names.some((name) => name.includes("/")) ? [...names] : ["nodes", ...names];
 }
 
-/** Lets the scheduler put pods on nodes, or not. */
+/** Sets or clears spec.unschedulable on nodes. */
 export function setCordoned(
   cli: Cli,
   targets: readonly string[],

@@ -16,7 +16,9 @@ export interface DrainPlan {
 
 type Verdict = { readonly leaves: boolean; readonly error?: string; readonly warning?: string };
 
-/** Which pods leave a node, which stay, and which nobody would bring back or would lose their data. */
+/**
+ * Selects the pods to evict, and reports those that block the drain, such as unmanaged pods or pods with local data.
+ */
 export function drainPlan(pods: readonly Observed<Pod>[], rules: DrainRules): DrainPlan {
   const leaving: Observed<Pod>[] = [];
   const errors = new Map<string, string[]>();
@@ -34,7 +36,7 @@ export function drainPlan(pods: readonly Observed<Pod>[], rules: DrainRules): Dr
 }
 
 function verdictOn({ metadata, spec, status }: Observed<Pod>, rules: DrainRules): Verdict {
-  // A mirror pod stands for a file on the node: it cannot be moved.
+  // A mirror pod represents a static pod on the node, so it cannot be evicted.
   if (metadata.annotations?.["kubernetes.io/config.mirror"] !== undefined) return { leaves: false };
   if (status.phase === "Succeeded" || status.phase === "Failed") return { leaves: true };
   const controller = metadata.ownerReferences?.find((owner) => owner.controller === true);

@@ -9,7 +9,7 @@ export interface TaintChanges {
   readonly remove: readonly { readonly key: string; readonly effect: string }[];
 }
 
-/** "key=value:Effect" and "key:Effect" set, "key:Effect-" and "key-" take away. */
+/** Parses taint arguments. "key=value:Effect" and "key:Effect" add a taint, and "key:Effect-" and "key-" remove one. */
 export function parseTaintChanges(args: readonly string[]): TaintChanges {
   if (args.length === 0) throw new UsageError("at least one taint update is required");
   const set: Taint[] = [];
@@ -41,7 +41,7 @@ function matches(taint: DeepReadonly<Taint>, { key, effect }: { readonly key: st
   return taint.key === key && (effect === "" || taint.effect === effect);
 }
 
-/** The taints that a node has after the changes, and kubectl's word for what was done. */
+/** Returns the node's taints after the changes, and the verb that kubectl prints for them. */
 export function taintChange(
   node: string,
   now: readonly DeepReadonly<Taint>[],

@@ -31,7 +31,7 @@ const formats = [
   "go-template-file",
 ];
 
-/** What -o and --template say. */
+/** Parses -o and --template. */
 export async function outputFormat(
   cli: Cli,
   {
@@ -43,7 +43,7 @@ export async function outputFormat(
     readonly output?: string | undefined;
     readonly template?: string | undefined;
     readonly showManagedFields?: boolean | undefined;
-    /** False: custom columns without the line of titles. */
+    /** If false, custom columns have no header row. */
     readonly headers?: boolean | undefined;
   },
 ): Promise<OutputFormat> {
@@ -108,7 +108,7 @@ export async function outputFormat(
   }
 }
 
-/** "NAME:.metadata.name,IMAGE:.spec.containers[*].image". */
+/** Builds a printer from a spec such as "NAME:.metadata.name,IMAGE:.spec.containers[*].image". */
 function customColumns(spec: string, headers: boolean): (object: AnyObject) => string {
   const columns = spec.split(",").map((column) => {
     const colon = column.indexOf(":");
@@ -137,7 +137,7 @@ export function asList(items: readonly AnyObject[]): AnyObject {
   return { apiVersion: "v1", kind: "List", metadata: { resourceVersion: "" }, items: [...items] };
 }
 
-/** After a change: "deployment.apps/web scaled", or the object as -o says. */
+/** Prints the result of a change, such as "deployment.apps/web scaled", or the object in the -o format. */
 export async function printChange(
   cli: Cli,
   object: AnyObject,

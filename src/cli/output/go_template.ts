@@ -51,7 +51,7 @@ export function goTemplate(template: string): (value: unknown) => string {
 
 function parse(template: string): Node[] {
   const root: Node[] = [];
-  /** Where nodes go now, and the open blocks around it. */
+  /** `target` is the list that receives new nodes, and `open` is the stack of enclosing blocks. */
   let into = root;
   const open: {
     readonly node: Extract<Node, { otherwise: Node[] }>;
@@ -126,7 +126,7 @@ function tokens(action: string): string[] {
   return found;
 }
 
-/** "$a := pipeline", "$a = pipeline", "$i, $a := pipeline", or a pipeline. */
+/** Parses "$a := pipeline", "$a = pipeline", "$i, $a := pipeline", or a bare pipeline. */
 function binding(action: string): Binding {
   const all = tokens(action);
   const sign = all.findIndex((token) => token === ":=" || token === "=");
@@ -139,7 +139,7 @@ function binding(action: string): Binding {
   return { names: names.map((name) => name.slice(1)), pipeline, assigns: all[sign] === "=" };
 }
 
-/** Takes its tokens away from the front, up to a ")" or the end. */
+/** Consumes tokens from the front of `rest`, up to a ")" or the end. */
 function readPipeline(rest: string[], action: string): Pipeline {
   const commands: Operand[][] = [[]];
   while (rest.length > 0 && rest[0] !== ")") {
@@ -181,11 +181,11 @@ function quoted(token: string, action: string): unknown {
   }
 }
 
-/** Returns what ended the body before its end, if anything did. */
+/** Returns "break" or "continue" if one of them ended the body early. */
 function render(nodes: readonly Node[], scope: Scope, write: (text: string) => void): "break" | "continue" | undefined {
   const variables = new Map(scope.variables);
   const here: Scope = { dot: scope.dot, variables };
-  /** A variable that is set is the one declared outside; one that is declared is new. */
+  /** "=" assigns to an existing variable, possibly of an outer scope, and ":=" declares a new one. */
   const bind = (target: Map<string, { value: unknown }>, { names, assigns }: Binding, values: readonly unknown[]) => {
     for (const [index, name] of names.entries()) {
       const known = target.get(name);

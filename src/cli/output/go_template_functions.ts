@@ -6,14 +6,14 @@ import { formatGoValue } from "./go_value.ts";
 /** Arguments are evaluated lazily, so that `and` and `or` can short-circuit. */
 type Argument = () => unknown;
 
-/** What text/template takes for true: all but nothing, false, 0 and what is empty. */
+/** Truthiness in text/template: nil, false, 0 and empty strings, lists and maps are false. */
 export function isTrue(value: unknown): boolean {
   if (Array.isArray(value)) return value.length > 0;
   if (isRecord(value)) return Object.keys(value).length > 0;
   return Boolean(value);
 }
 
-/** Functions of text/template that make sense for objects of the API, and kubectl's own: exists, base64decode. */
+/** The text/template functions that are useful for API objects, and kubectl's `exists` and `base64decode`. */
 const functions: Readonly<Record<string, (args: readonly Argument[]) => unknown>> = {
   and: (args) => firstWhere(args, (value) => !isTrue(value)),
   or: (args) => firstWhere(args, isTrue),
@@ -39,7 +39,7 @@ const functions: Readonly<Record<string, (args: readonly Argument[]) => unknown>
   le: ([a, b]) => order("le", a?.(), b?.()) <= 0,
   gt: ([a, b]) => order("gt", a?.(), b?.()) > 0,
   ge: ([a, b]) => order("ge", a?.(), b?.()) >= 0,
-  // As Go's Sprint: a space only between two that are no strings.
+  // As in Go's fmt.Sprint, a space separates two operands only if neither is a string.
   print: (args) => {
     const values = args.map((arg) => arg());
     const apart = (at: number) => at > 0 && typeof values[at] !== "string" && typeof values[at - 1] !== "string";
@@ -61,7 +61,7 @@ export function isFunction(name: string): boolean {
   return Object.hasOwn(functions, name);
 }
 
-/** Throws Error as kubectl tells it when the arguments do not fit, UsageError when there is no such function. */
+/** Throws an Error with kubectl's message for invalid arguments, and a UsageError for an unknown function. */
 export function callFunction(name: string, args: readonly Argument[]): unknown {
   const called = functions[name];
   if (called === undefined) throw new UsageError(`function "${name}" not defined in Go's templates`);

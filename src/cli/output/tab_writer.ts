@@ -4,14 +4,14 @@ export interface TabStops {
   readonly padding: number;
 }
 
-/** kubectl's tables. */
+/** The settings of kubectl's tables. */
 export const tableStops: TabStops = { minWidth: 6, padding: 3 };
-/** kubectl's describe. */
+/** The settings of kubectl describe. */
 export const describeStops: TabStops = { minWidth: 0, padding: 2 };
 
 /**
- * Aligns cells that end in a tab. A column is a block of consecutive lines that have such a cell at that place; the text
- * after a line's last tab belongs to no column.
+ * Aligns tab-terminated cells, as Go's text/tabwriter does. A column spans consecutive lines that have a cell at that
+ * index. The text after a line's last tab is not part of a column.
  */
 export function alignTabs(text: string, { minWidth, padding }: TabStops): string {
   const lines = text.split("\n").map((line) => line.split("\t"));

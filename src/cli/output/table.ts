@@ -25,7 +25,7 @@ export type Table = z.infer<typeof Table>;
 export const tableAccept =
   "application/json;as=Table;v=v1;g=meta.k8s.io,application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json";
 
-/** A Table, or for a server that sends the objects themselves, one with names and ages. */
+/** Parses a Table response. If the server sent plain objects instead, builds a Table of their names and ages. */
 export function readTable(answer: unknown, ageOf: (timestamp: string | undefined) => string): Table {
   const parsed = Table.safeParse(answer);
   if (parsed.success) return parsed.data;
@@ -50,9 +50,9 @@ export interface TableOptions {
   readonly headers: boolean;
   readonly withNamespace: boolean;
   readonly showLabels: boolean;
-  /** Labels that get columns of their own. */
+  /** The labels to show as columns. */
   readonly labelColumns: readonly string[];
-  /** Put before each name: "deployment.apps/". */
+  /** A prefix for each name, such as "deployment.apps/". */
   readonly prefix: string;
   readonly colour: boolean;
 }
@@ -61,7 +61,7 @@ export function rowObject(row: { readonly object?: unknown }): AnyObject {
   return isRecord(row.object) ? anyObject(row.object) : {};
 }
 
-/** The text of a Table as kubectl lays it out, lines ended. */
+/** Formats a Table as kubectl does, with a trailing newline. */
 export function tableText(table: Pick<Table, "columnDefinitions" | "rows">, options: TableOptions): string {
   const shown = table.columnDefinitions
     .map((column, index) => ({ ...column, index }))
@@ -88,7 +88,7 @@ export function tableText(table: Pick<Table, "columnDefinitions" | "rows">, opti
   return `${options.colour ? coloured(text) : text}\n`;
 }
 
-/** One line a cell, whatever stands in it: control characters would let an object's text move the cursor. */
+/** Formats a cell as one line without control characters, so that an object's text cannot move the cursor. */
 function cellText(value: unknown): string {
   if (value === null || value === undefined) return "<none>";
   const text =
@@ -98,12 +98,12 @@ function cellText(value: unknown): string {
   return printable(line);
 }
 
-/** Text of others as one may show it. */
+/** Makes untrusted text safe for a terminal by removing control characters. */
 export function printable(line: string): string {
   return line.replaceAll("\t", " ").replace(controlCharacters, "");
 }
 
-// biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is taken out
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern exists to remove them
 const controlCharacters = /[\u0000-\u001f\u007f-\u009f]/g;
 
 export function labelsText(labels: Readonly<Record<string, string>> | null | undefined): string {
@@ -117,7 +117,7 @@ const colours: readonly [RegExp, string][] = [
   [/(?<=\s)(NotReady|Failed|Error|CrashLoopBackOff|ImagePullBackOff|ErrImagePull|OOMKilled|Evicted)(?=\s|$)/g, "31"],
 ];
 
-/** Only on a terminal: headers bold, states in colour. */
+/** Makes the header bold and colours the status values. Used only on a terminal. */
 function coloured(text: string): string {
   const csi = "\u001b[";
   return text

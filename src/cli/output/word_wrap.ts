@@ -15,7 +15,7 @@ export function wrapText(text: string, width: number, indent = "", start = ""): 
   return [...lines, line];
 }
 
-/** How wide text for people may be. */
+/** The width at which to wrap prose: the terminal's width, up to 100 columns. */
 export function textWidth(terminal: { size(): { readonly columns: number } | undefined }): number {
   return Math.min(terminal.size()?.columns ?? 80, 100);
 }

@@ -14,18 +14,18 @@ import { changeCauseAnnotation, revisionAnnotation, revisionsOf, type Workload }
 export interface RolloutRevision {
   readonly number: number;
   readonly madeAt: string;
-  /** A rollback gave it its number, so `madeAt` is the time of an earlier revision. Known only for Deployments. */
+  /** A rollback renumbered this revision, so `createdAt` is that of an earlier revision. Known only for Deployments. */
   readonly isReused?: boolean;
   readonly changeCause: string | undefined;
-  /** As its pods were made of it. */
+  /** The template that the pods were created from. */
   readonly template: DeepReadonly<PodTemplateSpec>;
-  /** The same as the workload itself has it. */
+  /** The template as the workload has it, without the pod-template-hash label. */
   readonly ownTemplate: DeepReadonly<PodTemplateSpec>;
-  /** What brings the workload back to it. */
+  /** The patch that rolls the workload back to this revision. */
   readonly undo: { readonly contentType: string; readonly body: unknown };
 }
 
-/** Oldest first. */
+/** Lists a workload's revisions, oldest first. */
 export async function rolloutHistory(session: Session, workload: Workload): Promise<RolloutRevision[]> {
   if (workload.type === "Deployment") {
     const { object } = workload;

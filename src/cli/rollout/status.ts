@@ -9,7 +9,7 @@ export interface RolloutState {
   readonly done: boolean;
 }
 
-/** A rollout's progress, in kubectl's words. Throws if it has failed, or if the strategy is not RollingUpdate. */
+/** A rollout's progress, with kubectl's messages. Throws if it has failed, or if the strategy is not RollingUpdate. */
 export function rolloutState(workload: Workload): RolloutState {
   if (workload.type === "Deployment") return ofDeployment(workload.object);
   const { updateStrategy } = workload.object.spec;

@@ -21,7 +21,7 @@ export type Workload =
 const kinds = { Deployment: deploymentKind, DaemonSet: daemonSetKind, StatefulSet: statefulSetKind };
 export const kindOf = ({ type }: Workload) => kinds[type];
 
-/** What a rollout command is about. */
+/** Reads the workload that the arguments of a rollout command name. */
 export async function workloadOf(cli: Cli, args: readonly string[], verb: string): Promise<Workload> {
   const { kind, name } = parseOne(cli.kinds, args, `rollout ${verb}`);
   const { api, namespace } = await cli.session();
@@ -44,7 +44,7 @@ export interface Revision {
   readonly replicaSet: Observed<ReplicaSet>;
 }
 
-/** The ReplicaSets of a Deployment by their revisions, oldest first. */
+/** The ReplicaSets of a Deployment with their revision numbers, oldest first. */
 export async function revisionsOf({ api }: Session, deployment: Observed<Deployment>): Promise<Revision[]> {
   const all = await readList(api, replicaSetKind, deployment.metadata.namespace, {
     labelSelector: selectorString(deployment.spec.selector),

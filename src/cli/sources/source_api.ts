@@ -1,4 +1,4 @@
-/** Requests for Git sources, and the wait for the leader's result. */
+/** Sends API requests for Git sources, and waits for the leader to apply them. */
 import { Option } from "@commander-js/extra-typings";
 import { ConnectionFailed } from "../../client/rest/errors.ts";
 import { sleep } from "../../env/clock.ts";
@@ -24,7 +24,7 @@ export async function listSources(cli: Cli): Promise<Source[]> {
   return SourceList.parse(response).items;
 }
 
-/** For diagnoses, which also work with a server that has no sources. */
+/** Lists the sources for diagnostics. Empty if the server does not support sources, or the request fails. */
 export const visibleSources = (cli: Cli): Promise<Source[]> => listSources(cli).catch(() => []);
 
 export async function requestSource(

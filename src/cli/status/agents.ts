@@ -50,7 +50,7 @@ export interface LocalAgent {
   readonly ready: { readonly status: string; readonly message?: string | undefined } | undefined;
 }
 
-/** Asks every server for the agent's own Node. Undefined if `dataDir` is not an agent's, or cannot be read. */
+/** Requests the agent's Node from every server. Undefined if `dataDir` is not an agent's, or cannot be read. */
 export async function inspectLocalAgent({ env }: Pick<Cli, "env">, dataDir: string): Promise<LocalAgent | undefined> {
   const read = async (path: string) => new TextDecoder().decode(await env.disk.readFile(`${dataDir}/${path}`));
   const files = await Promise.all([

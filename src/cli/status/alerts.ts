@@ -14,7 +14,7 @@ export async function findAlertReport(api: ApiConnection) {
   return readReport(Object.fromEntries(Object.entries(found.data).map(([name, value]) => [name, String(value)])));
 }
 
-/** For `wherry status`. */
+/** The Alerts line of `wherry status`. */
 export async function alertsLine(
   api: ApiConnection,
 ): Promise<{ readonly text: string; readonly isHealthy: boolean } | undefined> {

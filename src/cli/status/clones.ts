@@ -1,7 +1,9 @@
-/** The hosts that were refused because they are copies of a running node. */
+/** Reports the hosts that were rejected because they are clones of a running node. */
 import { ageOf } from "../../lib/duration.ts";
 
-/** A refused clone exits, so nothing shows whether it is still there. It is a problem at first, and then a warning. */
+/**
+ * A rejected clone exits, so its presence cannot be checked. It counts as a problem at first, and then as a warning.
+ */
 const problemMs = 5 * 60_000;
 const warningMs = 24 * 3_600_000;
 

@@ -14,10 +14,10 @@ import { printable } from "../output/table.ts";
 
 /** The interval of the small request that checks whether anything has changed. */
 const pollMs = 500;
-/** Ages, and servers that fall silent, change no object. */
+/** Redraw periodically too, because ages and unreachable servers do not change the resourceVersion. */
 const redrawMs = 5000;
 
-/** Prints `status` and below it what is not well on one screen, again whenever something changes, until q or Ctrl-C. */
+/** Shows `status`, failing pods and recent warnings on one screen, and redraws on changes until q or Ctrl-C. */
 export async function watchStatus(cli: Cli, status: (into: Cli) => Promise<unknown>): Promise<void> {
   const { terminal, clock } = cli.env;
   if (!terminal.outputIsTerminal)
@@ -50,7 +50,7 @@ async function untilEnded({ env: { terminal } }: Cli, ending: AbortController): 
   ending.abort();
 }
 
-/** It grows with every change of any object; undefined while nobody answers. */
+/** The cluster's resourceVersion, which increases with every write. Undefined if the API is unreachable. */
 async function revisionOf(cli: Cli): Promise<string | undefined> {
   const { api } = await cli.session();
   const request = { method: "GET", path: resourcePath(namespaceKind, undefined), query: [["limit", "1"]] } as const;
@@ -70,13 +70,13 @@ async function textOf(cli: Cli, status: (into: Cli) => Promise<unknown>): Promis
     await print(await troubles(cli));
   } catch (error) {
     if (!(error instanceof ExitError)) text.push(formatError(error));
-    // It is not well, and has said why; where the API still answers there is more to tell.
+    // The status is unhealthy and has printed the cause. Add the details if the API still responds.
     else await print(await troubles(cli).catch(() => ""));
   }
   return text.join("\n");
 }
 
-/** Pods that do not do what they should, and the latest warnings. */
+/** Formats the failing pods and the latest warning events. */
 async function troubles(cli: Cli): Promise<string> {
   const { api } = await cli.session();
   const [pods, events] = await Promise.all([
@@ -88,7 +88,7 @@ async function troubles(cli: Cli): Promise<string> {
   const podRows = failing.map((pod) => {
     const { status, restarts } = podSummary(pod);
     const { namespace, name, creationTimestamp } = pod.metadata;
-    // Its name last: on a narrow terminal that is what is cut off.
+    // The name comes last, so that a narrow terminal truncates it instead of the other columns.
     return [status, String(restarts), ageOf(creationTimestamp, nowMs), `${namespace}/${name}`].join("\t");
   });
   const recent = [...events].sort((a, b) => lastSeenMs(b) - lastSeenMs(a)).slice(0, 8);
@@ -102,7 +102,7 @@ async function troubles(cli: Cli): Promise<string> {
   return [...titled("STATUS\tRESTARTS\tAGE\tPOD", podRows), ...titled("AGO\tWARNING", eventRows)].join("\n");
 }
 
-/** Over what is there, line by line, so that nothing flickers; what does not fit is cut off. */
+/** Overwrites the screen line by line to avoid flicker, and truncates what does not fit. */
 export function renderScreen(text: string, columns: number, rows: number): string {
   const all = text.split("\n");
   const more = all.length - (rows - 1);

@@ -28,7 +28,7 @@ export async function readMembers(api: ApiConnection): Promise<Members> {
   return Members.parse(await api.json({ method: "GET", path: "/wherry/v1/members" }));
 }
 
-/** How many more servers may fail, in words. Only servers that can write count. */
+/** Describes how many more server failures the cluster tolerates. Only servers that can write are counted. */
 export function faultToleranceText({ members, tolerates, hasQuorum }: Members): string {
   const voting = members.filter(({ role }) => role !== "learner");
   const connected = voting.filter((member) => member.connected).length;

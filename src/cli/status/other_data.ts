@@ -26,7 +26,7 @@ export function otherDataReport(input: ProtectionInput & { readonly nowMs: numbe
   return { otherData, backupNotes };
 }
 
-/** Saved images, and host paths that are left out, can be many. A note counts the latter. */
+/** Omits successfully saved images and skipped host paths, because there can be many. A note counts the host paths. */
 export function otherDataLines({ otherData }: OtherDataReport): string[] {
   const shown = otherData.filter(({ kind, backup: { result } }) =>
     kind === "image"

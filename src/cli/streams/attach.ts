@@ -22,7 +22,10 @@ export function containerState(pod: Observed<Pod>, container: string): DeepReado
   return [...containerStatuses, ...ephemeralContainerStatuses].find(({ name }) => name === container)?.state;
 }
 
-/** Waits for a container that was just made, and ties it to the terminal until its end; of one that has ended already, prints the log. */
+/**
+ * Waits for a new container to start, and attaches the terminal until it exits. If it has already exited, prints its
+ * log instead.
+ */
 export async function attachWhenRunning(cli: Cli, target: AttachTarget, options: StreamOptions): Promise<void> {
   const { api } = await cli.session();
   const { terminal } = cli.env;
@@ -43,7 +46,7 @@ export async function attachWhenRunning(cli: Cli, target: AttachTarget, options:
       );
       return;
     } catch (error) {
-      // It has ended meanwhile.
+      // BadRequest means that the container has exited in the meantime.
       if (!(error instanceof StatusError) || error.reason !== "BadRequest") throw error;
     }
   }
@@ -52,7 +55,7 @@ export async function attachWhenRunning(cli: Cli, target: AttachTarget, options:
     await terminal.write(chunk);
 }
 
-/** The pod as it is when `condition` holds. */
+/** Polls the pod until `condition` holds, and returns the pod. */
 export async function waitForPod(
   cli: Cli,
   { namespace, pod: name }: Pick<AttachTarget, "namespace" | "pod">,

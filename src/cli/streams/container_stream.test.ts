@@ -13,7 +13,7 @@ const pod = {
 const respond: Responder = ({ path }) => (path.endsWith("/pods/web") ? pod : undefined);
 const encode = (channel: number, text: string) => Uint8Array.of(channel, ...new TextEncoder().encode(text));
 
-/** A container at the other end: writes `frames`, once it has heard `until` input frames. */
+/** A fake container that sends `frames` after it has received `inputCount` input frames. */
 function container(frames: readonly Uint8Array[], until = 0) {
   const heard: Uint8Array[] = [];
   let url = "";

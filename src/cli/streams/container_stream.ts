@@ -14,7 +14,7 @@ export interface StreamOptions {
   readonly tty: boolean;
 }
 
-/** What exec and attach put into their URL. */
+/** The query parameters of an exec or attach request. */
 export function streamQuery(
   container: string,
   { stdin: withInput, tty }: StreamOptions,
@@ -30,8 +30,8 @@ export function streamQuery(
 }
 
 /**
- * Ties a container's streams to the terminal until the container's end. Resolves to the exit code: the process's own, 0 when
- * the server told none. Throws StatusError when the server could not run it.
+ * Connects a container's streams to the terminal until the process exits. Resolves to its exit code, or 0 if the server
+ * sent none. Throws StatusError if the server could not run the process.
  */
 export async function streamContainer(
   connection: WebSocketClientConnection,
@@ -59,7 +59,7 @@ export async function streamContainer(
     void (async () => {
       for await (const bytes of terminal.input()) await connection.send(frame(stdin ?? 0, bytes));
       await connection.send(Uint8Array.of(halfClose ?? 255, stdin ?? 0));
-      // Whatever goes wrong with our input, the container's end is told by its own channel.
+      // Ignore input errors, because the status channel reports the result.
     })().catch(() => undefined);
   try {
     for await (const message of connection.messages) {
@@ -81,7 +81,7 @@ export async function streamContainer(
   throw new Error(`lost the connection to the container: code ${code}${reason === "" ? "" : `, ${reason}`}`);
 }
 
-/** Out of the Status that ends a stream. */
+/** Extracts the exit code from the Status that ends a stream. */
 function exitCode(text: string): number {
   const status: unknown = JSON.parse(text);
   if (!isRecord(status) || status.status === "Success") return 0;

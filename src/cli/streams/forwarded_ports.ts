@@ -10,8 +10,8 @@ export interface ForwardedPort {
 }
 
 /**
- * "8080:80", "80" (on both sides), ":80" (any free one here), with a name in the place of the remote number. Of a Service the remote port is the
- * Service's own, and leads to what it targets at the pod.
+ * Parses "8080:80", "80" (the same port on both sides) or ":80" (any free local port). The remote port may be a name.
+ * For a Service, the remote port is a Service port, and is mapped to its targetPort.
  */
 export function forwardedPort(text: string, pod: Observed<Pod>, service: Observed<Service> | undefined): ForwardedPort {
   const [first = "", second = first, ...more] = text.split(":");
@@ -25,7 +25,7 @@ export function forwardedPort(text: string, pod: Observed<Pod>, service: Observe
   if (port === undefined)
     throw new Error(`Service ${service.metadata.name} does not have a service port ${remote ?? `named "${second}"`}`);
   const { targetPort = port.port } = port;
-  // Behind a Service without an address of its own nothing translates ports.
+  // A headless Service does not translate ports.
   const target = service.spec.clusterIP === "None" ? port.port : targetPort;
   return {
     local: first === second ? port.port : localPort(first),

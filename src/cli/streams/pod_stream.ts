@@ -15,7 +15,10 @@ export interface StreamFlags {
   readonly quiet?: true | undefined;
 }
 
-/** Ties a container to `terminal` (ours) until its end: to a new command in it, or to what runs. Its exit code becomes ours. */
+/**
+ * Runs exec or attach, connected to `terminal`, until the process exits. Rejects with ExitError if its exit code is not
+ * 0.
+ */
 export async function streamPod(
   cli: Cli,
   verb: "exec" | "attach",
@@ -41,7 +44,7 @@ export async function streamPod(
   };
   const path = resourcePath(podKind, namespace, name, verb);
   const connection = await session.api.webSocket(path, streamQuery(container, options, command), channelProtocols);
-  // Who joins a shell that waits sees nothing of it.
+  // A waiting shell does not repeat its prompt for a newly attached client.
   if (verb === "attach" && options.stdin && flags.quiet !== true)
     await cli.warn("If you don't see a command prompt, try pressing enter.");
   const code = await streamContainer(connection, terminal, options);

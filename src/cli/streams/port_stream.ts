@@ -6,7 +6,9 @@ export const portProtocols = [halfClosing, channels];
 
 const [data, errors] = [0, 1];
 
-/** Ties a connection to a port of a pod until both are done. Rejects with what the server says went wrong. */
+/**
+ * Pipes a local connection to and from a pod's port until both sides close. Rejects with the server's error, if any.
+ */
 export async function streamPort(local: RawConnection, pod: WebSocketClientConnection): Promise<void> {
   const sending = (async () => {
     for await (const bytes of local.input) {
@@ -18,14 +20,14 @@ export async function streamPort(local: RawConnection, pod: WebSocketClientConne
     if (pod.protocol === halfClosing) await pod.send(Uint8Array.of(255, data));
     else pod.close(1000);
   })();
-  // Whatever goes wrong here, the other direction ends too.
+  // If sending fails, close the other direction too.
   sending.catch(() => pod.close(1000));
   const named = new Set<number>();
   let failure = "";
   try {
     for await (const message of pod.messages) {
       const channel = message[0] ?? data;
-      // A channel begins with its port's number.
+      // The first message of each channel contains only the port number.
       if (!named.has(channel)) named.add(channel);
       else if (channel === data) await local.write(message.subarray(1));
       else if (channel === errors) failure += new TextDecoder().decode(message.subarray(1));
@@ -33,7 +35,7 @@ export async function streamPort(local: RawConnection, pod: WebSocketClientConne
     if (failure !== "") throw new Error(failure);
     local.end();
   } catch (error) {
-    // Whoever has gone, the other side shall not wait for them.
+    // Close both sides, so that neither waits for the one that failed.
     local.close();
     pod.close(1000);
     throw error;

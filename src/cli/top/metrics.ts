@@ -11,16 +11,16 @@ const Usage = z.record(z.string(), z.string()).transform((texts): Quantities => 
 /** The response of metrics.k8s.io/v1beta1. */
 const Metrics = z.object({
   metadata: z.object({ name: z.string(), namespace: z.string().default("") }),
-  /** A node's. */
+  /** Set for a node. */
   usage: Usage.optional(),
-  /** A pod's. */
+  /** Set for a pod. */
   containers: z.array(z.object({ name: z.string(), usage: Usage })).optional(),
 });
 export type Metrics = z.infer<typeof Metrics>;
 
 export interface MetricsQuery {
   readonly plural: "nodes" | "pods";
-  /** Undefined: everywhere. */
+  /** Undefined means all namespaces. */
   readonly namespace?: string | undefined;
   readonly name?: string | undefined;
   readonly labelSelector?: string | undefined;
@@ -60,7 +60,7 @@ export function memoryText(usage: Quantities): string {
   return `${Math.floor(integerValue(usage.get("memory") ?? zero) / 1024 ** 2)}Mi`;
 }
 
-/** As kubectl has it, the last column is filled up too. */
+/** Formats a usage table. As in kubectl, the last column is padded too. */
 export function usageTable(titles: readonly string[], rows: readonly (readonly string[])[], headers: boolean): string {
   return alignTabs(
     [...(headers ? [titles] : []), ...rows].map((cells) => `${cells.join("\t")}\t`).join("\n"),

@@ -89,7 +89,7 @@ export async function showPods(cli: Cli, wanted: TopPodsOptions): Promise<void> 
   });
   if (metrics.length === 0) return cli.warn(none);
   const pods = metrics.map(({ metadata, containers = [] }) => ({ ...metadata, containers, usage: sumOf(containers) }));
-  // In the order of their namespaces first, when there are several.
+  // Without --sort-by, sort by namespace first.
   const ordered = sortByUsage(pods, sortBy);
   if (every && sortBy === undefined)
     ordered.sort((a, b) => (a.namespace < b.namespace ? -1 : a.namespace > b.namespace ? 1 : 0));
@@ -112,7 +112,7 @@ export async function showPods(cli: Cli, wanted: TopPodsOptions): Promise<void> 
   return cli.print(usageTable([...titles, "CPU(cores)", "MEMORY(bytes)"], rows, headers));
 }
 
-/** Also of pods that are gone, but where a selector asks: nobody knows their labels any more. */
+/** Includes deleted pods, unless a selector is given, because their labels are no longer known. */
 async function pastPodRows(
   cli: Cli,
   { name, selector: labelSelector, fieldSelector, sortBy, containers }: TopPodsOptions,

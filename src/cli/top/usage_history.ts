@@ -16,7 +16,7 @@ export interface NodeUsageHistory extends UsageHistoryReport {
   readonly name: string;
 }
 
-/** Nodes that do not answer are named in a warning. */
+/** Reads the history from every node. Prints a warning for each node that does not respond. */
 export async function readUsageHistory(cli: Cli, since: string): Promise<NodeUsageHistory[]> {
   const sinceMs = durationMs(since);
   if (sinceMs < minuteMs || sinceMs > longestMs)
@@ -56,7 +56,7 @@ export function historyCells({ cpuMillis, memoryBytes, minutes }: PastUsage): st
   ];
 }
 
-/** The hungriest on average first; else in the order of their names. */
+/** Sorts by average usage, highest first, and then by name. */
 export function sortHistory<T extends PastUsage & { readonly name: string }>(rows: readonly T[], by?: SortBy): T[] {
   const figure = ({ cpuMillis, memoryBytes }: T) => (by === "cpu" ? cpuMillis.average : memoryBytes.average);
   return [...rows].sort((a, b) => (by && figure(b) - figure(a)) || (a.name < b.name ? -1 : 1));

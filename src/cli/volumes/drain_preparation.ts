@@ -27,13 +27,13 @@ import { waitForRound } from "../../volumes/replication/wait_for_round.ts";
 import type { Cli } from "../cli.ts";
 import { volumeCluster } from "./volume_cluster.ts";
 
-/** How long a standby that lags gets to catch up, and the holder to record that it has. */
+/** `catchUpMs` is the time for a lagging standby to catch up, and `recordMs` for the holder to record that. */
 const catchUpMs = 60_000;
 const recordMs = 3000;
 const dayMs = 86_400_000;
 
 export interface Preparation {
-  /** Why a group cannot leave. */
+  /** The reasons why volume groups cannot be moved. */
   readonly errors: readonly string[];
   /** The volumes that need not leave, because their workload has a replica on every other server. */
   readonly staying: readonly string[];
@@ -82,7 +82,7 @@ export async function prepareVolumesToLeave(
         errors.push(`cannot move ${claims.join(" and ")} (use --allow-downtime to evict the pods anyway): ${problem}`);
     }
   } catch (error) {
-    // Draining needs no rights on volumes.
+    // Draining does not require permissions for volumes.
     if (!isForbidden(error) && !isNotFound(error)) throw error;
   }
   return { errors, staying };
@@ -135,7 +135,7 @@ async function prepareGroup(
   return (await waitForRound(cluster, names, Math.min(leftMs(), catchUpMs))) ?? whyNotProtected(cluster, names);
 }
 
-/** A round also succeeds if it lacks files, as those of a nested subvolume. Only the record says so. */
+/** Checks the replica records, because a replication round can succeed but omit files, as in a nested subvolume. */
 async function whyNotProtected(
   { client, clock }: VolumeCluster,
   names: readonly string[],

@@ -8,7 +8,7 @@ import type { Cli } from "../cli.ts";
 import { volumeCluster } from "./volume_cluster.ts";
 
 const pollMs = 200;
-/** The leader starts a move at once if it can, so a volume that shows no progress for this long stays. */
+/** The leader starts a move immediately if it can, so a volume without progress for this long is considered stuck. */
 const startTimeoutMs = 15_000;
 const movingStates: readonly string[] = ["Switching", "Promoting", "Copying"];
 
@@ -26,7 +26,7 @@ export async function waitForVolumesToLeave(
 ): Promise<string[]> {
   const { client, clock } = await volumeCluster(cli);
   const { items } = await client.listAll(persistentVolumeKind).catch((error) => {
-    // Draining needs no rights on volumes.
+    // Draining does not require permissions for volumes.
     if (isForbidden(error) || isNotFound(error)) return { items: [] };
     throw error;
   });

@@ -1,4 +1,4 @@
-/** What `wherry member remove` reports about the data on the node. */
+/** The warnings of `wherry member remove` about the data on the node. */
 import type { Item } from "../../inventory/item.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";

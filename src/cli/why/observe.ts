@@ -124,7 +124,10 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
 
 const rememberedMs = 7 * 86_400_000;
 
-/** Of a node that is told in the namespace default; an older server, and one that shall not, remembers nothing. */
+/**
+ * Reads the event history. A node's events are in the default namespace. Empty if the server has no history, because it
+ * is an earlier release or the history is disabled.
+ */
 export async function pastEvents(
   api: Session["api"],
   namespace = "default",
@@ -136,7 +139,7 @@ export async function pastEvents(
   });
 }
 
-/** An empty list where the API does not let one see it. */
+/** Resolves to an empty list if the request is forbidden. */
 async function allowed<T>(list: Promise<readonly T[]>): Promise<readonly T[]> {
   return list.catch((error: unknown) => {
     if (error instanceof StatusError && error.code === 403) return [];
@@ -153,7 +156,7 @@ function selectsPod(selector: Readonly<Record<string, string>>, { metadata }: Ob
   return wanted.length > 0 && wanted.every(([key, value]) => metadata.labels?.[key] === value);
 }
 
-/** What makes the pods that the diagnosis is about. */
+/** Finds the workload that owns the diagnosed pods. */
 async function theWorkload(
   cli: Cli,
   { kind, object }: DiagnosisTarget,
@@ -167,7 +170,7 @@ async function theWorkload(
       ? pods.find(({ metadata }) => metadata.name === object.metadata?.name)
       : pods.find((one) => selectsPod(selectorOf(object) ?? {}, one));
   const above = (one: Observed<Pod>) => owners.above(one.metadata).at(-1);
-  // A Service that leads to nobody was most likely meant for what is called as it is.
+  // A Service that selects no pods was most likely meant for the workload of the same name.
   const namesake = () => pods.map(above).find((owner) => owner?.name === object.metadata?.name);
   const top = pod !== undefined ? above(pod) : kind === serviceKind ? namesake() : undefined;
   const topKind = top && cli.kinds.kinds.find((one) => one.kind === top.kind && one.apiVersion === top.apiVersion);
@@ -179,7 +182,7 @@ async function theWorkload(
 
 const metadataOnly = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io,application/json";
 
-/** When the ConfigMaps and Secrets of the pods were written; what is in them is not asked for. */
+/** Reads when the pods' ConfigMaps and Secrets were written. Only their metadata is requested. */
 async function settingsOf({ api, namespace }: Session, pods: readonly Observed<Pod>[]): Promise<Setting[]> {
   const names = new Map<string, Setting["kind"]>();
   for (const { spec, metadata } of pods) {
@@ -191,7 +194,7 @@ async function settingsOf({ api, namespace }: Session, pods: readonly Observed<P
     const name = path.slice(path.indexOf("/") + 1);
     const resource = resourcePath(kind === "Secret" ? secretKind : configMapKind, namespace, name);
     const answer = await api.json({ method: "GET", path: resource, accept: metadataOnly }).catch(() => undefined);
-    // Sound: the server answers with the published metadata.
+    // Sound: the server returns a validated object.
     const metadata = (answer as AnyObject | undefined)?.metadata;
     const createdMs = timeMs(metadata?.creationTimestamp);
     if (metadata === undefined || createdMs === undefined) return [];
@@ -219,7 +222,7 @@ async function wordsOf({ api }: Session, pods: readonly Observed<Pod>[]): Promis
       for await (const line of readLines(await api.stream({ method: "GET", path, accept: "*/*", query: select })))
         tail.push(line);
     } catch {
-      // The container was removed, or its node does not answer: the rest is worth telling.
+      // The container was removed, or its node is unreachable. The rest of the diagnosis is still useful.
     }
     return tail.length === 0 ? [] : [{ pod: pod.name, container: status.name, lines: tail }];
   };

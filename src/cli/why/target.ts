@@ -53,11 +53,11 @@ export async function findTarget(cli: Cli, args: readonly string[]): Promise<Dia
     if (found !== undefined) return found;
     throw new Error(`there is no ${kind.singular} "${name}"${kind.namespaced ? ` in the namespace ${namespace}` : ""}`);
   }
-  // Who may not see nodes may well ask about an application.
+  // A user who may not read nodes may still diagnose an application.
   const found = await Promise.all(supportedKinds.map((kind) => read(kind, word).catch(whereAllowed)));
   const first = found.find((one) => one !== undefined);
   if (first !== undefined) return first;
-  // A pod's whole name is long: the start of it will do.
+  // Pod names are long, so accept a prefix.
   const { items } = await readAnyList(api, podKind, namespace, {});
   const pod = items.find(({ metadata }) => metadata?.name?.startsWith(word));
   if (pod !== undefined) return { kind: podKind, object: pod };

@@ -41,7 +41,7 @@ export function whyText(found: Diagnosis, nowMs: number, width: number): string 
       `Last log lines of ${container} ${endedMs === undefined ? "before it exited" : `in ${of}, which exited ${humanDuration(Math.max(0, nowMs - endedMs))} ago`}`,
       ...lines.map((line) => `  ${printable(line)}`),
     );
-  // Never broken into lines: it is there to be copied.
+  // Do not wrap the command, so that it can be copied.
   for (const { remedy } of found.causes.slice(0, 1))
     text.push("", ...wrapText(`${sentence(remedy.text)}:`, width), `  ${remedy.command}`);
   return text.join("\n");

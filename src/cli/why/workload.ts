@@ -34,7 +34,7 @@ export function ownersOf(parts: readonly AnyObject[]) {
     const next = byUid.get(owner.uid)?.metadata as Owned | undefined;
     return [owner, ...(next === undefined ? [] : above(next))];
   };
-  /** Names of what belongs to an object. */
+  /** The names of the objects that an object owns, directly or indirectly. */
   const below = (uid: string): string[] =>
     parts
       .filter(({ metadata }) => above((metadata ?? {}) as Owned).some((owner) => owner.uid === uid))
@@ -51,7 +51,7 @@ export async function workloadView(
 ): Promise<WorkloadView | undefined> {
   const spec = isRecord(object.spec) ? object.spec : {};
   const inner = isRecord(spec.jobTemplate) && isRecord(spec.jobTemplate.spec) ? spec.jobTemplate.spec : spec;
-  // Sound: what makes pods has a template of the published type.
+  // Sound: the server has validated the workload's pod template.
   const template = inner.template as DeepReadonly<PodTemplateSpec> | undefined;
   if (template?.spec === undefined) return undefined;
   const session = await cli.session();

@@ -19,7 +19,7 @@ const member = (name: string, connected = true) => ({
   connected,
 });
 
-/** A cluster of three servers that is well, and the machine of one of them. */
+/** The objects of a healthy three-server cluster. `healthyHost` is the host of one of the servers. */
 const lists: Readonly<Record<string, readonly object[]>> = {
   nodes: [node("a"), node("b"), node("c")],
   leases: ["a", "b", "c"].map((name) => ({ metadata: { name }, spec: { renewTime: at(0) } })),

@@ -64,7 +64,7 @@ export function define(cli: Cli) {
         ...(await tokenFindings(cli.env.disk, dataDir)),
         ...(apps?.findings ?? []),
         ...(report instanceof StatusError ? [appsUnchecked(report)] : []),
-        // The host's checks report how full its disks are now.
+        // The host checks already report current disk usage, so keep only the forecasts if the host was inspected.
         ...disks.filter(({ id }) => id === "DiskFills" || machine === undefined),
         ...closedRouteFindings(closedRoutes),
         ...sourceFindings(sources, agent === undefined ? machine?.hasGit : undefined),
@@ -108,7 +108,7 @@ async function checkBeforeInstall(
   await cli.print(`${found.length === 0 ? "" : "\n"}Wherry can run on this host.`);
 }
 
-/** Undefined: there is no node on this machine, whose state then matters to nobody. */
+/** Returns undefined if this host has no node, because the host's state is then irrelevant. */
 async function inspectLocalHost(cli: Cli, dataDir: string, dockerHost?: string): Promise<HostDiagnostics | undefined> {
   return (await cli.env.disk.exists(dataDir)) ? inspect(cli, dataDir, dockerHost) : undefined;
 }

@@ -99,7 +99,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
       lines.push(...clones.map(({ node, message }) => `Clone of ${node}:\t${message}`));
       healthy = healthy && !clones.some(({ isProblem }) => isProblem);
       if (servers?.hasQuorum === false) {
-        // Without quorum, no server knows whether its data is current, so list requests would only time out.
+        // Without quorum, a server cannot confirm that its data is current, so list requests would time out.
         const volumes = await readLastKnownVolumes(cli);
         const nowMs = cli.env.clock.now();
         const frozen = volumeProblemsOf({

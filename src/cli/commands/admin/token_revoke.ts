@@ -13,7 +13,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry token revoke 4k2x9q")
     .action(async (token) => {
       const id = parseJoinToken(token)?.id ?? token;
-      // The argument is not repeated, because it may be a secret with a typo.
+      // Do not echo the argument, because it may be a mistyped secret.
       if (!/^[a-z0-9]{6}$/.test(id))
         throw new UsageError(
           'the argument is neither a join token nor the six-character ID of one; see "wherry token list"',

@@ -28,7 +28,7 @@ export function define(cli: Cli) {
     .action(async ({ dataDir, dockerHost, yes, keepProgram }) => {
       const { uninstall, environment, terminal, workingDirectory, disk } = cli.env;
       const named = dataDir ?? (environment.WHERRY_DATA_DIR || undefined);
-      // A node that runs in the foreground is not considered, because it may be a different one.
+      // Ignore a node that runs in the foreground, because it may not be the installed one.
       const local = await findLocalNode(
         { disk, environment },
         { dataDir: named && absolutePath(workingDirectory, named), dockerHost },

@@ -152,8 +152,8 @@ async function checkedBucketAccess(cli: Cli, to: string, before: BackupSchedule 
 }
 
 /**
- * Undefined if the key stays. The passphrase variable may be set for other commands, so it replaces only a passphrase,
- * and only if the command states both the time and the destination.
+ * Returns the new key, or undefined to keep the current one. The passphrase variable may be set for other commands, so
+ * it replaces only a passphrase, and only if the command gives both the schedule and the destination.
  */
 async function newKey(cli: Cli, flags: EncryptionFlags, before: BackupSchedule | undefined, isRestated: boolean) {
   const hasFlag = flags.passphraseFile !== undefined || flags.recipient !== undefined;

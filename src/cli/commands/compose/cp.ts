@@ -94,7 +94,7 @@ async function copyWithTar(cli: Cli, { container, isUpload, local, remote }: Tra
   }
   const flags = { container: container.name, preserve: true, copiesContents };
   if (isUpload) {
-    // A file is copied to "DIRECTORY/" only if that exists.
+    // Copying a file to "DIRECTORY/" requires that directory to exist.
     const isInto = remote.endsWith("/") && (await files.kindOf(absolutePath(workingDirectory, local))) === "file";
     const to = isInto ? absolutePath(path, baseName(local)) : path;
     return copyIn(cli, local, { namespace, pod, path: to }, flags);

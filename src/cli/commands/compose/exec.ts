@@ -45,7 +45,7 @@ export function define(cli: Cli) {
     const user: unknown = command.getOptionValue("runAs");
     const stdin = flags.interactive !== false && !flags.detach;
     const tty = flags.tty !== false && stdin && terminal.inputIsTerminal && terminal.outputIsTerminal;
-    // A name without a value passes the shell's variable on.
+    // A name without a value takes its value from the caller's environment.
     const variables = (flags.env ?? []).flatMap((entry) =>
       entry.includes("=") ? [entry] : environment[entry] === undefined ? [] : [`${entry}=${environment[entry]}`],
     );

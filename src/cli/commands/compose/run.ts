@@ -96,7 +96,7 @@ export function define(cli: Cli) {
       if (text === undefined) throw new UsageError(`the environment file ${path} does not exist`);
       Object.assign(variables, parseEnvFile(text, path, project.environment));
     }
-    // A name without a value passes the shell's variable on.
+    // A name without a value takes its value from the caller's environment.
     for (const [name, given] of Object.entries(own.environment ?? {})) {
       const value = given ?? project.environment[name];
       if (value !== undefined) variables[name] = value;
@@ -136,7 +136,7 @@ export function define(cli: Cli) {
   });
 }
 
-/** A signal stops the container, which for a pod means to delete it. So does a failure to start. */
+/** Runs the one-off pod. The pod is deleted if a signal arrives or if its container cannot start. */
 async function supervise(cli: Cli, oneOff: OneOff, attach: StreamOptions | undefined, removes: boolean): Promise<void> {
   const interrupt = new AbortController();
   // The handler is removed at once, so that a second Ctrl-C exits.
@@ -151,7 +151,7 @@ async function supervise(cli: Cli, oneOff: OneOff, attach: StreamOptions | undef
   } catch (error) {
     if (interrupt.signal.aborted || error instanceof StartError || error instanceof BrokenPipe)
       await removeOneOff(cli, oneOff);
-    // A migration must not be cut off because its client has lost the connection.
+    // Leave the pod running, because a lost client connection must not interrupt a task such as a migration.
     else
       await cli.warn(
         `note: ${oneOff.name} may still run. To see its output, run: wherry logs -f ${oneOff.name} -n ${oneOff.namespace}`,

@@ -53,7 +53,7 @@ const noAttachOption = new Option(
   "--no-attach <service>",
   "Do not print the logs of this service; repeatable",
 ).argParser(collect);
-// Commander would take it for the negation of --attach.
+// Commander would otherwise treat it as the negation of --attach.
 noAttachOption.negate = false;
 
 function upCommand() {
@@ -155,7 +155,7 @@ export function define(cli: Cli) {
         );
     };
     await checkHost(cli, deployment);
-    // The engine resumes only the workloads that it applies.
+    // The apply engine resumes only the workloads that it applies, so resume the others here.
     const stopped = present.filter(({ name, object }) => names.includes(name) && isKept(name) && isStopped(object));
     const resumption = { action: "resume", workloads: stopped, allow: flags.allow } as const;
     await checkServiceChange(cli, target, resumption);

@@ -7,7 +7,7 @@ import { takeDown } from "../../compose/take_down.ts";
 import { findTarget, type Target } from "../../compose/target.ts";
 import { ExitError } from "../../errors.ts";
 
-/** As in timeout(1). A container that fails usually exits with 1. */
+/** The exit code of timeout(1). It differs from 1, which a failed container usually exits with. */
 const timeoutCode = 124;
 
 export function define(cli: Cli) {
@@ -51,7 +51,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** Resolves to undefined if the time is over first. */
+/** Waits for the container to exit. Resolves to undefined after the timeout. */
 async function exitOf(cli: Cli, { namespace }: Target, first: Container, timeoutMs: number) {
   const { name, uid } = first.pod.metadata;
   const hasExited = ({ state, restarts, exitCode }: Container) =>

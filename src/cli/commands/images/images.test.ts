@@ -10,7 +10,7 @@ import { unusedImages } from "../../images/unused.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-/** What `docker save` writes of an image of two layers. */
+/** A `docker save` archive of an image with two layers. */
 const saved = (architecture = "amd64") => tarOf(classicFiles("shop:2", architecture, ["low", "top"]));
 const info = (ID: string, Architecture = "x86_64", driver = "extfs") =>
   JSON.stringify({ ID, Architecture, DriverStatus: [["driver-type", driver]] });
@@ -21,7 +21,7 @@ interface Started {
   readonly files: string[];
 }
 
-/** This machine's Docker with the image shop:2, and by ssh that of a node which has its lower layer. */
+/** Fakes the local Docker, which has the image shop:2, and a node's Docker over SSH, which has only its base layer. */
 function machines(overrides: readonly (readonly [RegExp, string | Uint8Array])[] = []) {
   const started: Started[] = [];
   const image = (layers: readonly string[]) => [
@@ -78,7 +78,7 @@ contexts: [{name: work, context: {cluster: work, user: work, namespace: mine}}]
 clusters: [{name: work, cluster: {server: "https://work"}}]
 users: [{name: work, user: {token: w}}]
 `;
-/** As `connect` has left it. */
+/** A kubeconfig as `connect` writes it. */
 const connected = `
 current-context: boat
 contexts: [{name: boat, context: {cluster: boat, user: boat, extensions: [{name: wherry.io/ssh, extension: {target: root@boat}}]}}]
@@ -96,7 +96,7 @@ test("connect adds a context beside those that are there, at the address by whic
   for (const kept of ["server: https://work\n", "namespace: mine\n", "token: w\n"]) expect(text).toContain(kept);
   expect(text).toContain("server: https://192.0.2.11:6443\n");
   expect(text).toContain("target: root@boat\n");
-  // The file of this test's disk does not change: its old content has no such context.
+  // The fake cluster does not respond to /version, so the connection check fails.
   expect(err).toContain("cannot reach https://192.0.2.11:6443 from this host");
   const taken = await wherry(["connect", "root@boat", "--name", "work"], { programs, environment, files });
   expect(taken).toMatchObject({

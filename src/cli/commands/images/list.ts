@@ -38,7 +38,7 @@ export function define(cli: Cli) {
       const present = await Promise.all(nodes.map(({ metadata }) => imagesNow(cli, metadata.name)));
       for (const [at, { metadata, status }] of nodes.entries())
         for (const { names = [], sizeBytes = 0 } of present[at] ?? status.images ?? []) {
-          // A name with a tag, where there is one: its digest says little to people.
+          // Prefer a tag, which is more readable than a digest.
           const image = names.find((name) => !name.includes("@")) ?? names[0];
           if (image === undefined) continue;
           const before = rows.get(image)?.nodes ?? [];

@@ -55,7 +55,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** Removes the image by its tags, unless this daemon has others for it than the node reported. */
+/** Removes the image by its tags, unless the daemon has a tag for it that the node did not report. */
 async function remove(host: DockerHost, { id, names }: NodeImage): Promise<boolean> {
   const tags = (await inspectImage(host, id))?.RepoTags.filter((tag) => !tag.includes("@"));
   if (tags === undefined || tags.some((tag) => !names.includes(tag))) return false;
@@ -72,7 +72,7 @@ async function agreed({ env: { terminal } }: Cli): Promise<boolean> {
   return false;
 }
 
-/** The node at an SSH target that did not report its name. */
+/** Finds the node of an SSH target that did not report its node name. */
 async function nodeAt(cli: Cli, target: string): Promise<string> {
   const nodes = await readList((await cli.session()).api, nodeKind, undefined);
   const wanted = target.slice(target.lastIndexOf("@") + 1);

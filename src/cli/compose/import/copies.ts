@@ -17,7 +17,7 @@ export interface Copy {
 
 export interface Copies {
   readonly copies: readonly Copy[];
-  /** Host directories and shares that both sides use as they are. */
+  /** Host directories and network shares that Docker Compose and Wherry both use in place. */
   readonly shared: readonly string[];
   readonly problems: readonly string[];
 }
@@ -29,8 +29,8 @@ const clean = (path: string) =>
     .join("/")}`;
 
 /**
- * Goes by what the containers really mount, because the file may have changed since they were created. `declared` are
- * the copies for the file's named volumes, which also covers those that no container mounts now.
+ * Plans from the containers' actual mounts, because the file may have changed since they were created. `declared` has
+ * the copies of the file's named volumes, including those that no container currently mounts.
  */
 export function planCopies(
   containers: readonly Pick<DockerContainer, "name" | "service" | "number" | "mounts">[],

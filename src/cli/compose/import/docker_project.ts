@@ -62,7 +62,7 @@ function containerOf({
     imageId: Image,
     variables: Config.Env ?? [],
     isRunning: ["running", "paused", "restarting"].includes(State.Status),
-    /** It is expected to work after the import. */
+    /** The container is running and healthy, so it is expected to work after the import. */
     isWell: State.Status === "running" && (State.Health?.Status ?? "healthy") === "healthy",
     exitCode: State.ExitCode,
     startedAt: State.StartedAt,
@@ -84,8 +84,8 @@ const Volume = z.object({
 export type DockerVolume = z.infer<typeof Volume>;
 
 /**
- * Runs a program without a shell, and resolves to its output. `docker` uses the node's daemon. Only Docker can hang:
- * the others work on local files.
+ * Runs a command without a shell, and resolves to its output. `docker` uses the node's daemon. Only `docker` has a
+ * timeout, because the other commands work on local files.
  */
 export async function run(cli: Cli, doing: string, program: string, ...args: readonly string[]): Promise<string> {
   if (program !== "docker") return readOutput(cli.env.programs.start(program, args), doing);
@@ -97,7 +97,7 @@ const stopTimeoutMs = 3_600_000;
 
 const lines = (text: string) => text.split("\n").filter((line) => line !== "");
 
-/** Also stopped ones. `filter` is as for `docker ps`. `host` defaults to the node's daemon. */
+/** Lists containers, including stopped ones. `filter` is as for `docker ps`. `host` defaults to the node's daemon. */
 export async function dockerContainers(cli: Cli, filter: string, host?: DockerHost): Promise<DockerContainer[]> {
   const { docker } = host ?? (await localDockerHost(cli));
   const listing = docker(["ps", "-aq", "--no-trunc", `--filter=${filter}`]);
@@ -139,7 +139,7 @@ export const projectVolumeNames = async (cli: Cli, project: string) =>
     ),
   );
 
-/** For the first `up` of a project, which would otherwise look as if the data of Docker's volumes were lost. */
+/** Warns on a project's first `up` if Docker Compose has the same project, because its data would appear to be lost. */
 export async function noteDockerProject(cli: Cli, project: string): Promise<void> {
   if ((await cli.env.runningNode()) === undefined) return;
   const volumes = await projectVolumeNames(cli, project).catch(() => []);
@@ -150,7 +150,10 @@ export async function noteDockerProject(cli: Cli, project: string): Promise<void
   );
 }
 
-/** Rejects if a container of Docker Compose writes to one of these directories, as a second database would corrupt it. */
+/**
+ * Rejects if a Docker Compose container writes to one of these directories, because a second writer could corrupt the
+ * data.
+ */
 export async function checkNotWrittenByDocker(
   cli: Cli,
   project: string,

@@ -60,14 +60,17 @@ export interface ImportPlan {
   readonly copies: readonly SizedCopy[];
   /** The claims to create. */
   readonly claims: readonly AnyObject[];
-  /** Built images that have another name than the file gives them. */
+  /** Built images that must be tagged, because their name differs from the one in the file. */
   readonly tags: readonly { readonly imageId: string; readonly image: string }[];
-  /** The workloads whose containers work now. */
+  /** The workloads whose containers are currently healthy. */
   readonly expected: readonly string[];
   readonly notes: readonly string[];
 }
 
-/** The services that have containers, or all enabled ones after `docker compose down`, with their real replica counts. */
+/**
+ * Selects the services that have containers, with their actual replica counts. After `docker compose down`, selects all
+ * enabled services.
+ */
 export async function importedServices(cli: Cli, target: DefinedTarget, all: readonly DockerContainer[]) {
   const { whole, enabled } = target.definition;
   const own = all.filter(({ service, isOneOff }) => !isOneOff && service in whole.services);
@@ -180,7 +183,7 @@ interface Findings {
 
 const updateFirst = 'Run "docker compose up -d" first, or undo the change';
 
-/** Also those of disabled profiles, which would otherwise start empty later. */
+/** The named volumes, including those of disabled profiles, which would otherwise start empty later. */
 function namedVolumes(whole: Project) {
   return Object.entries(whole.volumes).map(([key, entry]) => ({
     volume: dockerName(whole, key, entry),
@@ -190,7 +193,7 @@ function namedVolumes(whole: Project) {
   }));
 }
 
-/** The node uses this Docker, so the images are there. A newer one could migrate the data during the import. */
+/** Checks that each image is the one that its containers run, because a newer image could migrate the data. */
 async function checkImages(
   cli: Cli,
   project: Project,

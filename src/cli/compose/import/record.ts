@@ -12,7 +12,7 @@ import type { Target } from "../target.ts";
 const ImportRecord = z.object({
   version: z.literal(1),
   phase: z.enum(["copying", "starting", "reverting", "done"]),
-  /** In start order, as they were before the import. */
+  /** The containers in start order, with their state before the import. */
   containers: z.array(
     z.object({
       id: z.string(),
@@ -26,7 +26,7 @@ const ImportRecord = z.object({
   claims: z.array(z.string()),
   /** The number of volumes that it copies, including those of images. */
   copies: z.number(),
-  /** The workloads that must be healthy in the end, because their containers were. */
+  /** The workloads that must be healthy after the import, because their containers were healthy before it. */
   expected: z.array(z.string()),
 });
 export type ImportRecord = z.infer<typeof ImportRecord>;

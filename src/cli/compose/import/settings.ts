@@ -1,4 +1,4 @@
-/** Compares a container with its service in the files. The shell that started it may have had other variables. Pure. */
+/** Compares a container with its service in the Compose files, which may have been interpolated differently. Pure. */
 import { z } from "zod";
 import type { Project } from "../../../compose/project.ts";
 import type { ServiceSpec } from "../../../compose/service_spec.ts";
@@ -10,7 +10,7 @@ const [text, number, flag] = [z.string().nullish(), z.number().nullish(), z.bool
 const texts = z.array(z.string()).nullish();
 const map = z.record(z.string(), z.string()).nullish();
 
-/** What an image and a container both have under `Config`. */
+/** The `Config` fields that images and containers have in common. */
 export const Config = z.object({
   ...{ Env: texts, Labels: map, Cmd: texts, Entrypoint: texts, User: text, WorkingDir: text, Hostname: text },
   ...{ StopSignal: text, StopTimeout: number, Healthcheck: z.object({ Test: texts }).nullish() },
@@ -40,7 +40,7 @@ export interface ContainerSettings {
 }
 
 export interface Difference {
-  /** In the Compose file. */
+  /** The key in the Compose file. */
   readonly key: string;
   /** Undefined for settings that may contain a password. */
   readonly values: { readonly running: string; readonly file: string } | undefined;
@@ -56,7 +56,7 @@ const pathOf = (path: string) => path.replaceAll(/\/+/g, "/").replace(/(?<=.)\/$
 /** Docker stores another container's ID, or its default, in place of the file's value. */
 const modeOf = (mode: Maybe<string>) =>
   /^(service|container):/.test(mode ?? "") ? "shared" : mode === "host" ? mode : "";
-/** Of a range, the file's long form has the first port. */
+/** For a port range, only the first port is compared, because the file's long form has only that. */
 const portOf = (ip: Maybe<string>, published: Maybe<string | number>, target: string) =>
   `${ip || "0.0.0.0"}:${Number.parseInt(String(published), 10) || "any"}->${target}`;
 /** Docker stores the contents of a seccomp profile, and adds options for privileged containers. */

@@ -1,4 +1,4 @@
-/** Performs, finishes or reverts an import. ../DESIGN.md says which side owns the data in each phase. */
+/** Performs, finishes or reverts an import. ../DESIGN.md describes which side owns the data in each phase. */
 import { describeError } from "../../../env/log.ts";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
@@ -68,7 +68,7 @@ export async function performImport(given: Cli, store: RecordStore, plan: Import
       await fillVolume(cli, volume);
       await reportStep(cli, "Volume", volume.copy.volume, "Copied");
     }
-    // Only now, so that after a power failure during the copy Docker starts what it would have started.
+    // Disable restarts only now, so that Docker still restarts the containers after a power failure during the copy.
     for (const { id, name } of containers) await run(cli, `update ${name}`, "docker", "update", "--restart=no", id);
     const startedAt = (id: string) => stopped.find((one) => one.id === id)?.startedAt ?? "";
     const copied = {
@@ -101,7 +101,7 @@ export async function performImport(given: Cli, store: RecordStore, plan: Import
   await store.write({ ...record, phase: "done" });
 }
 
-/** The pods are about to be removed, and their logs with them. */
+/** Prints the last log lines, because the pods and their logs are about to be removed. */
 async function printLastLines(cli: Cli, target: Target): Promise<void> {
   const options = { hasPrefix: true, hasColor: false, hasTimestamps: false, tail: 10 };
   await findServices(cli, target, [])
@@ -144,7 +144,7 @@ export async function revertImport(cli: Cli, store: RecordStore, target: Target,
   await store.write({ ...record, phase: "reverting" }).catch((error: unknown) => {
     if (hasPods || isConflict(error)) throw error;
   });
-  // They may write to the bind mounts, and they keep the copies from being removed.
+  // Remove one-off pods too: they may write to the bind mounts, and they block the removal of the copies.
   if (hasPods) await removeOneOffs(cli, await listOneOffs(cli, target));
   if (hasPods) await remove(await composeContext(cli), { namespace: target.namespace, project: target.name });
   const present = await projectContainers(cli, target.name);
@@ -160,7 +160,7 @@ export async function revertImport(cli: Cli, store: RecordStore, target: Target,
       failures.push(error);
     }
   if (failures.length > 0) throw failures[0];
-  // Fails if another import has taken over, whose volumes must stay.
+  // This write fails if another import has taken over, which protects that import's volumes.
   await store.write({ ...record, phase: "reverting" });
   await discardVolumes(cli, target, record.claims);
   await store.delete();

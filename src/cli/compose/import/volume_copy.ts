@@ -31,13 +31,13 @@ export interface EmptyVolume {
   readonly dockerVolume?: string;
 }
 
-/** Needs no downtime, so it comes before the containers are stopped. */
+/** Creates the empty volumes. This runs before the containers are stopped, to shorten the downtime. */
 export async function createVolumes(cli: Cli, plan: ImportPlan, { nodeName, dataDir }: Host): Promise<EmptyVolume[]> {
   const { api } = await cli.session();
   const { clock, random, disk } = cli.env;
   const { namespace, name } = plan.deployment.target;
   for (const claim of plan.claims) {
-    // The annotation stands in for the scheduler, so the node provisions the volume without a pod.
+    // Set the scheduler's annotation, so that the node provisions the volume without a pod.
     const annotations = { ...claim.metadata?.annotations, [volumeAnnotations.selectedNode]: nodeName };
     const body = { ...claim, metadata: { ...claim.metadata, annotations } };
     await api.json({ method: "POST", path: resourcePath(persistentVolumeClaimKind, namespace), body });
@@ -103,7 +103,7 @@ export async function fillVolume(cli: Cli, { copy, directory }: EmptyVolume): Pr
   await run(cli, `write the copy of ${copy.volume} to disk`, "sync", "--file-system", "--", directory);
 }
 
-/** The claims of an import that exist: `named`, and all of the project's, because it had none before. */
+/** The existing claims of an import: those in `named`, and all of the project's, because it had none before. */
 export async function importedClaims(cli: Cli, target: Target, named: readonly string[]): Promise<string[]> {
   const labelled = await listObjects(cli, target, [persistentVolumeClaimKind]);
   const present = await readList((await cli.session()).api, persistentVolumeClaimKind, target.namespace);

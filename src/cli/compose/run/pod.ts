@@ -23,9 +23,9 @@ export interface ExtraMount {
 
 export interface Overrides {
   readonly name: string;
-  /** Empty for the service's own. */
+  /** If empty, the service's command is used. */
   readonly command: readonly string[];
-  /** Empty for none. */
+  /** An empty list removes the entrypoint, and undefined keeps the service's. */
   readonly entrypoint: readonly string[] | undefined;
   /** The file has `entrypoint: []`, so that the container's `command` is the service's command. */
   readonly hasNoEntrypoint: boolean;

@@ -50,7 +50,7 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const services = request.startsDependencies ? withDependencies(project, [service]) : [service];
   const whole = await planDeployment(cli, target, project, services);
   await checkHost(cli, whole);
-  // The plan that `up` would have gives the claims that hold the service's data.
+  // Plan the deployment as `up` would, to find the claims that hold the service's data.
   const options = { only: selection(whole), prunes: request.prunes, allow };
   const { api } = await cli.session();
   const observed = await observe(api, whole.bundle, options);

@@ -24,7 +24,7 @@ export class StartError extends Error {}
 const [pollMs, confirmMs, transientMs, startTimeoutMs] = [150, 2000, 30_000, 30 * 60_000];
 const statusChannel = 3;
 
-/** The policy exists before the pod does, and the garbage collector deletes it after the pod. */
+/** Creates the NetworkPolicy before the pod. The pod owns it, so it is garbage-collected with the pod. */
 export async function createOneOff(cli: Cli, namespace: string, pod: AnyObject, policy: AnyObject | undefined) {
   const { api } = await cli.session();
   const name = pod.metadata?.name ?? "";
@@ -89,8 +89,8 @@ export const awaitStarted = (cli: Cli, oneOff: OneOff, signal: AbortSignal) =>
   untilStarted(cli, oneOff, signal, async (container) => (container.state === "created" ? undefined : container));
 
 /**
- * Undefined if the container is not ready for it. The node says so inside the stream, and standard input can be read
- * only once, so the first message is awaited here.
+ * Returns undefined if the container cannot be attached yet. The node reports that inside the stream, and standard
+ * input can be read only once, so this waits for the first message.
  */
 async function tryAttach(cli: Cli, { namespace, name, container }: OneOff, options: StreamOptions) {
   const { api } = await cli.session();
