@@ -140,7 +140,7 @@ async function commandLine(): Promise<number> {
     files: realLocalFiles,
     programs: realCommandRunner,
     restic: (await import("./volumes/backup/real/lazy_restic.ts")).lazyRestic(),
-    machine: {
+    hostInspector: {
       inspect: async (where) => (await import("./env/real/host/inspector.ts")).realHostInspector.inspect(where),
       run: async (line) => (await import("./env/real/host/inspector.ts")).realHostInspector.run(line),
     },

@@ -31,7 +31,7 @@ export interface CliEnv {
   readonly comparer: DiffTool;
   readonly tcpServer: TcpServer;
   readonly files: LocalFiles;
-  readonly machine: HostInspector;
+  readonly hostInspector: HostInspector;
   readonly programs: CommandRunner;
   /** Reads volume backups without a cluster. */
   readonly restic?: Restic;

@@ -107,7 +107,7 @@ export interface CliTestOptions {
   readonly environment?: CliEnv["environment"];
   readonly runningNode?: string;
   readonly localFiles?: CliEnv["files"];
-  readonly machine?: CliEnv["machine"];
+  readonly hostInspector?: CliEnv["hostInspector"];
   readonly programs?: CliEnv["programs"];
 }
 
@@ -187,8 +187,8 @@ export async function wherry(argv: readonly string[], options: CliTestOptions = 
       removeLink: () => Promise.reject(new Error("no files here")),
       makeDirectory: () => Promise.reject(new Error("no files here")),
     },
-    machine: options.machine ?? {
-      inspect: () => Promise.reject(new Error("no machine here")),
+    hostInspector: options.hostInspector ?? {
+      inspect: () => Promise.reject(new Error("no host here")),
       run: () => Promise.reject(new Error("no programs here")),
     },
     programs: options.programs ?? {

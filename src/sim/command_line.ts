@@ -140,7 +140,7 @@ export async function runInProcess(
       removeLink: unavailable,
       makeDirectory: unavailable,
     },
-    machine: { inspect: async () => unavailable(), run: unavailable },
+    hostInspector: { inspect: async () => unavailable(), run: unavailable },
     programs: { start: unavailable },
     uninstall: { survey: unavailable, remove: unavailable },
     ...effects,

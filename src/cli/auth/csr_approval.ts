@@ -15,11 +15,11 @@ import { selectObjects } from "../objects/selection.ts";
 import { printChange } from "../output/formats.ts";
 
 /** The maximum number of attempts if another client updates the CSR between the read and the write. */
-const attempts = 5;
+const maxAttempts = 5;
 
 /** Builds `certificate approve` or `certificate deny`, which differ only in the condition that they set. */
 export function csrApprovalCommand(cli: Cli, verb: "approve" | "deny") {
-  const [type, other, done] =
+  const [type, oppositeType, operation] =
     verb === "approve" ? ["Approved", "Denied", "approved"] : ["Denied", "Approved", "denied"];
   return new Command()
     .description(
@@ -30,7 +30,7 @@ export function csrApprovalCommand(cli: Cli, verb: "approve" | "deny") {
     .argument("[name...]", 'Names of the requests, as listed by "wherry get csr"')
     .option("-f, --filename <file>", "File that names the requests", collect)
     .option("-R, --recursive", "Read the directories given with -f recursively")
-    .option("--force", `Update a request even if it is already ${done}`)
+    .option("--force", `Update a request even if it is already ${operation}`)
     .addOption(outputOption)
     .addHelpText("after", `\nExample:\n  wherry certificate ${verb} joe`)
     .action(async (names, { force, output, ...flags }) => {
@@ -40,9 +40,14 @@ export function csrApprovalCommand(cli: Cli, verb: "approve" | "deny") {
       for (const { kind, name } of await selectObjects(cli, targets, `certificate ${verb}`, flags)) {
         if (kind !== certificateSigningRequestKind)
           throw new UsageError(`${kind.plural} "${name}" is not a CertificateSigningRequest`);
-        await printChange(cli, anyObject(await decide(cli, name, { type, other, verb, force: force === true })), done, {
-          output,
-        });
+        await printChange(
+          cli,
+          anyObject(await decide(cli, name, { type, oppositeType, verb, force: force === true })),
+          operation,
+          {
+            output,
+          },
+        );
       }
     });
 }
@@ -50,33 +55,33 @@ export function csrApprovalCommand(cli: Cli, verb: "approve" | "deny") {
 interface Decision {
   readonly verb: "approve" | "deny";
   readonly type: string;
-  readonly other: string;
+  readonly oppositeType: string;
   readonly force: boolean;
 }
 
-async function decide(cli: Cli, name: string, { verb, type, other, force }: Decision): Promise<unknown> {
+async function decide(cli: Cli, name: string, { verb, type, oppositeType, force }: Decision): Promise<unknown> {
   const { api } = await cli.session();
   for (let attempt = 1; ; attempt++) {
     const request = await readObject(api, certificateSigningRequestKind, undefined, name);
     const conditions = request.status.conditions ?? [];
-    if (conditions.some((condition) => condition.type === other))
-      throw new Error(`certificate signing request "${name}" is already ${other}`);
-    const before = conditions.find((condition) => condition.type === type);
-    if (before !== undefined && !force) return request;
+    if (conditions.some((condition) => condition.type === oppositeType))
+      throw new Error(`certificate signing request "${name}" is already ${oppositeType}`);
+    const existing = conditions.find((condition) => condition.type === type);
+    if (existing !== undefined && !force) return request;
     const now = rfc3339(cli.env.clock.now());
     const decided: Observed<CertificateSigningRequest> = {
       ...request,
       status: {
         ...request.status,
         conditions: [
-          ...conditions.filter((condition) => condition !== before),
+          ...conditions.filter((condition) => condition !== existing),
           {
             type,
             status: "True",
             reason: verb === "approve" ? "KubectlApprove" : "KubectlDeny",
             message: `This CSR was ${type.toLowerCase()} by wherry certificate ${verb}.`,
             lastUpdateTime: now,
-            lastTransitionTime: before?.lastTransitionTime ?? now,
+            lastTransitionTime: existing?.lastTransitionTime ?? now,
           },
         ],
       },
@@ -85,7 +90,7 @@ async function decide(cli: Cli, name: string, { verb, type, other, force }: Deci
       const path = resourcePath(certificateSigningRequestKind, undefined, name, "approval");
       return await api.json({ method: "PUT", path, body: decided });
     } catch (error) {
-      if (!isConflict(error) || attempt >= attempts) throw error;
+      if (!isConflict(error) || attempt >= maxAttempts) throw error;
     }
   }
 }

@@ -17,20 +17,20 @@ export interface RuleFlags {
   readonly resourceName?: readonly string[] | undefined;
 }
 
-const separate = (texts: readonly string[] = []) => [...new Set(texts.flatMap((text) => text.split(",")))];
+const splitCommas = (texts: readonly string[] = []) => [...new Set(texts.flatMap((text) => text.split(",")))];
 
 /** Builds one rule per API group from resources such as "pods", "deploy" or "deployments.apps/scale". */
 export async function resourceRules(cli: Cli, flags: RuleFlags): Promise<PolicyRule[]> {
-  const [verbs, resources, resourceNames] = [flags.verb, flags.resource, flags.resourceName].map(separate);
+  const [verbs, resources, resourceNames] = [flags.verb, flags.resource, flags.resourceName].map(splitCommas);
   if (!verbs?.length) throw new UsageError("at least one verb must be specified");
   if (!resources?.length) throw new UsageError("at least one resource must be specified");
   for (const verb of verbs)
     if (!resourceVerbs.has(verb)) await cli.warn(`Warning: '${verb}' is not a standard resource verb`);
   const groups = new Map<string, string[]>();
   for (const text of resources) {
-    const [word = "", ...part] = text.split("/");
-    const kind = word === "*" ? { group: "*", plural: "*" } : kindOf(cli.kinds, word);
-    groups.set(kind.group, [...(groups.get(kind.group) ?? []), [kind.plural, ...part].join("/")]);
+    const [resourceType = "", ...subresource] = text.split("/");
+    const kind = resourceType === "*" ? { group: "*", plural: "*" } : kindOf(cli.kinds, resourceType);
+    groups.set(kind.group, [...(groups.get(kind.group) ?? []), [kind.plural, ...subresource].join("/")]);
   }
   return [...groups].map(([group, names]) => ({
     apiGroups: [group],

@@ -27,19 +27,19 @@ export interface Removals {
 }
 
 /** `existing` is undefined if the object does not exist yet. */
-export function reconcile(wanted: AnyObject, present: AnyObject | undefined, removals: Removals): Reconciliation {
-  const isBinding = wanted.kind?.endsWith("Binding") === true;
+export function reconcile(desired: AnyObject, existing: AnyObject | undefined, removals: Removals): Reconciliation {
+  const isBinding = desired.kind?.endsWith("Binding") === true;
   const { object, operation, missing, extra } = isBinding
-    ? reconcileBinding(wanted, present, removals.removeExtraSubjects === true)
-    : reconcileRole(wanted, present, removals.removeExtraPermissions === true);
-  const what = isBinding ? "subjects" : "rules";
-  const part = (title: string, texts: readonly string[]) =>
+    ? reconcileBinding(desired, existing, removals.removeExtraSubjects === true)
+    : reconcileRole(desired, existing, removals.removeExtraPermissions === true);
+  const noun = isBinding ? "subjects" : "rules";
+  const section = (title: string, texts: readonly string[]) =>
     texts.length === 0 ? [] : [`\t${title}:`, ...texts.map((text) => `\t\t${text}`)];
   return {
     object,
     operation,
-    isProtected: present?.metadata?.annotations?.[autoupdate] === "false",
-    notes: [...part(`missing ${what} added`, missing), ...part(`extra ${what} removed`, extra)],
+    isProtected: existing?.metadata?.annotations?.[autoupdate] === "false",
+    notes: [...section(`missing ${noun} added`, missing), ...section(`extra ${noun} removed`, extra)],
   };
 }
 
@@ -48,44 +48,44 @@ interface Result extends Pick<Reconciliation, "object" | "operation"> {
   readonly extra: readonly string[];
 }
 
-function reconcileRole(wanted: AnyObject, present: AnyObject | undefined, removeExtra: boolean): Result {
-  const { rules: wantedRules, aggregationRule } = checkMessage(ClusterRole, wanted).object;
-  const rules = wantedRules ?? [];
-  if (present === undefined) return { object: wanted, operation: "create", missing: rules.map(ruleText), extra: [] };
-  const old = checkMessage(ClusterRole, present).object;
+function reconcileRole(desired: AnyObject, existing: AnyObject | undefined, removeExtra: boolean): Result {
+  const { rules: desiredRules, aggregationRule } = checkMessage(ClusterRole, desired).object;
+  const rules = desiredRules ?? [];
+  if (existing === undefined) return { object: desired, operation: "create", missing: rules.map(ruleText), extra: [] };
+  const old = checkMessage(ClusterRole, existing).object;
   const oldRules = old.rules ?? [];
   // A controller fills in the rules of an aggregated role, so they are not compared.
-  const compares = old.aggregationRule === undefined;
-  const missing = compares ? missingGrants(oldRules, rules).map(ruleOfGrant) : [];
-  const extra = compares && removeExtra ? missingGrants(rules, oldRules).map(ruleOfGrant) : [];
+  const comparesRules = old.aggregationRule === undefined;
+  const missing = comparesRules ? missingGrants(oldRules, rules).map(ruleOfGrant) : [];
+  const extra = comparesRules && removeExtra ? missingGrants(rules, oldRules).map(ruleOfGrant) : [];
   const selectors = aggregationRule?.clusterRoleSelectors ?? [];
-  const gathered = removeExtra ? selectors : union(old.aggregationRule?.clusterRoleSelectors, selectors);
-  const { aggregationRule: _, ...rest } = present;
+  const mergedSelectors = removeExtra ? selectors : union(old.aggregationRule?.clusterRoleSelectors, selectors);
+  const { aggregationRule: _, ...rest } = existing;
   const object = {
     ...rest,
-    metadata: mergedMetadata(wanted, present),
-    ...(aggregationRule === undefined ? {} : { aggregationRule: { clusterRoleSelectors: gathered } }),
+    metadata: mergedMetadata(desired, existing),
+    ...(aggregationRule === undefined ? {} : { aggregationRule: { clusterRoleSelectors: mergedSelectors } }),
     ...(missing.length + extra.length === 0 ? {} : { rules: removeExtra ? rules : [...oldRules, ...missing] }),
   };
-  const operation = equalJson(object, present) ? "none" : "update";
+  const operation = equalJson(object, existing) ? "none" : "update";
   return { object, operation, missing: missing.map(ruleText), extra: extra.map(ruleText) };
 }
 
-function reconcileBinding(wanted: AnyObject, present: AnyObject | undefined, removeExtra: boolean): Result {
-  const subjects = subjectsOf(wanted);
-  if (present === undefined)
-    return { object: wanted, operation: "create", missing: subjects.map(subjectText), extra: [] };
-  if (!equalJson(checkMessage(ClusterRoleBinding, wanted).object.roleRef, present.roleRef))
-    return { object: wanted, operation: "recreate", missing: [], extra: [] };
-  const old = subjectsOf(present);
+function reconcileBinding(desired: AnyObject, existing: AnyObject | undefined, removeExtra: boolean): Result {
+  const subjects = subjectsOf(desired);
+  if (existing === undefined)
+    return { object: desired, operation: "create", missing: subjects.map(subjectText), extra: [] };
+  if (!equalJson(checkMessage(ClusterRoleBinding, desired).object.roleRef, existing.roleRef))
+    return { object: desired, operation: "recreate", missing: [], extra: [] };
+  const old = subjectsOf(existing);
   const missing = without(subjects, old);
   const extra = removeExtra ? without(old, subjects) : [];
   const object = {
-    ...present,
-    metadata: mergedMetadata(wanted, present),
+    ...existing,
+    metadata: mergedMetadata(desired, existing),
     ...(missing.length + extra.length === 0 ? {} : { subjects: removeExtra ? subjects : [...old, ...missing] }),
   };
-  const operation = equalJson(object, present) ? "none" : "update";
+  const operation = equalJson(object, existing) ? "none" : "update";
   return { object, operation, missing: missing.map(subjectText), extra: extra.map(subjectText) };
 }
 
@@ -97,10 +97,10 @@ const subjectsOf = (binding: AnyObject): readonly Subject[] =>
   );
 
 /** Merges labels and annotations. The existing object's values take precedence. */
-function mergedMetadata(wanted: AnyObject, present: AnyObject): AnyMeta {
-  const merged = { ...present.metadata };
+function mergedMetadata(desired: AnyObject, existing: AnyObject): AnyMeta {
+  const merged = { ...existing.metadata };
   for (const field of ["labels", "annotations"] as const) {
-    const both = { ...wanted.metadata?.[field], ...present.metadata?.[field] };
+    const both = { ...desired.metadata?.[field], ...existing.metadata?.[field] };
     if (Object.keys(both).length > 0) merged[field] = both;
   }
   return merged;
@@ -110,16 +110,16 @@ function without<T>(items: readonly T[], others: readonly T[]): T[] {
   return items.filter((item) => !others.some((other) => equalJson(item, other)));
 }
 
-function union<T>(present: readonly T[] = [], wanted: readonly T[]): T[] {
-  return [...present, ...without(wanted, present)];
+function union<T>(existing: readonly T[] = [], desired: readonly T[]): T[] {
+  return [...existing, ...without(desired, existing)];
 }
 
-const goWords = (list: readonly string[] = []) => `[${list.join(" ")}]`;
+const goList = (list: readonly string[] = []) => `[${list.join(" ")}]`;
 
 /** Formats a rule as Go prints the struct, to match kubectl. */
 function ruleText({ verbs, apiGroups, resources, resourceNames, nonResourceURLs }: Rule | PolicyRule): string {
-  const [groups, names] = [goWords(apiGroups), goWords(resourceNames)];
-  return `{Verbs:${goWords(verbs)} APIGroups:${groups} Resources:${goWords(resources)} ResourceNames:${names} NonResourceURLs:${goWords(nonResourceURLs)}}`;
+  const [groups, names] = [goList(apiGroups), goList(resourceNames)];
+  return `{Verbs:${goList(verbs)} APIGroups:${groups} Resources:${goList(resources)} ResourceNames:${names} NonResourceURLs:${goList(nonResourceURLs)}}`;
 }
 
 function subjectText({ kind, apiGroup = "", name, namespace = "" }: Subject): string {

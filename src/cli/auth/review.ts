@@ -6,11 +6,11 @@ import type { Cli } from "../cli.ts";
 export async function submitReview<T extends KubeObject>(
   cli: Cli,
   kind: Kind<T>,
-  question: Omit<T, "apiVersion" | "kind" | "status" | "metadata">,
+  review: Omit<T, "apiVersion" | "kind" | "status" | "metadata">,
 ): Promise<T> {
   const { api } = await cli.session();
   const { apiVersion, kind: name } = kind;
-  const body = { apiVersion, kind: name, ...question };
+  const body = { apiVersion, kind: name, ...review };
   // Sound: the server returns the submitted object with its status filled in.
   return (await api.json({ method: "POST", path: resourcePath(kind, undefined), body })) as T;
 }

@@ -37,10 +37,10 @@ export function ruleRows({
   const paths = nonResourceRules.flatMap(({ nonResourceURLs = [], verbs }) =>
     nonResourceURLs.map((url): Access => ({ verbs: [...verbs], resource: "", group: "", names: [], urls: [url] })),
   );
-  const order = ({ verbs, group, resource, names, urls }: Access) =>
+  const sortKey = ({ verbs, group, resource, names, urls }: Access) =>
     [verbs.join(" "), group, resource, names.join(" "), urls.join(" ")].map((part) => `[${part}]`).join(",");
   return [...byResource.values(), ...paths]
-    .map((access) => ({ access, key: order(access) }))
+    .map((access) => ({ access, key: sortKey(access) }))
     .sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0))
     .map(({ access: { resource, group, names, urls, verbs } }) =>
       [

@@ -59,9 +59,9 @@ export async function readBackup(
   const content = (await openDestination(cli, directoryOf(path))).read(baseName(path))[Symbol.asyncIterator]();
   // Fail on an unreadable file before prompting for a passphrase.
   const first = await content.next();
-  const whole = async function* () {
+  const allChunks = async function* () {
     for (let piece = first; piece.done !== true; piece = await content.next()) yield piece.value;
   };
   const decryption = await readDecryptionKey(cli, flags);
-  return { ...(await readArchive(path, await decryptBackup(path, whole(), decryption), options)), decryption };
+  return { ...(await readArchive(path, await decryptBackup(path, allChunks(), decryption), options)), decryption };
 }

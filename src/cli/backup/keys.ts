@@ -25,7 +25,7 @@ export async function readEncryptionKey(cli: Cli, { passphraseFile, recipient }:
   if (recipient !== undefined && passphraseFile !== undefined)
     throw new UsageError("--recipient and --passphrase-file cannot be used together: choose one encryption method");
   if (recipient !== undefined) return { recipients: recipient };
-  const passphrase = await passphraseOf(cli, passphraseFile, { asksTwice: true });
+  const passphrase = await passphraseOf(cli, passphraseFile, { confirm: true });
   if (passphrase.length < minPassphraseLength)
     throw new UsageError(
       `the passphrase is too short: it has ${passphrase.length} characters, and at least ${minPassphraseLength} are required`,
@@ -47,7 +47,7 @@ export async function withinMemory(
 }
 
 export async function readDecryptionKey(cli: Cli, { passphraseFile, identity }: DecryptionFlags): Promise<Decryption> {
-  if (identity === undefined) return { passphrase: await passphraseOf(cli, passphraseFile, { asksTwice: false }) };
+  if (identity === undefined) return { passphrase: await passphraseOf(cli, passphraseFile, { confirm: false }) };
   if (passphraseFile !== undefined)
     throw new UsageError(
       "--identity and --passphrase-file cannot be used together: use the one that the backup was encrypted with",
@@ -60,7 +60,7 @@ export async function readDecryptionKey(cli: Cli, { passphraseFile, identity }: 
 async function passphraseOf(
   cli: Cli,
   file: string | undefined,
-  { asksTwice }: { readonly asksTwice: boolean },
+  { confirm }: { readonly confirm: boolean },
 ): Promise<string> {
   // A trailing newline is not part of the passphrase.
   if (file !== undefined) return (await readText(cli, file, "--passphrase-file")).replace(/\r?\n$/, "");
@@ -69,10 +69,10 @@ async function passphraseOf(
   if (given) return given;
   if (!terminal.inputIsTerminal)
     throw new UsageError(
-      `backups are encrypted, and no passphrase or key was given: use --passphrase-file FILE or ${asksTwice ? "--recipient age1..." : "--identity FILE"}, or set ${passphraseVariable}`,
+      `backups are encrypted, and no passphrase or key was given: use --passphrase-file FILE or ${confirm ? "--recipient age1..." : "--identity FILE"}, or set ${passphraseVariable}`,
     );
   const typed = readHiddenLines(cli);
-  const ask = async (question: string) => {
+  const prompt = async (question: string) => {
     await terminal.writeError(question);
     const { value } = await typed.next();
     await terminal.writeError("\n");
@@ -80,8 +80,8 @@ async function passphraseOf(
   };
   terminal.setRaw(true);
   try {
-    const passphrase = await ask("Backup passphrase: ");
-    if (asksTwice && (await ask("Repeat the passphrase: ")) !== passphrase)
+    const passphrase = await prompt("Backup passphrase: ");
+    if (confirm && (await prompt("Repeat the passphrase: ")) !== passphrase)
       throw new UsageError("the passphrases do not match: try again");
     return passphrase;
   } finally {

@@ -46,7 +46,7 @@ export interface ClusterRestoreFlags {
 }
 
 /** The defaults of `wherry up`. */
-const usual: Readonly<Record<string, string>> = {
+const defaultSettings: Readonly<Record<string, string>> = {
   "cluster-cidr": "10.42.0.0/16",
   "service-cidr": "10.43.0.0/16",
   "service-node-port-range": "30000-32767",
@@ -80,7 +80,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   await warnOfGaps(cli, plan);
   await warnOfPaths(cli, plan, unsaved, dataDir);
   const credentials = describeCredentials(backup, revision, env);
-  const settings = Object.entries(manifest.settings).filter(([name, value]) => usual[name] !== value);
+  const settings = Object.entries(manifest.settings).filter(([name, value]) => defaultSettings[name] !== value);
   const files = {
     [clusterPlanFile]: encodeClusterPlan(plan),
     [restoredSettingsFile]: new TextEncoder().encode(`${JSON.stringify(Object.fromEntries(settings))}\n`),
@@ -99,8 +99,8 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     );
   for (const line of credentials) await cli.print(line);
   if (flags.starting) return;
-  const flagsOfUp = settings.map(([name, value]) => ` --${name} ${value}`).join("");
-  await cli.print(`To start the server, run: wherry up --data-dir ${dataDir}${flagsOfUp}`);
+  const upFlags = settings.map(([name, value]) => ` --${name} ${value}`).join("");
+  await cli.print(`To start the server, run: wherry up --data-dir ${dataDir}${upFlags}`);
   await cli.print(
     "Then join any other servers as new members, each with an empty data directory. For a join token, run: wherry token create --role server",
   );
@@ -140,7 +140,8 @@ const totalBytes = (items: readonly (PendingVolume | PendingPath)[]) =>
   items.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
 
 /** A node's data is assumed to be restored on this host, unless the user maps the node to another one. */
-const comesHere = ({ nodeMap }: ClusterPlan, node: string | undefined) => mappedNode(nodeMap, node ?? "") === undefined;
+const isRestoredHere = ({ nodeMap }: ClusterPlan, node: string | undefined) =>
+  mappedNode(nodeMap, node ?? "") === undefined;
 
 async function hasData({ env }: Cli, path: string): Promise<boolean> {
   const files = env.restoreFiles;
@@ -153,11 +154,11 @@ async function hasData({ env }: Cli, path: string): Promise<boolean> {
 /** Checks the free space on this host. Each node checks again before it writes. */
 async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise<void> {
   const { files } = localEffects(cli);
-  const check = async (what: string, directory: string, bytes: number) => {
+  const check = async (subject: string, directory: string, bytes: number) => {
     const free = bytes === 0 ? Number.POSITIVE_INFINITY : await files.freeBytes(directory);
     if (free >= spaceNeeded(bytes)) return;
     throw new BackupError(
-      `${what} ${formatBytes(spaceNeeded(bytes))}, and ${directory} has ${formatBytes(free)} free, so nothing was restored. Mount a larger disk there, or map some nodes to other hosts`,
+      `${subject} ${formatBytes(spaceNeeded(bytes))}, and ${directory} has ${formatBytes(free)} free, so nothing was restored. Mount a larger disk there, or map some nodes to other hosts`,
     );
   };
   const storage =
@@ -165,33 +166,34 @@ async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise
     (await findLocalNode(cli.env, { dataDir })).settings["default-local-storage-path"] ||
     `${dataDir}/storage`;
   const local = plan.volumes.filter(
-    ({ volume, oldNode }) => !isReplicated(volume) && imageVolumeOf(volume) === undefined && comesHere(plan, oldNode),
+    ({ volume, oldNode }) =>
+      !isReplicated(volume) && imageVolumeOf(volume) === undefined && isRestoredHere(plan, oldNode),
   );
   // Data that survived on this host is kept, and needs no space.
   if ((await files.list(storage)).some((name) => name.startsWith("pvc-"))) return;
   await check("the volumes need", storage, totalBytes(local));
   for (const { title, path, oldNode, bytes = 0 } of plan.paths)
-    if (comesHere(plan, oldNode) && !(await hasData(cli, path))) await check(`the ${title} needs`, path, bytes);
+    if (isRestoredHere(plan, oldNode) && !(await hasData(cli, path))) await check(`the ${title} needs`, path, bytes);
 }
 
 function describeRemainingWork({ volumes, paths, images }: ClusterPlan): string {
   const amount = (noun: string, items: readonly (PendingVolume | PendingPath)[]) =>
     `${items.filter(({ snapshot }) => snapshot).length} ${noun}(s) (${formatBytes(totalBytes(items))})`;
-  const ofPaths = paths.length === 0 ? "" : `, ${amount("host path", paths)}`;
-  return `When the server starts, it restores ${amount("volume", volumes)}${ofPaths} and ${images.length} image(s). Each pod waits for its data`;
+  const pathsText = paths.length === 0 ? "" : `, ${amount("host path", paths)}`;
+  return `When the server starts, it restores ${amount("volume", volumes)}${pathsText} and ${images.length} image(s). Each pod waits for its data`;
 }
 
 async function warnOfGaps(cli: Cli, { repository, volumes, paths }: ClusterPlan): Promise<void> {
   for (const item of [...volumes, ...paths])
     for (const warning of item.warnings) await cli.warn(`WARNING: ${titleOf(item)}: ${warning}`);
-  const warnOfMissing = async (what: string, items: readonly (PendingVolume | PendingPath)[], advice: string) => {
+  const warnOfMissing = async (subject: string, items: readonly (PendingVolume | PendingPath)[], advice: string) => {
     const missing = items.filter(({ snapshot }) => snapshot === undefined);
     if (missing.length === 0) return;
     const names = missing.map(
       (each) => `${"volume" in each ? displayName(each.volume) : each.path} (on ${each.oldNode})`,
     );
     await cli.warn(
-      `WARNING: NO DATA is restored for these ${what}: ${names.join(", ")}. If their nodes still have the data, it is used as it is. Otherwise their pods will wait rather than start empty. ${advice}`,
+      `WARNING: NO DATA is restored for these ${subject}: ${names.join(", ")}. If their nodes still have the data, it is used as it is. Otherwise their pods will wait rather than start empty. ${advice}`,
     );
     if (repository !== undefined) for (const each of missing) await cli.warn(`  ${titleOf(each)}: ${each.missing}`);
   };
@@ -205,14 +207,16 @@ async function warnOfPaths(cli: Cli, plan: ClusterPlan, unsaved: readonly Unsave
   // A path that cannot be read counts as missing.
   const exists = async (path: string) => (await files?.kindOf(path).catch(() => undefined)) !== undefined;
   for (const { title, path, oldNode, snapshot } of plan.paths)
-    if (snapshot !== undefined && comesHere(plan, oldNode) && (await hasData(cli, path)))
+    if (snapshot !== undefined && isRestoredHere(plan, oldNode) && (await hasData(cli, path)))
       await cli.warn(
         `WARNING: ${title}: this host already has files there, so they are KEPT and the backup's are not restored. If other data of its workload is missing, the workload waits for your decision. To use the backup, move ${path} away`,
       );
   const absent = new Set<string>();
   for (const { path, node, description } of unsaved)
-    if (!comesHere(plan, node) || !(await exists(path)))
-      absent.add(comesHere(plan, node) ? description : `${description} on ${mappedNode(plan.nodeMap, node ?? "")}`);
+    if (!isRestoredHere(plan, node) || !(await exists(path)))
+      absent.add(
+        isRestoredHere(plan, node) ? description : `${description} on ${mappedNode(plan.nodeMap, node ?? "")}`,
+      );
   if (absent.size > 0)
     await cli.warn(
       `WARNING: workloads mount these host paths, which are NOT IN BACKUPS and may be missing: ${[...absent].join(", ")}. Put them in place. Until then, a pod waits for a missing file, and gets an empty directory for a missing directory`,

@@ -6,7 +6,7 @@ import { formatError } from "../errors.ts";
 import { volumeCluster } from "../volumes/volume_cluster.ts";
 
 /** Without a terminal, progress is printed as lines, and less often. */
-const lineEveryMs = 10_000;
+const lineIntervalMs = 10_000;
 
 export async function restoreContext(cli: Cli): Promise<RestoreContext> {
   const { terminal, random } = cli.env;
@@ -25,7 +25,7 @@ export async function restoreContext(cli: Cli): Promise<RestoreContext> {
           if (terminal.outputIsTerminal) {
             isShown = true;
             void write(`\r\u001b[K${line}`);
-          } else if (progress.elapsedMs - printedMs >= lineEveryMs) {
+          } else if (progress.elapsedMs - printedMs >= lineIntervalMs) {
             printedMs = progress.elapsedMs;
             void write(`${line}\n`);
           }

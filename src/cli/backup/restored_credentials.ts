@@ -25,8 +25,8 @@ export function describeCredentials(
     const hasExpired = Date.parse(tokenField(secret, "expiration")) <= clock.now();
     return hasExpired || joinRolesOf(secret).length === 0 ? [] : [tokenField(secret, "token-id")];
   });
-  const line = (what: string, names: readonly string[], advice: string) =>
-    names.length === 0 ? [] : [`The restored cluster accepts these ${what}: ${names.join(", ")}. ${advice}`];
+  const line = (noun: string, names: readonly string[], advice: string) =>
+    names.length === 0 ? [] : [`The restored cluster accepts these ${noun}: ${names.join(", ")}. ${advice}`];
   return [
     ...line("join tokens", tokens, "If you revoked one after the backup, repeat that: wherry token revoke ID"),
     ...line(

@@ -17,19 +17,19 @@ import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { volumeCluster } from "../volumes/volume_cluster.ts";
 
-const leastMemoryBytes = 128 * 1024 ** 2;
+const minMemoryBytes = 128 * 1024 ** 2;
 
-function parseSize(text: string, leastBytes: number, advice: string): number {
+function parseSize(text: string, minBytes: number, advice: string): number {
   const quantity = tryParseQuantity(text);
   const bytes = quantity === undefined ? 0 : integerValue(quantity);
-  if (bytes >= leastBytes && Number.isSafeInteger(bytes)) return bytes;
+  if (bytes >= minBytes && Number.isSafeInteger(bytes)) return bytes;
   throw new InvalidArgumentError(advice);
 }
 
 export const memoryLimitOption = new Option(
   "--memory-limit <size>",
   "Stop restic if it uses more memory than this (default: 512Mi)",
-).argParser((text) => parseSize(text, leastMemoryBytes, "It must be a size of at least 128Mi, such as 1Gi."));
+).argParser((text) => parseSize(text, minMemoryBytes, "It must be a size of at least 128Mi, such as 1Gi."));
 
 export const dumpLimitOption = new Option(
   "--dump-limit <size>",

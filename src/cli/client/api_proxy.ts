@@ -19,14 +19,14 @@ export interface ApiProxyRules {
  * rebinding or a cross-origin request, so the Host and Origin headers are checked.
  */
 export function apiProxyHandler(api: ApiConnection, rules: ApiProxyRules): HttpHandler {
-  const handOn = async (request: Request): Promise<Response | ProtocolSwitch> => {
+  const forward = async (request: Request): Promise<Response | ProtocolSwitch> => {
     const { pathname, search } = new URL(request.url);
     const host = (request.headers.get("host") ?? "").replace(/:\d+$/, "");
     const origin = request.headers.get("origin");
     const hosts = origin === null ? [host] : [host, URL.parse(origin)?.hostname ?? ""];
-    const asked = understood(pathname);
-    if (asked === undefined) return errorResponse(400, "Bad Request");
-    if (!hosts.every(rules.acceptsHost) || !rules.acceptsPath(asked) || !rules.acceptsMethod(request.method))
+    const normalisedPath = normalisePath(pathname);
+    if (normalisedPath === undefined) return errorResponse(400, "Bad Request");
+    if (!hosts.every(rules.acceptsHost) || !rules.acceptsPath(normalisedPath) || !rules.acceptsMethod(request.method))
       return errorResponse(403, "Forbidden");
     if (!pathname.startsWith(rules.apiPrefix)) return errorResponse(404, "404 page not found");
     const headers = new Headers(request.headers);
@@ -40,27 +40,27 @@ export function apiProxyHandler(api: ApiConnection, rules: ApiProxyRules): HttpH
     const path = `/${pathname.slice(rules.apiPrefix.length)}${search}`;
     const { method, signal, body } = request;
     try {
-      const answer = await api.relay({ path, method, headers, body, signal });
-      const { switched, status } = answer;
-      if (switched) return { switchTo: answer.headers, serveRaw: (connection) => splice(connection, switched) };
-      withoutHopByHop(answer.headers);
+      const upstream = await api.relay({ path, method, headers, body, signal });
+      const { switched, status } = upstream;
+      if (switched) return { switchTo: upstream.headers, serveRaw: (connection) => splice(connection, switched) };
+      withoutHopByHop(upstream.headers);
       const isEmpty = status === 204 || status === 205 || status === 304;
-      return new Response(isEmpty ? null : answer.body, { status, headers: answer.headers });
+      return new Response(isEmpty ? null : upstream.body, { status, headers: upstream.headers });
     } catch (error) {
       return errorResponse(502, describeError(error));
     }
   };
   return {
     fetch: async (request) => {
-      const answer = await handOn(request);
-      return answer instanceof Response ? answer : new Response(null, { status: 502 });
+      const result = await forward(request);
+      return result instanceof Response ? result : new Response(null, { status: 502 });
     },
-    upgrade: handOn,
+    upgrade: forward,
   };
 }
 
 /** Decodes percent escapes and collapses repeated slashes, as the API does. Undefined if an escape is malformed. */
-function understood(pathname: string): string | undefined {
+function normalisePath(pathname: string): string | undefined {
   try {
     return decodeURIComponent(pathname).replace(/\/{2,}/g, "/");
   } catch {

@@ -64,12 +64,12 @@ export function connectionFailure({ server, tls }: ClusterAccess, error: unknown
   const name = tls.serverName ?? hostname.replace(/^\[|\]$/g, "");
   const text = codesAndMessages(error);
   // An HTTP proxy's error is reported unchanged, because the explanations are about the API server.
-  const isOfProxy = /\bproxy\b/i.test(text.replaceAll(hostname, "")) && !/certificate/i.test(text);
+  const isProxyError = /\bproxy\b/i.test(text.replaceAll(hostname, "")) && !/certificate/i.test(text);
   if (/ConnectionRefused|ECONNREFUSED|refused|Unable to connect/i.test(text))
     return new ConnectionFailed(
       `The connection to the server ${host} was refused - did you specify the right host or port? Is "wherry up" running there?`,
     );
-  const known = isOfProxy ? undefined : explanations(name).find(([pattern]) => pattern.test(text))?.[1];
+  const known = isProxyError ? undefined : explanations(name).find(([pattern]) => pattern.test(text))?.[1];
   return new ConnectionFailed(`Unable to connect to the server ${host}: ${known ?? withoutRuntimeAdvice(error)}`);
 }
 
@@ -79,8 +79,8 @@ export function connectionLost({ server }: ClusterAccess): ConnectionFailed {
   );
 }
 
-export function notAnApiServer({ server }: ClusterAccess, what: string): Error {
-  return new Error(`${server} does not look like a Kubernetes API server: ${what}. Check the server's URL and port`);
+export function notAnApiServer({ server }: ClusterAccess, symptom: string): Error {
+  return new Error(`${server} does not look like a Kubernetes API server: ${symptom}. Check the server's URL and port`);
 }
 
 function withoutRuntimeAdvice(error: unknown): string {

@@ -11,7 +11,7 @@ export async function readEventHistory(
   sinceMs: number,
 ): Promise<readonly Observed<Event>[]> {
   const since = new Date(sinceMs).toISOString();
-  const answer = await api.json({ method: "GET", path: historyPath, query: query({ namespace, since }) });
+  const response = await api.json({ method: "GET", path: historyPath, query: query({ namespace, since }) });
   // Sound: the history contains only Events that the server has validated.
-  return isRecord(answer) && Array.isArray(answer.items) ? (answer.items as readonly Observed<Event>[]) : [];
+  return isRecord(response) && Array.isArray(response.items) ? (response.items as readonly Observed<Event>[]) : [];
 }

@@ -7,21 +7,21 @@ import type { Impersonation } from "../cli.ts";
 import { httpConnection } from "./http_connection.ts";
 
 /** A manual clock whose timers fire only when `fireTimers` is called. */
-function handClock() {
-  const due = new Set<() => void>();
+function manualClock() {
+  const timers = new Set<() => void>();
   const clock: Clock = {
     now: () => 0,
     monotonicMs: () => 0,
     schedule(_delayMs, callback) {
-      due.add(callback);
-      return { cancel: () => void due.delete(callback) };
+      timers.add(callback);
+      return { cancel: () => void timers.delete(callback) };
     },
   };
   return {
     clock,
-    due,
-    pass: () => {
-      for (const callback of due) callback();
+    timers,
+    fireTimers: () => {
+      for (const callback of timers) callback();
     },
   };
 }
@@ -48,22 +48,22 @@ function aborted(signal: AbortSignal | null | undefined): Promise<never> {
 }
 
 const request = { method: "GET", path: "/api/v1/pods" } as const;
-const late = "error: the server https://boat:6443 did not finish responding within 2s (--request-timeout)";
+const timeoutMessage = "error: the server https://boat:6443 did not finish responding within 2s (--request-timeout)";
 
 describe("--request-timeout", () => {
-  test("ends a request that gets no answer, and forgets one that got it", async () => {
-    const { clock, due, pass } = handClock();
+  test("aborts a request that gets no response, and cancels the timer of a completed request", async () => {
+    const { clock, timers, fireTimers } = manualClock();
     const silent = connection((_url, init) => aborted(init?.signal), clock).json(request);
-    pass();
-    await expect(silent).rejects.toThrow(late);
+    fireTimers();
+    await expect(silent).rejects.toThrow(timeoutMessage);
     expect(await connection(async () => Response.json({ items: [] }), clock).json(request)).toEqual({ items: [] });
-    expect(due.size).toBe(0);
+    expect(timers.size).toBe(0);
   });
 
-  test("ends a stream with an error, a watch without one", async () => {
+  test("fails a stream, but ends a watch without an error", async () => {
     const event = `{"type":"ADDED","object":{}}\n`;
     const open = () => {
-      const { clock, pass } = handClock();
+      const { clock, fireTimers } = manualClock();
       const api = connection(async (_url, init) => {
         const chunks = (async function* () {
           yield new TextEncoder().encode(event);
@@ -78,24 +78,24 @@ describe("--request-timeout", () => {
           }),
         );
       }, clock);
-      return { api, pass };
+      return { api, fireTimers };
     };
     const log = open();
     const reading = (async () => {
-      for await (const _ of await log.api.stream(request)) log.pass();
+      for await (const _ of await log.api.stream(request)) log.fireTimers();
     })();
-    await expect(reading).rejects.toThrow(late);
+    await expect(reading).rejects.toThrow(timeoutMessage);
     const watch = open();
     let events = 0;
     for await (const _ of watchEvents(watch.api, request)) {
       events++;
-      watch.pass();
+      watch.fireTimers();
     }
     expect(events).toBe(1);
   });
 });
 
-test("who is spoken for goes with each request, extra keys in a header's letters", async () => {
+test("sends impersonation headers, with percent-encoded extra keys", async () => {
   let sent = new Headers();
   const extra = { "example.com/ship (old)": ["Wherry", "a,b"] };
   const as = { user: "joe", groups: ["crew", "cn=night,o=shop"], uid: "7", extra };
@@ -104,7 +104,7 @@ test("who is spoken for goes with each request, extra keys in a header's letters
       sent = new Headers(init?.headers);
       return Response.json({});
     },
-    handClock().clock,
+    manualClock().clock,
     as,
   ).json(request);
   expect(sent.get("impersonate-user")).toBe("joe");

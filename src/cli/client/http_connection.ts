@@ -45,11 +45,14 @@ export function httpConnection({
   requestTimeoutMs,
   warn,
 }: HttpConnectionOptions): ApiConnection {
-  const headers: Record<string, string> = { "user-agent": userAgent, ...(as === undefined ? {} : speakingFor(as)) };
+  const headers: Record<string, string> = {
+    "user-agent": userAgent,
+    ...(as === undefined ? {} : impersonationHeaders(as)),
+  };
   if (access.token !== undefined) headers.authorization = `Bearer ${access.token}`;
 
   const send = async (request: ApiRequest, signal: AbortSignal | undefined): Promise<Response> => {
-    const url = access.server + request.path + search(request.query);
+    const url = access.server + request.path + queryString(request.query);
     let response: Response;
     try {
       response = await httpClient.fetch(url, {
@@ -71,9 +74,10 @@ export function httpConnection({
     if (!response.ok) throw rejection(request.path, response.status, await textOf(response, signal));
     return response;
   };
-  const lost = (error: unknown, signal: AbortSignal | undefined) => (signal?.aborted ? error : connectionLost(access));
+  const streamError = (error: unknown, signal: AbortSignal | undefined) =>
+    signal?.aborted ? error : connectionLost(access);
   const textOf = (response: Response, signal: AbortSignal | undefined) =>
-    response.text().catch((error: unknown) => Promise.reject(lost(error, signal)));
+    response.text().catch((error: unknown) => Promise.reject(streamError(error, signal)));
   /** An HTML response means that this is not an API server, unless it came through the proxy subresource. */
   const rejection = (path: string, status: number, body: string): Error =>
     /^\s*<(!doctype|html)/i.test(body) && status < 500 && !path.includes("/proxy")
@@ -81,12 +85,12 @@ export function httpConnection({
       : readStatus(status, body);
 
   /** Combines a request's signal with the timeout. `mapError` returns RequestTimedOut if the timeout fired first. */
-  const limited = (signal: AbortSignal | undefined) => {
-    if (requestTimeoutMs === 0) return { signal, late: (error: unknown) => error, done: () => undefined };
+  const withTimeout = (signal: AbortSignal | undefined) => {
+    if (requestTimeoutMs === 0) return { signal, mapError: (error: unknown) => error, done: () => undefined };
     const limit = abortAfter(clock, requestTimeoutMs);
     return {
       signal: signal === undefined ? limit.signal : AbortSignal.any([signal, limit.signal]),
-      late: (error: unknown) =>
+      mapError: (error: unknown) =>
         limit.signal.aborted && signal?.aborted !== true ? new RequestTimedOut(access.server, requestTimeoutMs) : error,
       done: limit.cancel,
     };
@@ -95,12 +99,12 @@ export function httpConnection({
   return {
     server: access.server,
     json: async (request, given) => {
-      const { signal, late, done } = limited(given);
+      const { signal, mapError, done } = withTimeout(given);
       let text: string;
       try {
         text = await textOf(await send(request, signal), signal);
       } catch (error) {
-        throw late(error);
+        throw mapError(error);
       } finally {
         done();
       }
@@ -111,17 +115,17 @@ export function httpConnection({
       }
     },
     stream: async (request, given) => {
-      const { signal, late, done } = limited(given);
+      const { signal, mapError, done } = withTimeout(given);
       const failed = (error: unknown): never => {
         done();
-        throw late(error);
+        throw mapError(error);
       };
       const { body } = await send(request, signal).catch(failed);
       return (async function* () {
         try {
           yield* bodyChunks(body);
         } catch (error) {
-          failed(lost(error, signal));
+          failed(streamError(error, signal));
         } finally {
           done();
         }
@@ -138,7 +142,7 @@ export function httpConnection({
         .catch((cause: unknown) => Promise.reject(connectionFailure(access, cause)));
     },
     webSocket: async (path, query, protocols) => {
-      const url = access.server.replace(/^http/, "ws") + path + search(query);
+      const url = access.server.replace(/^http/, "ws") + path + queryString(query);
       try {
         return await webSocketClient.connect(url, { protocols, headers, tls: access.tls });
       } catch (cause) {
@@ -149,7 +153,7 @@ export function httpConnection({
   };
 }
 
-function speakingFor({ user, groups, uid, extra }: Impersonation): Record<string, string> {
+function impersonationHeaders({ user, groups, uid, extra }: Impersonation): Record<string, string> {
   return {
     "impersonate-user": user,
     ...(groups.length === 0 ? {} : { "impersonate-group": joinHeaderValues(groups) }),
@@ -164,7 +168,7 @@ function speakingFor({ user, groups, uid, extra }: Impersonation): Record<string
   };
 }
 
-function search(query: Query | undefined): string {
+function queryString(query: Query | undefined): string {
   if (query === undefined || query.length === 0) return "";
   return `?${query.map(([name, value]) => `${encodeURIComponent(name)}=${encodeURIComponent(value)}`).join("&")}`;
 }

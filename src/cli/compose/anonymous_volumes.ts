@@ -3,7 +3,7 @@ import { refOf } from "../../deploy/manifest.ts";
 import type { RemovalRequest } from "../../deploy/plan/plan.ts";
 import type { Cli } from "../cli.ts";
 import type { Deployment } from "./deployment.ts";
-import { explainingRejection } from "./hazards.ts";
+import { withHazardHints } from "./hazards.ts";
 import { checkRemoval, deletedBy, isClaim } from "./take_down.ts";
 import { listObjects, workloadKinds } from "./target.ts";
 
@@ -27,7 +27,7 @@ export async function renewalOf(
   });
   const affected: string[] = [];
   for (const name of names) {
-    const preview = await explainingRejection(checkRemoval(cli, requestFor([name])));
+    const preview = await withHazardHints(checkRemoval(cli, requestFor([name])));
     const kept = preview.kept.find(({ object, reason }) => isClaim(object) && !/Compose file|external/.test(reason));
     if (kept !== undefined)
       throw new Error(`nothing was changed: -V cannot replace the volume ${kept.object.name}, because ${kept.reason}`);

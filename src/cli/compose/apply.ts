@@ -12,7 +12,7 @@ import type { PushResult } from "../images/push_image.ts";
 import { buildImages } from "./build.ts";
 import { listContainers, specOf } from "./containers.ts";
 import { checkHost, type Deployment, selection } from "./deployment.ts";
-import { checkPreview, explainingRejection, reportConfirmed, unconfirmed } from "./hazards.ts";
+import { checkPreview, reportConfirmed, unconfirmed, withHazardHints } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
 import { workloadOf } from "./lifecycle.ts";
 import { outdatedContainers, reachableHosts } from "./node_images.ts";
@@ -48,7 +48,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     if (others.length === 0 || isCertain) checkPreview(result, allow);
     return result;
   };
-  const checked = isDry || others.length > 0 ? await explainingRejection(check(), 2) : undefined;
+  const checked = isDry || others.length > 0 ? await withHazardHints(check(), 2) : undefined;
   await options.applyOthers();
   if (isDry) {
     for (const text of checked?.notes ?? []) await cli.warn(`note: ${text}`);
@@ -92,7 +92,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     return applied && event.action !== "deleted" ? options.show({ ...applied, word: event.action }) : undefined;
   };
   const mustRecreate = (manifest: Manifest) => outdated.has(manifest.name) || isRebuilt(built, manifest);
-  const result = await explainingRejection(
+  const result = await withHazardHints(
     applyBundle({ ...context, report }, bundle, { only, allow, onPreviewed, write, mustRecreate }),
     2,
   );

@@ -28,7 +28,7 @@ export async function runAttached(
   const { services, abortOn, exitCodeFrom } = attachment;
   const { nameOf } = await findServices(cli, target, []);
   const earlier = (await listContainers(cli, target)).filter(({ state }) => state !== "running").map(({ id }) => id);
-  const [interrupt, ending] = [new AbortController(), new AbortController()];
+  const [interrupt, cancellation] = [new AbortController(), new AbortController()];
   // The handler is removed at once, so that a second Ctrl-C exits.
   const stopListening = cli.env.onSignal?.(["SIGINT", "SIGTERM"], () => {
     stopListening?.();
@@ -45,7 +45,7 @@ export async function runAttached(
   const exits = new Map<string, number>();
   let cause: Container | undefined;
   let isStarted = false;
-  const isOver = async (containers: readonly Container[]) => {
+  const shouldStop = async (containers: readonly Container[]) => {
     const exited = containers.filter(({ state, id }) => /^(exited|restarting)$/.test(state) && !earlier.includes(id));
     for (const { name, exitCode = 0 } of exited.filter(({ pod }) => !pod.metadata.deletionTimestamp))
       exits.set(name, exitCode);
@@ -56,16 +56,16 @@ export async function runAttached(
     if (interrupt.signal.aborted || cause !== undefined) return true;
     return isStarted && selected.size > 0 && haveAllExited(cli, target, selected, containers);
   };
-  const starting = start(AbortSignal.any([interrupt.signal, ending.signal])).then(() => {
+  const starting = start(AbortSignal.any([interrupt.signal, cancellation.signal])).then(() => {
     isStarted = true;
   });
-  const following = printer.follow(isOver, ending.signal);
+  const following = printer.follow(shouldStop, cancellation.signal);
   try {
     await Promise.race([following, starting.then(() => following)]).catch((error: unknown) => {
       if (!interrupt.signal.aborted) throw error;
     });
   } finally {
-    ending.abort();
+    cancellation.abort();
     stopListening?.();
   }
   // An object that is applied after the services were stopped would keep running.

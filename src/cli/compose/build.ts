@@ -19,13 +19,13 @@ async function platformFlags(cli: Cli, nodes: readonly DockerHost[]): Promise<st
 /** Builds images with the local Docker, and pushes the missing layers to the nodes. */
 export async function buildImages(cli: Cli, builds: Composed["builds"]): Promise<ReadonlyMap<string, PushResult>> {
   const built = new Map<string, PushResult>();
-  const engines = builds.length === 0 ? [] : await nodeDockerHosts(cli);
-  const platform = await platformFlags(cli, engines);
+  const hosts = builds.length === 0 ? [] : await nodeDockerHosts(cli);
+  const platform = await platformFlags(cli, hosts);
   for (const { image, build } of builds) {
     const { context, dockerfile, target, args = {} } = build;
     // Compose's dockerfile is relative to the build context, but `docker build --file` is not.
     const file = dockerfile === undefined || dockerfile.startsWith("/") ? dockerfile : `${context}/${dockerfile}`;
-    const words = [
+    const argv = [
       ...["docker", "build", "--tag", image, ...platform],
       ...(file === undefined ? [] : ["--file", file]),
       ...(target === undefined ? [] : ["--target", target]),
@@ -35,9 +35,9 @@ export async function buildImages(cli: Cli, builds: Composed["builds"]): Promise
     // An attestation differs in each build, and would give an unchanged image a new ID in the containerd store.
     const isConfigured = cli.env.environment.BUILDX_NO_DEFAULT_ATTESTATIONS !== undefined;
     const prefix = isConfigured ? "" : "BUILDX_NO_DEFAULT_ATTESTATIONS=1 ";
-    const code = await cli.env.machine.run(prefix + words.map(shellQuote).join(" "));
+    const code = await cli.env.hostInspector.run(prefix + argv.map(shellQuote).join(" "));
     if (code !== 0) throw new Error(`cannot build ${image}: docker build exited with code ${code}`);
-    built.set(image, await pushImage(cli, image, engines));
+    built.set(image, await pushImage(cli, image, hosts));
   }
   return built;
 }

@@ -49,10 +49,10 @@ async function canonicalService(project: Project, files: ProjectFiles, name: str
     ...(isRecord(healthcheck) && typeof healthcheck.test === "string"
       ? { healthcheck: { ...healthcheck, test: ["CMD-SHELL", healthcheck.test] } }
       : {}),
-    depends_on: mapValues(isRecord(needs) ? needs : {}, (how) => ({
+    depends_on: mapValues(isRecord(needs) ? needs : {}, (dependency) => ({
       condition: "service_started",
       required: true,
-      ...(isRecord(how) ? how : {}),
+      ...(isRecord(dependency) ? dependency : {}),
     })),
     environment: sorted(await environmentOf(project, files, spec)),
     networks: isRecord(networks)

@@ -96,7 +96,7 @@ export function stoppedRows({ target, services, nowMs }: View, containers: reado
     .filter(({ name }) => !containers.some((one) => workloadOf(one) === name))
     .flatMap((workload) => {
       const { object } = workload;
-      const isOver = isStopped(object) || isFinished(object);
+      const hasExited = isStopped(object) || isFinished(object);
       return serviceNamesIn(object).map(
         (name): Row => ({
           ...{ Command: '""', CreatedAt: "", ExitCode: 0, Health: "", ID: "", Node: "", Ports: "", Publishers: [] },
@@ -107,8 +107,8 @@ export function stoppedRows({ target, services, nowMs }: View, containers: reado
           Project: target.name,
           RunningFor: `${dockerDuration(nowMs - Date.parse(object.metadata?.creationTimestamp ?? ""))} ago`,
           Service: services.nameOf(name),
-          State: isOver ? "exited" : "created",
-          Status: isOver ? "Stopped" : "Created (no pod)",
+          State: hasExited ? "exited" : "created",
+          Status: hasExited ? "Stopped" : "Created (no pod)",
         }),
       );
     });

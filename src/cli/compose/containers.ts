@@ -35,9 +35,9 @@ export interface Container {
 }
 
 export function containersOf(pods: readonly Observed<Pod>[]): Container[] {
-  const isOver = ({ metadata, status }: Observed<Pod>) =>
+  const isTerminating = ({ metadata, status }: Observed<Pod>) =>
     Number(metadata.deletionTimestamp !== undefined || status.phase === "Failed");
-  const ageKey = (pod: Observed<Pod>) => `${isOver(pod)} ${pod.metadata.creationTimestamp} ${pod.metadata.name}`;
+  const ageKey = (pod: Observed<Pod>) => `${isTerminating(pod)} ${pod.metadata.creationTimestamp} ${pod.metadata.name}`;
   const counts = new Map<string, number>();
   return pods
     .filter(({ metadata }) => metadata.labels?.[oneOffLabel] === undefined)
@@ -158,7 +158,7 @@ export async function findServices(
   const aliases = objects.flatMap(({ object }) =>
     dnsAliasesOf({ metadata: object.metadata ?? {} }).filter((alias) => /[a-z\d]/.test(alias)),
   );
-  const declared = Object.keys(definition?.whole.services ?? {});
+  const declared = Object.keys(definition?.fullProject.services ?? {});
   const nameOf = (name: string) => [...declared, ...aliases].find((one) => objectName(one) === name) ?? name;
   checkServices(wanted, [...declared, ...present, ...present.map(nameOf)]);
   const all = isLimitedToFile && definition ? Object.keys((await definition.enabled()).services) : present;

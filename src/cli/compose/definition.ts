@@ -22,7 +22,7 @@ export interface Definition {
   readonly overriddenName: string | undefined;
   readonly paths: readonly string[];
   /** The project with the services of all profiles. */
-  readonly whole: Project;
+  readonly fullProject: Project;
   /** The project with the enabled profiles and the profiles of `services`. Rejects for an unknown service. */
   enabled(services?: readonly string[]): Promise<Project>;
   renamed(name: string): Promise<Definition>;
@@ -87,14 +87,14 @@ export async function readDefinition(
     });
 
   async function named(name: string, givenName = name, overriddenName?: string): Promise<Definition> {
-    const whole = await read(name, ["*"]);
+    const fullProject = await read(name, ["*"]);
     const enabled = (services: readonly string[] = []) => {
-      checkServices(services, Object.keys(whole.services));
-      return read(name, [...options.profiles, ...services.flatMap((service) => profilesOf(whole, service))]);
+      checkServices(services, Object.keys(fullProject.services));
+      return read(name, [...options.profiles, ...services.flatMap((service) => profilesOf(fullProject, service))]);
     };
     const paths = sources.map(({ path }) => path);
     return {
-      ...{ name, givenName, overriddenName, paths, whole, enabled, generated },
+      ...{ name, givenName, overriddenName, paths, fullProject, enabled, generated },
       texts: sources.map(({ text }) => text),
       renamed: (other) => named(other),
       withGenerated: (values) => readDefinition(cli, sources, options, name, values),

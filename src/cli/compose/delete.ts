@@ -9,7 +9,7 @@ import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { listOneOffs } from "./containers.ts";
 import type { Deployment } from "./deployment.ts";
-import { explainingRejection } from "./hazards.ts";
+import { withHazardHints } from "./hazards.ts";
 import { checkRemoval, deletedBy, isClaim, noteKeptVolumes, remove, removeOneOffs } from "./take_down.ts";
 
 export interface ProjectDeleteOptions {
@@ -36,9 +36,9 @@ export async function deleteProject(cli: Cli, deployment: Deployment, options: P
   };
   const claims = deletedBy(await previewRemoval(context, { ...base, volumes: true })).filter(isClaim);
   const names = claims.map(({ name }) => name).join(", ");
-  const volumes = options.volumes ?? (claims.length > 0 && (await agreesToDelete(cli, names)));
+  const volumes = options.volumes ?? (claims.length > 0 && (await confirmVolumeDeletion(cli, names)));
   const request = { ...base, volumes };
-  const planned = deletedBy(await explainingRejection(checkRemoval(cli, request), 2));
+  const planned = deletedBy(await withHazardHints(checkRemoval(cli, request), 2));
   if (!volumes && claims.length > 0)
     await cli.warn(`volumes were not deleted: ${names} (use --volumes to delete them)`);
   if (options.isDry) {
@@ -64,7 +64,7 @@ export async function deleteProject(cli: Cli, deployment: Deployment, options: P
   return planned.length > 0;
 }
 
-async function agreesToDelete({ env: { terminal } }: Cli, names: string): Promise<boolean> {
+async function confirmVolumeDeletion({ env: { terminal } }: Cli, names: string): Promise<boolean> {
   if (!terminal.inputIsTerminal) return false;
   await terminal.write(`Also delete the volumes and all their data (${names})? (yes/no) `);
   for await (const line of readLines(terminal.input())) return line.trim() === "yes";

@@ -20,7 +20,7 @@ import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { localDirectories, projectFiles } from "./files.ts";
-import { checkPreview, explainingRejection, reportConfirmed } from "./hazards.ts";
+import { checkPreview, reportConfirmed, withHazardHints } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { checkNoImportInProgress } from "./import/record.ts";
@@ -127,7 +127,7 @@ export async function checkDeployment(cli: Cli, deployment: Deployment, options:
     checkPreview(result, options.allow);
     return result;
   };
-  return explainingRejection(check());
+  return withHazardHints(check());
 }
 
 export async function ensureNamespace(cli: Cli, { target, bundle }: Deployment): Promise<void> {
@@ -154,10 +154,10 @@ export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = 
     const { object, action } = event;
     const isRecreated = recreated.has(object.name) && (action === "configured" || action === "unchanged");
     if (isWorkload(object)) return cli.warn(` Service ${object.name} ${isRecreated ? "Recreated" : steps[action]}`);
-    const what = { PersistentVolumeClaim: "Volume", Ingress: "Ingress", Namespace: "Namespace" }[object.kind];
-    return what === undefined || action === "unchanged"
+    const noun = { PersistentVolumeClaim: "Volume", Ingress: "Ingress", Namespace: "Namespace" }[object.kind];
+    return noun === undefined || action === "unchanged"
       ? undefined
-      : cli.warn(` ${what} ${object.name} ${steps[action]}`);
+      : cli.warn(` ${noun} ${object.name} ${steps[action]}`);
   };
   return { ...context, report };
 }
@@ -191,5 +191,5 @@ export async function applyDeployment(cli: Cli, deployment: Deployment, options:
     mustRecreate,
     onPreviewed,
   });
-  return (await explainingRejection(applying)).isOk;
+  return (await withHazardHints(applying)).isOk;
 }

@@ -30,7 +30,7 @@ function copy(local: string, ...entries: Uint8Array[][]): Promise<void> {
   return unpackDownload(realLocalFiles, entriesWithin(archive(), "/a"), { workingDirectory: home, local, name: "a" });
 }
 
-test("a file needs its directory, and a directory needs only its parent", async () => {
+test("copying a file requires the destination directory, and copying a directory requires only its parent", async () => {
   for (const local of ["new/", "new/.", "new/a", "private/key/"])
     await expect(copy(local, file("a"))).rejects.toThrow("no such directory");
   await expect(copy("new/b", directory("a"))).rejects.toThrow("no such directory");

@@ -26,11 +26,11 @@ const maxFiles = 500;
 
 export function localDirectories(cli: Cli): LocalDirectories {
   const { files } = cli.env;
-  let here: Promise<string | undefined> | undefined;
+  let nodeName: Promise<string | undefined> | undefined;
   return {
     node: () => {
-      here ??= localNodeName(cli);
-      return here;
+      nodeName ??= localNodeName(cli);
+      return nodeName;
     },
     read: async (path) => {
       const kind = await files.kindOf(path);
@@ -52,7 +52,7 @@ export function localDirectories(cli: Cli): LocalDirectories {
 
 /** The name of the node on this host. The file's bind mounts refer to this node's directories. */
 export async function localNodeName(cli: Cli): Promise<string | undefined> {
-  const { disk, machine } = cli.env;
+  const { disk, hostInspector } = cli.env;
   const dataDir = await cli.env.runningNode();
   if (dataDir === undefined) return undefined;
   const nodes = await cli.session().then(
@@ -64,15 +64,15 @@ export async function localNodeName(cli: Cli): Promise<string | undefined> {
     (bytes) => new TextDecoder().decode(bytes).trim(),
     () => "",
   );
-  const same = nodes.filter(({ status }) => status.nodeInfo?.bootID === bootId);
-  const names = (same.length > 0 ? same : nodes).map(({ metadata }) => metadata.name);
+  const onThisHost = nodes.filter(({ status }) => status.nodeInfo?.bootID === bootId);
+  const names = (onThisHost.length > 0 ? onThisHost : nodes).map(({ metadata }) => metadata.name);
   if (names.length === 1) return names[0];
   const { dockerHost, settings } = await findLocalNode(cli.env, { dataDir });
   const configured = settings["node-name"];
   if (configured !== undefined) return configured;
-  const { hostName } = await machine.inspect({ dataDir, dockerHost });
-  const nearest = hostName.toLowerCase().replaceAll("_", "-");
-  if (names.length === 0 || names.includes(nearest)) return nearest;
+  const { hostName } = await hostInspector.inspect({ dataDir, dockerHost });
+  const defaultName = hostName.toLowerCase().replaceAll("_", "-");
+  if (names.length === 0 || names.includes(defaultName)) return defaultName;
   throw new UsageError(
     `the Compose file mounts directories of this host, but it is not clear which node this host is (${names.join(", ")}). Use named volumes instead, or apply the file from a host that is not a node`,
   );

@@ -24,15 +24,15 @@ export const allowHint = (hazards: readonly Identified[]) =>
 export function checkPreview({ problems, hazards }: Preview, allow: readonly string[] | undefined): void {
   if (problems.length === 0) return;
   const message = `nothing was changed:\n  ${problems.join("\n  ")}`;
-  const open = unconfirmed(hazards, allow);
-  throw open.length > 0 ? new HazardError(message, open) : new DeployError(message);
+  const remaining = unconfirmed(hazards, allow);
+  throw remaining.length > 0 ? new HazardError(message, remaining) : new DeployError(message);
 }
 
 /**
  * Adds the --allow hint to a hazard error of the apply engine. For a hazard, Compose commands exit with 1 and `apply`
  * exits with 2.
  */
-export async function explainingRejection<T>(work: Promise<T>, hazardCode: 1 | 2 = 1): Promise<T> {
+export async function withHazardHints<T>(work: Promise<T>, hazardCode: 1 | 2 = 1): Promise<T> {
   try {
     return await work;
   } catch (error) {

@@ -13,7 +13,7 @@ import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { localNodeName } from "./files.ts";
 
-const attempts = 3;
+const maxAttempts = 3;
 
 /**
  * Releases the published ports that this host's node holds, if no process listens on them. Does nothing on other hosts.
@@ -27,11 +27,11 @@ export async function releaseHeldPorts(cli: Cli, manifests: readonly Manifest[])
   if (wanted.length === 0) return;
   const nodeName = await localNodeName(cli).catch(() => undefined);
   if (nodeName === undefined) return;
-  for (let attempt = 1; attempt <= attempts; attempt++)
+  for (let attempt = 1; attempt <= maxAttempts; attempt++)
     try {
       return await release(cli, nodeName, wanted);
     } catch (error) {
-      if (!isConflict(error) || attempt === attempts)
+      if (!isConflict(error) || attempt === maxAttempts)
         return cli.warn(`note: cannot release the ports that ${nodeName} holds: ${describeError(error)}`);
     }
 }

@@ -10,7 +10,7 @@ import { serviceNamesIn } from "./workload_fields.ts";
 
 export const workloadOf = ({ pod }: Container) => pod.metadata.labels?.[composeServiceLabel];
 
-export const reportStep = (cli: Cli, what: string, name: string, step: string) => cli.warn(` ${what} ${name} ${step}`);
+export const reportStep = (cli: Cli, noun: string, name: string, step: string) => cli.warn(` ${noun} ${name} ${step}`);
 
 export function ignoreNotFound(error: unknown): void {
   if (!isNotFound(error)) throw error;

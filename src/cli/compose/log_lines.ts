@@ -71,7 +71,7 @@ export class LogPrinter {
    * Follows the containers, including those that start later, until `signal` is aborted or `shouldStop` returns true.
    * It survives a restart of the server.
    */
-  async follow(isOver: (containers: readonly Container[]) => Promise<boolean>, signal: AbortSignal): Promise<void> {
+  async follow(shouldStop: (containers: readonly Container[]) => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const { clock } = this.#cli.env;
     let tail = this.#options.tail;
     let containers = await this.#containers();
@@ -81,7 +81,7 @@ export class LogPrinter {
       tail = undefined;
       if (this.#failure !== undefined) throw this.#failure;
       try {
-        if (await isOver(containers)) break;
+        if (await shouldStop(containers)) break;
         await sleep(clock, pollMs, signal);
         containers = await this.#containers();
         isUnreachable = false;

@@ -11,14 +11,14 @@ import { localNodeName } from "./files.ts";
 import { reportStep } from "./lifecycle.ts";
 
 /** Rejects if Docker does not respond in time. */
-export function dockerOutput(cli: Cli, running: RunningCommand, doing: string, timeoutMs?: number): Promise<string> {
-  return withTimeout(cli, readOutput(running, doing), doing, timeoutMs);
+export function dockerOutput(cli: Cli, running: RunningCommand, action: string, timeoutMs?: number): Promise<string> {
+  return withTimeout(cli, readOutput(running, action), action, timeoutMs);
 }
 
-function withTimeout<T>(cli: Cli, result: Promise<T>, doing: string, timeoutMs = 120_000): Promise<T> {
+function withTimeout<T>(cli: Cli, result: Promise<T>, action: string, timeoutMs = 120_000): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = cli.env.clock.schedule(timeoutMs, () =>
-      reject(new Error(`cannot ${doing}: Docker did not respond within ${timeoutMs / 1000} s`)),
+      reject(new Error(`cannot ${action}: Docker did not respond within ${timeoutMs / 1000} s`)),
     );
     result.then(resolve, reject).finally(() => timer.cancel());
   });

@@ -35,7 +35,8 @@ export const conditionLevels: Readonly<Record<string, Goal["level"]>> = {
 const cannotStart = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
 
 export function startPeriodMs({ definition }: Target, name: string): number {
-  const [, service] = Object.entries(definition?.whole.services ?? {}).find(([one]) => objectName(one) === name) ?? [];
+  const [, service] =
+    Object.entries(definition?.fullProject.services ?? {}).find(([one]) => objectName(one) === name) ?? [];
   const period = fieldOf(service, "healthcheck", "start_period");
   return typeof period === "string" ? (seconds(period, `services.${name}.healthcheck`) ?? 0) * 1000 : 0;
 }
@@ -89,7 +90,7 @@ function verdictOf(
 /** Waits until the workloads reach the goal. Rejects as soon as one of them fails, or after the timeout. */
 export async function awaitWorkloads(cli: Cli, target: Target, names: readonly string[], goal: Goal): Promise<void> {
   const { clock } = cli.env;
-  const untilMs = clock.monotonicMs() + goal.timeoutMs;
+  const deadlineMs = clock.monotonicMs() + goal.timeoutMs;
   const failure = (problem: string, name: string) =>
     new Error(`${problem}. For details, run: wherry why ${name} -n ${target.namespace}`);
   for (let round = 1; names.length > 0; round++) {
@@ -106,7 +107,7 @@ export async function awaitWorkloads(cli: Cli, target: Target, names: readonly s
       return verdict === "pending";
     });
     if (pending[0] === undefined) return;
-    if (clock.monotonicMs() >= untilMs)
+    if (clock.monotonicMs() >= deadlineMs)
       throw failure(`${pending.join(", ")}: not ${goal.level} after ${goal.timeoutMs / 1000} s`, pending[0]);
     await sleep(clock, Math.min(round, 4) * pollMs, goal.signal);
   }

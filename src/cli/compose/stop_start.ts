@@ -5,7 +5,7 @@ import { servicesOf } from "../../deploy/record/services.ts";
 import { changeRunState, checkRunState, type RunOptions } from "../../deploy/stop_start.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
-import { explainingRejection } from "./hazards.ts";
+import { withHazardHints } from "./hazards.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { reportStep } from "./lifecycle.ts";
 import { imagesToKeep } from "./pinned_images.ts";
@@ -37,7 +37,7 @@ async function checkDocker(cli: Cli, { name }: Target, { action, workloads }: Se
 export async function checkServiceChange(cli: Cli, target: Target, request: ServiceRequest): Promise<void> {
   if (request.workloads.length === 0) return;
   await checkDocker(cli, target, request);
-  await explainingRejection(checkRunState((await cli.session()).api, requestOf(target, request)));
+  await withHazardHints(checkRunState((await cli.session()).api, requestOf(target, request)));
 }
 
 /** Resolves when the services have stopped, or when their containers have started. */
@@ -58,5 +58,5 @@ export async function changeServices(cli: Cli, target: Target, request: ServiceR
       await reportStep(cli, "Service", name, type === "stop" ? "Stopped" : "Started");
     },
   };
-  await explainingRejection(changeRunState({ ...context, report, signal }, requestOf(target, request), options));
+  await withHazardHints(changeRunState({ ...context, report, signal }, requestOf(target, request), options));
 }

@@ -13,7 +13,7 @@ function merged(target: unknown, patch: unknown): unknown {
 
 /** `initial` maps paths to objects. Every object gets `status`, whose `succeeded` count simulates finished pods. */
 export function storedObjects(
-  present: Readonly<Record<string, object>> = {},
+  initial: Readonly<Record<string, object>> = {},
   status: object = { availableReplicas: 1, updatedReplicas: 1, replicas: 1, observedGeneration: 1, succeeded: 1 },
 ) {
   const stored = new Map<string, AnyObject>();
@@ -21,9 +21,9 @@ export function storedObjects(
     const metadata = { uid: path, generation: 1, namespace: resource.exec(path)?.[2] };
     return anyObject(merged(object, { metadata, status }));
   };
-  for (const [path, object] of Object.entries(present)) stored.set(path, complete(path, object));
-  const respond: Responder = ({ method, path: whole, body }) => {
-    const [path = "", search = ""] = whole.split("?");
+  for (const [path, object] of Object.entries(initial)) stored.set(path, complete(path, object));
+  const respond: Responder = ({ method, path: url, body }) => {
+    const [path = "", search = ""] = url.split("?");
     const [, group, namespace, plural, name] = resource.exec(path) ?? [];
     const save = (key: string, object: unknown) => {
       if (!search.includes("dryRun")) stored.set(key, complete(key, object));
@@ -35,9 +35,9 @@ export function storedObjects(
     if (name === undefined) {
       const terms = new URLSearchParams(search).get("labelSelector")?.split(",") ?? [];
       const items = [...stored].flatMap(([key, object]) => {
-        const [, itsGroup, itsNamespace, itsPlural] = resource.exec(key) ?? [];
+        const [, keyGroup, keyNamespace, keyPlural] = resource.exec(key) ?? [];
         const labels = Object.entries(object.metadata?.labels ?? {}).flatMap((pair) => [pair[0], pair.join("=")]);
-        const isListed = itsGroup === group && itsPlural === plural && (namespace ?? itsNamespace) === itsNamespace;
+        const isListed = keyGroup === group && keyPlural === plural && (namespace ?? keyNamespace) === keyNamespace;
         return isListed && terms.every((term) => labels.includes(term)) ? [object] : [];
       });
       return { items };

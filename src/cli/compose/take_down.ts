@@ -15,7 +15,7 @@ import { deployContext } from "../deploy_context.ts";
 import { ExitError } from "../errors.ts";
 import { type Container, findServices, listOneOffs } from "./containers.ts";
 import { composeContext, convert } from "./deployment.ts";
-import { checkPreview, explainingRejection } from "./hazards.ts";
+import { checkPreview, withHazardHints } from "./hazards.ts";
 import { ignoreNotFound, reportStep } from "./lifecycle.ts";
 import type { Target } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
@@ -34,7 +34,7 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
   const { services: wanted, volumes, removesOrphans, allow } = options;
   const { name: project, namespace, definition } = target;
   const { workloads, selectedWorkloads, selected } = await findServices(cli, target, wanted, { isLimitedToFile: true });
-  const declared = Object.keys(definition?.whole.services ?? {}).map(objectName);
+  const declared = Object.keys(definition?.fullProject.services ?? {}).map(objectName);
   const orphans = definition ? workloads.filter(({ name }) => !declared.includes(name)) : [];
   const removed = [...new Set([...selectedWorkloads, ...(removesOrphans ? orphans : [])])];
   for (const { name, object } of wanted.length > 0 ? selectedWorkloads : []) {
@@ -53,8 +53,8 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
   };
   const oneOffs = (await listOneOffs(cli, target)).filter(({ name }) => wanted.length === 0 || selected.has(name));
   const running = oneOffs.filter(({ state }) => state !== "exited" && !removesOrphans);
-  const over = oneOffs.filter((one) => !running.includes(one));
-  let preview = await explainingRejection(checkRemoval(cli, request));
+  const toRemove = oneOffs.filter((one) => !running.includes(one));
+  let preview = await withHazardHints(checkRemoval(cli, request));
   if (deletedBy(preview).length + oneOffs.length === 0)
     await cli.warn(`warning: no resource found to remove for the project "${project}"`);
   if (options.isDry) {
@@ -63,14 +63,16 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
       else if (isClaim(object)) await reportStep(cli, "Volume", object.name, "would be removed");
     return;
   }
-  await removeOneOffs(cli, over);
+  await removeOneOffs(cli, toRemove);
   preview = await remove(await composeContext(cli), request, options.graceSeconds);
   await noteKeptVolumes(cli, preview);
   if (deletedBy(preview).some(isClaim))
     await cli.warn(`note: to get a volume back from the trash, run: wherry undelete pvc NAME -n ${namespace}`);
-  const left = wanted.length > 0 ? [] : orphans.filter((one) => !removed.includes(one)).map(({ name }) => name);
-  if (left.length > 0)
-    await cli.warn(`note: ${left.join(", ")}: not in the Compose file, and not removed without --remove-orphans`);
+  const keptOrphans = wanted.length > 0 ? [] : orphans.filter((one) => !removed.includes(one)).map(({ name }) => name);
+  if (keptOrphans.length > 0)
+    await cli.warn(
+      `note: ${keptOrphans.join(", ")}: not in the Compose file, and not removed without --remove-orphans`,
+    );
   for (const { pod } of running)
     await cli.warn(`note: the one-off container ${pod.metadata.name} still runs. To stop it, add --remove-orphans`);
 }
@@ -99,7 +101,7 @@ export async function checkRemoval(cli: Cli, request: RemovalRequest): Promise<P
 
 /** Rejects with ExitError if a step fails. The engine has then reported why. */
 export async function remove(context: DeployContext, request: RemovalRequest, graceSeconds?: number): Promise<Preview> {
-  const { isOk, preview } = await explainingRejection(applyRemoval(context, request, { graceSeconds }));
+  const { isOk, preview } = await withHazardHints(applyRemoval(context, request, { graceSeconds }));
   if (!isOk) throw new ExitError(1);
   return preview;
 }

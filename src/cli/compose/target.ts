@@ -75,7 +75,7 @@ export async function withGeneratedValues(cli: Cli, target: DefinedTarget): Prom
   if (!definition.texts.some((text) => text.includes("SERVICE_"))) return target;
   const { variablesIn } = await import("../../deploy/read/variables.ts");
   const { api } = await cli.session();
-  const given = definition.whole.environment;
+  const given = definition.fullProject.environment;
   const values = await projectValues(
     api,
     { name, namespace },
@@ -96,8 +96,8 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
   const name = flags.projectName ?? cli.env.environment.COMPOSE_PROJECT_NAME;
   if (name === undefined) throw noFileError();
   // A name that -p does not accept, such as My.App, can be given as its label.
-  const isMeant = (exact: string) => exact === name || exact !== normalisedProjectName(exact);
-  const [found] = await deployments(cli, checkedProjectName(name), cli.flags.namespace, isMeant);
+  const matchesName = (exact: string) => exact === name || exact !== normalisedProjectName(exact);
+  const [found] = await deployments(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
   const exact = found?.name ?? name;
   return { name: exact, namespace: await namespaceOf(cli, exact, cli.flags.namespace), definition };
 }
@@ -110,7 +110,7 @@ async function deployments(
   cli: Cli,
   name: string,
   namespace: string | undefined,
-  isMeant = (exact: string) => normalisedProjectName(exact) === normalisedProjectName(name),
+  matchesName = (exact: string) => normalisedProjectName(exact) === normalisedProjectName(name),
 ): Promise<Omit<Target, "definition">[]> {
   const { api } = await cli.session();
   const objects = await listObjects(cli, { name, namespace }, [...workloadKinds, persistentVolumeClaimKind]).catch(
@@ -122,7 +122,7 @@ async function deployments(
     name: (await projectNameIn(api, namespace, name)) ?? name,
     namespace,
   }));
-  return (await Promise.all(found)).filter((one) => isMeant(one.name));
+  return (await Promise.all(found)).filter((one) => matchesName(one.name));
 }
 
 /**

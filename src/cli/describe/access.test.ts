@@ -13,7 +13,7 @@ const described = async (type: string, object: object, others: Readonly<Record<s
   return (await wherry(["describe", `${type}/crew`], { respond })).out.trim().split("\n");
 };
 
-test("a role is described by a line for each resource, a binding by whom it binds", async () => {
+test("describes a role with one row per resource, and a binding with its subjects", async () => {
   const rules = [
     { apiGroups: ["apps"], resources: ["deployments/scale"], verbs: ["get"] },
     { apiGroups: [""], resources: ["pods"], resourceNames: ["web"], verbs: ["get", "list"] },
@@ -42,7 +42,7 @@ test("a role is described by a line for each resource, a binding by whom it bind
   ]);
 });
 
-test("a namespace is described with what its pods may use", async () => {
+test("describes a namespace with its quotas and limit ranges", async () => {
   const quota = { metadata: { name: "few" }, status: { hard: { pods: "4", cpu: "2" }, used: { pods: "3", cpu: "1" } } };
   const limits = { metadata: { name: "small" }, spec: { limits: [{ type: "Pod", max: { cpu: "1" } }] } };
   const lines = await described("ns", {}, { resourcequotas: quota, limitranges: limits });

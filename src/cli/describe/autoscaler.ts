@@ -16,7 +16,7 @@ export async function describeAutoscaler({ api, namespace, name, nowMs }: Descri
   const { metadata, spec, status } = await readObject(api, horizontalPodAutoscalerKind, namespace, name);
   const { scaleTargetRef, metrics = [], behavior } = spec;
   const { conditions = [], currentMetrics = [], currentReplicas = 0, desiredReplicas } = status;
-  const about = { kind: "HorizontalPodAutoscaler", namespace: metadata.namespace, name, uids: [metadata.uid] };
+  const involvedObject = { kind: "HorizontalPodAutoscaler", namespace: metadata.namespace, name, uids: [metadata.uid] };
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
@@ -36,7 +36,7 @@ export async function describeAutoscaler({ api, namespace, name, nowMs }: Descri
       ? []
       : ["Conditions:", "  Type\tStatus\tReason\tMessage", "  ----\t------\t------\t-------"]),
     ...conditions.map((each) => `  ${each.type}\t${each.status}\t${each.reason ?? ""}\t${each.message ?? ""}`),
-    ...(await eventLines(api, about, nowMs)),
+    ...(await eventLines(api, involvedObject, nowMs)),
   ];
 }
 
@@ -53,10 +53,10 @@ function metricLine(
     return `"${object.metric.name}" on ${kind}/${name} ${valueText(object.target, status?.object?.current)}`;
   }
   if (resource !== undefined)
-    return `resource ${resource.name} on pods${useText(resource.target, status?.resource?.current)}`;
+    return `resource ${resource.name} on pods${usageText(resource.target, status?.resource?.current)}`;
   if (containerResource !== undefined) {
     const { name, container, target } = containerResource;
-    return `resource ${name} of container "${container}" on pods${useText(target, status?.containerResource?.current)}`;
+    return `resource ${name} of container "${container}" on pods${usageText(target, status?.containerResource?.current)}`;
   }
   return `<unknown metric type "${type}">`;
 }
@@ -71,7 +71,7 @@ function valueText({ averageValue, value }: Target, current: Current): string {
     : `(target average value):\t${current?.averageValue ?? unknown} / ${averageValue}`;
 }
 
-function useText({ averageValue, averageUtilization }: Target, current: Current): string {
+function usageText({ averageValue, averageUtilization }: Target, current: Current): string {
   if (averageValue !== undefined) return `:\t${current?.averageValue ?? unknown} / ${averageValue}`;
   const used =
     current?.averageUtilization === undefined ? unknown : `${current.averageUtilization}% (${current.averageValue})`;

@@ -11,7 +11,7 @@ export async function describeDaemonSet(subject: DescribeTarget): Promise<string
   const { api, namespace, name, nowMs } = subject;
   const { metadata, spec, status } = await readObject(api, daemonSetKind, namespace, name);
   const selector = selectorString(spec.selector);
-  const about = { kind: "DaemonSet", namespace: metadata.namespace, name, uids: [metadata.uid] };
+  const involvedObject = { kind: "DaemonSet", namespace: metadata.namespace, name, uids: [metadata.uid] };
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
@@ -27,6 +27,6 @@ export async function describeDaemonSet(subject: DescribeTarget): Promise<string
     await podStatusesLine(subject, selector, metadata.uid),
     "Pod Template:",
     ...podTemplateLines(spec.template, "  "),
-    ...(await eventLines(api, about, nowMs)),
+    ...(await eventLines(api, involvedObject, nowMs)),
   ];
 }

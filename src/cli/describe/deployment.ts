@@ -50,8 +50,8 @@ export async function describeDeployment({ api, namespace, name, nowMs }: Descri
     `OldReplicaSets:\t${old.length === 0 ? "<none>" : old.map(created).join(", ")}`,
     `NewReplicaSet:\t${current === undefined ? "<none>" : created(current.replicaSet)}`,
   );
-  const about = { kind: "Deployment", namespace: metadata.namespace, name, uids: [metadata.uid] };
-  return [...lines, ...(await eventLines(api, about, nowMs))];
+  const involvedObject = { kind: "Deployment", namespace: metadata.namespace, name, uids: [metadata.uid] };
+  return [...lines, ...(await eventLines(api, involvedObject, nowMs))];
 }
 
 function created({ metadata, spec, status }: Observed<ReplicaSet>): string {

@@ -162,25 +162,25 @@ Events:
   Warning  BackOff    30s (x3 over 4m)  kubelet            spec.containers{nginx}: Back-off restarting failed container
 `;
 
-  test("a pod's story is laid out as kubectl lays it out", async () => {
+  test("describes a pod in kubectl's format", async () => {
     const { out, code } = await wherry(["describe", "pod", "web-1"], { respond });
     expect(out).toBe(golden);
     expect(code).toBe(0);
   });
 
-  test("a name may be the start of names, and no name means all", async () => {
+  test("matches by name prefix, and describes all objects if no name is given", async () => {
     expect((await wherry(["describe", "pod", "web"], { respond })).out).toBe(`${golden}\n`);
     expect((await wherry(["describe", "pods"], { respond })).out).toBe(golden);
   });
 
-  test("what is not there is the server's NotFound", async () => {
-    expect(await wherry(["describe", "pod", "nobody"], { respond })).toMatchObject({
+  test("a missing object fails with the server's NotFound error", async () => {
+    expect(await wherry(["describe", "pod", "missing"], { respond })).toMatchObject({
       code: 1,
-      err: 'Error from server (NotFound): pods "nobody" not found\n',
+      err: 'Error from server (NotFound): pods "missing" not found\n',
     });
   });
 
-  test("a container that waits says for what, and a node's pods stand in kubectl's columns", async () => {
+  test("shows a waiting container's reason, and a node's pods in kubectl's columns", async () => {
     const waiting = { reason: "CrashLoopBackOff", message: "back-off 20s" };
     const crash = {
       apiVersion: "v1",
@@ -219,15 +219,15 @@ Events:
     expect(out).not.toContain("c3dvcmRmaXNo");
   });
 
-  test("Endpoints, EndpointSlices and a kind without a describer of its own read as kubectl's do", async () => {
+  test("the output for Endpoints, EndpointSlices and the generic describer matches kubectl", async () => {
     const metadata = { name: "web", namespace: "default", uid: "u1", labels: { app: "web" } };
-    const told = async (type: string, object: object) => {
+    const described = async (type: string, object: object) => {
       const found: Responder = ({ path }) =>
         path.includes("/events?") ? { items: [] } : path.includes("?") ? { items: [object] } : object;
       return (await wherry(["describe", type, "web"], { respond: found })).out;
     };
     const subsets = [{ addresses: [{ ip: "10.42.0.3" }], ports: [{ port: 80, protocol: "TCP" }] }];
-    expect(await told("endpoints", { apiVersion: "v1", kind: "Endpoints", metadata, subsets })).toBe(
+    expect(await described("endpoints", { apiVersion: "v1", kind: "Endpoints", metadata, subsets })).toBe(
       [
         "Name:         web",
         "Namespace:    default",
@@ -260,7 +260,7 @@ Events:
         },
       ],
     };
-    expect(await told("endpointslice", slice)).toEndWith(
+    expect(await described("endpointslice", slice)).toEndWith(
       [
         "AddressType:  IPv4",
         "Ports:",
@@ -286,7 +286,7 @@ Events:
       metadata: { ...metadata, ownerReferences: [owner] },
       spec: { holderIdentity: "boat" },
     };
-    expect(await told("lease", lease)).toEndWith(
+    expect(await described("lease", lease)).toEndWith(
       [
         "API Version:  coordination.k8s.io/v1",
         "Kind:         Lease",
@@ -306,21 +306,21 @@ Events:
   });
 });
 
-describe("describe of workloads", () => {
+describe("describe for workloads", () => {
   const template = { metadata: { labels: { app: "db" } }, spec: { containers: [{ name: "a", image: "x" }] } };
   const metadata = { name: "db", namespace: "default", uid: "u", creationTimestamp: "2026-11-23T11:55:00Z" };
-  const told = async (type: string, object: Record<string, unknown>) => {
+  const described = async (type: string, object: Record<string, unknown>) => {
     const respond: Responder = ({ path }) => (path.endsWith("/db") ? { metadata, ...object } : { items: [] });
     return (await wherry(["describe", type, "db"], { respond })).out;
   };
 
-  test("says of a stateful set what its pods claim", async () => {
+  test("shows a StatefulSet's volume claim templates", async () => {
     const claim = {
       metadata: { name: "data" },
       spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
     };
     const spec = { replicas: 2, selector: { matchLabels: { app: "db" } }, template, volumeClaimTemplates: [claim] };
-    expect(await told("sts", { spec, status: { replicas: 1 } })).toContain(
+    expect(await described("sts", { spec, status: { replicas: 1 } })).toContain(
       [
         "Volume Claims:",
         "  Name:          data",
@@ -333,18 +333,18 @@ describe("describe of workloads", () => {
     );
   });
 
-  test("says of a job how far it is and how long it took", async () => {
+  test("shows a Job's duration and pod counts", async () => {
     const status = {
       startTime: "2026-11-23T11:55:00Z",
       completionTime: "2026-11-23T11:56:30Z",
       succeeded: 1,
       ready: 0,
     };
-    const out = await told("job", { spec: { completions: 1, parallelism: 1, template }, status });
+    const out = await described("job", { spec: { completions: 1, parallelism: 1, template }, status });
     expect(out).toContain("Duration:       90s\nPods Statuses:  0 Active (0 Ready) / 1 Succeeded / 0 Failed\n");
   });
 
-  test("says of an autoscaler what it goes by, and how fast", async () => {
+  test("shows an autoscaler's metrics, scaling behaviour and conditions", async () => {
     const metric = { name: "qps" };
     const describedObject = { apiVersion: "v1", kind: "Service", name: "s" };
     const percent = { type: "Utilization", averageUtilization: 80 };
@@ -357,7 +357,7 @@ describe("describe of workloads", () => {
     ];
     const current = { averageUtilization: 6, averageValue: "268Ki" };
     const rules = { selectPolicy: "Max", policies: [{ type: "Percent", value: 100, periodSeconds: 15 }] };
-    const out = await told("hpa", {
+    const out = await described("hpa", {
       spec: {
         minReplicas: 1,
         maxReplicas: 3,

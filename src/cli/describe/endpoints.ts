@@ -36,8 +36,8 @@ export async function describeEndpoints({ api, namespace, name, nowMs }: Describ
     if (ports.length > 0) lines.push(...portLines(ports, "  "));
     lines.push("");
   }
-  const about = { kind: "Endpoints", namespace: metadata.namespace, name, uids: [metadata.uid] };
-  return [...lines, ...(await eventLines(api, about, nowMs))];
+  const involvedObject = { kind: "Endpoints", namespace: metadata.namespace, name, uids: [metadata.uid] };
+  return [...lines, ...(await eventLines(api, involvedObject, nowMs))];
 }
 
 export async function describeEndpointSlice({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
@@ -59,6 +59,6 @@ export async function describeEndpointSlice({ api, namespace, name, nowMs }: Des
     if (targetRef !== undefined) lines.push(`    TargetRef:\t${targetRef.kind}/${targetRef.name}`);
     lines.push(`    NodeName:\t${nodeName || "<unset>"}`, `    Zone:\t${zone || "<unset>"}`);
   }
-  const about = { kind: "EndpointSlice", namespace: metadata.namespace, name, uids: [metadata.uid] };
-  return [...lines, ...(await eventLines(api, about, nowMs))];
+  const involvedObject = { kind: "EndpointSlice", namespace: metadata.namespace, name, uids: [metadata.uid] };
+  return [...lines, ...(await eventLines(api, involvedObject, nowMs))];
 }

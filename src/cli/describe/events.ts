@@ -5,7 +5,7 @@ import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ageOf } from "../../lib/duration.ts";
 
-interface About {
+interface InvolvedObject {
   readonly kind: string;
   readonly namespace: string | undefined;
   readonly name: string;
@@ -14,16 +14,16 @@ interface About {
 }
 
 /** The lines for an object's events, oldest first. */
-export async function eventLines(api: ApiConnection, about: About, nowMs: number): Promise<string[]> {
+export async function eventLines(api: ApiConnection, involvedObject: InvolvedObject, nowMs: number): Promise<string[]> {
   const found: Observed<Event>[] = [];
-  for (const uid of about.uids) {
+  for (const uid of involvedObject.uids) {
     const fieldSelector = [
-      `involvedObject.kind=${about.kind}`,
-      `involvedObject.name=${about.name}`,
+      `involvedObject.kind=${involvedObject.kind}`,
+      `involvedObject.name=${involvedObject.name}`,
       `involvedObject.uid=${uid}`,
-      ...(about.namespace === undefined ? [] : [`involvedObject.namespace=${about.namespace}`]),
+      ...(involvedObject.namespace === undefined ? [] : [`involvedObject.namespace=${involvedObject.namespace}`]),
     ].join(",");
-    found.push(...(await readList(api, eventKind, about.namespace, { fieldSelector })));
+    found.push(...(await readList(api, eventKind, involvedObject.namespace, { fieldSelector })));
   }
   if (found.length === 0) return ["Events:\t<none>"];
   found.sort((a, b) => (lastSeen(a) < lastSeen(b) ? -1 : lastSeen(a) > lastSeen(b) ? 1 : 0));

@@ -17,8 +17,8 @@ export async function describeGeneric({ api, kind, namespace, name, nowMs }: Des
     ...annotationLines({ annotations }),
     ...fieldLines({ ...rest, metadata: more }, ""),
   ];
-  const about = { kind: kind.kind, namespace: metadata.namespace, name, uids: [metadata.uid ?? ""] };
-  return [...lines, ...(await eventLines(api, about, nowMs))];
+  const involvedObject = { kind: kind.kind, namespace: metadata.namespace, name, uids: [metadata.uid ?? ""] };
+  return [...lines, ...(await eventLines(api, involvedObject, nowMs))];
 }
 
 function fieldLines(fields: Readonly<Record<string, unknown>>, indent: string): string[] {

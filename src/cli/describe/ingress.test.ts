@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { type Responder, wherry } from "../cluster.test_support.ts";
 
-test("an Ingress is described with the addresses behind each of its paths", async () => {
+test("describes an Ingress with the endpoints of each path", async () => {
   const to = (name: string, number: number) => ({ service: { name, port: { number } } });
   const ingress = {
     metadata: { name: "front", namespace: "default", uid: "u" },

@@ -12,7 +12,7 @@ export async function describeIngress(subject: DescribeTarget): Promise<string[]
   const { api, namespace, name, nowMs } = subject;
   const { metadata, spec, status } = await readObject(api, ingressKind, namespace, name);
   const { defaultBackend } = spec;
-  const otherwise = defaultBackend === undefined ? "<default>" : await backendText(subject, defaultBackend);
+  const defaultBackendText = defaultBackend === undefined ? "<default>" : await backendText(subject, defaultBackend);
   const rules: string[] = [];
   for (const { host, http } of spec.rules ?? []) {
     if (http === undefined) continue;
@@ -23,21 +23,21 @@ export async function describeIngress(subject: DescribeTarget): Promise<string[]
   const tls = (spec.tls ?? []).map(({ hosts = [], secretName }) =>
     secretName ? `  ${secretName} terminates ${hosts.join(",")}` : `  SNI routes ${hosts.join(",")}`,
   );
-  const about = { kind: "Ingress", namespace: metadata.namespace, name, uids: [metadata.uid] };
+  const involvedObject = { kind: "Ingress", namespace: metadata.namespace, name, uids: [metadata.uid] };
   return [
     `Name:\t${metadata.name}`,
     ...pairLines("Labels", metadata.labels),
     `Namespace:\t${metadata.namespace}`,
     `Address:\t${(status.loadBalancer?.ingress ?? []).map(({ ip, hostname }) => ip || hostname).join(",")}`,
     `Ingress Class:\t${spec.ingressClassName ?? "<none>"}`,
-    `Default backend:\t${otherwise}`,
+    `Default backend:\t${defaultBackendText}`,
     ...(tls.length === 0 ? [] : ["TLS:", ...tls]),
     "Rules:",
     "  Host\tPath\tBackends",
     "  ----\t----\t--------",
-    ...(rules.length === 0 ? [`  *\t*\t${otherwise}`] : rules),
+    ...(rules.length === 0 ? [`  *\t*\t${defaultBackendText}`] : rules),
     ...annotationLines(metadata),
-    ...(await eventLines(api, about, nowMs)),
+    ...(await eventLines(api, involvedObject, nowMs)),
   ];
 }
 
@@ -52,8 +52,8 @@ async function backendText(
   const title = `${service.name}:${port ?? ""}`;
   try {
     const { spec } = await readObject(api, serviceKind, namespace, service.name);
-    const named = (spec.ports ?? []).find((one) => one.name === port || one.port === port)?.name ?? "";
-    return `${title} (${(await endpointsOf(api, namespace, service.name))(named)})`;
+    const portName = (spec.ports ?? []).find((one) => one.name === port || one.port === port)?.name ?? "";
+    return `${title} (${(await endpointsOf(api, namespace, service.name))(portName)})`;
   } catch (error) {
     if (!isNotFound(error)) throw error;
     return `${title} (<error: services "${service.name}" not found>)`;

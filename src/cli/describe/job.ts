@@ -12,7 +12,7 @@ export async function describeJob({ api, namespace, name, nowMs }: DescribeTarge
   const { metadata, spec, status } = await readObject(api, jobKind, namespace, name);
   const { startTime, completionTime, active = 0, ready, succeeded = 0, failed = 0 } = status;
   const running = ready === undefined ? `${active} Active` : `${active} Active (${ready} Ready)`;
-  const about = { kind: "Job", namespace: metadata.namespace, name, uids: [metadata.uid] };
+  const involvedObject = { kind: "Job", namespace: metadata.namespace, name, uids: [metadata.uid] };
   const lines = [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
@@ -39,7 +39,7 @@ export async function describeJob({ api, namespace, name, nowMs }: DescribeTarge
     ...lines,
     "Pod Template:",
     ...podTemplateLines(spec.template, "  "),
-    ...(await eventLines(api, about, nowMs)),
+    ...(await eventLines(api, involvedObject, nowMs)),
   ];
 }
 
@@ -48,7 +48,7 @@ export async function describeCronJob({ api, namespace, name, nowMs }: DescribeT
   const job = spec.jobTemplate.spec;
   const deadline = spec.startingDeadlineSeconds;
   const active = (status.active ?? []).map((reference) => reference.name ?? "").join(", ");
-  const about = { kind: "CronJob", namespace: metadata.namespace, name, uids: [metadata.uid] };
+  const involvedObject = { kind: "CronJob", namespace: metadata.namespace, name, uids: [metadata.uid] };
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
@@ -67,6 +67,6 @@ export async function describeCronJob({ api, namespace, name, nowMs }: DescribeT
     ...podTemplateLines(job?.template, "  "),
     `Last Schedule Time:\t${status.lastScheduleTime === undefined ? "<unset>" : formatRfc1123(status.lastScheduleTime)}`,
     `Active Jobs:\t${active || "<none>"}`,
-    ...(await eventLines(api, about, nowMs)),
+    ...(await eventLines(api, involvedObject, nowMs)),
   ];
 }

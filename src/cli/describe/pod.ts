@@ -47,8 +47,8 @@ export async function describePod({ api, namespace, name, nowMs }: DescribeTarge
   lines.push(...volumeLines(spec.volumes, ""));
   if (status.qosClass) lines.push(`QoS Class:\t${status.qosClass}`);
   lines.push(...schedulingLines(spec));
-  const about = { kind: "Pod", namespace: metadata.namespace, name, uids: [metadata.uid] };
-  return [...lines, ...(await eventLines(api, about, nowMs))];
+  const involvedObject = { kind: "Pod", namespace: metadata.namespace, name, uids: [metadata.uid] };
+  return [...lines, ...(await eventLines(api, involvedObject, nowMs))];
 }
 
 function statusLines({ metadata, status }: Observed<Pod>): string[] {

@@ -10,13 +10,13 @@ import {
 
 /** The sum of the requests or limits of a pod's containers, or the amount of an init container if that is larger. */
 export function podAmount({ spec }: Observed<Pod>, resource: string, kind: "requests" | "limits"): Quantity {
-  const of = (container: {
+  const amountOf = (container: {
     readonly resources?: { readonly [K in typeof kind]?: Readonly<Record<string, string>> | undefined } | undefined;
   }) => parseQuantity(container.resources?.[kind]?.[resource] ?? "0");
-  const together = sumOf(spec.containers.map(of));
+  const containersTotal = sumOf(spec.containers.map(amountOf));
   return (spec.initContainers ?? [])
-    .map(of)
-    .reduce((most, one) => (compareQuantities(one, most) > 0 ? one : most), together);
+    .map(amountOf)
+    .reduce((max, one) => (compareQuantities(one, max) > 0 ? one : max), containersTotal);
 }
 
 export function sumOf(quantities: readonly Quantity[]): Quantity {
@@ -25,6 +25,6 @@ export function sumOf(quantities: readonly Quantity[]): Quantity {
 
 /** `part` as a percentage of `all`, rounded down. Returns 0 if `all` is zero. */
 export function percentOf(part: Quantity, all: Quantity): number {
-  const whole = milliValue(all);
-  return whole > 0 ? Math.trunc((milliValue(part) / whole) * 100) : 0;
+  const total = milliValue(all);
+  return total > 0 ? Math.trunc((milliValue(part) / total) * 100) : 0;
 }

@@ -40,23 +40,25 @@ export function imageLines(
 ): string[] {
   const port = (number: number | undefined, protocol = "TCP") => `${number ?? 0}/${protocol}`;
   const title = ports.length > 1 ? "Ports" : "Port";
-  const inside = ports.map((p) => port(p.containerPort, p.protocol) + (p.name ? ` (${p.name})` : "")).join(", ");
+  const containerPorts = ports
+    .map((p) => port(p.containerPort, p.protocol) + (p.name ? ` (${p.name})` : ""))
+    .join(", ");
   const host = ports.map((p) => port(p.hostPort, p.protocol) + (p.name ? ` (${p.name})` : "")).join(", ");
   const [containerId, imageId] = ids;
   return [
     ...(containerId === undefined ? [] : [`${indent}Container ID:\t${containerId}`]),
     `${indent}Image:\t${image ?? ""}`,
     ...(imageId === undefined ? [] : [`${indent}Image ID:\t${imageId}`]),
-    `${indent}${title}:\t${inside || "<none>"}`,
+    `${indent}${title}:\t${containerPorts || "<none>"}`,
     `${indent}Host ${title}:\t${host || "<none>"}`,
   ];
 }
 
 export function commandLines({ command = [], args = [] }: ReadonlyContainer, indent: string): string[] {
-  const block = (title: string, words: readonly string[]) =>
-    words.length === 0
+  const block = (title: string, values: readonly string[]) =>
+    values.length === 0
       ? []
-      : [`${indent}${title}:`, ...words.flatMap((word) => word.split("\n")).map((line) => `${indent}  ${line}`)];
+      : [`${indent}${title}:`, ...values.flatMap((value) => value.split("\n")).map((line) => `${indent}  ${line}`)];
   return [...block("Command", command), ...block("Args", args)];
 }
 
@@ -78,8 +80,8 @@ export function settingLines(container: ReadonlyContainer, indent: string, pod?:
     const from = configMapRef
       ? `ConfigMap\tOptional: ${configMapRef.optional === true}`
       : `Secret\tOptional: ${secretRef?.optional === true}`;
-    const with_ = prefix === "" ? "" : ` with prefix '${prefix}'`;
-    lines.push(`${indent}  ${configMapRef?.name ?? secretRef?.name ?? ""}\t${from.replace("\t", `${with_}\t`)}`);
+    const prefixText = prefix === "" ? "" : ` with prefix '${prefix}'`;
+    lines.push(`${indent}  ${configMapRef?.name ?? secretRef?.name ?? ""}\t${from.replace("\t", `${prefixText}\t`)}`);
   }
   const variables = container.env ?? [];
   lines.push(`${indent}Environment:${variables.length === 0 ? "\t<none>" : ""}`);
@@ -150,7 +152,7 @@ const volumeDefaults: Readonly<Record<string, Readonly<Record<string, unknown>>>
   persistentVolumeClaim: { claimName: "", readOnly: false },
   nfs: { server: "", path: "", readOnly: false },
 };
-const fieldWords: Readonly<Record<string, string>> = {
+const fieldTitles: Readonly<Record<string, string>> = {
   secretName: "SecretName",
   name: "Name",
   optional: "Optional",
@@ -175,8 +177,8 @@ export function volumeLines(volumes: readonly DeepReadonly<Volume>[] | undefined
     const fields: Record<string, unknown> = source;
     const shown = { ...volumeDefaults[type], ...fields };
     for (const [field, value] of Object.entries(shown))
-      if (fieldWords[field] !== undefined && typeof value !== "object")
-        lines.push(`${inner}${fieldWords[field]}:\t${value}`);
+      if (fieldTitles[field] !== undefined && typeof value !== "object")
+        lines.push(`${inner}${fieldTitles[field]}:\t${value}`);
     if (type === "projected" && Array.isArray(fields.sources))
       lines.push(...fields.sources.filter(isRecord).flatMap((part) => projectedLines(part, inner)));
   }
@@ -208,11 +210,11 @@ function tolerationLines(tolerations: DeepReadonly<PodSpec>["tolerations"], inde
   );
   return sorted.map(({ key = "", operator, value = "", effect = "", tolerationSeconds }, at) => {
     const head = at === 0 ? "Tolerations:" : "";
-    const whole =
+    const text =
       key +
       (value === "" ? "" : `=${value}`) +
       (effect === "" ? "" : `:${effect}`) +
       (operator === "Exists" ? " op=Exists" : "");
-    return `${indent}${head}\t${whole.trimStart()}${tolerationSeconds === undefined ? "" : ` for ${tolerationSeconds}s`}`;
+    return `${indent}${head}\t${text.trimStart()}${tolerationSeconds === undefined ? "" : ` for ${tolerationSeconds}s`}`;
   });
 }

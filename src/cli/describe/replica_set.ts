@@ -30,6 +30,6 @@ export async function describeReplicaSet(subject: DescribeTarget): Promise<strin
       "  ----\t------\t------",
       ...(status.conditions ?? []).map(({ type, status: state, reason }) => `  ${type} \t${state}\t${reason ?? ""}`),
     );
-  const about = { kind: "ReplicaSet", namespace: metadata.namespace, name, uids: [metadata.uid] };
-  return [...lines, ...(await eventLines(api, about, nowMs))];
+  const involvedObject = { kind: "ReplicaSet", namespace: metadata.namespace, name, uids: [metadata.uid] };
+  return [...lines, ...(await eventLines(api, involvedObject, nowMs))];
 }

@@ -39,8 +39,8 @@ export async function describeService({ api, namespace, name, nowMs }: DescribeT
   lines.push(`Session Affinity:\t${spec.sessionAffinity ?? ""}`);
   if (spec.externalTrafficPolicy) lines.push(`External Traffic Policy:\t${spec.externalTrafficPolicy}`);
   if (spec.internalTrafficPolicy) lines.push(`Internal Traffic Policy:\t${spec.internalTrafficPolicy}`);
-  const about = { kind: "Service", namespace: metadata.namespace, name, uids: [metadata.uid] };
-  return [...lines, ...(await eventLines(api, about, nowMs))];
+  const involvedObject = { kind: "Service", namespace: metadata.namespace, name, uids: [metadata.uid] };
+  return [...lines, ...(await eventLines(api, involvedObject, nowMs))];
 }
 
 /** The first ready addresses of a Service's named port, and the number of further addresses. */

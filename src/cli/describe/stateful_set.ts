@@ -20,7 +20,7 @@ export async function describeStatefulSet(subject: DescribeTarget): Promise<stri
     `  Capacity:\t${wanted?.resources?.requests?.storage ?? "<default>"}`,
     `  Access Modes:\t[${(wanted?.accessModes ?? []).join(" ")}]`,
   ]);
-  const about = { kind: "StatefulSet", namespace: metadata.namespace, name, uids: [metadata.uid] };
+  const involvedObject = { kind: "StatefulSet", namespace: metadata.namespace, name, uids: [metadata.uid] };
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
@@ -35,6 +35,6 @@ export async function describeStatefulSet(subject: DescribeTarget): Promise<stri
     "Pod Template:",
     ...podTemplateLines(spec.template, "  "),
     ...(claims.length === 0 ? ["Volume Claims:\t<none>"] : ["Volume Claims:", ...claims]),
-    ...(await eventLines(api, about, nowMs)),
+    ...(await eventLines(api, involvedObject, nowMs)),
   ];
 }

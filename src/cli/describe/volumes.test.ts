@@ -26,7 +26,7 @@ const volume = {
   },
   status: { phase: "Bound" },
 };
-const room = {
+const storageCapacity = {
   metadata: { name: "local-path-boat", namespace: "kube-system" },
   storageClassName: "local-path",
   nodeTopology: { matchLabels: { "kubernetes.io/hostname": "boat" } },
@@ -37,15 +37,15 @@ const pod = {
   spec: { containers: [{ name: "db" }], volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] },
 };
 
-const respond: Responder = ({ path: asked }) => {
-  if (asked.includes("/persistentvolumeclaims/data")) return claim;
-  if (asked.includes("/persistentvolumes/pvc-1")) return volume;
-  if (asked.includes("/persistentvolumes")) return { items: [volume] };
-  if (asked.includes("/csistoragecapacities")) return { items: [room] };
-  return { items: asked.includes("/pods") ? [pod] : [] };
+const respond: Responder = ({ path: requestPath }) => {
+  if (requestPath.includes("/persistentvolumeclaims/data")) return claim;
+  if (requestPath.includes("/persistentvolumes/pvc-1")) return volume;
+  if (requestPath.includes("/persistentvolumes")) return { items: [volume] };
+  if (requestPath.includes("/csistoragecapacities")) return { items: [storageCapacity] };
+  return { items: requestPath.includes("/pods") ? [pod] : [] };
 };
 
-test("a claim says who uses it, where its data lies, and what is free there", async () => {
+test("describes a claim with its pods, the location of its data and the free space", async () => {
   expect((await wherry(["describe", "pvc", "data"], { respond })).out).toBe(`Name:          data
 Namespace:     default
 StorageClass:  local-path
@@ -64,7 +64,7 @@ Events:        <none>
 `);
 });
 
-test("a volume is laid out as kubectl lays it out, with the place of its data", async () => {
+test("describes a volume in kubectl's format, with the location of its data", async () => {
   expect((await wherry(["describe", "pv", "pvc-1"], { respond })).out).toBe(`Name:              pvc-1
 Labels:            <none>
 Annotations:       pv.kubernetes.io/provisioned-by: rancher.io/local-path

@@ -185,24 +185,24 @@ async function locationLines(api: ApiConnection, volume: Observed<PersistentVolu
   }
   const lines = [`Location:\t${location.path} on node ${location.nodeName}`];
   const className = classOf(volume);
-  const rooms = await readIfAllowed(readList(api, csiStorageCapacityKind, "kube-system"));
-  const room = rooms?.find(
+  const capacities = await readIfAllowed(readList(api, csiStorageCapacityKind, "kube-system"));
+  const storageCapacity = capacities?.find(
     ({ storageClassName, nodeTopology }) =>
       storageClassName === className && Object.values(nodeTopology?.matchLabels ?? {}).includes(location.nodeName),
   );
   const volumes = await readIfAllowed(readList(api, persistentVolumeKind, undefined));
-  if (room?.capacity === undefined || volumes === undefined) return lines;
-  const there = volumes.filter(
+  if (storageCapacity?.capacity === undefined || volumes === undefined) return lines;
+  const onSameDisk = volumes.filter(
     (each) => localPathLocation(each)?.nodeName === location.nodeName && classOf(each) === className,
   );
-  const promised = there.reduce(
+  const requested = onSameDisk.reduce(
     (sum, { spec }) => addQuantities(sum, parseQuantity(spec.capacity?.storage ?? "0")),
     parseQuantity("0"),
   );
-  const count = `${there.length} volume${there.length === 1 ? "" : "s"}`;
+  const count = `${onSameDisk.length} volume${onSameDisk.length === 1 ? "" : "s"}`;
   return [
     ...lines,
-    `Free Space:\t${gibibytes(room.capacity)}; ${count} of this class requested ${formatQuantity(promised)}`,
+    `Free Space:\t${gibibytes(storageCapacity.capacity)}; ${count} of this class requested ${formatQuantity(requested)}`,
   ];
 }
 
@@ -222,7 +222,7 @@ async function readIfAllowed<T>(reading: Promise<T>): Promise<T | undefined> {
 export async function describeStorageClass({ api, name, nowMs }: DescribeTarget): Promise<string[]> {
   const storageClass = await readObject(api, storageClassKind, undefined, name);
   const { metadata, parameters = {}, mountOptions = [], allowVolumeExpansion } = storageClass;
-  const yes = allowVolumeExpansion === undefined ? "<unset>" : allowVolumeExpansion ? "True" : "False";
+  const allowsExpansion = allowVolumeExpansion === undefined ? "<unset>" : allowVolumeExpansion ? "True" : "False";
   const pairs = Object.entries(parameters).sort(([a], [b]) => (a < b ? -1 : 1));
   return [
     `Name:\t${metadata.name}`,
@@ -235,7 +235,7 @@ export async function describeStorageClass({ api, name, nowMs }: DescribeTarget)
     }`,
     `Provisioner:\t${storageClass.provisioner}`,
     `Parameters:\t${pairs.map(([key, value]) => `${key}=${value}`).join(",") || "<none>"}`,
-    `AllowVolumeExpansion:\t${yes}`,
+    `AllowVolumeExpansion:\t${allowsExpansion}`,
     ...(mountOptions.length === 0
       ? ["MountOptions:\t<none>"]
       : ["MountOptions:", ...mountOptions.map((each) => `  ${each}`)]),

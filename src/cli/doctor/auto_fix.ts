@@ -5,9 +5,9 @@ import { UsageError } from "../errors.ts";
 
 /** Runs the automatic fixes, asking for confirmation of each. Resolves to the findings that remain. */
 export async function applyFixes(cli: Cli, findings: readonly Finding[], yes: boolean): Promise<readonly Finding[]> {
-  const { terminal, machine } = cli.env;
-  const able = findings.filter(({ autoFixable }) => autoFixable);
-  if (able.length === 0) {
+  const { terminal, hostInspector } = cli.env;
+  const fixable = findings.filter(({ autoFixable }) => autoFixable);
+  if (fixable.length === 0) {
     if (findings.length > 0) await cli.print("None of these problems can be fixed automatically.");
     return findings;
   }
@@ -17,14 +17,14 @@ export async function applyFixes(cli: Cli, findings: readonly Finding[], yes: bo
     );
   const answers = yes ? undefined : readLines(terminal.input());
   const fixed = new Set<Finding>();
-  for (const finding of able) {
+  for (const finding of fixable) {
     await cli.print(`\n${finding.finding}\n  ${finding.command}`);
     if (answers !== undefined) {
       await terminal.write("Run it? (yes/no) ");
       const { value } = await answers.next();
       if (!/^y(es)?$/i.test(String(value ?? "").trim())) continue;
     }
-    const code = await machine.run(finding.command);
+    const code = await hostInspector.run(finding.command);
     if (code === 0) fixed.add(finding);
     await cli.print(code === 0 ? "Done." : `The command failed with exit code ${code}; nothing else was changed.`);
   }

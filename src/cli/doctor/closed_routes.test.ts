@@ -51,7 +51,7 @@ async function closedFindings(respond: Responder): Promise<Finding[]> {
   return findings.filter(({ id }) => id === "RouteClosed");
 }
 
-test("doctor lists closed routes with their cause and the way out", async () => {
+test("doctor lists closed routes with their cause and a fix", async () => {
   expect(await closedFindings(cluster())).toMatchObject([
     { about: "default/jwt", finding: expect.stringContaining("wherry.io/serve-without=nginx.com/jwt-key") },
     { about: "default/no-secret", finding: expect.stringContaining("missing") },

@@ -8,8 +8,8 @@ import type { Cli } from "../cli.ts";
 export async function readClosedRoutes(cli: Cli, namespace?: string): Promise<ClosedRoute[]> {
   const { api } = await cli.session();
   const reader: ObjectReader = {
-    list: (kind, within) => readList(api, kind, within),
-    get: (kind, within, name) => readObject(api, kind, within, name),
+    list: (kind, scope) => readList(api, kind, scope),
+    get: (kind, scope, name) => readObject(api, kind, scope, name),
   };
   return findClosedRoutes(reader, namespace, cli.env.clock.now()).catch((error: unknown) => {
     if (error instanceof StatusError) return [];

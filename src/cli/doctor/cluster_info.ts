@@ -16,7 +16,15 @@ import type { Cli } from "../cli.ts";
 import { readMembers } from "../status/members.ts";
 import { readKeptData, readLastKnownVolumes, readNodeStorage } from "./volume_info.ts";
 
-const nothing = { nodes: [], leases: [], pods: [], claims: [], services: [], backups: undefined, certificates: [] };
+const emptySnapshot = {
+  nodes: [],
+  leases: [],
+  pods: [],
+  claims: [],
+  services: [],
+  backups: undefined,
+  certificates: [],
+};
 
 /** Rejects if the API is unreachable. Omits objects that the user may not read. */
 export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
@@ -25,7 +33,8 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
   const servers = await readMembers(api).catch(() => undefined);
   const nowMs = cli.env.clock.now();
   // Without quorum, a server cannot confirm that its data is current, so list requests would time out.
-  if (servers?.hasQuorum === false) return { ...nothing, nowMs, servers, volumes: await readLastKnownVolumes(cli) };
+  if (servers?.hasQuorum === false)
+    return { ...emptySnapshot, nowMs, servers, volumes: await readLastKnownVolumes(cli) };
   const none = () => [];
   const [nodes, leases, pods, claims, volumes, events, services, backups, certificates] = await Promise.all([
     readList(api, nodeKind, undefined).catch(none),

@@ -7,9 +7,9 @@ import type { HostDiagnostics } from "../../env/host_inspector.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Cli } from "../cli.ts";
 
-interface Found {
+interface BundleInput {
   readonly findings: readonly Finding[];
-  readonly machine: HostDiagnostics | undefined;
+  readonly hostInfo: HostDiagnostics | undefined;
   /** A string is the reason why the cluster could not be read. */
   readonly cluster: ClusterSnapshot | string;
 }
@@ -18,10 +18,10 @@ interface Found {
  * Writes a support bundle that the user can review before sharing it. It contains only the fields listed here, and
  * never Secrets, ConfigMaps, environment variables, arguments, annotations or container output.
  */
-export async function writeBundle(cli: Cli, path: string, { findings, machine, cluster }: Found): Promise<void> {
+export async function writeBundle(cli: Cli, path: string, { findings, hostInfo, cluster }: BundleInput): Promise<void> {
   const { stringify } = await import("yaml");
   const { version, clock, disk } = cli.env;
-  const { dockerSettings: _, ...hostInfo } = machine ?? { dockerSettings: "" };
+  const { dockerSettings: _, ...hostReport } = hostInfo ?? { dockerSettings: "" };
   const report = {
     madeAt: rfc3339(clock.now()),
     wherry: version,
@@ -32,7 +32,7 @@ export async function writeBundle(cli: Cli, path: string, { findings, machine, c
       gravity: severity,
       finding: redactSecrets(finding),
     })),
-    machine: machine === undefined ? "no node on this host" : hostInfo,
+    machine: hostInfo === undefined ? "no node on this host" : hostReport,
     ...(typeof cluster === "string" ? { cluster: redactSecrets(cluster) } : clusterReport(cluster)),
     events: typeof cluster === "string" ? [] : await events(cli),
   };
@@ -87,21 +87,21 @@ function clusterReport({ servers, nodes, pods, claims, services }: ClusterSnapsh
   };
 }
 
-const mostEvents = 200;
+const maxEvents = 200;
 /** The reasons of events whose messages may contain a container's command or output. */
-const quoting = /^(Unhealthy|ProbeWarning|FailedPostStartHook|FailedPreStopHook)$/;
+const sensitiveReasons = /^(Unhealthy|ProbeWarning|FailedPostStartHook|FailedPreStopHook)$/;
 
 async function events(cli: Cli) {
   const { api } = await cli.session();
   const all = await readList(api, eventKind, undefined, { fieldSelector: "type=Warning" }).catch(() => []);
   return [...all]
     .sort((a, b) => lastSeenMs(a) - lastSeenMs(b))
-    .slice(-mostEvents)
+    .slice(-maxEvents)
     .map((event) => ({
       at: rfc3339(lastSeenMs(event)),
       about: `${event.involvedObject.kind} ${event.involvedObject.namespace ?? ""}/${event.involvedObject.name}`,
       reason: event.reason,
-      message: quoting.test(event.reason ?? "")
+      message: sensitiveReasons.test(event.reason ?? "")
         ? "(omitted: may contain a container's command or output)"
         : redactSecrets(event.message ?? ""),
     }));

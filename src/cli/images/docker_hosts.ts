@@ -19,7 +19,7 @@ export interface DockerHost {
   readonly nodeName?: string | undefined;
   /** It was named with `--to`. */
   readonly isExplicit?: boolean;
-  docker(words: readonly string[], input?: AsyncIterable<Uint8Array>): RunningCommand;
+  docker(args: readonly string[], input?: AsyncIterable<Uint8Array>): RunningCommand;
   /** The paths in the archive that `docker save` writes there. The archive itself stays on the node. */
   savedPaths(image: string): Promise<readonly string[]>;
 }
@@ -35,13 +35,13 @@ async function remoteDockerHost(cli: Cli, target: string, node?: string): Promis
   const query = runOverSsh(cli, target, "timeout 60 $S wherry images endpoint -o json 2>/dev/null || true");
   const text = await readOutput(query, `reach ${name} over SSH`);
   const endpoint = text.trimStart().startsWith("{") ? Endpoint.parse(JSON.parse(text)) : undefined;
-  const line = (words: readonly string[]) =>
-    `$S docker ${[...(endpoint ? ["--host", endpoint.dockerHost] : []), ...words].map(shellQuote).join(" ")}`;
+  const line = (args: readonly string[]) =>
+    `$S docker ${[...(endpoint ? ["--host", endpoint.dockerHost] : []), ...args].map(shellQuote).join(" ")}`;
   return {
     name,
     nodeName: node ?? endpoint?.nodeName,
     isExplicit: node === undefined,
-    docker: (words, input) => runOverSsh(cli, target, line(words), input),
+    docker: (args, input) => runOverSsh(cli, target, line(args), input),
     async savedPaths(image) {
       const listing = runOverSsh(cli, target, `${line(["image", "save", image])} | tar -tf -`);
       return (await readOutput(listing, `check ${image} on ${name}`)).split("\n");
@@ -58,10 +58,10 @@ export async function nodeDockerHosts(cli: Cli, named: readonly string[] = []): 
   const hosts: DockerHost[] = [];
   for (const target of named) hosts.push(await remoteDockerHost(cli, target));
   if (hosts.length > 0) return hosts;
-  const isHere = (await cli.env.runningNode()) !== undefined;
+  const isOnNode = (await cli.env.runningNode()) !== undefined;
   const { api } = await cli.session();
   const nodes = await readList(api, nodeKind, undefined);
-  if (isHere) {
+  if (isOnNode) {
     if (nodes.length > 1)
       await cli.warn("warning: only this node is included. For the other nodes, use --to USER@HOST");
     return [await localDockerHost(cli, await localNodeName(cli).catch(() => undefined))];
@@ -100,7 +100,7 @@ export async function localDockerHost(cli: Cli, nodeName?: string): Promise<Dock
 
 /** The daemon that the user's own `docker` commands use. */
 export function shellDockerHost({ env }: Cli, flags: readonly string[] = []): DockerHost {
-  const docker: DockerHost["docker"] = (words, input) => env.programs.start("docker", [...flags, ...words], input);
+  const docker: DockerHost["docker"] = (args, input) => env.programs.start("docker", [...flags, ...args], input);
   const savedPaths = async (image: string) => [
     ...(await scanArchive(docker(["image", "save", image]).output)).sizes.keys(),
   ];

@@ -69,22 +69,22 @@ export async function destinationsOf(
 export async function loadArchive(
   { host, images, usesContainerdStore }: Destination,
   archive: AsyncIterable<Uint8Array>,
-  doing: string,
+  action: string,
 ): Promise<string> {
   const previous = new Map<string, string | undefined>();
   for (const name of usesContainerdStore ? images.flatMap(({ names }) => names) : [])
     previous.set(name, (await inspectImage(host, name))?.Id);
-  const output = await readOutput(host.docker(["image", "load", "--quiet"], archive), doing);
+  const output = await readOutput(host.docker(["image", "load", "--quiet"], archive), action);
   const failure = unpackFailure(output);
   if (failure === undefined) return output;
   const notRestored: string[] = [];
   for (const [name, id] of previous) {
-    const words = id === undefined ? ["image", "rm", "--", name] : ["image", "tag", "--", id, name];
-    await readOutput(host.docker(words), doing).catch(() => notRestored.push(name));
+    const args = id === undefined ? ["image", "rm", "--", name] : ["image", "tag", "--", id, name];
+    await readOutput(host.docker(args), action).catch(() => notRestored.push(name));
   }
   const result =
     notRestored.length === 0
       ? "The node's tags are as they were"
       : `These tags may now refer to an unusable image: ${notRestored.join(", ")}`;
-  throw new Error(`cannot ${doing}: ${failure.message}. ${result}`);
+  throw new Error(`cannot ${action}: ${failure.message}. ${result}`);
 }

@@ -27,10 +27,10 @@ export async function* withProgress(
 
 /** "n1: 45.0 of 120.0 MB, 11.2 MB/s, 7 s left". */
 export function progressText(label: string, sent: number, total: number, elapsedMs: number): string {
-  const whole = Math.max(sent, total);
+  const expected = Math.max(sent, total);
   const rate = elapsedMs <= 0 ? 0 : (sent / elapsedMs) * 1000;
   // Omit the rate in the first second, when connection setup distorts it.
-  const left =
-    rate === 0 || elapsedMs < 1000 ? "" : `, ${megabytes(rate)} MB/s, ${Math.ceil((whole - sent) / rate)} s left`;
-  return `${label}: ${megabytes(sent)} of ${megabytes(whole)} MB${left}`;
+  const estimate =
+    rate === 0 || elapsedMs < 1000 ? "" : `, ${megabytes(rate)} MB/s, ${Math.ceil((expected - sent) / rate)} s left`;
+  return `${label}: ${megabytes(sent)} of ${megabytes(expected)} MB${estimate}`;
 }

@@ -19,8 +19,8 @@ export interface PushResult {
 
 /** Copies one tag from the shell's Docker to the nodes. */
 export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHost[]): Promise<PushResult> {
-  const here = shellDockerHost(cli);
-  const found = await inspectImage(here, name);
+  const localDocker = shellDockerHost(cli);
+  const found = await inspectImage(localDocker, name);
   if (found === undefined)
     throw new Error(`image ${name} not found in the local Docker: list the available images with docker image ls`);
   // For a name without a tag, docker save would write every tag of the repository.
@@ -29,7 +29,7 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
     throw new UsageError(
       `cannot push ${name}, because a node cannot load an image by its digest. Push one of its tags`,
     );
-  const source = await describeDaemon(here);
+  const source = await describeDaemon(localDocker);
   const platform = { os: found.Os ?? "", architecture: found.Architecture ?? "" };
   const daemons: Daemon[] = [];
   const before = new Map<DockerHost, ImageInspection | undefined>();
@@ -44,7 +44,7 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
   }
   if (daemons.length === 0) return { isNew: false };
   async function* save(): AsyncGenerator<Uint8Array> {
-    const saving = here.docker(["image", "save", image ?? name]);
+    const saving = localDocker.docker(["image", "save", image ?? name]);
     yield* saving.output;
     await waitForSuccess(saving, `save ${name}`);
   }
@@ -72,7 +72,7 @@ async function presentLayers({ name, docker }: DockerHost): Promise<(readonly st
   return images.map(({ RootFS }) => RootFS?.Layers ?? []);
 }
 
-interface Sending {
+interface Transfer {
   readonly image: string;
   readonly contents: ArchiveContents;
   save(): AsyncIterable<Uint8Array>;
@@ -82,7 +82,7 @@ interface Sending {
  * The containerd image store keeps layers by their compressed digest. If it has the same content compressed
  * differently, an image without those layers runs but cannot be saved for another node. Then every layer is sent.
  */
-async function send(cli: Cli, destination: Destination, { image, contents, save }: Sending): Promise<void> {
+async function send(cli: Cli, destination: Destination, { image, contents, save }: Transfer): Promise<void> {
   const { host, architecture, usesContainerdStore } = destination;
   const { layers = [], diffIds = [] } = destination.images[0] ?? {};
   const startMs = cli.env.clock.monotonicMs();

@@ -44,14 +44,14 @@ export interface MergeOptions {
  * kubeconfig, which points to 127.0.0.1. Throws UsageError if the name belongs to another cluster.
  */
 export function mergeRemoteKubeconfig(
-  present: Kubeconfig,
+  existing: Kubeconfig,
   output: string,
   { name, target, path, host, port, serverName }: MergeOptions,
 ): { readonly file: Kubeconfig; readonly server: string } {
   const end = output.indexOf("\n");
   const address = output.slice(0, end).split(" ")[2];
-  const theirs = parseKubeconfig(`from ${target}`, parse(output.slice(end + 1)));
-  const [cluster, user] = [theirs.clusters[0], theirs.users[0]];
+  const remote = parseKubeconfig(`from ${target}`, parse(output.slice(end + 1)));
+  const [cluster, user] = [remote.clusters[0], remote.users[0]];
   if (address === undefined || cluster === undefined || user === undefined)
     throw new Error(`${target} returned no kubeconfig: check that "wherry up" is running there`);
   const url = new URL(cluster.cluster.server);
@@ -60,11 +60,11 @@ export function mergeRemoteKubeconfig(
   if (port) url.port = port;
   const server = url.href.replace(/\/$/, "");
   const caDataKey = "certificate-authority-data";
-  const before = present.clusters.find((one) => one.name === name)?.cluster;
+  const before = existing.clusters.find((one) => one.name === name)?.cluster;
   if (before !== undefined && before[caDataKey] !== cluster.cluster[caDataKey])
     throw new UsageError(`${path} already has a different cluster named "${name}": choose another name with --name`);
   const others = <T extends { readonly name: string }>(list: readonly T[]) => list.filter((one) => one.name !== name);
-  const old = present.contexts.find((one) => one.name === name)?.context;
+  const old = existing.contexts.find((one) => one.name === name)?.context;
   const context = {
     ...old,
     cluster: name,
@@ -72,14 +72,14 @@ export function mergeRemoteKubeconfig(
     extensions: [{ name: sshExtension, extension: { target } }],
   };
   const file: Kubeconfig = {
-    ...present,
+    ...existing,
     "current-context": name,
-    contexts: [...others(present.contexts), { name, context }],
+    contexts: [...others(existing.contexts), { name, context }],
     clusters: [
-      ...others(present.clusters),
+      ...others(existing.clusters),
       { name, cluster: { ...cluster.cluster, server, ...(serverName ? { "tls-server-name": serverName } : {}) } },
     ],
-    users: [...others(present.users), { name, user: user.user }],
+    users: [...others(existing.users), { name, user: user.user }],
   };
   return { file, server };
 }
@@ -90,7 +90,7 @@ export async function sshTarget(cli: Cli): Promise<string | undefined> {
   const name = cli.flags.context ?? content["current-context"];
   const extensions = content.contexts.find((one) => one.name === name)?.context.extensions;
   if (!Array.isArray(extensions)) return undefined;
-  const ours: unknown = extensions.find((one: unknown) => isRecord(one) && one.name === sshExtension);
-  const inner = isRecord(ours) && isRecord(ours.extension) ? ours.extension.target : undefined;
-  return typeof inner === "string" ? inner : undefined;
+  const extension: unknown = extensions.find((one: unknown) => isRecord(one) && one.name === sshExtension);
+  const target = isRecord(extension) && isRecord(extension.extension) ? extension.extension.target : undefined;
+  return typeof target === "string" ? target : undefined;
 }

@@ -24,8 +24,8 @@ export async function saveKubeconfig(
   { path, file }: OpenKubeconfig,
   changed: Partial<Kubeconfig>,
 ): Promise<void> {
-  const whole = sortedKubeconfig({ ...file, ...changed });
-  await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(goYaml(whole)), { mode: 0o600 });
+  const updated = sortedKubeconfig({ ...file, ...changed });
+  await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(goYaml(updated)), { mode: 0o600 });
 }
 
 /** Sets apiVersion and kind, drops `preferences`, and sorts the lists by name. */

@@ -24,7 +24,7 @@ const readText = async (path: string) => (path === "token" ? "token's text\n" : 
 const access = (context?: string, overrides: KubeconfigOverrides = {}) =>
   clusterAccess({ path: "/k", content, overrides: { context, ...overrides }, readText });
 
-test("the current context says server, authority, token and namespace", async () => {
+test("resolves the current context's server, CA, token and namespace", async () => {
   expect(await access()).toEqual({
     server: "https://boat:6443",
     tls: { caPem: ca },
@@ -34,26 +34,26 @@ test("the current context says server, authority, token and namespace", async ()
   });
 });
 
-test("certificates and tokens may stand in files", async () => {
+test("reads certificates and tokens from referenced files", async () => {
   expect(await access("files")).toMatchObject({
     tls: { caPem: pem("CERTIFICATE", "ca.pem"), certificatePem: pem("CERTIFICATE", "me.crt"), privateKeyPem: key },
     token: "token's text",
   });
 });
 
-test("a context that is absent, or that names a cluster that is absent, is told with what there is", async () => {
+test("reports a missing context with the available ones, and a context's missing cluster", async () => {
   expect(access("three")).rejects.toThrow(
     'has no context "three"; choose one with --context (available: "one", "two", "files")',
   );
   expect(access("two")).rejects.toThrow('refers to the cluster "gone", which that file does not define');
 });
 
-test("a file of another form is refused with the place", async () => {
+test("rejects an invalid kubeconfig with its path and the cause", async () => {
   const broken = clusterAccess({ path: "/k", content: { clusters: [{ name: 1 }] }, overrides: {}, readText });
   expect(broken).rejects.toThrow(/kubeconfig \/k cannot be read: .*expected string/s);
 });
 
-test("the command line may name another cluster or user, a server and a token", async () => {
+test("flags override the cluster, user, server and token", async () => {
   expect(await access("one", { cluster: "f", user: "f" })).toMatchObject({
     server: "https://boat",
     token: "token's text",
@@ -64,7 +64,7 @@ test("the command line may name another cluster or user, a server and a token", 
   expect(access("one", { user: "x" })).rejects.toThrow('has no user "x" (available: "u", "f")');
 });
 
-test("a token is never sent in the clear", async () => {
+test("never sends a token over plain HTTP", async () => {
   for (const overrides of [{}, { token: "mine" }])
     expect(await access("one", { server: "HTTP://localhost:8001", ...overrides })).toMatchObject({ token: undefined });
 });

@@ -107,12 +107,12 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
     throw new UsageError(`the kubeconfig ${path} has no user "${overrides.user}" (available: ${list(file.users)})`);
   // --token replaces all of the user's credentials, including a client certificate.
   const user = overrides.token === undefined ? (named?.user ?? undefined) : { token: overrides.token };
-  const pem = async (what: string, data: string | undefined, file: string | undefined, form: RegExp) => {
+  const pem = async (field: string, data: string | undefined, file: string | undefined, pattern: RegExp) => {
     const text = data ? decodeBase64(data) : file ? await readText(file) : undefined;
-    if (text === undefined || form.test(text)) return text;
-    const where = !data ? `the file ${file} of its ${what}` : `its ${what}-data`;
+    if (text === undefined || pattern.test(text)) return text;
+    const source = !data ? `the file ${file} of its ${field}` : `its ${field}-data`;
     throw new UsageError(
-      `the kubeconfig ${path} cannot be used for context "${contextName}": ${where} contains no PEM data`,
+      `the kubeconfig ${path} cannot be used for context "${contextName}": ${source} contains no PEM data`,
     );
   };
   const certificate = /-----BEGIN CERTIFICATE-----/;
@@ -134,7 +134,7 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
   const server = (overrides.server ?? cluster.server).replace(/\/+$/, "");
   // As in kubectl, the token is not sent over plain HTTP, where it could be intercepted. A local endpoint such as
   // `wherry proxy` adds its own credentials.
-  const isInTheClear = /^http:/i.test(server);
+  const isPlainHttp = /^http:/i.test(server);
   // As in kubectl, --server discards the name that the file has for its own server.
   const serverName = overrides.tlsServerName || (overrides.server === undefined ? cluster["tls-server-name"] : "");
   return {
@@ -146,7 +146,7 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
       ...(certificatePem === undefined ? {} : { certificatePem }),
       ...(privateKeyPem === undefined ? {} : { privateKeyPem }),
     },
-    token: isInTheClear ? undefined : token,
+    token: isPlainHttp ? undefined : token,
     namespace: chosen.namespace,
     contextName,
   };

@@ -44,19 +44,19 @@ function matches(taint: DeepReadonly<Taint>, { key, effect }: { readonly key: st
 /** Returns the node's taints after the changes, and the verb that kubectl prints for them. */
 export function taintChange(
   node: string,
-  now: readonly DeepReadonly<Taint>[],
+  current: readonly DeepReadonly<Taint>[],
   { set, remove }: TaintChanges,
   overwrite: boolean,
 ): { readonly taints: readonly DeepReadonly<Taint>[]; readonly operation: string } {
-  const replaced = now.filter((taint) => set.some(({ key, effect }) => matches(taint, { key, effect })));
+  const replaced = current.filter((taint) => set.some(({ key, effect }) => matches(taint, { key, effect })));
   if (replaced.length > 0 && !overwrite)
     throw new Error(
       `node ${node} already has ${replaced.map(({ key }) => key).join(",")} taint(s) with same effect(s) and --overwrite is false`,
     );
   for (const { key, effect } of remove)
-    if (!now.some((taint) => matches(taint, { key, effect })))
+    if (!current.some((taint) => matches(taint, { key, effect })))
       throw new Error(`taint "${effect === "" ? key : `${key}:${effect}`}" not found`);
-  const kept = now.filter((taint) => !replaced.includes(taint) && !remove.some((one) => matches(taint, one)));
+  const kept = current.filter((taint) => !replaced.includes(taint) && !remove.some((one) => matches(taint, one)));
   const added = set.length > replaced.length;
   const operation = added === remove.length > 0 ? "modified" : added ? "tainted" : "untainted";
   return { taints: [...set, ...kept], operation };

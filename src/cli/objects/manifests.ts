@@ -97,8 +97,8 @@ export async function readManifestsAndErrors(
 }
 
 /** Formats errors for `forEachManifest`: "error when creating "web.yaml": ..." */
-export const errorWhen = (doing: string) => (error: unknown, source: string) =>
-  formatError(error, `error when ${doing} "${source}"`);
+export const errorWhen = (action: string) => (error: unknown, source: string) =>
+  formatError(error, `error when ${action} "${source}"`);
 
 /**
  * Calls `work` for each object in the files. Prints each failure as formatted by `textOf`, continues with the other

@@ -59,12 +59,12 @@ export async function outputFormat(
     if (Array.isArray(items)) return { ...object, items: (items as AnyObject[]).map(withoutManagedFields) };
     return withoutManagedFields(object);
   };
-  const needed = (): string => {
+  const requiredArgument = (): string => {
     if (argument !== undefined && argument !== "") return argument;
     throw new UsageError(`-o ${name} requires a value: -o ${name}=...`);
   };
   const fileText = async (): Promise<string> => {
-    const path = absolutePath(cli.env.workingDirectory, needed());
+    const path = absolutePath(cli.env.workingDirectory, requiredArgument());
     return new TextDecoder().decode(await readNamedFile(cli.env.disk, path));
   };
   switch (name) {
@@ -77,15 +77,15 @@ export async function outputFormat(
     case "wide":
       return { type: "table", wide: true };
     case "jsonpath":
-      return { type: "text", text: jsonPath(needed()) };
+      return { type: "text", text: jsonPath(requiredArgument()) };
     case "jsonpath-as-json": {
-      const values = jsonPathList(needed());
+      const values = jsonPathList(requiredArgument());
       return { type: "text", text: (object) => `${goJson(values(object), "    ")}\n` };
     }
     case "jsonpath-file":
       return { type: "text", text: jsonPath(await fileText()) };
     case "custom-columns":
-      return { type: "text", text: customColumns(needed(), headers) };
+      return { type: "text", text: customColumns(requiredArgument(), headers) };
     case "custom-columns-file": {
       const [titles = "", paths = ""] = (await fileText()).split("\n");
       const path = paths.trim().split(/\s+/);
@@ -97,7 +97,7 @@ export async function outputFormat(
     }
     case "go-template":
     case "template":
-      return { type: "text", text: goTemplate(needed()) };
+      return { type: "text", text: goTemplate(requiredArgument()) };
     case "go-template-file":
     case "templatefile":
       return { type: "text", text: goTemplate(await fileText()) };

@@ -9,7 +9,7 @@ const pods = {
   ],
 };
 
-test("paths in text, as in kubectl's --template", () => {
+test("substitutes field paths, as kubectl's --template does", () => {
   expect(goTemplate("{{.spec.clusterIP}}")(service)).toBe("10.43.0.5");
   expect(goTemplate('ip={{ .spec.clusterIP }}{{"\\n"}}')(service)).toBe("ip=10.43.0.5\n");
 });
@@ -45,7 +45,7 @@ const examples: readonly [string, string, unknown?][] = [
 for (const [template, expected, value = pods] of examples)
   test(`${template} prints as in Go`, () => expect(goTemplate(template)(value)).toBe(expected));
 
-test("what cannot be read is told with the action and the reason", () => {
+test("an invalid template is reported with the action and the cause", () => {
   expect(() => goTemplate("{{range .items}}x")).toThrow("the template has a {{range}} without {{end}}");
   expect(() => goTemplate("{{.a | shout}}")).toThrow(
     'cannot parse {{.a | shout}} in the template: function "shout" not defined',

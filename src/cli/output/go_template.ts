@@ -52,7 +52,7 @@ export function goTemplate(template: string): (value: unknown) => string {
 function parse(template: string): Node[] {
   const root: Node[] = [];
   /** `target` is the list that receives new nodes, and `open` is the stack of enclosing blocks. */
-  let into = root;
+  let target = root;
   const open: {
     readonly node: Extract<Node, { otherwise: Node[] }>;
     readonly outer: Node[];
@@ -65,13 +65,13 @@ function parse(template: string): Node[] {
   const addText = (text: string, trimEnd: boolean) => {
     let kept = trimNext ? text.trimStart() : text;
     if (trimEnd) kept = kept.trimEnd();
-    if (kept !== "") into.push({ type: "text", text: kept });
+    if (kept !== "") target.push({ type: "text", text: kept });
   };
   const openBlock = (type: "if" | "with" | "range", action: string, chained: boolean) => {
     const node = { type, binding: binding(action), body: [], otherwise: [] };
-    into.push(node);
-    open.push({ node, outer: into, chained });
-    into = node.body;
+    target.push(node);
+    open.push({ node, outer: target, chained });
+    target = node.body;
   };
   for (const match of template.matchAll(actions)) {
     addText(template.slice(at, match.index), match[1] !== undefined);
@@ -79,24 +79,24 @@ function parse(template: string): Node[] {
     at = match.index + match[0].length;
     const action = (match[2] ?? "").trim();
     if (action.startsWith("/*")) continue;
-    const [word = "", rest = ""] =
+    const [keyword = "", rest = ""] =
       /^(if|with|range|else|end|break|continue)\b\s*([\s\S]*)$/.exec(action)?.slice(1) ?? [];
-    if (word === "if" || word === "with" || word === "range") openBlock(word, rest, false);
-    else if (word === "else") {
+    if (keyword === "if" || keyword === "with" || keyword === "range") openBlock(keyword, rest, false);
+    else if (keyword === "else") {
       const block = open.at(-1);
-      if (block === undefined) throw unreadable(action, "there is no matching if, with or range");
-      into = block.node.otherwise;
+      if (block === undefined) throw syntaxError(action, "there is no matching if, with or range");
+      target = block.node.otherwise;
       const next = /^(if|with)\b\s*([\s\S]*)$/.exec(rest);
       if (next !== null) openBlock(next[1] === "with" ? "with" : "if", next[2] ?? "", true);
-    } else if (word === "end") {
+    } else if (keyword === "end") {
       let block = open.pop();
-      if (block === undefined) throw unreadable(action, "there is no block to end");
+      if (block === undefined) throw syntaxError(action, "there is no block to end");
       while (block?.chained === true) block = open.pop();
-      if (block !== undefined) into = block.outer;
-    } else if (word === "break" || word === "continue") {
-      if (!open.some(({ node }) => node.type === "range")) throw unreadable(action, "it is only valid inside a range");
-      into.push({ type: word });
-    } else into.push({ type: "print", binding: binding(action) });
+      if (block !== undefined) target = block.outer;
+    } else if (keyword === "break" || keyword === "continue") {
+      if (!open.some(({ node }) => node.type === "range")) throw syntaxError(action, "it is only valid inside a range");
+      target.push({ type: keyword });
+    } else target.push({ type: "print", binding: binding(action) });
   }
   const rest = template.slice(at);
   if (rest.includes("{{"))
@@ -107,8 +107,8 @@ function parse(template: string): Node[] {
   return root;
 }
 
-function unreadable(action: string, why: string): UsageError {
-  return new UsageError(`cannot parse {{${action}}} in the template: ${why}`);
+function syntaxError(action: string, cause: string): UsageError {
+  return new UsageError(`cannot parse {{${action}}} in the template: ${cause}`);
 }
 
 const tokenPattern =
@@ -120,7 +120,7 @@ function tokens(action: string): string[] {
   while (tokenPattern.lastIndex < action.length) {
     const from = tokenPattern.lastIndex;
     const [token] = tokenPattern.exec(action) ?? [];
-    if (token === undefined) throw unreadable(action, `"${action.slice(from)}" is not valid Go template syntax`);
+    if (token === undefined) throw syntaxError(action, `"${action.slice(from)}" is not valid Go template syntax`);
     found.push(/^\s/.test(token) ? " " : token);
   }
   return found;
@@ -132,10 +132,10 @@ function binding(action: string): Binding {
   const sign = all.findIndex((token) => token === ":=" || token === "=");
   const names = sign < 0 ? [] : all.slice(0, sign).filter((token) => token !== " " && token !== ",");
   if (names.length > 2 || names.some((name) => !/^\$\w+$/.test(name)))
-    throw unreadable(action, `expected one or two variables, such as $item, before "${all[sign]}"`);
+    throw syntaxError(action, `expected one or two variables, such as $item, before "${all[sign]}"`);
   const rest = all.slice(sign + 1);
   const pipeline = readPipeline(rest, action);
-  if (rest.length > 0) throw unreadable(action, `unexpected "${rest.join("")}"`);
+  if (rest.length > 0) throw syntaxError(action, `unexpected "${rest.join("")}"`);
   return { names: names.map((name) => name.slice(1)), pipeline, assigns: all[sign] === "=" };
 }
 
@@ -147,19 +147,19 @@ function readPipeline(rest: string[], action: string): Pipeline {
     if (token === "|") commands.push([]);
     else if (token !== " ") commands.at(-1)?.push(operand(token, rest, action));
   }
-  if (commands.some((command) => command.length === 0)) throw unreadable(action, "a command is missing");
+  if (commands.some((command) => command.length === 0)) throw syntaxError(action, "a command is missing");
   return commands;
 }
 
 function operand(token: string, rest: string[], action: string): Operand {
-  const words = (path: string) => path.split(".").filter((name) => name !== "");
+  const fieldNames = (path: string) => path.split(".").filter((name) => name !== "");
   if (token === "(") {
     const pipeline = readPipeline(rest, action);
-    if (rest.shift() !== ")") throw unreadable(action, "a ) is missing");
-    const path = rest[0]?.startsWith(".") === true ? words(rest.shift() ?? "") : [];
+    if (rest.shift() !== ")") throw syntaxError(action, "a ) is missing");
+    const path = rest[0]?.startsWith(".") === true ? fieldNames(rest.shift() ?? "") : [];
     return { type: "group", pipeline, path };
   }
-  if (token.startsWith(".")) return { type: "path", variable: undefined, path: words(token) };
+  if (token.startsWith(".")) return { type: "path", variable: undefined, path: fieldNames(token) };
   if (token.startsWith("$")) {
     const [variable = "", ...path] = token.slice(1).split(".");
     return { type: "path", variable, path };
@@ -170,21 +170,21 @@ function operand(token: string, rest: string[], action: string): Operand {
   if (token === "true" || token === "false") return { type: "value", value: token === "true" };
   if (token === "nil") return { type: "value", value: undefined };
   if (isFunction(token)) return { type: "function", name: token };
-  throw unreadable(action, /^\w+$/.test(token) ? `function "${token}" not defined` : `unexpected "${token}"`);
+  throw syntaxError(action, /^\w+$/.test(token) ? `function "${token}" not defined` : `unexpected "${token}"`);
 }
 
 function quoted(token: string, action: string): unknown {
   try {
     return JSON.parse(token);
   } catch {
-    throw unreadable(action, `${token} has an escape that is not one of \\n, \\t, \\", \\\\ or \\uXXXX`);
+    throw syntaxError(action, `${token} has an escape that is not one of \\n, \\t, \\", \\\\ or \\uXXXX`);
   }
 }
 
 /** Returns "break" or "continue" if one of them ended the body early. */
 function render(nodes: readonly Node[], scope: Scope, write: (text: string) => void): "break" | "continue" | undefined {
   const variables = new Map(scope.variables);
-  const here: Scope = { dot: scope.dot, variables };
+  const current: Scope = { dot: scope.dot, variables };
   /** "=" assigns to an existing variable, possibly of an outer scope, and ":=" declares a new one. */
   const bind = (target: Map<string, { value: unknown }>, { names, assigns }: Binding, values: readonly unknown[]) => {
     for (const [index, name] of names.entries()) {
@@ -198,12 +198,12 @@ function render(nodes: readonly Node[], scope: Scope, write: (text: string) => v
     if (node.type === "text") write(node.text);
     else if (node.type === "break" || node.type === "continue") return node.type;
     else if (node.type === "print") {
-      const value = evaluate(node.binding.pipeline, here);
+      const value = evaluate(node.binding.pipeline, current);
       if (node.binding.names.length > 0) bind(variables, node.binding, [value]);
       else write(formatGoValue(value, "<no value>"));
     } else {
-      const value = evaluate(node.binding.pipeline, here);
-      let ended: "break" | "continue" | undefined;
+      const value = evaluate(node.binding.pipeline, current);
+      let jump: "break" | "continue" | undefined;
       if (node.type === "range") {
         const items = entriesOf(value);
         for (const [key, item] of items) {
@@ -211,15 +211,15 @@ function render(nodes: readonly Node[], scope: Scope, write: (text: string) => v
           bind(inner, node.binding, node.binding.names.length > 1 ? [key, item] : [item]);
           if (render(node.body, { dot: item, variables: inner }, write) === "break") break;
         }
-        if (items.length === 0) ended = render(node.otherwise, here, write);
+        if (items.length === 0) jump = render(node.otherwise, current, write);
       } else {
         const inner = new Map(variables);
         bind(inner, node.binding, [value]);
-        ended = isTrue(value)
-          ? render(node.body, { dot: node.type === "with" ? value : here.dot, variables: inner }, write)
-          : render(node.otherwise, { dot: here.dot, variables: inner }, write);
+        jump = isTrue(value)
+          ? render(node.body, { dot: node.type === "with" ? value : current.dot, variables: inner }, write)
+          : render(node.otherwise, { dot: current.dot, variables: inner }, write);
       }
-      if (ended !== undefined) return ended;
+      if (jump !== undefined) return jump;
     }
   }
   return undefined;

@@ -18,17 +18,17 @@ const functions: Readonly<Record<string, (args: readonly Argument[]) => unknown>
   and: (args) => firstWhere(args, (value) => !isTrue(value)),
   or: (args) => firstWhere(args, isTrue),
   not: (args) => !isTrue(args[0]?.()),
-  len: ([of]) => {
-    const value = of?.();
+  len: ([operand]) => {
+    const value = operand?.();
     if (typeof value === "string") return new TextEncoder().encode(value).length;
     if (Array.isArray(value)) return value.length;
     if (isRecord(value)) return Object.keys(value).length;
     return failed("len", `${formatGoValue(value)} has no length`);
   },
-  index: ([of, ...keys]) => keys.reduce((value: unknown, key) => item(value, key()), of?.()),
-  exists: ([of, ...keys]) => {
+  index: ([operand, ...keys]) => keys.reduce((value: unknown, key) => item(value, key()), operand?.()),
+  exists: ([operand, ...keys]) => {
     try {
-      return keys.reduce((value: unknown, key) => item(value, key()), of?.()) !== undefined;
+      return keys.reduce((value: unknown, key) => item(value, key()), operand?.()) !== undefined;
     } catch {
       return false;
     }
@@ -42,13 +42,13 @@ const functions: Readonly<Record<string, (args: readonly Argument[]) => unknown>
   // As in Go's fmt.Sprint, a space separates two operands only if neither is a string.
   print: (args) => {
     const values = args.map((arg) => arg());
-    const apart = (at: number) => at > 0 && typeof values[at] !== "string" && typeof values[at - 1] !== "string";
-    return values.map((value, at) => (apart(at) ? " " : "") + formatGoValue(value)).join("");
+    const needsSpace = (at: number) => at > 0 && typeof values[at] !== "string" && typeof values[at - 1] !== "string";
+    return values.map((value, at) => (needsSpace(at) ? " " : "") + formatGoValue(value)).join("");
   },
   println: (args) => `${args.map((arg) => formatGoValue(arg())).join(" ")}\n`,
   printf: ([format, ...args]) => formatted(String(format?.() ?? ""), args),
-  base64decode: ([of]) => {
-    const value = of?.();
+  base64decode: ([operand]) => {
+    const value = operand?.();
     try {
       return new TextDecoder().decode(Uint8Array.from(atob(String(value)), (char) => char.charCodeAt(0)));
     } catch {
@@ -63,13 +63,13 @@ export function isFunction(name: string): boolean {
 
 /** Throws an Error with kubectl's message for invalid arguments, and a UsageError for an unknown function. */
 export function callFunction(name: string, args: readonly Argument[]): unknown {
-  const called = functions[name];
-  if (called === undefined) throw new UsageError(`function "${name}" not defined in Go's templates`);
-  return called(args);
+  const implementation = functions[name];
+  if (implementation === undefined) throw new UsageError(`function "${name}" not defined in Go's templates`);
+  return implementation(args);
 }
 
-function failed(name: string, why: string): never {
-  throw new Error(`error executing template: error calling ${name}: ${why}`);
+function failed(name: string, cause: string): never {
+  throw new Error(`error executing template: error calling ${name}: ${cause}`);
 }
 
 function firstWhere(args: readonly Argument[], ends: (value: unknown) => boolean): unknown {

@@ -26,10 +26,10 @@ export const tableAccept =
   "application/json;as=Table;v=v1;g=meta.k8s.io,application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json";
 
 /** Parses a Table response. If the server sent plain objects instead, builds a Table of their names and ages. */
-export function readTable(answer: unknown, ageOf: (timestamp: string | undefined) => string): Table {
-  const parsed = Table.safeParse(answer);
+export function readTable(response: unknown, ageOf: (timestamp: string | undefined) => string): Table {
+  const parsed = Table.safeParse(response);
   if (parsed.success) return parsed.data;
-  const object = anyObject(answer);
+  const object = anyObject(response);
   const items = Array.isArray(object.items) ? object.items.map(anyObject) : [object];
   return {
     kind: "Table",
@@ -124,7 +124,7 @@ function coloured(text: string): string {
     .split("\n")
     .map((line, index) => {
       if (index === 0 && /^[A-Z][A-Z0-9 ()/-]*$/.test(line)) return `${csi}1m${line}${csi}0m`;
-      return colours.reduce((painted, [word, code]) => painted.replace(word, `${csi}${code}m$1${csi}0m`), line);
+      return colours.reduce((painted, [pattern, code]) => painted.replace(pattern, `${csi}${code}m$1${csi}0m`), line);
     })
     .join("\n");
 }

@@ -13,14 +13,14 @@ import { changeCauseAnnotation, revisionAnnotation, revisionsOf, type Workload }
 /** A revision of a workload's pod template that it can be rolled back to. */
 export interface RolloutRevision {
   readonly number: number;
-  readonly madeAt: string;
+  readonly createdAt: string;
   /** A rollback renumbered this revision, so `createdAt` is that of an earlier revision. Known only for Deployments. */
   readonly isReused?: boolean;
   readonly changeCause: string | undefined;
   /** The template that the pods were created from. */
   readonly template: DeepReadonly<PodTemplateSpec>;
   /** The template as the workload has it, without the pod-template-hash label. */
-  readonly ownTemplate: DeepReadonly<PodTemplateSpec>;
+  readonly workloadTemplate: DeepReadonly<PodTemplateSpec>;
   /** The patch that rolls the workload back to this revision. */
   readonly undo: { readonly contentType: string; readonly body: unknown };
 }
@@ -30,7 +30,7 @@ export async function rolloutHistory(session: Session, workload: Workload): Prom
   if (workload.type === "Deployment") {
     const { object } = workload;
     return (await revisionsOf(session, object)).map(({ number, replicaSet }) =>
-      ofReplicaSet(object, number, replicaSet),
+      replicaSetRevision(object, number, replicaSet),
     );
   }
   const { metadata, spec } = workload.object;
@@ -44,10 +44,10 @@ export async function rolloutHistory(session: Session, workload: Workload): Prom
       const { $patch: _replace, ...template } = patch.spec?.template ?? {};
       return {
         number: Number(revision),
-        madeAt: creationTimestamp,
+        createdAt: creationTimestamp,
         changeCause: annotations?.[changeCauseAnnotation],
         template,
-        ownTemplate: template,
+        workloadTemplate: template,
         undo: { contentType: "application/strategic-merge-patch+json", body: data },
       };
     })
@@ -55,7 +55,7 @@ export async function rolloutHistory(session: Session, workload: Workload): Prom
 }
 
 /** Annotations that belong to the Deployment itself, not to one of its revisions. */
-const deploymentsOwn = [
+const deploymentOnlyAnnotations = [
   lastAppliedAnnotation,
   revisionAnnotation,
   "deployment.kubernetes.io/revision-history",
@@ -64,27 +64,35 @@ const deploymentsOwn = [
   "deprecated.deployment.rollback.to",
 ];
 
-function ofReplicaSet(
+function replicaSetRevision(
   deployment: Observed<Deployment>,
   number: number,
   { metadata, spec: { template = {} } }: Observed<ReplicaSet>,
 ): RolloutRevision {
   const { "pod-template-hash": _, ...labels } = template.metadata?.labels ?? {};
-  const ownTemplate = { ...template, metadata: { ...template.metadata, labels } };
-  const own = Object.entries(deployment.metadata.annotations ?? {}).filter(([key]) => deploymentsOwn.includes(key));
-  const its = Object.entries(metadata.annotations ?? {}).filter(([key]) => !deploymentsOwn.includes(key));
+  const workloadTemplate = { ...template, metadata: { ...template.metadata, labels } };
+  const fromDeployment = Object.entries(deployment.metadata.annotations ?? {}).filter(([key]) =>
+    deploymentOnlyAnnotations.includes(key),
+  );
+  const fromReplicaSet = Object.entries(metadata.annotations ?? {}).filter(
+    ([key]) => !deploymentOnlyAnnotations.includes(key),
+  );
   return {
     number,
-    madeAt: metadata.creationTimestamp,
+    createdAt: metadata.creationTimestamp,
     isReused: metadata.annotations?.["deployment.kubernetes.io/revision-history"] !== undefined,
     changeCause: metadata.annotations?.[changeCauseAnnotation],
     template,
-    ownTemplate,
+    workloadTemplate,
     undo: {
       contentType: "application/json-patch+json",
       body: [
-        { op: "replace", path: "/spec/template", value: ownTemplate },
-        { op: "replace", path: "/metadata/annotations", value: Object.fromEntries([...own, ...its]) },
+        { op: "replace", path: "/spec/template", value: workloadTemplate },
+        {
+          op: "replace",
+          path: "/metadata/annotations",
+          value: Object.fromEntries([...fromDeployment, ...fromReplicaSet]),
+        },
       ],
     },
   };

@@ -21,6 +21,6 @@ export async function alertsLine(
   const report = await findAlertReport(api);
   if (report === undefined) return undefined;
   if (report.problem !== undefined) return { text: `FAILED, ${report.problem}`, isHealthy: false };
-  const open = report.state?.alerts.filter(({ goneMs }) => goneMs === undefined).length ?? 0;
-  return { text: open === 0 ? "none firing" : `${open} firing; run wherry doctor for details`, isHealthy: true };
+  const firing = report.state?.alerts.filter(({ goneMs }) => goneMs === undefined).length ?? 0;
+  return { text: firing === 0 ? "none firing" : `${firing} firing; run wherry doctor for details`, isHealthy: true };
 }

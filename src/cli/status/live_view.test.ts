@@ -12,7 +12,7 @@ const respond: Responder = ({ path }) => {
   return path.startsWith("/api") ? { items: [] } : undefined;
 };
 
-test("status --watch draws the status and what is not well, until q", async () => {
+test("status --watch shows the status and failing pods until q is pressed", async () => {
   const { code, out } = await wherry(["status", "--watch"], { respond, terminal: true, input: "q" });
   expect(code).toBe(0);
   expect(out).toStartWith("\u001b[2J\u001b[HServer:");
@@ -20,7 +20,7 @@ test("status --watch draws the status and what is not well, until q", async () =
   expect((await wherry(["status", "--watch"], { respond })).code).toBe(2);
 });
 
-test("a screen has no more lines and columns than the terminal", () => {
+test("the screen is truncated to the terminal's size", () => {
   const text = Array.from({ length: 50 }, (_, at) => `${at} ${"x".repeat(100)}`).join("\n");
   const lines = renderScreen(text, 80, 24).split("\r\n");
   expect(lines.length).toBe(23);

@@ -18,25 +18,21 @@ const pollMs = 500;
 const redrawMs = 5000;
 
 /** Shows `status`, failing pods and recent warnings on one screen, and redraws on changes until q or Ctrl-C. */
-export async function watchStatus(cli: Cli, status: (into: Cli) => Promise<unknown>): Promise<void> {
+export async function watchStatus(cli: Cli, status: (capturingCli: Cli) => Promise<unknown>): Promise<void> {
   const { terminal, clock } = cli.env;
   if (!terminal.outputIsTerminal)
     throw new UsageError("--watch requires a terminal; in a script, run wherry status repeatedly instead");
-  const ending = new AbortController();
-  if (terminal.inputIsTerminal) void untilEnded(cli, ending);
+  const quit = new AbortController();
+  if (terminal.inputIsTerminal) void waitForQuitKey(cli, quit);
   await terminal.write("\u001b[2J");
   try {
-    while (!ending.signal.aborted) {
+    while (!quit.signal.aborted) {
       const revision = await revisionOf(cli);
       const { columns, rows } = terminal.size() ?? { columns: 80, rows: 24 };
       await terminal.write(renderScreen(await textOf(cli, status), columns, rows));
       const drawnMs = clock.monotonicMs();
-      do await sleep(clock, pollMs, ending.signal);
-      while (
-        !ending.signal.aborted &&
-        clock.monotonicMs() - drawnMs < redrawMs &&
-        (await revisionOf(cli)) === revision
-      );
+      do await sleep(clock, pollMs, quit.signal);
+      while (!quit.signal.aborted && clock.monotonicMs() - drawnMs < redrawMs && (await revisionOf(cli)) === revision);
     }
   } finally {
     terminal.setRaw(false);
@@ -44,10 +40,10 @@ export async function watchStatus(cli: Cli, status: (into: Cli) => Promise<unkno
   }
 }
 
-async function untilEnded({ env: { terminal } }: Cli, ending: AbortController): Promise<void> {
+async function waitForQuitKey({ env: { terminal } }: Cli, quit: AbortController): Promise<void> {
   terminal.setRaw(true);
   for await (const keys of terminal.input()) if (keys.includes(3) || keys.includes(113)) break;
-  ending.abort();
+  quit.abort();
 }
 
 /** The cluster's resourceVersion, which increases with every write. Undefined if the API is unreachable. */
@@ -60,24 +56,24 @@ async function revisionOf(cli: Cli): Promise<string | undefined> {
   );
 }
 
-async function textOf(cli: Cli, status: (into: Cli) => Promise<unknown>): Promise<string> {
+async function textOf(cli: Cli, status: (capturingCli: Cli) => Promise<unknown>): Promise<string> {
   const text: string[] = [];
   const print = async (line: string) => {
     text.push(line);
   };
   try {
     await status({ ...cli, print });
-    await print(await troubles(cli));
+    await print(await problemsText(cli));
   } catch (error) {
     if (!(error instanceof ExitError)) text.push(formatError(error));
     // The status is unhealthy and has printed the cause. Add the details if the API still responds.
-    else await print(await troubles(cli).catch(() => ""));
+    else await print(await problemsText(cli).catch(() => ""));
   }
   return text.join("\n");
 }
 
 /** Formats the failing pods and the latest warning events. */
-async function troubles(cli: Cli): Promise<string> {
+async function problemsText(cli: Cli): Promise<string> {
   const { api } = await cli.session();
   const [pods, events] = await Promise.all([
     readList(api, podKind, undefined),

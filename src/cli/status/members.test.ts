@@ -10,7 +10,7 @@ const member = (name: string, role: string, connected: boolean): Members["member
   connected,
 });
 
-test("servers that are away are named, and a witness as what it is", () => {
+test("lists unreachable members with their downtime, and marks a witness", () => {
   const [rest, now] = [{ tolerates: 0, hasQuorum: true }, Date.parse("2026-01-01T12:00:00Z")];
   const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
   expect(unreachableMembersText({ ...rest, members: [a, b, member("w", "witness", true)] }, now)).toBe("");
@@ -28,7 +28,7 @@ test("servers that are away are named, and a witness as what it is", () => {
   );
 });
 
-test("who has a full disk is named with the directory that wants room", () => {
+test("lists members whose disk is full, with the directory", () => {
   const rest = { tolerates: 0, hasQuorum: true };
   const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
   expect(fullDisksText({ ...rest, members: [a, b] })).toBe("");

@@ -48,10 +48,10 @@ export function unreachableMembersText({ members }: Members, nowMs: number): str
   const lost = members.filter(({ connected }) => !connected);
   return lost
     .map(({ name, role, missingSince, missingSinceStart }) => {
-      const called = role === "witness" ? `${name} (the witness)` : name;
-      if (missingSince === undefined) return called;
+      const label = role === "witness" ? `${name} (the witness)` : name;
+      if (missingSince === undefined) return label;
       const age = ageOf(missingSince, nowMs);
-      return missingSinceStart ? `${called} since this server started ${age} ago` : `${called} for ${age}`;
+      return missingSinceStart ? `${label} since this server started ${age} ago` : `${label} for ${age}`;
     })
     .join(", ");
 }

@@ -14,7 +14,7 @@ export interface AttachTarget {
   readonly pod: string;
   readonly container: string;
   /** Whether the container has terminated and will not restart. */
-  ended(pod: Observed<Pod>): boolean;
+  hasTerminated(pod: Observed<Pod>): boolean;
 }
 
 export function containerState(pod: Observed<Pod>, container: string): DeepReadonly<ContainerState> | undefined {
@@ -29,13 +29,13 @@ export function containerState(pod: Observed<Pod>, container: string): DeepReado
 export async function attachWhenRunning(cli: Cli, target: AttachTarget, options: StreamOptions): Promise<void> {
   const { api } = await cli.session();
   const { terminal } = cli.env;
-  const { namespace, container, ended } = target;
+  const { namespace, container, hasTerminated } = target;
   const pod = await waitForPod(
     cli,
     target,
-    (now) => containerState(now, container)?.running !== undefined || ended(now),
+    (current) => containerState(current, container)?.running !== undefined || hasTerminated(current),
   );
-  if (!ended(pod)) {
+  if (!hasTerminated(pod)) {
     if (options.tty) await cli.warn("If you don't see a command prompt, try pressing enter.");
     const path = resourcePath(podKind, namespace, target.pod, "attach");
     try {

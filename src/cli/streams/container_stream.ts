@@ -7,7 +7,7 @@ import { isRecord } from "../../lib/record.ts";
 /** The only supported subprotocol, because no other can half-close standard input. */
 export const channelProtocols = ["v5.channel.k8s.io"];
 
-const [stdin, stdout, stderr, outcome, resize, halfClose] = [0, 1, 2, 3, 4, 255];
+const [stdin, stdout, stderr, statusChannel, resize, halfClose] = [0, 1, 2, 3, 4, 255];
 
 export interface StreamOptions {
   readonly stdin: boolean;
@@ -21,7 +21,7 @@ export function streamQuery(
   command: readonly string[] = [],
 ): Query {
   return [
-    ...command.map((word) => ["command", word] as const),
+    ...command.map((arg) => ["command", arg] as const),
     ["container", container] as const,
     ...(withInput ? [["stdin", "true"] as const] : []),
     ["stdout", "true"] as const,
@@ -39,10 +39,10 @@ export async function streamContainer(
   options: StreamOptions,
 ): Promise<number> {
   const frame = (channel: number, bytes: Uint8Array): Uint8Array => {
-    const whole = new Uint8Array(bytes.length + 1);
-    whole[0] = channel;
-    whole.set(bytes, 1);
-    return whole;
+    const framed = new Uint8Array(bytes.length + 1);
+    framed[0] = channel;
+    framed.set(bytes, 1);
+    return framed;
   };
   const sendSize = () => {
     const size = terminal.size();
@@ -66,7 +66,7 @@ export async function streamContainer(
       const bytes = message.subarray(1);
       if (message[0] === stdout) await terminal.write(bytes);
       else if (message[0] === stderr) await terminal.writeError(bytes);
-      else if (message[0] === outcome) {
+      else if (message[0] === statusChannel) {
         const code = exitCode(new TextDecoder().decode(bytes));
         connection.close(1000);
         return code;

@@ -28,8 +28,8 @@ export async function streamPod(
   terminal: Parameters<typeof streamContainer>[1] = cli.env.terminal,
 ): Promise<void> {
   const session = await cli.session();
-  const where = { ...session, namespace: flags.namespace ?? session.namespace };
-  const pod = await findPod(cli.kinds, where, target, verb);
+  const scopedSession = { ...session, namespace: flags.namespace ?? session.namespace };
+  const pod = await findPod(cli.kinds, scopedSession, target, verb);
   const { name, namespace } = pod.metadata;
   if (pod.status.phase === "Succeeded" || pod.status.phase === "Failed")
     throw new Error(

@@ -1,8 +1,8 @@
 import type { RawConnection, WebSocketClientConnection } from "../../env/http.ts";
 
 /** Only v5 can half-close. With v4, the server sees the end of input only when the connection closes. */
-const [channels, halfClosing] = ["v4.channel.k8s.io", "v5.channel.k8s.io"];
-export const portProtocols = [halfClosing, channels];
+const [v4Protocol, v5Protocol] = ["v4.channel.k8s.io", "v5.channel.k8s.io"];
+export const portProtocols = [v5Protocol, v4Protocol];
 
 const [data, errors] = [0, 1];
 
@@ -17,18 +17,18 @@ export async function streamPort(local: RawConnection, pod: WebSocketClientConne
       frame.set(bytes, 1);
       await pod.send(frame);
     }
-    if (pod.protocol === halfClosing) await pod.send(Uint8Array.of(255, data));
+    if (pod.protocol === v5Protocol) await pod.send(Uint8Array.of(255, data));
     else pod.close(1000);
   })();
   // If sending fails, close the other direction too.
   sending.catch(() => pod.close(1000));
-  const named = new Set<number>();
+  const openedChannels = new Set<number>();
   let failure = "";
   try {
     for await (const message of pod.messages) {
       const channel = message[0] ?? data;
       // The first message of each channel contains only the port number.
-      if (!named.has(channel)) named.add(channel);
+      if (!openedChannels.has(channel)) openedChannels.add(channel);
       else if (channel === data) await local.write(message.subarray(1));
       else if (channel === errors) failure += new TextDecoder().decode(message.subarray(1));
     }

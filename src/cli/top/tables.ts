@@ -36,15 +36,17 @@ export interface TopPodsOptions extends Common {
   readonly sum?: true | undefined;
 }
 
-export async function showNodes(cli: Cli, wanted: TopNodesOptions): Promise<void> {
-  const { name, headers, sortBy, since, selector: labelSelector } = wanted;
+export async function showNodes(cli: Cli, options: TopNodesOptions): Promise<void> {
+  const { name, headers, sortBy, since, selector: labelSelector } = options;
   const { api } = await cli.session();
   if (since !== undefined) {
     const chosen = new Set(
       (await readList(api, nodeKind, undefined, { labelSelector })).map(({ metadata }) => metadata.name),
     );
-    const found = (await readUsageHistory(cli, since)).flatMap(({ name: of, node }) =>
-      node !== undefined && chosen.has(of) && (name ?? of) === of ? [{ name: of, ...node }] : [],
+    const found = (await readUsageHistory(cli, since)).flatMap(({ name: nodeName, node }) =>
+      node !== undefined && chosen.has(nodeName) && (name ?? nodeName) === nodeName
+        ? [{ name: nodeName, ...node }]
+        : [],
     );
     const rows = sortHistory(found, sortBy).map((node) => [node.name, ...historyCells(node)]);
     return cli.print(usageTable(["NAME", ...historyHeaders], rows, headers));
@@ -55,12 +57,12 @@ export async function showNodes(cli: Cli, wanted: TopNodesOptions): Promise<void
   if (rows.length === 0) return cli.warn("error: metrics not available yet");
   const lines = sortByUsage(rows, sortBy).map(({ name: node, usage }) => {
     const status = nodes.find(({ metadata }) => metadata.name === node)?.status;
-    const all = quantitiesOf(wanted.showCapacity === true ? status?.capacity : status?.allocatable);
-    const share = (what: string) => {
-      const whole = milliValue(all.get(what) ?? zero);
-      return whole === 0 ? "<unknown>" : `${Math.floor((100 * milliValue(usage.get(what) ?? zero)) / whole)}%`;
+    const all = quantitiesOf(options.showCapacity === true ? status?.capacity : status?.allocatable);
+    const percent = (resource: string) => {
+      const total = milliValue(all.get(resource) ?? zero);
+      return total === 0 ? "<unknown>" : `${Math.floor((100 * milliValue(usage.get(resource) ?? zero)) / total)}%`;
     };
-    return [node, cpuText(usage), share("cpu"), memoryText(usage), share("memory")];
+    return [node, cpuText(usage), percent("cpu"), memoryText(usage), percent("memory")];
   });
   return cli.print(usageTable(["NAME", "CPU(cores)", "CPU(%)", "MEMORY(bytes)", "MEMORY(%)"], lines, headers));
 }
@@ -68,34 +70,36 @@ export async function showNodes(cli: Cli, wanted: TopNodesOptions): Promise<void
 const sumOf = (all: readonly { readonly usage: Quantities }[]): Quantities =>
   all.reduce<Quantities>((sum, { usage }) => addAll(sum, usage), new Map());
 
-export async function showPods(cli: Cli, wanted: TopPodsOptions): Promise<void> {
-  const { name, selector, fieldSelector, sortBy, headers } = wanted;
+export async function showPods(cli: Cli, options: TopPodsOptions): Promise<void> {
+  const { name, selector, fieldSelector, sortBy, headers } = options;
   if (name !== undefined && selector !== undefined)
     throw new UsageError("only one of NAME or selector can be provided");
-  const every = wanted.allNamespaces === true;
+  const isAllNamespaces = options.allNamespaces === true;
   const { namespace } = await cli.session();
-  const none = every ? "No resources found" : `No resources found in ${namespace} namespace.`;
-  const titles = [...(every ? ["NAMESPACE"] : []), ...(wanted.containers === true ? ["POD"] : []), "NAME"];
-  if (wanted.since !== undefined) {
-    const rows = await pastPodRows(cli, wanted, wanted.since, every ? undefined : namespace);
-    return rows.length === 0 ? cli.warn(none) : cli.print(usageTable([...titles, ...historyHeaders], rows, headers));
+  const emptyMessage = isAllNamespaces ? "No resources found" : `No resources found in ${namespace} namespace.`;
+  const titles = [...(isAllNamespaces ? ["NAMESPACE"] : []), ...(options.containers === true ? ["POD"] : []), "NAME"];
+  if (options.since !== undefined) {
+    const rows = await pastPodRows(cli, options, options.since, isAllNamespaces ? undefined : namespace);
+    return rows.length === 0
+      ? cli.warn(emptyMessage)
+      : cli.print(usageTable([...titles, ...historyHeaders], rows, headers));
   }
   const metrics = await readMetrics(cli, {
     plural: "pods",
-    namespace: every ? undefined : namespace,
+    namespace: isAllNamespaces ? undefined : namespace,
     name,
     labelSelector: selector,
     fieldSelector,
   });
-  if (metrics.length === 0) return cli.warn(none);
+  if (metrics.length === 0) return cli.warn(emptyMessage);
   const pods = metrics.map(({ metadata, containers = [] }) => ({ ...metadata, containers, usage: sumOf(containers) }));
   // Without --sort-by, sort by namespace first.
   const ordered = sortByUsage(pods, sortBy);
-  if (every && sortBy === undefined)
+  if (isAllNamespaces && sortBy === undefined)
     ordered.sort((a, b) => (a.namespace < b.namespace ? -1 : a.namespace > b.namespace ? 1 : 0));
   const rows = ordered.flatMap((pod) => {
-    const namespaceCell = every ? [pod.namespace] : [];
-    if (wanted.containers !== true) return [[...namespaceCell, pod.name, cpuText(pod.usage), memoryText(pod.usage)]];
+    const namespaceCell = isAllNamespaces ? [pod.namespace] : [];
+    if (options.containers !== true) return [[...namespaceCell, pod.name, cpuText(pod.usage), memoryText(pod.usage)]];
     return sortByUsage(pod.containers, sortBy).map(({ name: container, usage }) => [
       ...namespaceCell,
       pod.name,
@@ -104,7 +108,7 @@ export async function showPods(cli: Cli, wanted: TopPodsOptions): Promise<void> 
       memoryText(usage),
     ]);
   });
-  if (wanted.sum === true) {
+  if (options.sum === true) {
     const total = sumOf(pods);
     const empty = titles.map(() => "");
     rows.push([...empty, "________", "________"], [...empty, cpuText(total), memoryText(total)]);

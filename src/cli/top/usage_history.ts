@@ -10,7 +10,7 @@ import { durationMs } from "../flags.ts";
 import type { SortBy } from "./metrics.ts";
 
 const minuteMs = 60_000;
-const longestMs = 24 * 60 * minuteMs;
+const maxPeriodMs = 24 * 60 * minuteMs;
 
 export interface NodeUsageHistory extends UsageHistoryReport {
   readonly name: string;
@@ -19,7 +19,7 @@ export interface NodeUsageHistory extends UsageHistoryReport {
 /** Reads the history from every node. Prints a warning for each node that does not respond. */
 export async function readUsageHistory(cli: Cli, since: string): Promise<NodeUsageHistory[]> {
   const sinceMs = durationMs(since);
-  if (sinceMs < minuteMs || sinceMs > longestMs)
+  if (sinceMs < minuteMs || sinceMs > maxPeriodMs)
     throw new UsageError(`--since ${since} must be between 1m and 24h: usage is retained for 24 hours`);
   const { api } = await cli.session();
   const search = query({ minutes: Math.ceil(sinceMs / minuteMs) });
@@ -58,6 +58,6 @@ export function historyCells({ cpuMillis, memoryBytes, minutes }: PastUsage): st
 
 /** Sorts by average usage, highest first, and then by name. */
 export function sortHistory<T extends PastUsage & { readonly name: string }>(rows: readonly T[], by?: SortBy): T[] {
-  const figure = ({ cpuMillis, memoryBytes }: T) => (by === "cpu" ? cpuMillis.average : memoryBytes.average);
-  return [...rows].sort((a, b) => (by && figure(b) - figure(a)) || (a.name < b.name ? -1 : 1));
+  const average = ({ cpuMillis, memoryBytes }: T) => (by === "cpu" ? cpuMillis.average : memoryBytes.average);
+  return [...rows].sort((a, b) => (by && average(b) - average(a)) || (a.name < b.name ? -1 : 1));
 }

@@ -50,7 +50,7 @@ export async function followUpgrade(cli: Cli, started: Upgrade): Promise<void> {
   const { clock } = cli.env;
   const printed = new Set<string>();
   const limitMs = (2 * started.timeoutSeconds + (started.soakSeconds ?? 0) + 60) * 1000;
-  let [upgrade, heardMs] = [started, clock.monotonicMs()];
+  let [upgrade, lastResponseMs] = [started, clock.monotonicMs()];
   for (;;) {
     for (const line of upgradeLines(upgrade)) {
       if (!printed.has(line)) await cli.print(line);
@@ -61,25 +61,25 @@ export async function followUpgrade(cli: Cli, started: Upgrade): Promise<void> {
     try {
       const latest = await readUpgrade(cli);
       if (latest === undefined) throw new Error("the server has no record of the upgrade");
-      [upgrade, heardMs] = [latest, clock.monotonicMs()];
+      [upgrade, lastResponseMs] = [latest, clock.monotonicMs()];
     } catch (error) {
-      if (clock.monotonicMs() - heardMs < limitMs) continue;
+      if (clock.monotonicMs() - lastResponseMs < limitMs) continue;
       throw new Error(
         `cannot follow the upgrade: ${describeError(error)}. It does not depend on this command: run "wherry upgrade --wait" on another server`,
       );
     }
   }
-  const what = upgrade.archive === undefined ? "rollback" : "upgrade";
+  const operation = upgrade.archive === undefined ? "rollback" : "upgrade";
   const skipped = upgrade.nodes.filter((node) => node.skipped !== undefined).map(({ name }) => name);
   if (upgrade.phase === "succeeded" && skipped.length > 0)
     return cli.print(
       `The other nodes are rolled back, but not ${skipped.join(", ")}. A node that returns may still run ${upgrade.version}, and works with the others.\n` +
         'Run "wherry upgrade --rollback" again then, or "wherry upgrade --rollback --local" on its host.',
     );
-  if (upgrade.phase === "succeeded") return cli.print(`The ${what} is complete.`);
-  const canGoBack = what === "upgrade" && upgrade.nodes.some(({ state }) => state === "done");
+  if (upgrade.phase === "succeeded") return cli.print(`The ${operation} is complete.`);
+  const canRollBack = operation === "upgrade" && upgrade.nodes.some(({ state }) => state === "done");
   throw new Error(
-    `the ${what} has stopped: ${upgrade.error}\nFix the cause, and run the same command to continue` +
-      (canGoBack ? ', or run "wherry upgrade --rollback"' : ""),
+    `the ${operation} has stopped: ${upgrade.error}\nFix the cause, and run the same command to continue` +
+      (canRollBack ? ', or run "wherry upgrade --rollback"' : ""),
   );
 }

@@ -47,7 +47,7 @@ export async function prepareVolumesToLeave(
   cli: Cli,
   node: string,
   pods: readonly Observed<Pod>[],
-  leftMs: () => number,
+  remainingMs: () => number,
 ): Promise<Preparation> {
   const cluster = await volumeCluster(cli);
   const [errors, staying]: [string[], string[]] = [[], []];
@@ -69,7 +69,7 @@ export async function prepareVolumesToLeave(
       if (first?.name !== name || first.record.standby === undefined) continue;
       if (!group.workloads.some(({ pod }) => leaving.has(pod?.metadata.uid ?? ""))) continue;
       const onProgress = (line: string) => void cli.print(line);
-      const problem = await prepareGroup(cluster, group, first, servers, { leftMs, onProgress });
+      const problem = await prepareGroup(cluster, group, first, servers, { remainingMs, onProgress });
       const claims = group.members.map((member) => `${first.volume.spec.claimRef?.namespace}/${titleOf(member)}`);
       if (problem === undefined) continue;
       if (isRunningOnAll(group, input.pods ?? [], servers)) {
@@ -112,7 +112,7 @@ async function prepareGroup(
   group: ReplicaGroup,
   { name, record }: Member,
   available: readonly string[],
-  { leftMs, onProgress }: { readonly leftMs: () => number; readonly onProgress: (line: string) => void },
+  { remainingMs, onProgress }: { readonly remainingMs: () => number; readonly onProgress: (line: string) => void },
 ): Promise<string | undefined> {
   const [hold] = group.members.flatMap(({ volume }) => holdOf(volume) ?? []);
   if (hold !== undefined) return describeHold(hold);
@@ -128,11 +128,11 @@ async function prepareGroup(
   const target = servers.find((_, index) => obstacles[index] === undefined);
   if (target === undefined) return [...new Set(obstacles)].join("; ") || "no other server is ready";
   if (target !== record.standby || record.state === "Copying")
-    return prepareStandby(cluster, name, target, { onProgress, timeoutMs: Math.min(leftMs(), dayMs) }).then(
+    return prepareStandby(cluster, name, target, { onProgress, timeoutMs: Math.min(remainingMs(), dayMs) }).then(
       () => undefined,
       describeError,
     );
-  return (await waitForRound(cluster, names, Math.min(leftMs(), catchUpMs))) ?? whyNotProtected(cluster, names);
+  return (await waitForRound(cluster, names, Math.min(remainingMs(), catchUpMs))) ?? whyNotProtected(cluster, names);
 }
 
 /** Checks the replica records, because a replication round can succeed but omit files, as in a nested subvolume. */

@@ -22,7 +22,7 @@ export async function waitForVolumesToLeave(
   cli: Cli,
   node: string,
   staying: readonly string[],
-  leftMs: () => number,
+  remainingMs: () => number,
 ): Promise<string[]> {
   const { client, clock } = await volumeCluster(cli);
   const { items } = await client.listAll(persistentVolumeKind).catch((error) => {
@@ -51,7 +51,7 @@ export async function waitForVolumesToLeave(
       const { status } = await client.get(nodeKind, { name: record.holder });
       const isReady = status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
       if (isReady && movingStates.includes(record.state) && !record.reason) activeAtMs = clock.monotonicMs();
-      if (leftMs() === 0 || clock.monotonicMs() - activeAtMs > startTimeoutMs)
+      if (remainingMs() === 0 || clock.monotonicMs() - activeAtMs > startTimeoutMs)
         return [`volume ${name} has not left ${node}: ${isReady ? whyStuck(record) : `${record.holder} is not ready`}`];
       await sleep(clock, pollMs);
     }

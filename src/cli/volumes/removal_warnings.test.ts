@@ -28,7 +28,7 @@ test("removing a member distinguishes a lost volume, a copy to promote and a los
   expect(warning(behind, "c")).toBeUndefined();
 });
 
-test("the pools decide which copy is offered, not the record", () => {
+test("offers a copy based on the nodes' pools, not on the replica record", () => {
   expect(warning({ standby: "b", state: "Protected" }, "a")).toContain("has no complete copy");
   const former = { node: "c", volume: "pv-db", ageMs: 5000 };
   expect(warning({ standby: "b", state: "Copying" }, "a", [former])).toEndWith("wherry volume promote pv-db --to c");

@@ -54,9 +54,11 @@ export async function printTrashTable(cli: Cli, deletions: readonly Deletion[]):
     const { id, keptBecause, entries } = deletion;
     if (keptBecause === undefined) continue;
     const part = entries.find(({ volume, hostPath }) => hostPath === undefined && !volume.spec.claimRef?.name);
-    const back = part ? `copy it from ${part.path} on node ${part.nodeName}` : `${undeleteCommand(deletion)} --replace`;
+    const recovery = part
+      ? `copy it from ${part.path} on node ${part.nodeName}`
+      : `${undeleteCommand(deletion)} --replace`;
     await cli.warn(
-      `${id} is kept because ${describeKeepReason(keptBecause)}.\n  To get it back: ${back}\n  To delete it: wherry volume purge --id ${id}`,
+      `${id} is kept because ${describeKeepReason(keptBecause)}.\n  To get it back: ${recovery}\n  To delete it: wherry volume purge --id ${id}`,
     );
   }
 }

@@ -46,17 +46,19 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
   const namespace = isNode ? undefined : session.namespace;
   const [past, nodes, storageClasses, volumes, claims, services, events, allPods, parts] = await Promise.all([
     pastEvents(api, namespace, cli.env.clock.now()),
-    allowed(readList(api, nodeKind, undefined)),
-    allowed(readList(api, storageClassKind, undefined)),
-    allowed(readList(api, persistentVolumeKind, undefined)),
-    isNode ? [] : allowed(readList(api, persistentVolumeClaimKind, namespace)),
-    isNode ? [] : allowed(readList(api, serviceKind, namespace)),
-    allowed(readList(api, eventKind, namespace, isNode ? { fieldSelector: `involvedObject.name=${name}` } : {})),
+    emptyIfForbidden(readList(api, nodeKind, undefined)),
+    emptyIfForbidden(readList(api, storageClassKind, undefined)),
+    emptyIfForbidden(readList(api, persistentVolumeKind, undefined)),
+    isNode ? [] : emptyIfForbidden(readList(api, persistentVolumeClaimKind, namespace)),
+    isNode ? [] : emptyIfForbidden(readList(api, serviceKind, namespace)),
+    emptyIfForbidden(
+      readList(api, eventKind, namespace, isNode ? { fieldSelector: `involvedObject.name=${name}` } : {}),
+    ),
     readList(api, podKind, namespace, isNode ? { fieldSelector: `spec.nodeName=${name}` } : {}),
     isNode ? [] : Promise.all([replicaSetKind, jobKind, cronJobKind].map((one) => anyList(session, one))),
   ]);
   const owners = ownersOf(parts.flat());
-  const workload = await theWorkload(cli, { kind, object }, allPods, owners);
+  const workload = await findWorkload(cli, { kind, object }, allPods, owners);
   const pods =
     kind === podKind
       ? allPods.filter(({ metadata }) => metadata.name === name)
@@ -64,26 +66,28 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
         ? allPods.filter((pod) => selectsPod(selectorOf(object) ?? {}, pod))
         : isNode
           ? allPods
-          : allPods.filter((pod) => owners.above(pod.metadata).some(({ uid }) => uid === object.metadata?.uid));
-  const concerned =
+          : allPods.filter((pod) => owners.ancestors(pod.metadata).some(({ uid }) => uid === object.metadata?.uid));
+  const relatedServices =
     kind === serviceKind
       ? services.filter(({ metadata }) => metadata.name === name)
       : isNode || (kind === podKind && workload !== undefined)
         ? []
         : servicesOfApp({ name, labels: workload?.labels, pods }, services, allPods);
   const ingresses =
-    concerned.length === 0 ? [] : ingressesTo(concerned, await allowed(readList(api, ingressKind, namespace)));
+    relatedServices.length === 0
+      ? []
+      : ingressesTo(relatedServices, await emptyIfForbidden(readList(api, ingressKind, namespace)));
   const [, allJobs = []] = parts;
   // Sound: these objects were listed as Jobs.
   const jobs = (allJobs as readonly unknown[] as readonly Observed<Job>[]).filter(({ metadata }) =>
-    [metadata, ...owners.above(metadata)].some(({ uid }) => uid === object.metadata?.uid),
+    [metadata, ...owners.ancestors(metadata)].some(({ uid }) => uid === object.metadata?.uid),
   );
   const [settings, lastLogLines, closedPorts, metrics, closedRoutes, { tlsSecrets }, sources] = await Promise.all([
-    isNode ? [] : settingsOf(session, pods),
-    wordsOf(session, pods.filter((pod) => isPodFailing(pod, cli.env.clock.now())).slice(0, 3)),
-    findClosedPorts(cli, { pods, services: concerned, ingresses }),
+    isNode ? [] : configTimesOf(session, pods),
+    lastLogLinesOf(session, pods.filter((pod) => isPodFailing(pod, cli.env.clock.now())).slice(0, 3)),
+    findClosedPorts(cli, { pods, services: relatedServices, ingresses }),
     readMetrics(cli, { plural: "pods", namespace }).catch(() => []),
-    concerned.length === 0 ? [] : readClosedRoutes(cli, namespace),
+    relatedServices.length === 0 ? [] : readClosedRoutes(cli, namespace),
     readIngressChecks(api, ingresses, namespace),
     isNode ? [] : visibleSources(cli),
   ]);
@@ -95,12 +99,12 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
     events,
     past,
     nodes,
-    services: concerned,
+    services: relatedServices,
     ingresses,
     tlsSecrets,
     jobs,
     closedRoutes: closedRoutes.filter((route) =>
-      concerned.some(({ metadata }) => route.services.includes(metadata.name)),
+      relatedServices.some(({ metadata }) => route.services.includes(metadata.name)),
     ),
     claims: claims.filter(({ metadata }) =>
       pods.some(({ spec }) => spec.volumes?.some((one) => one.persistentVolumeClaim?.claimName === metadata.name)),
@@ -122,7 +126,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
   };
 }
 
-const rememberedMs = 7 * 86_400_000;
+const historyPeriodMs = 7 * 86_400_000;
 
 /**
  * Reads the event history. A node's events are in the default namespace. Empty if the server has no history, because it
@@ -133,14 +137,14 @@ export async function pastEvents(
   namespace = "default",
   nowMs = 0,
 ): Promise<readonly Observed<Event>[]> {
-  return readEventHistory(api, namespace, nowMs - rememberedMs).catch((error: unknown) => {
+  return readEventHistory(api, namespace, nowMs - historyPeriodMs).catch((error: unknown) => {
     if (error instanceof StatusError) return [];
     throw error;
   });
 }
 
 /** Resolves to an empty list if the request is forbidden. */
-async function allowed<T>(list: Promise<readonly T[]>): Promise<readonly T[]> {
+async function emptyIfForbidden<T>(list: Promise<readonly T[]>): Promise<readonly T[]> {
   return list.catch((error: unknown) => {
     if (error instanceof StatusError && error.code === 403) return [];
     throw error;
@@ -148,7 +152,7 @@ async function allowed<T>(list: Promise<readonly T[]>): Promise<readonly T[]> {
 }
 
 async function anyList({ api, namespace }: Session, kind: AnyKind): Promise<readonly AnyObject[]> {
-  return allowed(readAnyList(api, kind, namespace, {}).then(({ items }) => items));
+  return emptyIfForbidden(readAnyList(api, kind, namespace, {}).then(({ items }) => items));
 }
 
 function selectsPod(selector: Readonly<Record<string, string>>, { metadata }: Observed<Pod>): boolean {
@@ -157,7 +161,7 @@ function selectsPod(selector: Readonly<Record<string, string>>, { metadata }: Ob
 }
 
 /** Finds the workload that owns the diagnosed pods. */
-async function theWorkload(
+async function findWorkload(
   cli: Cli,
   { kind, object }: DiagnosisTarget,
   pods: readonly Observed<Pod>[],
@@ -169,10 +173,10 @@ async function theWorkload(
     kind === podKind
       ? pods.find(({ metadata }) => metadata.name === object.metadata?.name)
       : pods.find((one) => selectsPod(selectorOf(object) ?? {}, one));
-  const above = (one: Observed<Pod>) => owners.above(one.metadata).at(-1);
+  const topOwner = (one: Observed<Pod>) => owners.ancestors(one.metadata).at(-1);
   // A Service that selects no pods was most likely meant for the workload of the same name.
-  const namesake = () => pods.map(above).find((owner) => owner?.name === object.metadata?.name);
-  const top = pod !== undefined ? above(pod) : kind === serviceKind ? namesake() : undefined;
+  const namesake = () => pods.map(topOwner).find((owner) => owner?.name === object.metadata?.name);
+  const top = pod !== undefined ? topOwner(pod) : kind === serviceKind ? namesake() : undefined;
   const topKind = top && cli.kinds.kinds.find((one) => one.kind === top.kind && one.apiVersion === top.apiVersion);
   if (top === undefined || topKind === undefined) return undefined;
   const { api, namespace } = await cli.session();
@@ -183,7 +187,7 @@ async function theWorkload(
 const metadataOnly = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io,application/json";
 
 /** Reads when the pods' ConfigMaps and Secrets were written. Only their metadata is requested. */
-async function settingsOf({ api, namespace }: Session, pods: readonly Observed<Pod>[]): Promise<Setting[]> {
+async function configTimesOf({ api, namespace }: Session, pods: readonly Observed<Pod>[]): Promise<Setting[]> {
   const names = new Map<string, Setting["kind"]>();
   for (const { spec, metadata } of pods) {
     const { secrets, configMaps } = podReferences(spec, metadata.name);
@@ -193,9 +197,9 @@ async function settingsOf({ api, namespace }: Session, pods: readonly Observed<P
   const read = async ([path, kind]: readonly [string, Setting["kind"]]): Promise<Setting[]> => {
     const name = path.slice(path.indexOf("/") + 1);
     const resource = resourcePath(kind === "Secret" ? secretKind : configMapKind, namespace, name);
-    const answer = await api.json({ method: "GET", path: resource, accept: metadataOnly }).catch(() => undefined);
+    const response = await api.json({ method: "GET", path: resource, accept: metadataOnly }).catch(() => undefined);
     // Sound: the server returns a validated object.
-    const metadata = (answer as AnyObject | undefined)?.metadata;
+    const metadata = (response as AnyObject | undefined)?.metadata;
     const createdMs = timeMs(metadata?.creationTimestamp);
     if (metadata === undefined || createdMs === undefined) return [];
     const writes = Array.isArray(metadata.managedFields) ? metadata.managedFields : [];
@@ -205,20 +209,20 @@ async function settingsOf({ api, namespace }: Session, pods: readonly Observed<P
   return (await Promise.all([...names].map(read))).flat();
 }
 
-const wordCount = 10;
+const tailLineCount = 10;
 
-async function wordsOf({ api }: Session, pods: readonly Observed<Pod>[]): Promise<LastLogLines[]> {
-  const ended = pods.flatMap((pod) =>
+async function lastLogLinesOf({ api }: Session, pods: readonly Observed<Pod>[]): Promise<LastLogLines[]> {
+  const terminated = pods.flatMap((pod) =>
     statusesOf(pod)
       .filter((status) => lastTermination(status) !== undefined)
       .map((status) => ({ pod: pod.metadata, status })),
   );
-  const read = async ({ pod, status }: (typeof ended)[number]): Promise<LastLogLines[]> => {
+  const read = async ({ pod, status }: (typeof terminated)[number]): Promise<LastLogLines[]> => {
     const previous = status.state?.terminated === undefined;
     const tail: string[] = [];
     try {
       const path = resourcePath(podKind, pod.namespace, pod.name, "log");
-      const select = query({ container: status.name, previous, tailLines: wordCount });
+      const select = query({ container: status.name, previous, tailLines: tailLineCount });
       for await (const line of readLines(await api.stream({ method: "GET", path, accept: "*/*", query: select })))
         tail.push(line);
     } catch {
@@ -226,5 +230,5 @@ async function wordsOf({ api }: Session, pods: readonly Observed<Pod>[]): Promis
     }
     return tail.length === 0 ? [] : [{ pod: pod.name, container: status.name, lines: tail }];
   };
-  return (await Promise.all(ended.map(read))).flat();
+  return (await Promise.all(terminated.map(read))).flat();
 }

@@ -21,7 +21,7 @@ function probe(errorText: string): Promise<boolean> {
   return isPortClosed({ api, clock }, { namespace: "shop", name: "web" }, 80);
 }
 
-test("a probe half-closes its connection, and reports only a refusal as a closed port", async () => {
+test("a probe half-closes its connection, and reports a port as closed only if the connection is refused", async () => {
   expect(await probe("")).toBe(false);
   expect(await probe("error forwarding port 80 to pod: timed out")).toBe(false);
   expect(await probe("error forwarding port 80 to pod: connection refused")).toBe(true);

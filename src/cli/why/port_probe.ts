@@ -8,7 +8,7 @@ import { portProtocols } from "../streams/port_stream.ts";
  * An open port rarely costs this much, because most servers close a connection that the client has half-closed.
  */
 const timeoutMs = 3000;
-const [halfClosing] = portProtocols;
+const [v5Protocol] = portProtocols;
 const errors = 1;
 
 /** True if nothing listens on a port of a pod. Connects and disconnects without sending data. */
@@ -21,7 +21,7 @@ export async function isPortClosed(
   const connection = await api.webSocket(path, [["ports", String(port)]], portProtocols);
   const timer = clock.schedule(timeoutMs, () => connection.close(1000));
   try {
-    if (connection.protocol === halfClosing) await connection.send(Uint8Array.of(255, 0)).catch(() => undefined);
+    if (connection.protocol === v5Protocol) await connection.send(Uint8Array.of(255, 0)).catch(() => undefined);
     let errorText = "";
     for await (const message of connection.messages)
       if (message[0] === errors) errorText += new TextDecoder().decode(message.subarray(1));

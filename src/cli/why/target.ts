@@ -33,7 +33,7 @@ export interface DiagnosisTarget {
   readonly object: AnyObject;
 }
 
-function whereAllowed(error: unknown): undefined {
+function ignoreForbidden(error: unknown): undefined {
   if (!(error instanceof StatusError && error.code === 403)) throw error;
 }
 
@@ -44,8 +44,8 @@ export async function findTarget(cli: Cli, args: readonly string[]): Promise<Dia
     const object = await findObject(api, resourcePath(kind, namespace, name));
     return object && { kind, object };
   };
-  const [word = ""] = args;
-  if (args.length > 1 || word.includes("/")) {
+  const [argument = ""] = args;
+  if (args.length > 1 || argument.includes("/")) {
     const { kind, name } = parseOne(cli.kinds, args, "why");
     if (!supportedKinds.includes(kind))
       throw new UsageError(`cannot diagnose a ${kind.kind}: wherry why supports workloads, pods, Services and nodes`);
@@ -54,13 +54,13 @@ export async function findTarget(cli: Cli, args: readonly string[]): Promise<Dia
     throw new Error(`there is no ${kind.singular} "${name}"${kind.namespaced ? ` in the namespace ${namespace}` : ""}`);
   }
   // A user who may not read nodes may still diagnose an application.
-  const found = await Promise.all(supportedKinds.map((kind) => read(kind, word).catch(whereAllowed)));
+  const found = await Promise.all(supportedKinds.map((kind) => read(kind, argument).catch(ignoreForbidden)));
   const first = found.find((one) => one !== undefined);
   if (first !== undefined) return first;
   // Pod names are long, so accept a prefix.
   const { items } = await readAnyList(api, podKind, namespace, {});
-  const pod = items.find(({ metadata }) => metadata?.name?.startsWith(word));
+  const pod = items.find(({ metadata }) => metadata?.name?.startsWith(argument));
   if (pod !== undefined) return { kind: podKind, object: pod };
-  const where = `there is no application, pod or node "${word}" in the namespace ${namespace}`;
-  throw new Error(`${where}. List all pods with "wherry get pods -A", and select a namespace with -n`);
+  const problem = `there is no application, pod or node "${argument}" in the namespace ${namespace}`;
+  throw new Error(`${problem}. List all pods with "wherry get pods -A", and select a namespace with -n`);
 }

@@ -7,10 +7,10 @@ import { wrapText } from "../output/word_wrap.ts";
 const stepsShown = 12;
 
 /** Formats a diagnosis: the problem first, and the fix last, next to the prompt. */
-export function whyText(found: Diagnosis, nowMs: number, width: number): string {
-  const where = found.namespace === undefined ? "" : ` in ${found.namespace}`;
-  const text = [`${found.subject}${where}: ${found.state}`];
-  const [first, ...others] = found.causes;
+export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): string {
+  const inNamespace = diagnosis.namespace === undefined ? "" : ` in ${diagnosis.namespace}`;
+  const text = [`${diagnosis.subject}${inNamespace}: ${diagnosis.state}`];
+  const [first, ...others] = diagnosis.causes;
   if (first === undefined) text.push("", "No problems found.");
   else {
     text.push("", ...wrapText(`Why: ${sentence(first.summary)}`, width, "     "));
@@ -18,10 +18,10 @@ export function whyText(found: Diagnosis, nowMs: number, width: number): string 
       text.push(...wrapText(printable(first.evidence.replaceAll("\n", " ")), width, "     ", "     "));
     for (const { summary } of others) text.push(...wrapText(`Also: ${sentence(summary)}`, width, "     "));
   }
-  if (found.timeline.length > 0) {
-    const shown = found.timeline.slice(-stepsShown);
-    const left = found.timeline.length - shown.length;
-    text.push("", `What happened${left === 0 ? "" : ` (${left} earlier steps are in -o json)`}`);
+  if (diagnosis.timeline.length > 0) {
+    const shown = diagnosis.timeline.slice(-stepsShown);
+    const omitted = diagnosis.timeline.length - shown.length;
+    text.push("", `What happened${omitted === 0 ? "" : ` (${omitted} earlier steps are in -o json)`}`);
     const age = (step: Step) => `${humanDuration(Math.max(0, nowMs - step.atMs))} ago`;
     const column = Math.max(...shown.map((step) => age(step).length)) + 4;
     for (const step of shown) {
@@ -30,19 +30,19 @@ export function whyText(found: Diagnosis, nowMs: number, width: number): string 
       text.push(...wrapText(`${printable(step.text)}${times}`, width, " ".repeat(column), start));
     }
   }
-  const [pod, ...containers] = found.containers;
+  const [pod, ...containers] = diagnosis.containers;
   if (pod !== undefined) {
     text.push("", `Pod ${pod}`);
     for (const line of containers) text.push(...wrapText(line, width, "    ", "  "));
   }
-  for (const { pod: of, container, lines, endedMs } of found.lastLogLines)
+  for (const { pod: podName, container, lines, endedMs } of diagnosis.lastLogLines)
     text.push(
       "",
-      `Last log lines of ${container} ${endedMs === undefined ? "before it exited" : `in ${of}, which exited ${humanDuration(Math.max(0, nowMs - endedMs))} ago`}`,
+      `Last log lines of ${container} ${endedMs === undefined ? "before it exited" : `in ${podName}, which exited ${humanDuration(Math.max(0, nowMs - endedMs))} ago`}`,
       ...lines.map((line) => `  ${printable(line)}`),
     );
   // Do not wrap the command, so that it can be copied.
-  for (const { remedy } of found.causes.slice(0, 1))
+  for (const { remedy } of diagnosis.causes.slice(0, 1))
     text.push("", ...wrapText(`${sentence(remedy.text)}:`, width), `  ${remedy.command}`);
   return text.join("\n");
 }

@@ -27,19 +27,19 @@ interface Owned {
 /** Resolves ownership: a pod's ReplicaSet and its Deployment, or a Job's CronJob. */
 export function ownersOf(parts: readonly AnyObject[]) {
   const byUid = new Map(parts.map((part) => [part.metadata?.uid ?? "", part]));
-  const above = (metadata: Owned): Owner[] => {
+  const ancestors = (metadata: Owned): Owner[] => {
     const owner = metadata.ownerReferences?.find(({ controller }) => controller === true);
     if (owner === undefined) return [];
     // Sound: the server checked its metadata against the published type.
     const next = byUid.get(owner.uid)?.metadata as Owned | undefined;
-    return [owner, ...(next === undefined ? [] : above(next))];
+    return [owner, ...(next === undefined ? [] : ancestors(next))];
   };
   /** The names of the objects that an object owns, directly or indirectly. */
-  const below = (uid: string): string[] =>
+  const descendantNames = (uid: string): string[] =>
     parts
-      .filter(({ metadata }) => above((metadata ?? {}) as Owned).some((owner) => owner.uid === uid))
+      .filter(({ metadata }) => ancestors((metadata ?? {}) as Owned).some((owner) => owner.uid === uid))
       .flatMap(({ metadata }) => metadata?.name ?? []);
-  return { above, below };
+  return { ancestors, descendantNames };
 }
 
 export async function workloadView(
@@ -62,19 +62,19 @@ export async function workloadView(
       ? // Sound: objects of these kinds were checked by the server.
         ({ type, object: object as unknown as Observed<Deployment & StatefulSet & DaemonSet> } as Workload)
       : undefined;
-  const past = revised === undefined ? [] : await rolloutHistory(session, revised).catch(() => []);
+  const history = revised === undefined ? [] : await rolloutHistory(session, revised).catch(() => []);
   const revisions: Revision[] = [];
-  for (const { number, madeAt, isReused, template: old } of past) {
+  for (const { number, createdAt, isReused, template: old } of history) {
     if (old.spec === undefined) continue;
-    const [madeMs, previousMs] = [timeMs(madeAt) ?? 0, revisions.at(-1)?.atMs ?? 0];
-    const isRollback = isReused === true || madeMs < previousMs;
-    const rolledBackMs = isRollback && number === past.at(-1)?.number ? templateWrittenMs(object) : undefined;
-    const atMs = Math.max(madeMs, previousMs, rolledBackMs ?? 0);
+    const [createdMs, previousMs] = [timeMs(createdAt) ?? 0, revisions.at(-1)?.atMs ?? 0];
+    const isRollback = isReused === true || createdMs < previousMs;
+    const rolledBackMs = isRollback && number === history.at(-1)?.number ? templateWrittenMs(object) : undefined;
+    const atMs = Math.max(createdMs, previousMs, rolledBackMs ?? 0);
     revisions.push({ number, atMs, isTimeUnknown: isRollback && rolledBackMs === undefined, template: old.spec });
   }
   const nodes = isRecord(object.status) ? object.status.desiredNumberScheduled : undefined;
   const replicas = type === "CronJob" ? 0 : (spec.replicas ?? nodes);
-  const own = pods.filter(({ metadata }) => owners.above(metadata).some((owner) => owner.uid === uid));
+  const own = pods.filter(({ metadata }) => owners.ancestors(metadata).some((owner) => owner.uid === uid));
   return {
     rollout: rolloutOf(type, object, own, cli.env.clock.now()),
     kind: type,
@@ -86,7 +86,7 @@ export async function workloadView(
     replicas: typeof replicas === "number" ? replicas : undefined,
     template: template.spec,
     labels: template.metadata?.labels ?? {},
-    parts: owners.below(uid),
+    parts: owners.descendantNames(uid),
     revisions,
   };
 }

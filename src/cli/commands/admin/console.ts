@@ -6,7 +6,7 @@ import { durationMs } from "../../flags.ts";
 import { publishConsole, unpublishConsole } from "../../objects/console_host.ts";
 
 /** `link` is under the console's hostname, if it has one. */
-const Given = z.object({ code: z.string(), address: z.string(), link: z.string().optional() });
+const SignInCode = z.object({ code: z.string(), address: z.string(), link: z.string().optional() });
 
 export function define(cli: Cli) {
   return new Command()
@@ -29,7 +29,7 @@ export function define(cli: Cli) {
       if (removeHost) return unpublishConsole(cli);
       if (host !== undefined) await publishConsole(cli, host, tls ?? "auto", timeout ?? 120_000);
       const { api } = await cli.session();
-      const { code, address, link } = Given.parse(await api.json({ method: "POST", path: "/console/code" }));
+      const { code, address, link } = SignInCode.parse(await api.json({ method: "POST", path: "/console/code" }));
       if (link !== undefined && !direct) return cli.print(link);
       // On a server, the kubeconfig has 127.0.0.1, which a browser on another host cannot use.
       const isLocal = URL.parse(api.server)?.hostname === "127.0.0.1";

@@ -24,7 +24,7 @@ const lists: Readonly<Record<string, readonly object[]>> = {
   nodes: [node("a"), node("b"), node("c")],
   leases: ["a", "b", "c"].map((name) => ({ metadata: { name }, spec: { renewTime: at(0) } })),
 };
-const well: HostDiagnostics = {
+const healthyHost: HostDiagnostics = {
   hostName: "a",
   disks: [{ path: "/var/lib/wherry", sizeBytes: 100e9, availableBytes: 60e9, inodes: 1e6, freeInodes: 9e5 }],
   memory: { totalBytes: 4e9, availableBytes: 2e9, swapBytes: 0, freeSwapBytes: 0 },
@@ -40,13 +40,13 @@ const well: HostDiagnostics = {
 };
 
 interface Fault {
-  readonly machine?: Partial<HostDiagnostics>;
+  readonly host?: Partial<HostDiagnostics>;
   readonly lists?: Readonly<Record<string, readonly object[]>>;
   readonly members?: readonly object[];
   readonly backup?: object | "none";
 }
 
-function situation(fault: Fault, more: CliTestOptions = {}): CliTestOptions {
+function withFault(fault: Fault, more: CliTestOptions = {}): CliTestOptions {
   const respond: Responder = ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
     if (path === "/wherry/v1/members")
@@ -62,9 +62,9 @@ function situation(fault: Fault, more: CliTestOptions = {}): CliTestOptions {
     respond,
     runningNode: "/var/lib/wherry",
     files: { "/var/lib/wherry": "", "/var/lib/wherry/pki/ca.crt": "" },
-    machine: {
-      inspect: async () => ({ ...well, ...fault.machine }),
-      run: () => Promise.reject(new Error("nothing is to be run")),
+    hostInspector: {
+      inspect: async () => ({ ...healthyHost, ...fault.host }),
+      run: () => Promise.reject(new Error("no command is expected")),
     },
     ...more,
   };
@@ -80,11 +80,11 @@ const pod = (more: object) => ({
 const faults: readonly (readonly [name: string, fault: Fault, id: string, command: string])[] = [
   [
     "a full disk",
-    { machine: { disks: [{ path: "/", sizeBytes: 100e9, availableBytes: 4e9, inodes: 0, freeInodes: 0 }] } },
+    { host: { disks: [{ path: "/", sizeBytes: 100e9, availableBytes: 4e9, inodes: 0, freeInodes: 0 }] } },
     "DiskFull",
     "wherry images prune",
   ],
-  ["a clock that nobody sets", { machine: { clockSynchronised: false } }, "ClockFree", "timedatectl set-ntp true"],
+  ["a clock without NTP", { host: { clockSynchronised: false } }, "ClockFree", "timedatectl set-ntp true"],
   [
     "a server whose clock is off",
     { lists: { leases: [{ metadata: { name: "b" }, spec: { renewTime: at(-2) } }] } },
@@ -108,13 +108,13 @@ const faults: readonly (readonly [name: string, fault: Fault, id: string, comman
   ],
   [
     "Docker without live-restore",
-    { machine: { docker: { version: "28", liveRestore: false, rootDir: "/var/lib/docker", storageDriver: "" } } },
+    { host: { docker: { version: "28", liveRestore: false, rootDir: "/var/lib/docker", storageDriver: "" } } },
     "NoLiveRestore",
     `printf '%s\\n' '{"log-driver":"journald","live-restore":true}' > /etc/docker/daemon.json`,
   ],
-  ["no Docker", { machine: { docker: { problem: "ENOENT" } } }, "DockerAway", "systemctl restart docker"],
+  ["no Docker", { host: { docker: { problem: "ENOENT" } } }, "DockerAway", "systemctl restart docker"],
   ["no backup", { backup: "none" }, "NoBackup", "wherry backup schedule"],
-  ["a backup that failed", { backup: { problem: "no room" } }, "BackupFailed", "wherry backup schedule"],
+  ["a backup that failed", { backup: { problem: "disk full" } }, "BackupFailed", "wherry backup schedule"],
   [
     "a server that is lost",
     { members: [member("a"), member("b"), member("c", false)] },
@@ -123,9 +123,9 @@ const faults: readonly (readonly [name: string, fault: Fault, id: string, comman
   ],
   ["an even number of servers", { members: [member("a"), member("b")] }, "EvenMembers", "wherry witness"],
   [
-    "a port that another program has",
+    "a port that another process uses",
     {
-      machine: { listening: [{ protocol: "TCP", port: 80, program: "apache2" }] },
+      host: { listening: [{ protocol: "TCP", port: 80, program: "apache2" }] },
       lists: { pods: [pod({})] },
     },
     "PortTaken",
@@ -133,7 +133,7 @@ const faults: readonly (readonly [name: string, fault: Fault, id: string, comman
   ],
   [
     "no memory",
-    { machine: { memory: { totalBytes: 1e9, availableBytes: 3e7, swapBytes: 0, freeSwapBytes: 0 } } },
+    { host: { memory: { totalBytes: 1e9, availableBytes: 3e7, swapBytes: 0, freeSwapBytes: 0 } } },
     "MemoryShort",
     "wherry top pods",
   ],
@@ -153,10 +153,10 @@ const faults: readonly (readonly [name: string, fault: Fault, id: string, comman
     "ClaimUnbound",
     "wherry describe pvc data -n shop",
   ],
-  ["too few inotify instances", { machine: { inotify: { used: 126, limit: 128 } } }, "InotifyShort", "sysctl -p"],
+  ["too few inotify instances", { host: { inotify: { used: 126, limit: 128 } } }, "InotifyShort", "sysctl -p"],
   [
-    "a node that does not start with the machine",
-    { machine: { units: { wherry: "disabled", docker: "enabled" } } },
+    "a node that does not start at boot",
+    { host: { units: { wherry: "disabled", docker: "enabled" } } },
     "NotAtBoot",
     "systemctl enable wherry",
   ],
@@ -165,14 +165,14 @@ const faults: readonly (readonly [name: string, fault: Fault, id: string, comman
 describe("doctor finds", () => {
   for (const [name, fault, id, command] of faults)
     test(name, async () => {
-      const { out, code } = await wherry(["doctor", "-o", "json"], situation(fault));
+      const { out, code } = await wherry(["doctor", "-o", "json"], withFault(fault));
       expect(JSON.parse(out)).toEqual([expect.objectContaining({ id, command: expect.stringContaining(command) })]);
       expect(code).toBe(1);
     });
 });
 
 test("doctor reports an app that is down once, and retains the pod's finding for scripts", async () => {
-  const down = situation({ lists: { pods: [pod({ status: { phase: "Running", conditions: [ready("False")] } })] } });
+  const down = withFault({ lists: { pods: [pod({ status: { phase: "Running", conditions: [ready("False")] } })] } });
   const { out, code } = await wherry(["doctor", "-o", "json"], down);
   const command = "wherry why pod/web-1 -n shop";
   expect(JSON.parse(out)).toMatchObject([
@@ -185,43 +185,46 @@ test("doctor reports an app that is down once, and retains the pod's finding for
 
 test("doctor recognises its own node if the executable was renamed", async () => {
   const listening = [{ protocol: "TCP", port: 6443, program: "k8s", isWherry: true }] as const;
-  expect((await wherry(["doctor"], situation({ machine: { listening } }))).code).toBe(0);
+  expect((await wherry(["doctor"], withFault({ host: { listening } }))).code).toBe(0);
 });
 
-test("doctor finds nothing where all is well", async () => {
-  const { code, out } = await wherry(["doctor"], situation({}));
+test("doctor reports no problems for a healthy cluster", async () => {
+  const { code, out } = await wherry(["doctor"], withFault({}));
   expect([code, out]).toEqual([0, "Checked the cluster and this host: no problems found.\n"]);
 });
 
-test("doctor looks at the machine also while the API is away", async () => {
+test("doctor checks the host even if the API is unreachable", async () => {
   const respond: Responder = () => {
     throw new Error("connection refused");
   };
-  const { code, out } = await wherry(["doctor"], situation({ machine: { clockSynchronised: false } }, { respond }));
+  const { code, out } = await wherry(["doctor"], withFault({ host: { clockSynchronised: false } }, { respond }));
   expect(code).toBe(1);
   expect(out).toMatch(/^HIGH {4}the API server is not responding/);
   expect(out).toContain("MEDIUM  this host's clock is not synchronized (NTP)\n");
 });
 
-test("doctor --fix asks for each, runs what was agreed to, and counts what is left", async () => {
+test("doctor --fix prompts for each fix, runs the confirmed ones, and fails if a problem remains", async () => {
   const ran: string[] = [];
-  const fault = { machine: { clockSynchronised: false, inotify: { used: 126, limit: 128 } } };
-  const machine = {
-    inspect: async () => ({ ...well, ...fault.machine }),
+  const fault = { host: { clockSynchronised: false, inotify: { used: 126, limit: 128 } } };
+  const hostInspector = {
+    inspect: async () => ({ ...healthyHost, ...fault.host }),
     run: async (line: string) => {
       ran.push(line);
       return 0;
     },
   };
-  const asked = await wherry(["doctor", "--fix"], situation(fault, { machine, terminal: true, input: "no\nyes\n" }));
-  expect([ran, asked.code]).toEqual([["timedatectl set-ntp true"], 1]);
-  expect((await wherry(["doctor", "--fix"], situation(fault, { machine }))).err).toContain("add --yes");
+  const interactive = await wherry(
+    ["doctor", "--fix"],
+    withFault(fault, { hostInspector, terminal: true, input: "no\nyes\n" }),
+  );
+  expect([ran, interactive.code]).toEqual([["timedatectl set-ntp true"], 1]);
+  expect((await wherry(["doctor", "--fix"], withFault(fault, { hostInspector }))).err).toContain("add --yes");
   expect(ran.length).toBe(1);
-  expect((await wherry(["doctor", "--fix", "--yes"], situation(fault, { machine }))).code).toBe(0);
+  expect((await wherry(["doctor", "--fix", "--yes"], withFault(fault, { hostInspector }))).code).toBe(0);
   expect(ran.length).toBe(3);
 });
 
-test("doctor --bundle writes how all is, and nothing that is secret", async () => {
+test("doctor --bundle writes the cluster's state without secrets", async () => {
   const secret = "swordfish";
   const container = {
     name: "app",
@@ -247,42 +250,42 @@ test("doctor --bundle writes how all is, and nothing that is secret", async () =
       events: [event],
     },
   };
-  const { saved } = await wherry(["doctor", "--bundle", "report.txt"], situation(fault));
+  const { saved } = await wherry(["doctor", "--bundle", "report.txt"], withFault(fault));
   const text = saved["/home/me/report.txt"] ?? "";
-  for (const told of ["shop/web-1", "shop:1", "cannot reach postgres://***@db/shop", "hostName: a"])
-    expect(text).toContain(told);
+  for (const expected of ["shop/web-1", "shop:1", "cannot reach postgres://***@db/shop", "hostName: a"])
+    expect(text).toContain(expected);
   for (const hidden of [secret, Buffer.from(secret).toString("base64")]) expect(text).not.toContain(hidden);
 });
 
-test("doctor finds certificates that end soon, or have ended, the node's and those of applications", async () => {
+test("doctor reports expired and expiring certificates of the node and of applications", async () => {
   const clock = { now: () => nowMs, monotonicMs: () => 0, schedule: () => ({ cancel: () => undefined }) };
   const pki = new SimulatedPki(clock);
-  const authority = await pki.createCa("boat", 3650);
+  const ca = await pki.createCa("boat", 3650);
   const valid = async (validDays: number) =>
-    (await pki.issue(authority, { commonName: "shop", usages: ["server"], validDays })).certificatePem;
+    (await pki.issue(ca, { commonName: "shop", usages: ["server"], validDays })).certificatePem;
   const tls = {
     metadata: { name: "tls", namespace: "shop" },
     data: { "tls.crt": Buffer.from(await valid(5)).toString("base64") },
   };
   const files = { "/var/lib/wherry": "", "/var/lib/wherry/pki/apiserver.crt": await valid(-3) };
-  const { out } = await wherry(["doctor"], situation({ lists: { secrets: [tls] } }, { files }));
+  const { out } = await wherry(["doctor"], withFault({ lists: { secrets: [tls] } }, { files }));
   expect(out).toContain("HIGH    the API server's certificate expired on 2026-11-20\n");
   expect(out).toContain("MEDIUM  the certificate in the Secret shop/tls expires on 2026-11-28, in 5 days\n");
 });
 
 test("doctor -o json has severity and autoFixable under their current and earlier names", async () => {
-  const fault: Fault = { machine: { clockSynchronised: false }, backup: { problem: "disk full" } };
-  const { out } = await wherry(["doctor", "-o", "json"], situation(fault));
+  const fault: Fault = { host: { clockSynchronised: false }, backup: { problem: "disk full" } };
+  const { out } = await wherry(["doctor", "-o", "json"], withFault(fault));
   expect(JSON.parse(out)).toMatchObject([
     { id: "BackupFailed", severity: "high", gravity: "high", autoFixable: false, mends: false },
     { id: "ClockFree", severity: "medium", gravity: "medium", autoFixable: true, mends: true },
   ]);
 });
 
-test("doctor says what a Docker that shares shims would save, without failing", async () => {
+test("doctor reports the memory that shared containerd shims would save, without failing", async () => {
   const check = (version: string) => {
     const docker = { version, liveRestore: true, runningContainers: 200, rootDir: "/", storageDriver: "" };
-    return wherry(["doctor", "-o", "json"], situation({ machine: { docker } }));
+    return wherry(["doctor", "-o", "json"], withFault({ host: { docker } }));
   };
   const { out, code } = await check("20.10.24");
   expect(JSON.parse(out)).toMatchObject([{ id: "DockerShimsNotShared", risk: expect.stringContaining("480 MB") }]);
@@ -294,7 +297,7 @@ test("doctor reports transparent huge pages only where they are always on and me
   const ids = async (gigabytes: number, hugePagesAlways: boolean) => {
     const totalBytes = gigabytes * 1e9;
     const memory = { totalBytes, availableBytes: totalBytes / 2, swapBytes: 0, freeSwapBytes: 0, hugePagesAlways };
-    const { out } = await wherry(["doctor", "-o", "json"], situation({ machine: { memory } }));
+    const { out } = await wherry(["doctor", "-o", "json"], withFault({ host: { memory } }));
     return JSON.parse(out).map(({ id }: { id: string }) => id);
   };
   expect(await ids(1, true)).toEqual(["HugePagesAlways"]);
@@ -302,18 +305,18 @@ test("doctor reports transparent huge pages only where they are always on and me
   expect(await ids(8, true)).toEqual([]);
 });
 
-test("doctor --before-install --fix applies the host's fixes, and judges the host as it is afterwards", async () => {
+test("doctor --before-install --fix applies the fixes, and then checks the host again", async () => {
   const memory = { totalBytes: 1e9, availableBytes: 7e8, swapBytes: 0, freeSwapBytes: 0, hugePagesAlways: true };
   const fix = async (after: Partial<HostDiagnostics>) => {
     const ran: string[] = [];
-    const machine = {
-      inspect: async () => ({ ...well, ...(ran.length === 0 ? { memory, missingPrograms: ["nft"] } : after) }),
+    const hostInspector = {
+      inspect: async () => ({ ...healthyHost, ...(ran.length === 0 ? { memory, missingPrograms: ["nft"] } : after) }),
       run: async (line: string) => {
         ran.push(line);
         return 0;
       },
     };
-    const { code } = await wherry(["doctor", "--before-install", "--fix", "--yes"], situation({}, { machine }));
+    const { code } = await wherry(["doctor", "--before-install", "--fix", "--yes"], withFault({}, { hostInspector }));
     return { code, ran };
   };
   expect(await fix({})).toEqual({ code: 0, ran: ["apt-get install -y nftables", expect.stringContaining("madvise")] });
@@ -323,14 +326,14 @@ test("doctor --before-install --fix applies the host's fixes, and judges the hos
 test("doctor --before-install offers a smaller heap for Docker, and restarts it only if no container runs", async () => {
   const fixes = async (runningContainers: number, dockerSetsGogc: boolean | undefined) => {
     const ran: string[] = [];
-    const machine = {
-      inspect: async () => ({ ...well, dockerSetsGogc, docker: { ...well.docker, runningContainers } }),
+    const hostInspector = {
+      inspect: async () => ({ ...healthyHost, dockerSetsGogc, docker: { ...healthyHost.docker, runningContainers } }),
       run: async (line: string) => {
         ran.push(line);
         return 0;
       },
     };
-    await wherry(["doctor", "--before-install", "--fix", "--yes"], situation({}, { machine }));
+    await wherry(["doctor", "--before-install", "--fix", "--yes"], withFault({}, { hostInspector }));
     return ran;
   };
   expect(await fixes(0, false)).toEqual([expect.stringMatching(/GOGC=25.*try-restart/)]);

@@ -45,7 +45,7 @@ export function define(cli: Cli) {
       if (yes === true && fix !== true) throw new UsageError("--yes requires --fix");
       const dataDir = await dataDirectory(cli, flags.dataDir);
       if (beforeInstall === true) return checkBeforeInstall(cli, dataDir, flags.dockerHost, { fix, yes });
-      const machine = await inspectLocalHost(cli, dataDir, flags.dockerHost);
+      const hostInfo = await inspectLocalHost(cli, dataDir, flags.dockerHost);
       const cluster = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
       const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
       const agent = await agentWithoutKubeconfig(cli, dataDir);
@@ -59,15 +59,15 @@ export function define(cli: Cli) {
       const snapshot = typeof cluster === "string" ? cluster : { ...cluster, failingPods };
       const all = bySeverity([
         ...(agent === undefined
-          ? allFindings(machine, snapshot, await nodeCertificates(cli, dataDir))
-          : [...localAgentFindings(agent), ...(machine === undefined ? [] : hostFindings(machine))]),
+          ? allFindings(hostInfo, snapshot, await nodeCertificates(cli, dataDir))
+          : [...localAgentFindings(agent), ...(hostInfo === undefined ? [] : hostFindings(hostInfo))]),
         ...(await tokenFindings(cli.env.disk, dataDir)),
         ...(apps?.findings ?? []),
         ...(report instanceof StatusError ? [appsUnchecked(report)] : []),
         // The host checks already report current disk usage, so keep only the forecasts if the host was inspected.
-        ...disks.filter(({ id }) => id === "DiskFills" || machine === undefined),
+        ...disks.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
         ...closedRouteFindings(closedRoutes),
-        ...sourceFindings(sources, agent === undefined ? machine?.hasGit : undefined),
+        ...sourceFindings(sources, agent === undefined ? hostInfo?.hasGit : undefined),
       ]);
       // An app's finding covers its pods. Existing scripts read the pods' findings, so JSON retains them.
       const findings = apps === undefined ? all : all.filter((finding) => !isPodFinding(finding));
@@ -75,12 +75,12 @@ export function define(cli: Cli) {
       else {
         const width = textWidth(cli.env.terminal);
         for (const finding of findings) await cli.print(`${findingText(finding, width)}\n`);
-        await cli.print(wrapText(summary(findings, machine, agent !== undefined), width).join("\n"));
+        await cli.print(wrapText(summary(findings, hostInfo, agent !== undefined), width).join("\n"));
       }
       if (bundle !== undefined)
-        await writeBundle(cli, absolutePath(cli.env.workingDirectory, bundle), { findings, machine, cluster });
-      const left = fix === true ? await applyFixes(cli, findings, yes === true) : findings;
-      if (left.some(({ severity }) => severity !== "low")) throw new ExitError(1);
+        await writeBundle(cli, absolutePath(cli.env.workingDirectory, bundle), { findings, hostInfo, cluster });
+      const remaining = fix === true ? await applyFixes(cli, findings, yes === true) : findings;
+      if (remaining.some(({ severity }) => severity !== "low")) throw new ExitError(1);
     });
 }
 
@@ -93,11 +93,11 @@ async function checkBeforeInstall(
 ): Promise<void> {
   const check = async () => {
     const hostInfo = await inspect(cli, dataDir, dockerHost);
-    const isThere = await cli.env.disk.exists(dataDir);
+    const isInstalled = await cli.env.disk.exists(dataDir);
     return bySeverity([
       ...hostFindings(hostInfo),
       ...dockerHeapFindings(hostInfo),
-      ...(isThere ? [] : beforeInstallFindings(hostInfo)),
+      ...(isInstalled ? [] : beforeInstallFindings(hostInfo)),
     ]);
   };
   let found = await check();
@@ -115,7 +115,7 @@ async function inspectLocalHost(cli: Cli, dataDir: string, dockerHost?: string):
 
 async function inspect({ env }: Cli, dataDir: string, given: string | undefined): Promise<HostDiagnostics> {
   const { dockerHost } = await findLocalNode(env, { dataDir, dockerHost: given });
-  return env.machine.inspect({ dataDir, dockerHost });
+  return env.hostInspector.inspect({ dataDir, dockerHost });
 }
 
 async function dataDirectory({ env }: Cli, named: string | undefined): Promise<string> {
@@ -123,15 +123,15 @@ async function dataDirectory({ env }: Cli, named: string | undefined): Promise<s
 }
 
 function allFindings(
-  machine: HostDiagnostics | undefined,
+  hostInfo: HostDiagnostics | undefined,
   cluster: ClusterSnapshot | string,
   own: ClusterSnapshot["certificates"],
 ): Finding[] {
   return [
     ...(typeof cluster === "string"
-      ? [unreachable(cluster, machine)]
+      ? [unreachable(cluster, hostInfo)]
       : clusterFindings({ ...cluster, certificates: [...own, ...cluster.certificates] })),
-    ...(machine === undefined ? [] : hostFindings(machine, typeof cluster === "string" ? [] : sharedPorts(cluster))),
+    ...(hostInfo === undefined ? [] : hostFindings(hostInfo, typeof cluster === "string" ? [] : sharedPorts(cluster))),
   ];
 }
 
@@ -144,13 +144,13 @@ function bySeverity(found: readonly Finding[]): Finding[] {
   return severities.flatMap((severity) => found.filter((finding) => finding.severity === severity));
 }
 
-function unreachable(why: string, machine: HostDiagnostics | undefined): Finding {
+function unreachable(cause: string, hostInfo: HostDiagnostics | undefined): Finding {
   return {
     id: "ApiAway",
     severity: "high",
-    finding: `the API server is not responding: ${why.replace(/^error: /, "")}`,
+    finding: `the API server is not responding: ${cause.replace(/^error: /, "")}`,
     risk: "the cluster cannot be changed and cannot replace failed pods; pods keep running, but may freeze if their volumes have automatic failover",
-    command: machine?.units === undefined ? "wherry up" : "journalctl -u wherry -n 30; systemctl restart wherry",
+    command: hostInfo?.units === undefined ? "wherry up" : "journalctl -u wherry -n 30; systemctl restart wherry",
     autoFixable: false,
   };
 }
@@ -166,14 +166,14 @@ function appsUnchecked({ message }: StatusError): Finding {
   };
 }
 
-function summary(findings: readonly Finding[], machine: HostDiagnostics | undefined, isAgent: boolean): string {
-  const cluster = machine === undefined ? "the cluster (there is no node on this host)" : "the cluster and this host";
-  const where = isAgent ? "this agent and its host" : cluster;
-  if (findings.length === 0) return `Checked ${where}: no problems found.`;
+function summary(findings: readonly Finding[], hostInfo: HostDiagnostics | undefined, isAgent: boolean): string {
+  const cluster = hostInfo === undefined ? "the cluster (there is no node on this host)" : "the cluster and this host";
+  const scope = isAgent ? "this agent and its host" : cluster;
+  if (findings.length === 0) return `Checked ${scope}: no problems found.`;
   const count = (wanted: Finding["severity"]) => findings.filter(({ severity }) => severity === wanted).length;
   const parts = severities.flatMap((severity) => (count(severity) === 0 ? [] : [`${count(severity)} ${severity}`]));
   const fixable = findings.filter((finding) => finding.autoFixable).length;
   const hint =
     fixable === 0 ? "" : `; wherry doctor --fix can fix ${fixable === findings.length ? "them" : `${fixable} of them`}`;
-  return `Checked ${where}. Problems: ${parts.join(", ")}${hint}.`;
+  return `Checked ${scope}. Problems: ${parts.join(", ")}${hint}.`;
 }

@@ -10,7 +10,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry encryption rotate")
     .action(async () => {
       const { api } = await cli.session();
-      const answer = await api.json({ method: "POST", path: "/wherry/v1/encryption-keys" });
-      await cli.print(`encryption key rotated, ${Rotated.parse(answer).rewritten} objects re-encrypted`);
+      const response = await api.json({ method: "POST", path: "/wherry/v1/encryption-keys" });
+      await cli.print(`encryption key rotated, ${Rotated.parse(response).rewritten} objects re-encrypted`);
     });
 }

@@ -12,7 +12,7 @@ const server = (name: string, connected: boolean) => ({
 const members = { members: [server("a", true), server("b", false), server("c", false)], tolerates: 0 };
 
 describe("status", () => {
-  test("without a quorum it says who is lost, and requests only the last known volumes", async () => {
+  test("without quorum, lists the unreachable members and requests only the last known volumes", async () => {
     const respond: Responder = ({ path }) => {
       if (path === "/version") return { gitVersion: "v1.35.0" };
       if (path.startsWith("/readyz")) return new Response("ok");
@@ -31,13 +31,13 @@ describe("status", () => {
   });
 });
 
-test("status says what it knows when the objects cannot be read", async () => {
+test("status prints partial results if objects cannot be read", async () => {
   const respond: Responder = ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
     if (path.startsWith("/readyz")) return new Response("ok");
     if (path === "/wherry/v1/members") return { ...members, hasQuorum: true };
-    const refused = { kind: "Status", status: "Failure", code: 503, message: "There is no leader" };
-    return Response.json(refused, { status: 503 });
+    const unavailable = { kind: "Status", status: "Failure", code: 503, message: "There is no leader" };
+    return Response.json(unavailable, { status: 503 });
   };
   const { code, out } = await wherry(["status"], { respond });
   expect(code).toBe(1);
@@ -56,7 +56,11 @@ test("status counts a pod as ready by its condition, not by its phase", async ()
     if (path.startsWith("/readyz")) return new Response("ok");
     if (path.startsWith("/api/v1/pods?"))
       return {
-        items: [pod("well", "Running", "True"), pod("crashing", "Running", "False"), pod("done", "Succeeded", "False")],
+        items: [
+          pod("healthy", "Running", "True"),
+          pod("crashing", "Running", "False"),
+          pod("done", "Succeeded", "False"),
+        ],
       };
     if (path.startsWith("/api/v1/services?"))
       return { items: [{ metadata: { name: "kubernetes", namespace: "default" }, spec: {} }] };
@@ -67,7 +71,7 @@ test("status counts a pod as ready by its condition, not by its phase", async ()
   expect(out).toMatch(/^Workloads: +0 deployments, 1 service$/m);
 });
 
-test("status says what is wrong with a node's network", async () => {
+test("status reports a node's network problem", async () => {
   const conditions = [
     { type: "Ready", status: "True" },
     { type: "NetworkProblem", status: "True", message: "a firewall drops" },
@@ -87,7 +91,7 @@ test("status says what is wrong with a node's network", async () => {
   expect(out).toMatch(/^Network of boat: +a firewall drops$/m);
 });
 
-test("status says what is wrong with the API, not only where", async () => {
+test("status reports the cause of a failed readiness check", async () => {
   const respond: Responder = ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
     if (path === "/readyz")
@@ -98,22 +102,27 @@ test("status says what is wrong with the API, not only where", async () => {
   expect((await wherry(["status"], { respond })).out).toMatch(/^API: +not ready: no space left$/m);
 });
 
-test("member list refuses a format that it does not have", async () => {
+test("member list rejects an unsupported output format", async () => {
   const { code, err } = await wherry(["member", "list", "-o", "yaml"]);
   expect(code).toBe(2);
   expect(err).toContain('--output "yaml" must be json');
 });
 
-test("member remove says what the server says of the removal, whether or not the members can be listed", async () => {
-  const refusal = { kind: "Status", status: "Failure", code: 409, message: "removed by etcdctl" };
+test("member remove reports the server's error even if the members cannot be listed", async () => {
+  const conflict = { kind: "Status", status: "Failure", code: 409, message: "removed by etcdctl" };
   const respond: Responder = ({ method }) =>
-    method === "DELETE" ? Response.json(refusal, { status: 409 }) : undefined;
+    method === "DELETE" ? Response.json(conflict, { status: 409 }) : undefined;
   const { code, err } = await wherry(["member", "remove", "b"], { respond });
   expect([code, err]).toEqual([1, expect.stringContaining("removed by etcdctl")]);
 });
 
-test("status is not well while a scheduled backup failed", async () => {
-  const data = { set: "2026-11-23T03:00:00Z", to: "/backups", due: "2026-11-23T03:00:00Z", problem: "on n1: no room" };
+test("status exits with 1 if a scheduled backup failed", async () => {
+  const data = {
+    set: "2026-11-23T03:00:00Z",
+    to: "/backups",
+    due: "2026-11-23T03:00:00Z",
+    problem: "on n1: disk full",
+  };
   const respond: Responder = ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
     if (path.startsWith("/readyz")) return new Response("ok");
@@ -122,7 +131,7 @@ test("status is not well while a scheduled backup failed", async () => {
   };
   const { code, out } = await wherry(["status"], { respond });
   expect(code).toBe(1);
-  expect(out).toMatch(/^Backups: +FAILED, no backup has succeeded yet: on n1: no room$/m);
+  expect(out).toMatch(/^Backups: +FAILED, no backup has succeeded yet: on n1: disk full$/m);
 });
 
 describe("status with a volume", () => {
@@ -190,7 +199,7 @@ describe("status with apps and disks", () => {
       return path.includes("?limit") ? { items: [] } : undefined;
     };
 
-  test("an app that is down fails the status, but not the cluster's own health", async () => {
+  test("an app that is down fails the status, but leaves clusterHealthy true", async () => {
     const { code, out } = await wherry(["status"], { respond: cluster(1) });
     expect(out).toMatch(
       /^Apps: +1 down\nProblem: +shop\/web is down: 0 of 1 pods ready\n +wherry why deployment\/web/m,
@@ -203,12 +212,12 @@ describe("status with apps and disks", () => {
     });
   });
 
-  test("an app that is scaled to zero does not", async () => {
+  test("an app that is scaled to zero does not fail the status", async () => {
     const { code, out } = await wherry(["status"], { respond: cluster(0) });
     expect([code, out]).toEqual([0, expect.stringMatching(/^Apps: +1 stopped$/m)]);
   });
 
-  test("a disk that will be full within a day does", async () => {
+  test("a disk that will be full within a day fails the status", async () => {
     const { code, out } = await wherry(["status"], { respond: cluster(0, 60e9) });
     expect([code, out]).toEqual([1, expect.stringMatching(/^Problem: +boat: .* full in under a day/m)]);
   });

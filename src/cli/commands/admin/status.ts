@@ -49,8 +49,9 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
     .action(async ({ watch, output }) => {
       if (watch === true) {
         const { watchStatus } = await import("../../status/live_view.ts");
-        const once = (into: Cli): Promise<unknown> => statusCommand(into, probes).parseAsync([], { from: "user" });
-        await watchStatus(cli, once);
+        const runOnce = (capturingCli: Cli): Promise<unknown> =>
+          statusCommand(capturingCli, probes).parseAsync([], { from: "user" });
+        await watchStatus(cli, runOnce);
         return;
       }
       const local = await agentWithoutKubeconfig(cli);
@@ -60,9 +61,9 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         return;
       }
       const { api } = await cli.session();
-      const answer = await api.json({ method: "GET", path: "/version" });
-      const version = isRecord(answer) ? String(answer.gitVersion) : "unknown";
-      const problems = await unready(cli);
+      const response = await api.json({ method: "GET", path: "/version" });
+      const version = isRecord(response) ? String(response.gitVersion) : "unknown";
+      const problems = await readinessProblems(cli);
       const lines = [
         `Server:\t${api.server}`,
         `Version:\t${version}`,
@@ -160,12 +161,12 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         const ports = condition("IngressReady");
         const network = condition("NetworkProblem");
         const { podCIDR } = node.spec;
-        const sharer = nodes.find((other) => other !== node && podCIDR && other.spec.podCIDR === podCIDR);
+        const conflicting = nodes.find((other) => other !== node && podCIDR && other.spec.podCIDR === podCIDR);
         const problems = [
-          ...(sharer === undefined
+          ...(conflicting === undefined
             ? []
             : [
-                `Pod CIDR of ${node.metadata.name}:\tnode ${sharer.metadata.name} has ${podCIDR} too. Remove one of them, and join it again`,
+                `Pod CIDR of ${node.metadata.name}:\tnode ${conflicting.metadata.name} has ${podCIDR} too. Remove one of them, and join it again`,
               ]),
           ...(network?.status === "True" ? [`Network of ${node.metadata.name}:\t${network.message}`] : []),
           ...(ports?.reason === "PortTaken" ? [`Ingress on ${node.metadata.name}:\t${ports.message}`] : []),
@@ -183,10 +184,10 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
       const isReady = (pod: Observed<Pod>) =>
         pod.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
       const ready = pods.filter(isReady).length;
-      const ended = pods.filter(({ status }) => status.phase === "Succeeded").length;
-      report.pods = { ready, completed: ended, notReady: pods.length - ready - ended };
+      const completed = pods.filter(({ status }) => status.phase === "Succeeded").length;
+      report.pods = { ready, completed, notReady: pods.length - ready - completed };
       lines.push(
-        `Pods:\t${ready} ready, ${ended} completed, ${pods.length - ready - ended} not ready`,
+        `Pods:\t${ready} ready, ${completed} completed, ${pods.length - ready - completed} not ready`,
         `Workloads:\t${counted(deployments.length, "deployment")}, ${counted(services.length, "service")}`,
       );
       const [apps, disks, sources] = await Promise.all([
@@ -255,9 +256,9 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
 const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
 /** The reasons for the failed checks of /readyz. Empty if the API is ready. */
-async function unready(cli: Cli): Promise<string[]> {
+async function readinessProblems(cli: Cli): Promise<string[]> {
   const { api } = await cli.session();
-  const ask = async (path: string): Promise<string | undefined> => {
+  const check = async (path: string): Promise<string | undefined> => {
     try {
       for await (const _ of await api.stream({ method: "GET", path, accept: "*/*" }));
       return undefined;
@@ -266,10 +267,10 @@ async function unready(cli: Cli): Promise<string[]> {
       return error.message;
     }
   };
-  const answer = await ask("/readyz");
-  if (answer === undefined) return [];
-  const failed = [...answer.matchAll(/^\[-\]([\w./-]+)/gm)].map((match) => match[1] ?? "");
-  if (failed.length === 0) return [answer];
-  const texts = await Promise.all(failed.map(async (name) => [name, await ask(`/readyz/${name}`)] as const));
-  return texts.map(([name, why]) => why?.replace(/^.*internal server error: /, "").trim() || name);
+  const failure = await check("/readyz");
+  if (failure === undefined) return [];
+  const failed = [...failure.matchAll(/^\[-\]([\w./-]+)/gm)].map((match) => match[1] ?? "");
+  if (failed.length === 0) return [failure];
+  const texts = await Promise.all(failed.map(async (name) => [name, await check(`/readyz/${name}`)] as const));
+  return texts.map(([name, cause]) => cause?.replace(/^.*internal server error: /, "").trim() || name);
 }

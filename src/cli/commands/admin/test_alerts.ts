@@ -11,7 +11,7 @@ import { ExitError } from "../../errors.ts";
 import { findAlertReport } from "../../status/alerts.ts";
 
 const { namespace, name } = alertsObject;
-const [askEveryMs, limitMs] = [500, 60_000];
+const [pollIntervalMs, timeoutMs] = [500, 60_000];
 
 const texts = (data: unknown) =>
   isRecord(data) ? Object.fromEntries(Object.entries(data).map(([key, value]) => [key, String(value)])) : {};
@@ -33,14 +33,14 @@ export function define(cli: Cli) {
       const { to } = readSettings(texts(secret.data));
       if (to.length === 0)
         throw new Error(`the Secret ${name} has no alert targets: add one under "to" in alerts.yaml`);
-      const asked = new Date(clock.now()).toISOString();
-      const body = { metadata: { annotations: { [testAlertAnnotation]: asked } } };
+      const requestedAt = new Date(clock.now()).toISOString();
+      const body = { metadata: { annotations: { [testAlertAnnotation]: requestedAt } } };
       await api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
       // The leader sends the test message, as it does real alerts.
-      for (const sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < limitMs; ) {
-        await sleep(clock, askEveryMs);
+      for (const sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < timeoutMs; ) {
+        await sleep(clock, pollIntervalMs);
         const trial = (await findAlertReport(api))?.trial;
-        if (trial?.asked !== asked) continue;
+        if (trial?.asked !== requestedAt) continue;
         for (const { to: target, problem } of trial.results)
           await cli.print(problem === undefined ? `Sent: ${target}` : `NOT sent: ${target}: ${problem}`);
         if (trial.results.some(({ problem }) => problem !== undefined)) throw new ExitError(1);

@@ -41,16 +41,16 @@ test("token list shows roles and expiry, but no secret and no token that cannot 
   ]);
 });
 
-test("token revoke takes an ID or a whole token, and does not repeat anything else", async () => {
-  const whole = `w1.${"0".repeat(64)}.abc123.0123456789abcdef`;
-  for (const token of ["abc123", whole]) {
+test("token revoke accepts an ID or a full token, and does not echo an invalid argument", async () => {
+  const fullToken = `w1.${"0".repeat(64)}.abc123.0123456789abcdef`;
+  for (const token of ["abc123", fullToken]) {
     const { out, requests } = await wherry(["token", "revoke", token], { respond: () => ({}) });
     expect([out, requests.at(-1)?.path]).toEqual([
       'token "abc123" revoked\n',
       "/api/v1/namespaces/kube-system/secrets/bootstrap-token-abc123",
     ]);
   }
-  const { code, err } = await wherry(["token", "revoke", `${whole}x`]);
+  const { code, err } = await wherry(["token", "revoke", `${fullToken}x`]);
   expect([code, err.includes("0123456789abcdef")]).toEqual([2, false]);
   expect((await wherry(["token", "revoke", "abc123"])).err).toContain('token "abc123" not found');
 });

@@ -118,6 +118,9 @@ async function rollBackHost(cli: Cli, given: string | undefined): Promise<void> 
   const node = found.find(({ record }) => record !== undefined) ?? found[0];
   const { executable, from, to } = await env.rollBackLocally(node?.dataDir ?? nodeService.defaultDataDir);
   const units = found.filter(({ isService, record }) => isService && record?.executable === executable);
-  const how = units.length === 0 ? "" : `:\n  systemctl restart ${units.map(({ kind }) => kind.unit).join(" ")}`;
-  await cli.print(`Replaced ${executable}: ${from} with ${to}. Restart Wherry to use it (pods keep running)${how}`);
+  const restartHint =
+    units.length === 0 ? "" : `:\n  systemctl restart ${units.map(({ kind }) => kind.unit).join(" ")}`;
+  await cli.print(
+    `Replaced ${executable}: ${from} with ${to}. Restart Wherry to use it (pods keep running)${restartHint}`,
+  );
 }

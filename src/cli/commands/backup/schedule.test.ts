@@ -15,8 +15,8 @@ function cluster(initial?: BackupSchedule) {
     stored = method === "DELETE" ? undefined : (body as { stringData: Record<string, string> }).stringData[scheduleKey];
     return {};
   };
-  const run = (words: string[], more: Record<string, string> = {}) =>
-    wherry(["backup", ...words], {
+  const run = (args: string[], more: Record<string, string> = {}) =>
+    wherry(["backup", ...args], {
       respond,
       environment: { KUBECONFIG: "/home/me/config", WHERRY_BACKUP_PASSPHRASE: "a long phrase for a test", ...more },
     });
@@ -32,7 +32,7 @@ const withoutId: BackupSchedule = {
   seal: { passphrase: "correct horse" },
 };
 
-test("a changed schedule keeps its identity; one that was turned off does not", async () => {
+test("a schedule keeps its ID when changed, and gets a new ID after --off", async () => {
   const { run, schedule } = cluster(withoutId);
   for (const keep of ["3", "2"]) await run(["schedule", "@hourly", "--to", "/backups", "--keep", keep]);
   expect(schedule()).toMatchObject({ id: withoutId.set, keep: 2 });
@@ -64,30 +64,30 @@ test("a bucket's settings come from the standard variables", async () => {
     AWS_DEFAULT_REGION: "eu-west-1",
     AWS_S3_ADDRESSING_STYLE: "virtual",
   };
-  const words = ["schedule", "@daily", "--to", "s3://harbour"];
-  const { err, requests } = await run(words, variables);
+  const args = ["schedule", "@daily", "--to", "s3://harbour"];
+  const { err, requests } = await run(args, variables);
   expect(requests.map(({ server }) => server)).toContain("harbour.store.test");
   expect(err).toContain("temporary credentials expire");
   expect(schedule().s3).toMatchObject({ region: "eu-west-1", sessionToken: "token", addressingStyle: "virtual" });
-  await run(words, { ...variables, AWS_REGION: "us-west-2" });
+  await run(args, { ...variables, AWS_REGION: "us-west-2" });
   expect(schedule().s3?.region).toBe("us-west-2");
-  expect((await run(words, { ...variables, AWS_S3_ADDRESSING_STYLE: "dns" })).code).toBe(2);
+  expect((await run(args, { ...variables, AWS_S3_ADDRESSING_STYLE: "dns" })).code).toBe(2);
 });
 
 test("a new schedule saves volumes; one of an earlier release does so only after --volumes", async () => {
   const { run, schedule } = cluster(withoutId);
-  const words = ["schedule", "@hourly", "--to", "/backups"];
-  expect((await run(words)).err).toContain("does not save volume data");
+  const args = ["schedule", "@hourly", "--to", "/backups"];
+  expect((await run(args)).err).toContain("does not save volume data");
   expect(schedule().volumes).toBeUndefined();
   expect((await run(["schedule", "--memory-limit", "1Gi"])).code).toBe(2);
   await run(["schedule", "--volumes", "--memory-limit", "1Gi"]);
-  await run([...words, "--keep-monthly", "6"]);
+  await run([...args, "--keep-monthly", "6"]);
   const retention = { last: 7, monthly: 6 };
   expect(schedule()).toMatchObject({ id: withoutId.set, volumes: { memoryLimitBytes: 1024 ** 3 }, retention });
   await run(["schedule", "--no-volumes"]);
   expect(schedule().volumes).toBe(false);
   await run(["schedule", "--off"]);
-  await run(words);
+  await run(args);
   expect(schedule().volumes).toEqual({ bindMounts: true });
 });
 
@@ -119,13 +119,13 @@ test.each<[string, object]>([
   ["--command-limit 2m", { volumes: { ...volumes, commandLimitMs: 120_000 } }],
   ["--dump-limit 2Mi", { volumes: { ...volumes, dumpLimitBytes: 2 ** 21 } }],
   ["--recipient age1two", { seal: { recipients: ["age1two"] } }],
-])("schedule %s changes only what it mentions", async (words, changed) => {
+])("schedule %s changes only what it mentions", async (args, changed) => {
   const { run, schedule } = cluster(complete);
-  expect(await run(["schedule", ...words.split(" ")])).toMatchObject({ code: 0, out: expect.stringContaining("kept") });
+  expect(await run(["schedule", ...args.split(" ")])).toMatchObject({ code: 0, out: expect.stringContaining("kept") });
   expect(schedule()).toEqual({ ...complete, ...changed, set: expect.any(String) });
 });
 
-test("the settings for volumes return after --no-volumes and --volumes", async () => {
+test("volume settings are restored after --no-volumes and --volumes", async () => {
   const { run, schedule } = cluster(complete);
   for (const flag of ["--no-volumes", "--keep=2", "--volumes"]) await run(["schedule", flag]);
   expect(schedule().volumes).toEqual(volumes);
@@ -138,7 +138,7 @@ test("new keys for the same endpoint leave its region and CA as they are", async
   expect<unknown>(schedule().s3).toEqual({ ...complete.s3, accessKeyId: "new", secretAccessKey: "t" });
 });
 
-test("the passphrase variable replaces a passphrase only if the whole schedule is stated", async () => {
+test("the passphrase variable replaces a passphrase only if both the schedule and --to are given", async () => {
   const { run, schedule } = cluster(withoutId);
   await run(["schedule", "--keep", "3"]);
   expect(schedule().seal).toEqual(withoutId.seal);

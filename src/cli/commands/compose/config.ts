@@ -50,12 +50,13 @@ export function define(cli: Cli) {
       for (const note of project.notes) await cli.warn(`note: ${note}`);
       if (flags.quiet) return;
       const form = await canonicalForm(project, files, names);
-      const { whole } = definition;
+      const { fullProject } = definition;
       const list = [
         flags.services && names,
         flags.volumes && Object.keys(form.volumes ?? {}),
         flags.networks && Object.keys(form.networks ?? {}),
-        flags.profiles && [...new Set(Object.keys(whole.services).flatMap((name) => profilesOf(whole, name)))].sort(),
+        flags.profiles &&
+          [...new Set(Object.keys(fullProject.services).flatMap((name) => profilesOf(fullProject, name)))].sort(),
         flags.images && names.map((name) => imageOf({ project }, name, serviceSpec(project, name))),
         flags.environment && Object.entries(project.environment).map(([name, value]) => `${name}=${value}`),
       ].find((one) => one !== undefined);

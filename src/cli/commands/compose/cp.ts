@@ -70,7 +70,7 @@ export function define(cli: Cli) {
 
 async function copyWithDocker(cli: Cli, { container, isUpload, local, remote }: Transfer, flags: readonly string[]) {
   const paths = [`${container.id}:${remote}`, local];
-  const words = [
+  const args = [
     "docker",
     ...(await localDockerFlags(cli)),
     "cp",
@@ -78,19 +78,19 @@ async function copyWithDocker(cli: Cli, { container, isUpload, local, remote }: 
     "--",
     ...(isUpload ? paths.reverse() : paths),
   ];
-  if ((await cli.env.machine.run(words.map(shellQuote).join(" "))) !== 0) throw new ExitError(1);
+  if ((await cli.env.hostInspector.run(args.map(shellQuote).join(" "))) !== 0) throw new ExitError(1);
 }
 
 /** Follows the rules of `docker cp`: a source goes into a directory that exists, and "SOURCE/." is its contents. */
 async function copyWithTar(cli: Cli, { container, isUpload, local, remote }: Transfer): Promise<void> {
   const { files, terminal, workingDirectory } = cli.env;
   const { name: pod, namespace } = container.pod.metadata;
-  const where = { namespace, container: container.name };
+  const containerFlags = { namespace, container: container.name };
   const copiesContents = /(^|\/)\.$/.test(isUpload ? local : remote);
   const path = absolutePath("/", remote);
   if (local === "-") {
-    const words = isUpload ? ["-xf", "-", "-C", path] : ["-cf", "-", "-C", directoryOf(path), baseName(path) || "."];
-    return runTar(cli, pod, { ...where, stdin: isUpload || undefined }, ["tar", ...words], terminal);
+    const args = isUpload ? ["-xf", "-", "-C", path] : ["-cf", "-", "-C", directoryOf(path), baseName(path) || "."];
+    return runTar(cli, pod, { ...containerFlags, stdin: isUpload || undefined }, ["tar", ...args], terminal);
   }
   const flags = { container: container.name, preserve: true, copiesContents };
   if (isUpload) {

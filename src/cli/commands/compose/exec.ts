@@ -37,9 +37,9 @@ export function define(cli: Cli) {
       "\nExamples:\n  wherry compose exec db psql -U shop\n  wherry compose exec -T db pg_dump shop >shop.sql",
     );
   return command.action(async (service, given, flags) => {
-    const { terminal, environment, machine } = cli.env;
-    const words = given[0] === "--" ? given.slice(1) : given;
-    if (words.length === 0) throw new UsageError("specify the command to run after the service's name");
+    const { terminal, environment, hostInspector } = cli.env;
+    const args = given[0] === "--" ? given.slice(1) : given;
+    if (args.length === 0) throw new UsageError("specify the command to run after the service's name");
     const target = await findTarget(cli, flags);
     const [container] = await runningContainers(cli, target, service, flags.index);
     const user: unknown = command.getOptionValue("runAs");
@@ -54,16 +54,16 @@ export function define(cli: Cli) {
       ...(flags.detach ? ["--detach"] : []),
       ...(flags.privileged ? ["--privileged"] : []),
     ];
-    const needsMore = dockerFlags.length > 0 || variables.length > 0 || flags.workdir !== undefined;
-    if (needsMore && (await isInLocalDocker(cli, container))) {
+    const prefersDocker = dockerFlags.length > 0 || variables.length > 0 || flags.workdir !== undefined;
+    if (prefersDocker && (await isInLocalDocker(cli, container))) {
       const line = [
         ...["docker", ...(await localDockerFlags(cli))],
         ...["exec", ...dockerFlags, ...(stdin ? ["--interactive"] : []), ...(tty ? ["--tty"] : [])],
         ...(flags.env ?? []).map((entry) => `--env=${entry}`),
         ...(flags.workdir === undefined ? [] : [`--workdir=${flags.workdir}`]),
-        ...[container.id, ...words],
+        ...[container.id, ...args],
       ];
-      throw new ExitError(await machine.run(line.map(shellQuote).join(" ")));
+      throw new ExitError(await hostInspector.run(line.map(shellQuote).join(" ")));
     }
     if (dockerFlags[0] !== undefined)
       throw new Error(
@@ -72,10 +72,10 @@ export function define(cli: Cli) {
     const wrapped = [
       ...(flags.workdir === undefined ? [] : ["sh", "-c", 'cd -- "$0" && exec "$@"', flags.workdir]),
       ...(variables.length === 0 ? [] : ["env", "--", ...variables]),
-      ...words,
+      ...args,
     ];
-    const how = { namespace: target.namespace, container: container.name, quiet: true } as const;
+    const containerFlags = { namespace: target.namespace, container: container.name, quiet: true } as const;
     const streams = { stdin: stdin || undefined, tty: tty || undefined };
-    await streamPod(cli, "exec", container.pod.metadata.name, { ...how, ...streams }, wrapped);
+    await streamPod(cli, "exec", container.pod.metadata.name, { ...containerFlags, ...streams }, wrapped);
   });
 }

@@ -50,12 +50,12 @@ export function define(cli: Cli) {
       }
       const untilMs = flags.until ?? Number.POSITIVE_INFINITY;
       if (untilMs < clock.now()) return void (await printer.printAll());
-      const ending = new AbortController();
+      const cancellation = new AbortController();
       await printer
         .follow(
           async (containers) => clock.now() > untilMs || haveAllExited(cli, target, services.selected, containers),
-          ending.signal,
+          cancellation.signal,
         )
-        .finally(() => ending.abort());
+        .finally(() => cancellation.abort());
     });
 }

@@ -17,7 +17,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry compose restart web")
     .action(async (given, flags) => {
       const target = await findTarget(cli, flags);
-      const wanted = flags.deps && target.definition ? withDependents(target.definition.whole, given) : given;
+      const wanted = flags.deps && target.definition ? withDependents(target.definition.fullProject, given) : given;
       const services = await findServices(cli, target, wanted, { isLimitedToFile: true });
       await noteSharedPods(cli, services);
       const { timeout: graceSeconds, allow } = flags;

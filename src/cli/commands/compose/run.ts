@@ -82,7 +82,7 @@ export function define(cli: Cli) {
   const command = runCommand();
   return command.action(async (service, given, flags) => {
     const { terminal, environment, workingDirectory, random } = cli.env;
-    const words = given[0] === "--" ? given.slice(1) : given;
+    const args = given[0] === "--" ? given.slice(1) : given;
     const resolve = (path: string) => resolvePath(workingDirectory, path, environment.HOME);
     const { entrypoint, env, label: labels, volume: volumes, publish: ports } = flags;
     const tree = longForm({ entrypoint, environment: env, labels, volumes, ports }, "run", resolve);
@@ -105,10 +105,10 @@ export function define(cli: Cli) {
       throw new UsageError(
         "--publish needs the port on the node too, as in 8080:80, because Wherry does not choose one",
       );
-    const { workload, policy, ...placed } = await prepareRun(cli, target, project, {
+    const { workload, policy, ...placement } = await prepareRun(cli, target, project, {
       ...{ service, build: flags.build, pull: flags.pull, quietPull: flags.quietPull, allow: flags.allow },
       startsDependencies: flags.deps,
-      isCopy: words.length === 0 && entrypoint === undefined,
+      isCopy: args.length === 0 && entrypoint === undefined,
       volumes: own.volumes ?? [],
       ports: ((flags.servicePorts ? spec.ports : own.ports) ?? []).filter(({ published }) => published),
       prunes: flags.removeOrphans,
@@ -119,7 +119,7 @@ export function define(cli: Cli) {
     const stdin = flags.interactive !== false;
     const tty = flags.tty !== false && stdin && terminal.inputIsTerminal && terminal.outputIsTerminal;
     const overrides = {
-      ...{ name, variables, ...placed, command: words, workdir: flags.workdir },
+      ...{ name, variables, ...placement, command: args, workdir: flags.workdir },
       entrypoint: own.entrypoint ?? undefined,
       hasNoEntrypoint: spec.entrypoint?.join("") === "",
       labels: Object.fromEntries(Object.entries(own.labels ?? {}).map(([key, value]) => [key, value ?? ""])),

@@ -127,7 +127,7 @@ export function define(cli: Cli) {
     const names = planned.workloads.map(({ name }) => name);
     const isKept = (name: string) => !flags.recreate && present.some((one) => one.name === name);
     const deployment: Deployment = { ...planned, workloads: planned.workloads.filter(({ name }) => !isKept(name)) };
-    const declared = Object.keys(target.definition.whole.services).map(objectName);
+    const declared = Object.keys(target.definition.fullProject.services).map(objectName);
     const orphans = present.filter(({ name }) => !declared.includes(name));
     const removesOrphans = flags.removeOrphans ?? /^(1|true)$/i.test(environment.COMPOSE_REMOVE_ORPHANS ?? "");
 

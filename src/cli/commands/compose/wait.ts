@@ -30,19 +30,19 @@ export function define(cli: Cli) {
       const containers = active.length > 0 ? active : all.toSorted((a, b) => a.sinceMs - b.sinceMs);
       if (containers.length === 0) throw new Error(`no containers for project "${target.name}"`);
       const timeoutMs = (flags.timeout || Number.POSITIVE_INFINITY) * 1000;
-      const late: string[] = [];
+      const stillRunning: string[] = [];
       let code = 0;
       await Promise.all(
         containers.map(async (container) => {
           const exit = await exitOf(cli, target, container, timeoutMs);
-          if (exit === undefined) return void late.push(container.name);
+          if (exit === undefined) return void stillRunning.push(container.name);
           code = exit.code;
           await cli.print(`container "${exit.id}" exited with status code ${exit.code}`);
         }),
       );
-      if (late.length > 0) {
+      if (stillRunning.length > 0) {
         await cli.warn(
-          `error: still running after ${flags.timeout} s: ${[...new Set(late)].sort().join(", ")}. Nothing was stopped`,
+          `error: still running after ${flags.timeout} s: ${[...new Set(stillRunning)].sort().join(", ")}. Nothing was stopped`,
         );
         throw new ExitError(timeoutCode);
       }
@@ -57,7 +57,7 @@ async function exitOf(cli: Cli, { namespace }: Target, first: Container, timeout
   const hasExited = ({ state, restarts, exitCode }: Container) =>
     exitCode !== undefined && (state === "exited" || state === "restarting" || restarts > first.restarts);
   let last = first;
-  const isOver =
+  const isDone =
     hasExited(first) ||
     (await waitForObject(cli, { kind: podKind, namespace, name }, timeoutMs, (found) => {
       if (found?.metadata?.uid !== uid) return true;
@@ -65,7 +65,7 @@ async function exitOf(cli: Cli, { namespace }: Target, first: Container, timeout
       last = containerOf(found as unknown as Container["pod"], first.name, first.index);
       return hasExited(last);
     }));
-  if (!isOver) return undefined;
+  if (!isDone) return undefined;
   if (!hasExited(last)) throw new Error(`the pod ${name} was deleted before it reported an exit code`);
   return { id: first.id || last.id, code: last.exitCode ?? 0 };
 }

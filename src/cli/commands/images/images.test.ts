@@ -22,7 +22,7 @@ interface Started {
 }
 
 /** Fakes the local Docker, which has the image shop:2, and a node's Docker over SSH, which has only its base layer. */
-function machines(overrides: readonly (readonly [RegExp, string | Uint8Array])[] = []) {
+function fakeDockers(overrides: readonly (readonly [RegExp, string | Uint8Array])[] = []) {
   const started: Started[] = [];
   const image = (layers: readonly string[]) => [
     {
@@ -32,7 +32,7 @@ function machines(overrides: readonly (readonly [RegExp, string | Uint8Array])[]
       RootFS: { Layers: layers.map(digestOf) },
     },
   ];
-  const answers: readonly (readonly [RegExp, string | Uint8Array])[] = [
+  const outputs: readonly (readonly [RegExp, string | Uint8Array])[] = [
     ...overrides,
     [/^ssh .*images endpoint/, ""],
     [/^ssh .*'info'/, info("node")],
@@ -42,37 +42,37 @@ function machines(overrides: readonly (readonly [RegExp, string | Uint8Array])[]
     [/^ssh .*image' 'ls'/, "sha256:a\n"],
     [/^ssh .*image' 'inspect' 'sha256:a'/, JSON.stringify(image(["low", "other"]))],
     [/^ssh .*image' 'load'/, "Loaded image: shop:2\n"],
-    [/^ssh .*wherry kubeconfig/, `192.0.2.200 40000 192.0.2.11 22\n${theirs}`],
+    [/^ssh .*wherry kubeconfig/, `192.0.2.200 40000 192.0.2.11 22\n${serverKubeconfig}`],
   ];
   const programs: CommandRunner = {
     start(program, args, input) {
       const line = [program, ...args].join(" ");
       const files: string[] = [];
       started.push({ line, files });
-      const respond = answers.find(([pattern]) => pattern.test(line))?.[1];
+      const output = outputs.find(([pattern]) => pattern.test(line))?.[1];
       const reading = (async () => {
         if (input !== undefined) for await (const { path } of readTar(input)) files.push(path);
       })();
       return {
         output: (async function* () {
           await reading;
-          if (respond !== undefined) yield typeof respond === "string" ? bytes(respond) : respond;
+          if (output !== undefined) yield typeof output === "string" ? bytes(output) : output;
         })(),
-        ended: Promise.resolve(respond === undefined ? { code: 1, errors: "No such image" } : { code: 0, errors: "" }),
+        ended: Promise.resolve(output === undefined ? { code: 1, errors: "No such image" } : { code: 0, errors: "" }),
       };
     },
   };
   return { started, programs };
 }
 
-const theirs = `
+const serverKubeconfig = `
 apiVersion: v1
 current-context: wherry
 contexts: [{name: wherry, context: {cluster: wherry, user: admin}}]
 clusters: [{name: wherry, cluster: {server: "https://127.0.0.1:6443", certificate-authority-data: QQ==}}]
 users: [{name: admin, user: {token: t}}]
 `;
-const own = `
+const userKubeconfig = `
 current-context: work
 contexts: [{name: work, context: {cluster: work, user: work, namespace: mine}}]
 clusters: [{name: work, cluster: {server: "https://work"}}]
@@ -86,17 +86,17 @@ clusters: [{name: boat, cluster: {server: "https://192.0.2.11:6443"}}]
 users: [{name: boat, user: {token: t}}]
 `;
 const environment = { HOME: "/home/me" };
-const files = { "/home/me/.kube/config": own };
+const files = { "/home/me/.kube/config": userKubeconfig };
 
-test("connect adds a context beside those that are there, at the address by which ssh reached the server", async () => {
-  const { programs } = machines();
+test("connect adds a context with the server's SSH address, and keeps the existing contexts", async () => {
+  const { programs } = fakeDockers();
   const { saved: written, err } = await wherry(["connect", "root@boat"], { programs, environment, files });
   const text = written["/home/me/.kube/config"] ?? "";
   expect(text).toContain("current-context: boat\n");
   for (const kept of ["server: https://work\n", "namespace: mine\n", "token: w\n"]) expect(text).toContain(kept);
   expect(text).toContain("server: https://192.0.2.11:6443\n");
   expect(text).toContain("target: root@boat\n");
-  // The fake cluster does not respond to /version, so the connection check fails.
+  // The fake cluster returns 404 for /version, so the connection check fails.
   expect(err).toContain("cannot reach https://192.0.2.11:6443 from this host");
   const taken = await wherry(["connect", "root@boat", "--name", "work"], { programs, environment, files });
   expect(taken).toMatchObject({
@@ -107,7 +107,7 @@ test("connect adds a context beside those that are there, at the address by whic
 });
 
 test("push sends a node only the layers that it lacks", async () => {
-  const { started, programs } = machines();
+  const { started, programs } = fakeDockers();
   const { code, out } = await wherry(["push", "shop:2", "--to", "root@boat"], { programs });
   expect([code, out]).toEqual([0, expect.stringMatching(/^shop:2 is on root@boat: 1 of 2 layers sent, 0\.0 MB in /)]);
   const load = started.find(({ line }) => line.includes("'load'"));
@@ -122,7 +122,7 @@ test.each([
   ["has the omitted layer", `${blobOf("low")}\n${blobOf("top")}\n`, [false]],
   ["has it only with another compression", `${blobOf("top")}\n`, [false, true]],
 ])("push leaves a complete image in a containerd store that %s", async (_, listing, sendsLowerLayer) => {
-  const { started, programs } = machines([
+  const { started, programs } = fakeDockers([
     [/^docker image save/, tarOf(ociFiles("shop:2", { amd64: ["low", "top"] }))],
     [/^ssh .*'info'/, containerdInfo],
     [/^ssh .*tar -tf/, listing],
@@ -137,7 +137,7 @@ const linesWith = (started: readonly Started[], text: string) =>
   started.map(({ line }) => line).filter((line) => line.includes(text));
 
 test("push of a name without a tag sends only its latest tag", async () => {
-  const { started, programs } = machines();
+  const { started, programs } = fakeDockers();
   expect(await push(programs, "shop")).toMatchObject({ code: 0 });
   expect(new Set(linesWith(started, "image save"))).toEqual(new Set(["docker image save shop:latest"]));
 });
@@ -146,13 +146,13 @@ test.each([
   ["is built for linux/arm64, but the node's architecture is linux/amd64", saved("arm64")],
   ["lacks 1 of its 2 layers", tarOf(new Map([...classicFiles("shop:2", "amd64", ["low", "top"])].slice(1)))],
 ])("push loads nothing if the image %s", async (message, archive) => {
-  const { started, programs } = machines([[/^docker image save/, archive]]);
+  const { started, programs } = fakeDockers([[/^docker image save/, archive]]);
   expect(await push(programs)).toMatchObject({ code: 1, err: expect.stringContaining(message) });
   expect(linesWith(started, "'load'")).toEqual([]);
 });
 
 test("push fails, and restores the tag, if Docker cannot unpack the image", async () => {
-  const { started, programs } = machines([
+  const { started, programs } = fakeDockers([
     [/^ssh .*'info'/, containerdInfo],
     [/^ssh .*'inspect' '--' 'shop:2'/, '[{"Id":"sha256:old"}]'],
     [/^ssh .*'load'/, "Loaded image: shop:2\nError unpacking image shop:2: no space left on device\n"],
@@ -163,19 +163,19 @@ test("push fails, and restores the tag, if Docker cannot unpack the image", asyn
 });
 
 test("commands over SSH use the Docker that the node reports", async () => {
-  const { started, programs } = machines([[/images endpoint/, '{"dockerHost":"unix:///srv/docker.sock"}']]);
+  const { started, programs } = fakeDockers([[/images endpoint/, '{"dockerHost":"unix:///srv/docker.sock"}']]);
   expect(await push(programs)).toMatchObject({ code: 0 });
   expect(linesWith(started, "$S docker '--host' 'unix:///srv/docker.sock'")).toEqual(linesWith(started, "$S docker"));
   expect(linesWith(started, "'load'")).toHaveLength(1);
 });
 
 test.each([
-  ["removes what the node can pull again", true, ["gone:1"], 0, ["'rm' '--' 'gone:1'"]],
-  ["keeps what the node cannot pull again", false, ["gone:1"], 0, []],
-  ["keeps an image that has got another tag", true, ["gone:1", "mine:1"], 0, []],
+  ["removes an image that the node can pull again", true, ["gone:1"], 0, ["'rm' '--' 'gone:1'"]],
+  ["keeps an image that the node cannot pull again", false, ["gone:1"], 0, []],
+  ["keeps an image that has another tag", true, ["gone:1", "mine:1"], 0, []],
   ["keeps all images of a node of an earlier release", undefined, ["gone:1"], 1, []],
 ])("prune %s", async (_, isRemovable, RepoTags, code, removals) => {
-  const { started, programs } = machines([
+  const { started, programs } = fakeDockers([
     [/images endpoint/, '{"dockerHost":"unix:///d.sock","nodeName":"n1"}'],
     [/'container' 'ls'|'rm'/, ""],
     [/'inspect' '--' 'sha256:g'/, JSON.stringify([{ Id: "sha256:g", RepoTags }])],
@@ -186,8 +186,8 @@ test.each([
   expect(linesWith(started, "'rm'").map((line) => line.slice(line.indexOf("'rm'")))).toEqual(removals);
 });
 
-test("push goes to every node that is ready, by the user of wherry connect", async () => {
-  const { started, programs } = machines();
+test("push copies to every ready node, as the SSH user that wherry connect saved", async () => {
+  const { started, programs } = fakeDockers();
   const node = (name: string, address: string, ready: string) => ({
     metadata: { name },
     status: { addresses: [{ type: "InternalIP", address }], conditions: [{ type: "Ready", status: ready }] },
@@ -206,7 +206,7 @@ test("push goes to every node that is ready, by the user of wherry connect", asy
   expect([...new Set(servers)]).toEqual(["root@boat", "root@192.0.2.12"]);
 });
 
-test("layers are only the same where those below are too", () => {
+test("a layer matches only if all layers below it match", () => {
   expect(
     commonLayers(
       ["a", "b", "c"],
@@ -221,35 +221,35 @@ test("layers are only the same where those below are too", () => {
   expect(commonLayers(["a"], [["a", "b"]])).toBe(1);
 });
 
-test("progress has what was sent, the rate and the time that is left", () => {
+test("progress shows the amount sent, the rate and the remaining time", () => {
   expect(progressText("n1", 45e6, 120e6, 4000)).toBe("n1: 45.0 of 120.0 MB, 11.3 MB/s, 7 s left");
   expect(progressText("n1", 0, 120e6, 0)).toBe("n1: 0.0 of 120.0 MB");
 });
 
-test("an image that runs, is named by a workload, or that no registry gives again, is in use", () => {
+test("an image is kept if a container uses it, a workload refers to it, or it cannot be pulled again", () => {
   const image = (id: string, tag: string, isRemovable = true) => ({ id, sizeBytes: 1, names: [tag], isRemovable });
   const images = [image("a", "runs:1"), image("b", "nginx:latest"), image("c", "built:1", false), image("d", "old:1")];
   const unused = unusedImages(images, { ids: new Set(["a"]), names: ["docker.io/library/nginx"] });
   expect(unused.map(({ id }) => id)).toEqual(["d"]);
 });
 
-test("images list shows where they are and how many containers have them", async () => {
+test("images list shows each image's nodes and container count", async () => {
   const status = { images: [{ names: ["shop@sha256:x", "shop:2"], sizeBytes: 12_300_000 }] };
   const respond: Responder = ({ path }) => {
     if (path.startsWith("/api/v1/nodes")) return { items: ["a", "b"].map((name) => ({ metadata: { name }, status })) };
     return { items: [{ metadata: { name: "p" }, spec: { containers: [{ name: "c", image: "shop:2" }] } }] };
   };
-  const situation: CliTestOptions = { respond };
-  expect((await wherry(["images", "list"], situation)).out).toBe(
+  const options: CliTestOptions = { respond };
+  expect((await wherry(["images", "list"], options)).out).toBe(
     "IMAGE    SIZE      NODES   CONTAINERS\nshop:2   12.3 MB   a,b     1\n",
   );
 });
 
-test("apply --build builds a compose file's images, brings them to the nodes, and replaces pods that have others", async () => {
-  const { programs } = machines();
+test("apply --build builds a Compose file's images, pushes them to the nodes, and restarts outdated pods", async () => {
+  const { programs } = fakeDockers();
   const ran: string[] = [];
-  const machine = {
-    inspect: () => Promise.reject(new Error("no machine here")),
+  const hostInspector = {
+    inspect: () => Promise.reject(new Error("no host in this test")),
     run: async (line: string) => {
       ran.push(line);
       return 0;
@@ -260,7 +260,7 @@ test("apply --build builds a compose file's images, brings them to the nodes, an
   await wherry(["apply", "-f", "compose.yaml"], { respond, files: { "/home/me/compose.yaml": compose } });
   const { code, requests } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
     programs,
-    machine,
+    hostInspector,
     respond,
     environment,
     files: { "/home/me/.kube/config": connected, "/home/me/compose.yaml": compose },
@@ -286,8 +286,8 @@ test.each([
     };
     const compose = "name: shop\nservices: {web: {image: 'shop:2', build: app}}";
     const { code } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
-      programs: machines([[/^docker info/, info("laptop", "aarch64")]]).programs,
-      machine: { inspect: () => Promise.reject(new Error("no machine here")), run },
+      programs: fakeDockers([[/^docker info/, info("laptop", "aarch64")]]).programs,
+      hostInspector: { inspect: () => Promise.reject(new Error("no host in this test")), run },
       respond: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).respond,
       environment: { ...environment, ...more },
       files: { "/home/me/.kube/config": connected, "/home/me/compose.yaml": compose },

@@ -19,7 +19,7 @@ interface Row {
  * Queries a node for its current images. Returns undefined if the node is unreachable or access is denied. The caller
  * then uses the Node's status, which lists only the 50 largest images and can be minutes old.
  */
-const imagesNow = (cli: Cli, node: string) => listNodeImages(cli, node, timeoutMs).catch(() => undefined);
+const currentImages = (cli: Cli, node: string) => listNodeImages(cli, node, timeoutMs).catch(() => undefined);
 
 const timeoutMs = 5000;
 
@@ -35,7 +35,7 @@ export function define(cli: Cli) {
         [...(spec.initContainers ?? []), ...spec.containers].map(({ image }) => image),
       );
       const rows = new Map<string, Row>();
-      const present = await Promise.all(nodes.map(({ metadata }) => imagesNow(cli, metadata.name)));
+      const present = await Promise.all(nodes.map(({ metadata }) => currentImages(cli, metadata.name)));
       for (const [at, { metadata, status }] of nodes.entries())
         for (const { names = [], sizeBytes = 0 } of present[at] ?? status.images ?? []) {
           // Prefer a tag, which is more readable than a digest.

@@ -29,7 +29,7 @@ export function define(cli: Cli) {
     .option("-y, --yes", "Do not ask for confirmation")
     .addHelpText("after", "\nExample:\n  wherry images prune")
     .action(async ({ to, yes }) => {
-      const names = await namedImages(cli);
+      const names = await referencedImages(cli);
       const found: { readonly host: DockerHost; readonly ids: ReadonlySet<string> }[] = [];
       let hasFailed = false;
       for (const host of await nodeDockerHosts(cli, to))
@@ -43,10 +43,10 @@ export function define(cli: Cli) {
           await cli.warn(`error: all images on ${host.name} are kept: ${describeError(error)}`);
         }
       if (found.length === 0 && !hasFailed) return cli.print("No unused images found.");
-      if (found.length > 0 && yes !== true && !(await agreed(cli))) return cli.print("Nothing was removed.");
+      if (found.length > 0 && yes !== true && !(await isConfirmed(cli))) return cli.print("Nothing was removed.");
       for (const { host, ids } of found) {
         // Tags and workloads may have changed while the prompt was open.
-        const images = (await unusedOn(cli, host, await namedImages(cli))).filter(({ id }) => ids.has(id));
+        const images = (await unusedOn(cli, host, await referencedImages(cli))).filter(({ id }) => ids.has(id));
         let count = 0;
         for (const image of images) if (await remove(host, image)) count++;
         await cli.print(`${host.name}: removed ${count} ${count === 1 ? "image" : "images"}.`);
@@ -64,7 +64,7 @@ async function remove(host: DockerHost, { id, names }: NodeImage): Promise<boole
   return true;
 }
 
-async function agreed({ env: { terminal } }: Cli): Promise<boolean> {
+async function isConfirmed({ env: { terminal } }: Cli): Promise<boolean> {
   if (!terminal.inputIsTerminal)
     throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
   await terminal.write("Remove them? (yes/no) ");
@@ -89,8 +89,8 @@ async function unusedOn(cli: Cli, host: DockerHost, names: readonly string[]): P
   const images = await listNodeImages(cli, host.nodeName ?? (await nodeAt(cli, name)));
   if (images.some(({ isRemovable }) => isRemovable === undefined))
     throw new Error("its version of Wherry does not report which images can be pulled again. Upgrade the node");
-  const lines = async (words: readonly string[]) =>
-    (await readOutput(docker(words), `query Docker on ${name}`)).split("\n").filter((line) => line !== "");
+  const lines = async (args: readonly string[]) =>
+    (await readOutput(docker(args), `query Docker on ${name}`)).split("\n").filter((line) => line !== "");
   const containers = await lines(["container", "ls", "--all", "--quiet", "--no-trunc"]);
   const ids = new Set(
     containers.length === 0 ? [] : await lines(["container", "inspect", "--format", "{{.Image}}", ...containers]),
@@ -111,7 +111,7 @@ const workloadKinds = [
 ] as const;
 
 /** Every image that a pod or workload refers to, anywhere in its spec. */
-async function namedImages(cli: Cli): Promise<string[]> {
+async function referencedImages(cli: Cli): Promise<string[]> {
   const { api } = await cli.session();
   const lists = await Promise.all(workloadKinds.map((kind) => readAnyList(api, kind, undefined, {})));
   const names = new Set<string>();

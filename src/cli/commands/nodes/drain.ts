@@ -71,7 +71,7 @@ export function define(cli: Cli) {
         });
         const isChecked = suffix === "" && plan.errors.length === 0 && flags.allowDowntime !== true;
         const { errors, staying } = isChecked
-          ? await prepareVolumesToLeave(cli, name, plan.leaving, options.remainingMs)
+          ? await prepareVolumesToLeave(cli, name, plan.toEvict, options.remainingMs)
           : { errors: plan.errors, staying: [] };
         let reasons = await drainNode(cli, name, { ...plan, errors }, options, suffix);
         if (reasons.length === 0 && suffix === "") {
@@ -102,7 +102,7 @@ interface EvictionOptions {
 async function drainNode(
   cli: Cli,
   node: string,
-  { leaving, errors, warnings }: DrainPlan,
+  { toEvict, errors, warnings }: DrainPlan,
   options: EvictionOptions,
   dryRun: string,
 ): Promise<readonly string[]> {
@@ -117,7 +117,7 @@ async function drainNode(
   const failures: string[] = [];
   const pendingPods: string[] = [];
   await Promise.all(
-    leaving.map(async (pod) => {
+    toEvict.map(async (pod) => {
       const { name, namespace } = pod.metadata;
       const printAttempt = async () => {
         if (options.evict || dryRun !== "")

@@ -72,9 +72,10 @@ export function define(cli: Cli) {
           ? await debugNode(cli, name, { name: flags.container ?? "debugger", ...container }, report)
           : await debugPod(cli, target, flags, container, report);
       if (flags.attach !== true && flags.stdin !== true) return;
-      const ended = (pod: Observed<Pod>) => containerState(pod, debugContainer.container)?.terminated !== undefined;
+      const hasTerminated = (pod: Observed<Pod>) =>
+        containerState(pod, debugContainer.container)?.terminated !== undefined;
       const tty = flags.tty === true && (await usableTty(cli));
-      await attachWhenRunning(cli, { ...debugContainer, ended }, { stdin: flags.stdin === true, tty });
+      await attachWhenRunning(cli, { ...debugContainer, hasTerminated }, { stdin: flags.stdin === true, tty });
     });
 }
 

@@ -31,7 +31,7 @@ export function define(cli: Cli) {
         );
       const session = await cli.session();
       const target = chosenRevision(workload, await rolloutHistory(session, workload), toRevision);
-      if (goJson(target.ownTemplate) === goJson(object.spec.template)) {
+      if (goJson(target.workloadTemplate) === goJson(object.spec.template)) {
         const operation = `skipped rollback (current template already matches revision ${target.number})`;
         return printChange(cli, anyObject(object), operation, { output, dryRun });
       }

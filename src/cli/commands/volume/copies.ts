@@ -23,7 +23,8 @@ export function define(cli: Cli) {
       const volume = claim === undefined ? undefined : await volumeNameOf(cli, cluster.client, claim);
       const { copies: all, unreachable } = await listCopies(cluster, volume);
       const copies = all.filter((row) => node === undefined || row.node === node);
-      for (const [name, why] of unreachable) await cli.warn(`warning: cannot read the pool of node ${name}: ${why}`);
+      for (const [name, cause] of unreachable)
+        await cli.warn(`warning: cannot read the pool of node ${name}: ${cause}`);
       for (const { volume, node, problem } of copies)
         if (problem !== undefined)
           await cli.warn(`warning: node ${node} no longer holds volume ${volume}, but ${problem}`);

@@ -40,9 +40,9 @@ export function define(cli: Cli) {
 function describeSource({ source }: Promotion["members"][number], node: string, nowMs: number): string {
   if (source.kind === "data")
     return `The volume continues from the data that ${node} held in epoch ${source.epoch ?? "unknown"}.`;
-  const [what, ageMs] =
+  const [sourceText, ageMs] =
     source.kind === "copy" ? ["copy", source.ageMs] : [`snapshot ${source.snapshot}`, nowMs - source.createdAtMs];
-  return `The ${what} on ${node} is ${humanDuration(ageMs)} old. Later writes will be missing from the volume.`;
+  return `The ${sourceText} on ${node} is ${humanDuration(ageMs)} old. Later writes will be missing from the volume.`;
 }
 
 function consequences({ volume, record, node, members, mixing, holderResponds }: Promotion, nowMs: number): string[] {

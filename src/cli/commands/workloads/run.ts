@@ -109,9 +109,9 @@ export function define(cli: Cli) {
 
 /** Resolves to the container's exit code, or 0 if the container will be restarted. */
 async function attach(cli: Cli, namespace: string, name: string, options: StreamOptions): Promise<number> {
-  const ended = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
-  const target = { namespace, pod: name, container: name, ended };
+  const hasTerminated = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
+  const target = { namespace, pod: name, container: name, hasTerminated };
   await attachWhenRunning(cli, target, options);
-  const last = await waitForPod(cli, target, (pod) => ended(pod) || pod.spec.restartPolicy === "Always");
-  return ended(last) ? (containerState(last, name)?.terminated?.exitCode ?? 0) : 0;
+  const last = await waitForPod(cli, target, (pod) => hasTerminated(pod) || pod.spec.restartPolicy === "Always");
+  return hasTerminated(last) ? (containerState(last, name)?.terminated?.exitCode ?? 0) : 0;
 }

@@ -63,7 +63,7 @@ function containerOf({
     variables: Config.Env ?? [],
     isRunning: ["running", "paused", "restarting"].includes(State.Status),
     /** The container is running and healthy, so it is expected to work after the import. */
-    isWell: State.Status === "running" && (State.Health?.Status ?? "healthy") === "healthy",
+    isHealthy: State.Status === "running" && (State.Health?.Status ?? "healthy") === "healthy",
     exitCode: State.ExitCode,
     startedAt: State.StartedAt,
     restart: retries > 0 ? `${policy}:${retries}` : policy || "no",
@@ -87,10 +87,10 @@ export type DockerVolume = z.infer<typeof Volume>;
  * Runs a command without a shell, and resolves to its output. `docker` uses the node's daemon. Only `docker` has a
  * timeout, because the other commands work on local files.
  */
-export async function run(cli: Cli, doing: string, program: string, ...args: readonly string[]): Promise<string> {
-  if (program !== "docker") return readOutput(cli.env.programs.start(program, args), doing);
+export async function run(cli: Cli, action: string, program: string, ...args: readonly string[]): Promise<string> {
+  if (program !== "docker") return readOutput(cli.env.programs.start(program, args), action);
   const running = (await localDockerHost(cli)).docker(args);
-  return dockerOutput(cli, running, doing, args[0] === "stop" ? stopTimeoutMs : undefined);
+  return dockerOutput(cli, running, action, args[0] === "stop" ? stopTimeoutMs : undefined);
 }
 
 const stopTimeoutMs = 3_600_000;

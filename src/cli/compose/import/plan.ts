@@ -72,8 +72,8 @@ export interface ImportPlan {
  * enabled services.
  */
 export async function importedServices(cli: Cli, target: DefinedTarget, all: readonly DockerContainer[]) {
-  const { whole, enabled } = target.definition;
-  const own = all.filter(({ service, isOneOff }) => !isOneOff && service in whole.services);
+  const { fullProject, enabled } = target.definition;
+  const own = all.filter(({ service, isOneOff }) => !isOneOff && service in fullProject.services);
   // A profile may hold a task such as a reset of the database, which must not run again.
   const byDefault = (await enabled()).services;
   const active = own.filter(
@@ -110,8 +110,8 @@ export async function planImport(
     (one) => !containers.some(({ service, isRunning }) => service === one && isRunning),
   ))
     notes.push(`${name} does not run now, and is started, as by docker compose up`);
-  const left = all.filter((one) => !one.isRunning && !containers.includes(one));
-  for (const { name } of left)
+  const skipped = all.filter((one) => !one.isRunning && !containers.includes(one));
+  for (const { name } of skipped)
     notes.push(`${name} is stopped and not enabled, so it and its anonymous volumes are not imported`);
   for (const [name, count] of counts)
     notes.push(`${name} keeps its ${count} replicas until the next up. To keep them, set deploy.replicas in the file`);
@@ -119,7 +119,7 @@ export async function planImport(
   await checkSettings(cli, project, containers, earlier !== undefined, findings);
   await checkNetworks(cli, project, containers, findings);
 
-  const named = namedVolumes(target.definition.whole);
+  const named = namedVolumes(target.definition.fullProject);
   const present = (
     await dockerVolumes(
       cli,
@@ -145,11 +145,11 @@ export async function planImport(
   const copies = await checkVolumes(cli, planned.copies, all, host, findings);
   const claims = await checkClaims(cli, deployment, copies, named, findings);
   await checkSharedVolumes(cli, target, copies, findings);
-  const open = unconfirmed([...new Map(findings.hazards.map((one) => [one.id, one])).values()], allow);
-  problems.push(...open.map(({ text }) => text));
+  const remainingHazards = unconfirmed([...new Map(findings.hazards.map((one) => [one.id, one])).values()], allow);
+  problems.push(...remainingHazards.map(({ text }) => text));
   if (problems.length > 0)
     throw new Error(
-      `cannot import ${target.name}, and nothing was changed:\n  ${problems.join("\n  ")}${allowHint(open)}`,
+      `cannot import ${target.name}, and nothing was changed:\n  ${problems.join("\n  ")}${allowHint(remainingHazards)}`,
     );
   // The claims of external volumes are missing only until they are copied.
   const toBeCopied = deployment.composed.services.flatMap(({ name, mounts }) =>
@@ -164,14 +164,14 @@ export async function planImport(
   );
   await checkDeployment(cli, deployment, { allow: [...(allow ?? []), ...toBeCopied] });
 
-  const isWell = (name: string) => {
+  const isHealthy = (name: string) => {
     const own = containers.filter(({ service }) => objectName(service) === name);
-    return own.every((one) => one.isWell);
+    return own.every((one) => one.isHealthy);
   };
   const expected = workloads
-    .filter((one) => serviceNamesIn(one).every(isWell))
+    .filter((one) => serviceNamesIn(one).every(isHealthy))
     .map(({ metadata }) => metadata?.name ?? "");
-  return { deployment, containers: [...containers, ...left], copies, claims, tags, expected, notes };
+  return { deployment, containers: [...containers, ...skipped], copies, claims, tags, expected, notes };
 }
 
 interface Findings {
@@ -184,9 +184,9 @@ interface Findings {
 const updateFirst = 'Run "docker compose up -d" first, or undo the change';
 
 /** The named volumes, including those of disabled profiles, which would otherwise start empty later. */
-function namedVolumes(whole: Project) {
-  return Object.entries(whole.volumes).map(([key, entry]) => ({
-    volume: dockerName(whole, key, entry),
+function namedVolumes(fullProject: Project) {
+  return Object.entries(fullProject.volumes).map(([key, entry]) => ({
+    volume: dockerName(fullProject, key, entry),
     to: { claim: objectName(givenName(entry, key)) },
     isExternal: Boolean(entry.external),
     size: fieldOf(entry, "driver_opts", "size"),
@@ -248,10 +248,10 @@ async function checkSettings(
           id: `changed:${objectName(service)}:${key}`,
           text: `${name} differs from the files in ${key}${values ? ` (it has ${values.running}, and the files give ${values.file})` : ""}. ${remedy}`,
         });
-    const ofImage = image.Env ?? [];
+    const imageVariables = image.Env ?? [];
     const entries = wanted.flatMap(([key, value]) => (value === null ? [] : `${key}=${value}`));
     // Docker's client adds its proxy settings.
-    const isExplained = (one: string) => !one.includes("=") || ofImage.includes(one) || /^\w+_proxy=/i.test(one);
+    const isExplained = (one: string) => !one.includes("=") || imageVariables.includes(one) || /^\w+_proxy=/i.test(one);
     const differing = [
       ...entries.filter((one) => !variables.includes(one)),
       ...variables.filter((one) => !entries.includes(one) && !isExplained(one)),
@@ -271,9 +271,9 @@ async function checkNetworks(cli: Cli, project: Project, containers: readonly Do
   );
   for (const network of networks) {
     const entry = Object.entries(project.networks).find(([key, one]) => dockerName(project, key, one) === network)?.[1];
-    const words = ["network", "inspect", "--format={{.Internal}}", "--", network];
+    const args = ["network", "inspect", "--format={{.Internal}}", "--", network];
     // The network of a stopped container may be gone.
-    const isInternal = (await run(cli, `inspect ${network}`, "docker", ...words).catch(() => "")).trim() === "true";
+    const isInternal = (await run(cli, `inspect ${network}`, "docker", ...args).catch(() => "")).trim() === "true";
     if (isInternal && String(entry?.internal) !== "true")
       hazards.push({
         id: `changed:network:${network}`,

@@ -48,7 +48,7 @@ test.each(
     ...{ extra_hosts: ["a:192.0.2.1"], mem_limit: "1g", cpus: 1, pids_limit: 5, shm_size: "1g", ulimits: { nproc: 1 } },
     ...{ stop_signal: "SIGINT", stop_grace_period: "1m", network_mode: "host", secrets: ["key"] },
   }),
-)("another %s is a difference", async (key, value) => {
+)("a changed %s is reported as a difference", async (key, value) => {
   expect((await differences({ [key]: value })).map((one) => one.key)).toEqual([key]);
 });
 

@@ -86,7 +86,7 @@ export function differencesOf(
     volumes.some(({ target }) => pathOf(target) === pathOf(one.Destination)),
   );
   const { Name: policy, MaximumRetryCount: retries } = host.RestartPolicy;
-  const words = (list: Maybe<readonly string[]>) => (list?.join("") ? list : []);
+  const argsOf = (list: Maybe<readonly string[]>) => (list?.join("") ? list : []);
   const compared: Record<string, readonly [running: unknown, file: unknown] | false> = {
     ports: [
       setOf(
@@ -96,8 +96,11 @@ export function differencesOf(
       ),
       setOf(spec.ports?.map((one) => portOf(one.host_ip, one.published, `${one.target}/${one.protocol}`))),
     ],
-    entrypoint: [words(config.Entrypoint), words(spec.entrypoint ?? image.Entrypoint)],
-    command: [words(config.Cmd), words(spec.command?.length ? spec.command : spec.entrypoint?.length ? [] : image.Cmd)],
+    entrypoint: [argsOf(config.Entrypoint), argsOf(spec.entrypoint ?? image.Entrypoint)],
+    command: [
+      argsOf(config.Cmd),
+      argsOf(spec.command?.length ? spec.command : spec.entrypoint?.length ? [] : image.Cmd),
+    ],
     healthcheck: [config.Healthcheck?.Test ?? [], check?.length ? check : (image.Healthcheck?.Test ?? [])],
     labels: !spec.label_file && [ownLabels(config.Labels), ownLabels({ ...image.Labels, ...spec.labels })],
     user: [config.User ?? "", spec.user || (image.User ?? "")],

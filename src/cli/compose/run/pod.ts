@@ -43,7 +43,7 @@ export interface Overrides {
   readonly attach: { readonly stdin: boolean; readonly tty: boolean } | undefined;
 }
 
-export function oneOffPod(workload: AnyObject, service: string, how: Overrides): AnyObject {
+export function oneOffPod(workload: AnyObject, service: string, overrides: Overrides): AnyObject {
   const template = podTemplateOf(workload);
   const given = containersIn(workload).find(({ name }) => name === service);
   if (template === undefined || given === undefined) throw new Error(`the service ${service} has no container`);
@@ -55,16 +55,16 @@ export function oneOffPod(workload: AnyObject, service: string, how: Overrides):
   const { readinessProbe: _ready, startupProbe: _startup, restartPolicy: _sidecar, ...container } = given;
   const { runAsUser, runAsGroup, capabilities, ...security } = container.securityContext ?? {};
 
-  const command = how.command.map(literal);
-  const isBare = how.entrypoint ? how.entrypoint.length === 0 : how.hasNoEntrypoint;
-  const isOverridden = how.entrypoint !== undefined || command.length > 0;
-  const words = isBare
+  const command = overrides.command.map(literal);
+  const isBare = overrides.entrypoint ? overrides.entrypoint.length === 0 : overrides.hasNoEntrypoint;
+  const isOverridden = overrides.entrypoint !== undefined || command.length > 0;
+  const invocation = isBare
     ? { command, args: undefined }
-    : { command: how.entrypoint?.map(literal) ?? container.command, args: command };
+    : { command: overrides.entrypoint?.map(literal) ?? container.command, args: command };
   const isCopy =
     !isOverridden ||
-    equalJson([words.command ?? [], words.args ?? []], [container.command ?? [], container.args ?? []]);
-  const extra = how.mounts.map((mount, at) => ({ ...mount, name: `run${at}` }));
+    equalJson([invocation.command ?? [], invocation.args ?? []], [container.command ?? [], container.args ?? []]);
+  const extra = overrides.mounts.map((mount, at) => ({ ...mount, name: `run${at}` }));
   const volumeMounts = [
     ...(container.volumeMounts ?? []).filter(({ mountPath }) => !extra.some(({ path }) => path === mountPath)),
     ...extra.map(({ name, path, isReadOnly }) => ({ name, mountPath: path, readOnly: isReadOnly })),
@@ -76,65 +76,68 @@ export function oneOffPod(workload: AnyObject, service: string, how: Overrides):
   const settings = {
     ...own,
     ...(isOverridden ? { noEntrypoint: isBare && command.length === 0 } : {}),
-    ...(how.user === undefined ? {} : { user: how.user }),
+    ...(overrides.user === undefined ? {} : { user: overrides.user }),
     fill: [
       ...(own.fill ?? []).filter((path) => !extra.some((one) => one.path === path)),
       ...extra.filter(({ source }) => !source.hostPath).map(({ path }) => path),
     ],
-    awaitsAttach: how.attach !== undefined,
+    awaitsAttach: overrides.attach !== undefined,
   };
   const { [composeServiceLabel]: _name, ...labels } = template.labels;
   const annotations = fieldOf(metadata, "annotations");
   const { initContainers: _sidecars, ...spec } = template.spec;
   const capability = (name: string) => name.toUpperCase().replace(/^CAP_/, "");
-  const [added, dropped] = [how.capAdd.map(capability), how.capDrop.map(capability)];
+  const [added, dropped] = [overrides.capAdd.map(capability), overrides.capDrop.map(capability)];
   return {
     apiVersion: "v1",
     kind: "Pod",
     metadata: {
-      name: how.name,
+      name: overrides.name,
       labels: {
         ...labels,
         [oneOffLabel]: service,
-        [runLabel]: how.name,
+        [runLabel]: overrides.name,
         ...(isCopy ? { [oneOffCopyLabel]: "true" } : {}),
       },
       annotations: {
         ...(isRecord(annotations) ? annotations : {}),
-        ...how.labels,
+        ...overrides.labels,
         [composeSettingsAnnotation]: JSON.stringify({ ...hosts, containers: { [service]: settings } }),
       },
     },
     spec: {
       ...spec,
       restartPolicy: "Never",
-      nodeSelector: { ...spec.nodeSelector, ...(how.node === undefined ? {} : { "kubernetes.io/hostname": how.node }) },
+      nodeSelector: {
+        ...spec.nodeSelector,
+        ...(overrides.node === undefined ? {} : { "kubernetes.io/hostname": overrides.node }),
+      },
       volumes: [...volumes, ...extra.map(({ name, source }) => ({ name, ...source }))],
       containers: [
         {
           ...container,
-          ...(isOverridden ? words : {}),
-          workingDir: how.workdir ?? container.workingDir,
+          ...(isOverridden ? invocation : {}),
+          workingDir: overrides.workdir ?? container.workingDir,
           env: [
-            ...(container.env ?? []).filter(({ name }) => !Object.hasOwn(how.variables, name)),
-            ...Object.entries(how.variables).map(([name, value]) => ({ name, value: literal(value) })),
+            ...(container.env ?? []).filter(({ name }) => !Object.hasOwn(overrides.variables, name)),
+            ...Object.entries(overrides.variables).map(([name, value]) => ({ name, value: literal(value) })),
           ],
-          ports: how.ports.map(({ target, published, host_ip: hostIP, protocol }) => ({
+          ports: overrides.ports.map(({ target, published, host_ip: hostIP, protocol }) => ({
             ...{ containerPort: target, hostPort: published, hostIP },
             protocol: protocol.toUpperCase(),
           })),
           volumeMounts,
           securityContext: {
             ...security,
-            ...(how.user === undefined ? { runAsUser, runAsGroup } : {}),
+            ...(overrides.user === undefined ? { runAsUser, runAsGroup } : {}),
             capabilities: {
               add: [...(capabilities?.add ?? []).filter((one) => !dropped.includes(one)), ...added],
               drop: [...(capabilities?.drop ?? []).filter((one) => !added.includes(one)), ...dropped],
             },
           },
-          stdin: how.attach?.stdin,
-          stdinOnce: how.attach?.stdin,
-          tty: how.attach?.tty,
+          stdin: overrides.attach?.stdin,
+          stdinOnce: overrides.attach?.stdin,
+          tty: overrides.attach?.tty,
         },
       ],
     },

@@ -48,34 +48,34 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
       `${service} uses the network of another service, which a new pod cannot join. Use: wherry compose exec ${service}`,
     );
   const services = request.startsDependencies ? withDependencies(project, [service]) : [service];
-  const whole = await planDeployment(cli, target, project, services);
-  await checkHost(cli, whole);
+  const fullDeployment = await planDeployment(cli, target, project, services);
+  await checkHost(cli, fullDeployment);
   // Plan the deployment as `up` would, to find the claims that hold the service's data.
-  const options = { only: selection(whole), prunes: request.prunes, allow };
+  const options = { only: selection(fullDeployment), prunes: request.prunes, allow };
   const { api } = await cli.session();
-  const observed = await observe(api, whole.bundle, options);
-  const plan = planDeploy(observed, whole.bundle, options);
+  const observed = await observe(api, fullDeployment.bundle, options);
+  const plan = planDeploy(observed, fullDeployment.bundle, options);
   const planned = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
-  const own = whole.workloads.find((one) => one.name === name);
+  const own = fullDeployment.workloads.find((one) => one.name === name);
   const workload = planned.find((one) => one.name === name && one.kind === own?.kind);
   const hazards = plan.hazards.filter(
     ({ kind, id }) => kind !== "restriction" && (request.isCopy || id !== `writer:${name}:run`),
   );
-  const mounts = whole.composed.services.find((one) => one.name === name)?.mounts ?? [];
+  const mounts = fullDeployment.composed.services.find((one) => one.name === name)?.mounts ?? [];
   const written = mounts.find(({ isWritable, identity }) => isWritable && identity?.type !== "anonymous");
   const isRunning = async () =>
     (await listContainers(cli, target)).some((one) => one.name === name && one.state === "running");
   if (request.isCopy && written !== undefined && (await isRunning())) hazards.push(secondWriter(service, written.path));
-  const open = unconfirmed(hazards, allow);
-  if (open.length + plan.problems.length > 0 || own === undefined || workload === undefined)
+  const remainingHazards = unconfirmed(hazards, allow);
+  if (remainingHazards.length + plan.problems.length > 0 || own === undefined || workload === undefined)
     throw new Error(
-      `nothing was changed:\n  ${[...plan.problems, ...open.map(hazardText)].join("\n  ")}${allowHint(open)}`,
+      `nothing was changed:\n  ${[...plan.problems, ...remainingHazards.map(hazardText)].join("\n  ")}${allowHint(remainingHazards)}`,
     );
   // As in Compose, the container does not share the service's anonymous volumes.
   const fresh = mounts
     .filter(({ identity }) => identity?.type === "anonymous" && objectName(identity.service) === name)
     .map(({ path }) => ({ path, isReadOnly: false, source: { emptyDir: {} } }));
-  const policy = whole.bundle.manifests.find(
+  const policy = fullDeployment.bundle.manifests.find(
     ({ kind, object }) => kind.kind === "NetworkPolicy" && selects(object, own.object),
   );
   // Only a service without a route to the host has an egress policy, and Docker publishes no ports for it.
@@ -87,14 +87,15 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const needsThisHost = request.volumes.some(({ type }) => type === "bind") || ports.some(hasHostIp);
   const node = needsThisHost ? await localNodeName(cli) : undefined;
   // The record has only the services that were deployed, and the bundle only those that are enabled.
-  const known = [...keepData(observed, whole.bundle).bundle.services, ...(plan.record?.services ?? [])].flatMap(
-    (one): readonly RecordedMount[] => one.mounts,
-  );
+  const known = [
+    ...keepData(observed, fullDeployment.bundle).bundle.services,
+    ...(plan.record?.services ?? []),
+  ].flatMap((one): readonly RecordedMount[] => one.mounts);
   const given = request.volumes.map((volume) => extraMount(project, known, node, volume));
-  const declared = whole.composed.services.flatMap((one) => one.mounts);
+  const declared = fullDeployment.composed.services.flatMap((one) => one.mounts);
   const extraClaims = request.volumes.flatMap((volume) => claimOf(project, declared, volume) ?? []);
 
-  const workloads = whole.workloads.filter((one) => one !== own);
+  const workloads = fullDeployment.workloads.filter((one) => one !== own);
   const unused = mounts.flatMap(({ path, backing }) =>
     backing.type === "claim" && fresh.some((one) => one.path === path) ? backing.name : [],
   );
@@ -102,7 +103,7 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
     kind.kind === "PersistentVolumeClaim"
       ? extraClaims.includes(name) || (uses(own.object, object) && !unused.includes(name))
       : uses(own.object, object);
-  const deployment = { ...whole, workloads, alsoApplies: needs };
+  const deployment = { ...fullDeployment, workloads, alsoApplies: needs };
   const onPreviewed = async () => prepareImages(cli, await reachableHosts(cli), { project, services }, request);
   const isOk = await applyDeployment(cli, deployment, { prunes: request.prunes, allow, onPreviewed, isQuiet: true });
   if (!isOk) throw new ExitError(1);

@@ -75,9 +75,10 @@ async function untilStarted<T>(
       (pod.status.phase === "Failed" && terminated === undefined) ||
       waitedMs > (/^(Unschedulable|CreateContainer)/.test(reason) ? transientMs : startTimeoutMs);
     if (isStuck) {
-      const unplaced = pod.status.conditions?.find((one) => one.reason === "Unschedulable")?.message;
-      const why = terminated?.message ?? waiting?.message ?? pod.status.message ?? unplaced ?? (reason || "timed out");
-      throw new StartError(`cannot start ${oneOff.name}: ${why}`);
+      const unschedulable = pod.status.conditions?.find((one) => one.reason === "Unschedulable")?.message;
+      const cause =
+        terminated?.message ?? waiting?.message ?? pod.status.message ?? unschedulable ?? (reason || "timed out");
+      throw new StartError(`cannot start ${oneOff.name}: ${cause}`);
     }
     const result = await step(container);
     if (result !== undefined) return result;
