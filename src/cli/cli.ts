@@ -114,6 +114,6 @@ export interface Cli {
 
 export interface Session {
   readonly api: ApiConnection;
-  /** From -n, then the context, then "default". */
+  /** The namespace from -n, or else from the kubeconfig context, or else "default". */
   readonly namespace: string;
 }

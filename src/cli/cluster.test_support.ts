@@ -28,7 +28,7 @@ export interface Outcome {
   readonly out: string;
   readonly err: string;
   readonly requests: readonly RecordedRequest[];
-  /** What was written to the disk, by path. */
+  /** The files that the command wrote, by path. */
   readonly saved: Readonly<Record<string, string>>;
 }
 

@@ -17,7 +17,7 @@ import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destin
 import { type DecryptionFlags, readDecryptionKey } from "./keys.ts";
 
 export interface SourceFlags extends DecryptionFlags {
-  /** In milliseconds since 1970. */
+  /** The time of --at, in milliseconds since the Unix epoch. */
   readonly at?: number | undefined;
   readonly volumes: boolean;
   readonly recoverKey?: boolean | undefined;

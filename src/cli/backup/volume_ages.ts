@@ -16,7 +16,7 @@ function nameOf({ volume, title }: Item): string {
   return claimRef?.name ? `${claimRef.namespace}/${claimRef.name}` : `pv/${volume.metadata.name}`;
 }
 
-/** Undefined if the cluster has no volumes. */
+/** Builds the table. Returns undefined if the cluster has no volumes. */
 export async function volumeAges(client: Client, nowMs: number): Promise<string | undefined> {
   const statuses = await readItemStatuses(client);
   const items = takeInventory(await readInventoryInput(client)).filter(({ coverage }) => coverage.action !== "system");

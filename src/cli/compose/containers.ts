@@ -86,7 +86,7 @@ export function containerOf(pod: Observed<Pod>, name: string, index: number): Co
 export const specOf = ({ pod, name }: Container) =>
   [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find((one) => one.name === name);
 
-/** The timing of an image's own HEALTHCHECK is known only to the node. */
+/** The time allowed for an image's own HEALTHCHECK, whose settings are not in the pod's spec. */
 const imageCheckMs = 300_000;
 
 /** Docker's health status. Empty if the spec has no health check and the container is ready. */
@@ -116,7 +116,7 @@ export async function listOneOffs(cli: Cli, { name, namespace }: Target): Promis
   return pods.map((pod) => containerOf(pod, pod.metadata.labels?.[oneOffLabel] ?? "", 0));
 }
 
-/** Rejects if the service has none. `index` selects one replica. */
+/** Lists a service's running containers, and rejects if it has none. `index` selects one replica. */
 export async function runningContainers(
   cli: Cli,
   target: Target,

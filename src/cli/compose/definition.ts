@@ -44,7 +44,7 @@ export const noFileError = () =>
     "no configuration file provided: not found. Run the command in the project's directory, or name the file with -f",
   );
 
-/** Undefined if no file is named and none is found. */
+/** Finds and reads the project's files. Returns undefined if no file is named and none is found. */
 export async function findDefinition(cli: Cli, flags: ProjectFlags): Promise<Definition | undefined> {
   const { workingDirectory, environment: shell } = cli.env;
   const absolute = (path: string) => absolutePath(workingDirectory, path);

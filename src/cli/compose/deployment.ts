@@ -118,7 +118,7 @@ async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void>
   }
 }
 
-/** Changes nothing. Rejects if the project cannot be applied. */
+/** Previews the deployment without changing anything. Rejects if the project cannot be applied. */
 export async function checkDeployment(cli: Cli, deployment: Deployment, options: DeployOptions = {}): Promise<Preview> {
   await checkOwnNamespace(cli, deployment.target);
   const context = await deployContext(cli);

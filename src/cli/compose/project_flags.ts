@@ -14,7 +14,7 @@ export interface ProjectFlags {
 /** A flag of Docker Compose, such as "--rmi <type>", with the reason why Wherry cannot honour it. */
 export type Unsupported = Readonly<Record<string, string>>;
 
-/** Progress is always plain lines without colours. */
+/** A hidden output flag that accepts only `values`, because progress is always printed as plain text. */
 const onlyOneOf = <Flags extends string>(flags: Flags, values: readonly string[]) =>
   new Option(flags).hideHelp().argParser((value: string) => {
     if (values.includes(value)) return value;

@@ -23,7 +23,7 @@ const requestOf = ({ name: project, namespace }: Target, request: ServiceRequest
   workloads: request.workloads.map(({ name }) => name),
 });
 
-/** The project may have been started under Docker Compose again, which the engine cannot see. */
+/** Rejects if Docker Compose is running the project again, which the apply engine cannot detect. */
 async function checkDocker(cli: Cli, { name }: Target, { action, workloads }: ServiceRequest): Promise<void> {
   if (action === "stop") return;
   const directories = workloads
@@ -33,7 +33,7 @@ async function checkDocker(cli: Cli, { name }: Target, { action, workloads }: Se
   await checkNotWrittenByDocker(cli, name, directories);
 }
 
-/** Changes nothing. Rejects if `changeServices` would. */
+/** Runs the checks of `changeServices` without changing anything. */
 export async function checkServiceChange(cli: Cli, target: Target, request: ServiceRequest): Promise<void> {
   if (request.workloads.length === 0) return;
   await checkDocker(cli, target, request);

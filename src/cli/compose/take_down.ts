@@ -21,7 +21,7 @@ import type { Target } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 
 export interface DownOptions {
-  /** Empty for all. */
+  /** The services to remove. Empty means all. */
   readonly services: readonly string[];
   readonly volumes?: boolean | undefined;
   readonly removesOrphans?: boolean | undefined;
@@ -92,7 +92,7 @@ async function declaredIn(cli: Cli, project: Project, services?: ReadonlySet<str
   return { workloads, mounts: chosen.flatMap(({ mounts }) => mounts) };
 }
 
-/** Changes nothing. Rejects as the removal would. */
+/** Previews the removal without changing anything. Rejects if the removal would be rejected. */
 export async function checkRemoval(cli: Cli, request: RemovalRequest): Promise<Preview> {
   const preview = await previewRemoval(await deployContext(cli), request);
   checkPreview(preview, request.allow);

@@ -64,7 +64,7 @@ export async function exists(cli: Cli, project: Parameters<typeof listObjects>[1
   return (await listObjects(cli, project, [...workloadKinds, persistentVolumeClaimKind])).length > 0;
 }
 
-/** For commands that need the files. */
+/** Finds the project for a command that requires its Compose files. */
 export async function findDefinedTarget(cli: Cli, flags: ProjectFlags): Promise<DefinedTarget> {
   return withGeneratedValues(cli, await locate(cli, await requireDefinition(cli, flags)));
 }

@@ -16,7 +16,7 @@ export const pullOption = new Option("--pull <policy>", "When to pull images (de
 ]);
 
 export interface ImageFlags {
-  /** Undefined: build only what is missing. */
+  /** If undefined, only missing images are built. */
   readonly build?: boolean | undefined;
   readonly pull?: string | undefined;
   readonly quietPull?: boolean | undefined;

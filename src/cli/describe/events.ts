@@ -9,7 +9,7 @@ interface InvolvedObject {
   readonly kind: string;
   readonly namespace: string | undefined;
   readonly name: string;
-  /** A node has more than one, because events refer to it by UID or by name. */
+  /** The UIDs to match. A node has two, because some events use its name as the UID. */
   readonly uids: readonly string[];
 }
 
@@ -44,7 +44,7 @@ export function lastSeen(event: Observed<Event>): string {
   return event.series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? event.metadata.creationTimestamp;
 }
 
-/** "5s", or "5s (x3 over 2m)" for a repeated event. */
+/** Formats an event's age: "5s", or "5s (x3 over 2m)" for a repeated event. */
 export function eventAge(event: Observed<Event>, nowMs: number): string {
   const age = ageOf(lastSeen(event), nowMs);
   const count = event.series?.count ?? event.count ?? 1;

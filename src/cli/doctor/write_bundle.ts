@@ -10,7 +10,7 @@ import type { Cli } from "../cli.ts";
 interface BundleInput {
   readonly findings: readonly Finding[];
   readonly hostInfo: HostDiagnostics | undefined;
-  /** A string is the reason why the cluster could not be read. */
+  /** The cluster's state, or an error message if it could not be read. */
   readonly cluster: ClusterSnapshot | string;
 }
 

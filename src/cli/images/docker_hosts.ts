@@ -17,7 +17,7 @@ export interface DockerHost {
   readonly name: string;
   /** Undefined if it is not known which node uses this daemon. */
   readonly nodeName?: string | undefined;
-  /** It was named with `--to`. */
+  /** True if the user named this host with `--to`. */
   readonly isExplicit?: boolean;
   docker(args: readonly string[], input?: AsyncIterable<Uint8Array>): RunningCommand;
   /** The paths in the archive that `docker save` writes there. The archive itself stays on the node. */

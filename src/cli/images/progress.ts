@@ -25,7 +25,7 @@ export async function* withProgress(
   if (terminal.outputIsTerminal) await terminal.writeError("\r\u001b[K");
 }
 
-/** "n1: 45.0 of 120.0 MB, 11.2 MB/s, 7 s left". */
+/** Formats progress, such as "n1: 45.0 of 120.0 MB, 11.2 MB/s, 7 s left". */
 export function progressText(label: string, sent: number, total: number, elapsedMs: number): string {
   const expected = Math.max(sent, total);
   const rate = elapsedMs <= 0 ? 0 : (sent / elapsedMs) * 1000;

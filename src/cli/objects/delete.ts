@@ -19,7 +19,7 @@ export const cascadeOption = new Option(
   });
 
 export interface DeletionOptions {
-  /** In seconds; a negative value uses the object's own grace period. */
+  /** The grace period in seconds. A negative value uses the object's own. */
   readonly grace: number;
   readonly cascade: Cascade | undefined;
   readonly dryRun: DryRun;

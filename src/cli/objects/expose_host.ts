@@ -76,7 +76,7 @@ export async function imagePortsBehind(cli: Cli, object: AnyObject): Promise<{ p
   return [...numbers].map((port) => ({ port, protocol: "TCP" }));
 }
 
-/** A Compose service is reachable on all ports, but an Ingress can use only one that its Service lists. */
+/** Adds the HTTP port to a Compose service's Service, because an Ingress can use only a port that the Service lists. */
 async function listComposePort(cli: Cli, service: AnyObject, listed: readonly NamedPort[], flags: HostFlags) {
   const { api, namespace } = await cli.session();
   const name = service.metadata?.name ?? "";

@@ -2,7 +2,7 @@ import type { AnyObject } from "../../client/rest/object.ts";
 import { UsageError } from "../errors.ts";
 import type { Change } from "./patch_each.ts";
 
-/** "app=web" sets a key, and "app-" removes it. */
+/** Parses label or annotation arguments: "app=web" sets a key, and "app-" removes it. */
 export function parseMetadataChanges(args: readonly string[]): Map<string, string | null> {
   const changes = new Map<string, string | null>();
   for (const arg of args) {

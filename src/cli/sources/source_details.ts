@@ -7,7 +7,7 @@ import { objectText, shortCommit, stateText } from "../../sources/source_text.ts
 import { alignTabs, describeStops, tableStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
-/** A repository's text must not control the terminal. */
+/** Removes control characters from each line, because text from a repository is untrusted. */
 export const printableLines = (text: string): string => text.split("\n").map(printable).join("\n");
 
 export const removedText = ({ status, namespace }: Source): string =>
@@ -23,7 +23,7 @@ export const overrideLines = ({ status, namespace }: Source): string[] =>
 
 const ago = (time: string | undefined, nowMs: number) => (time === undefined ? "<never>" : `${ageOf(time, nowMs)} ago`);
 
-/** "1 waiting, 3 synced". */
+/** Counts sources by state, such as "1 waiting, 3 synced". */
 export const sourceCounts = (sources: readonly Source[]): string =>
   Array.from(Map.groupBy(sources, stateText), ([state, some]) => `${some.length} ${state.toLowerCase()}`).join(", ");
 

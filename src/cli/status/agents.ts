@@ -18,13 +18,13 @@ const Agent = z.object({
 });
 export type Agent = z.infer<typeof Agent>;
 
-/** Empty if the server's release has no agents, or if the user may not list them. */
+/** Lists the agents. Empty if the server's release does not support agents, or if the user may not list them. */
 export async function readAgents(api: ApiConnection): Promise<Agent[]> {
   const response = await api.json({ method: "GET", path: "/wherry/v1/agents" }).catch(() => undefined);
   return z.object({ agents: z.array(Agent) }).safeParse(response).data?.agents ?? [];
 }
 
-/** "3 of 4 connected; disconnected: a1" */
+/** Summarises the agents, such as "3 of 4 connected; disconnected: a1". */
 export function agentsText(agents: readonly Agent[]): string {
   const lost = agents.filter(({ servers }) => servers.length === 0).map(({ name }) => name);
   const connected = `${agents.length - lost.length} of ${agents.length} connected`;

@@ -67,7 +67,7 @@ export async function readApps(
   }
 }
 
-/** Empty if the server has no forecast, or the user may not read it. */
+/** Reads the findings of the disk forecast. Empty if the server has no forecast, or the user may not read it. */
 export async function readDiskFindings(cli: Cli): Promise<Finding[]> {
   const { api } = await cli.session();
   const forecast = await api.json({ method: "GET", path: legacyForecastPath }).catch(() => undefined);
@@ -79,7 +79,7 @@ export async function readDiskFindings(cli: Cli): Promise<Finding[]> {
 
 const states: readonly HealthState[] = ["down", "degraded", "failed", "starting", "healthy", "completed", "stopped"];
 
-/** "1 down, 3 healthy". */
+/** Counts apps by state, such as "1 down, 3 healthy". */
 export function appCounts(apps: readonly ClusterApp[]): string {
   const byState = Map.groupBy(apps, ({ status }) => status.state);
   return (

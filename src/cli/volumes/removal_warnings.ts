@@ -13,7 +13,7 @@ export interface RemainingCopy {
   readonly isMixed?: boolean;
 }
 
-/** A removed node cannot disarm its volumes, so their leases expire. */
+/** The warning for volumes with automatic failover: a removed node cannot renew their leases, so their pods freeze. */
 export const freezeNote = "Its pods there freeze";
 
 const section = (heading: string, lines: readonly string[], ...advice: string[]): string[] =>

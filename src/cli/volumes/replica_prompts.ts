@@ -23,7 +23,7 @@ export async function volumeNameOf(cli: Cli, client: Client, argument: string): 
   const volume = await client.get(persistentVolumeKind, { name: volumeName }).catch((error) => {
     if (!isNotFound(error)) throw error;
   });
-  // A lost volume can still have copies. Only the binder writes the phase.
+  // A deleted PersistentVolume can still have copies. Trust the claim's phase then, because only the binder sets it.
   if (volume === undefined ? claim.status.phase === "Pending" : !volumeOfClaim(claim, [volume]))
     throw new Error(
       `claim "${namespace}/${name}" is not bound to the volume ${volumeName}; see "wherry describe pvc ${name}"`,

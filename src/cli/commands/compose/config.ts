@@ -22,7 +22,7 @@ const unsupported = {
   "--lock-image-digests": "this command does not contact registries",
 };
 
-/** As in Compose, the check needs neither a cluster nor the mounted files. */
+/** Pretends that all mounted files exist, because `compose config` needs neither those files nor a cluster. */
 const anyFiles: LocalDirectories = {
   read: async () => ({ kind: "file", files: [{ path: "", mode: 0o644, bytes: new Uint8Array() }] }),
   node: async () => "local",

@@ -145,7 +145,7 @@ async function findSource(
   return locate(cli, definition);
 }
 
-/** Never copies and never reverts, because the services may have run for days since the interruption. */
+/** Finishes an interrupted import. It never copies or reverts, because the services may have run for days since. */
 async function finish(
   cli: Cli,
   target: DefinedTarget,
@@ -165,7 +165,7 @@ async function finish(
   });
 }
 
-/** `wherry apply` does not know about imports, so it may have started services on the partial copies. */
+/** Rejects if services run on the partial copies. That can happen because `wherry apply` ignores imports. */
 async function checkUnused(cli: Cli, target: Target, { phase }: ImportRecord): Promise<void> {
   if (phase === "copying" && (await listObjects(cli, target, workloadKinds)).length > 0)
     throw new Error(

@@ -3,7 +3,7 @@ import { UsageError } from "../../errors.ts";
 import { reportSync, requestSource } from "../../sources/source_api.ts";
 import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
 
-/** These do not change what is deployed, so they take effect even if a commit waits for approval. */
+/** Settings that do not affect what is deployed, so they take effect even if a commit is waiting for approval. */
 const unrelated: readonly string[] = ["intervalSeconds", "credentials", "keepCredentials", "takeOver"];
 
 export function define(cli: Cli) {

@@ -55,7 +55,7 @@ export interface SizedCopy extends Copy {
 
 export interface ImportPlan {
   readonly deployment: Deployment;
-  /** In start order. */
+  /** The Docker containers, in start order. */
   readonly containers: readonly DockerContainer[];
   readonly copies: readonly SizedCopy[];
   /** The claims to create. */
@@ -91,7 +91,7 @@ export async function importedServices(cli: Cli, target: DefinedTarget, all: rea
   return { project, services, containers, counts, deployment: await planDeployment(cli, target, project, services) };
 }
 
-/** Rejects with all problems at once. */
+/** Plans the import. If there are problems, rejects with one error that lists them all. */
 export async function planImport(
   cli: Cli,
   target: DefinedTarget,
@@ -216,7 +216,9 @@ async function checkImages(
   return [...tags].map(([image, imageId]) => ({ image, imageId }));
 }
 
-/** The shell that started the project may have had variables that this one lacks, such as a database's password. */
+/**
+ * Compares each container with the files, because it may have been started with other variables, such as a password.
+ */
 async function checkSettings(
   cli: Cli,
   project: Project,
@@ -289,7 +291,7 @@ async function checkNetworks(cli: Cli, project: Project, containers: readonly Do
   }
 }
 
-/** A volume that two projects share would become two volumes. */
+/** Reports a hazard for a volume that another project shares, because the import would split it into two. */
 async function checkSharedVolumes(cli: Cli, target: DefinedTarget, copies: readonly Copy[], findings: Findings) {
   const { api } = await cli.session();
   const records = (await listRecords(api)).filter(({ id }) => id.name !== target.name);

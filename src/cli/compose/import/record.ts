@@ -79,7 +79,7 @@ export class RecordStore {
   }
 }
 
-/** A service must not start on a volume that is only partly copied. */
+/** Rejects during an import, because a service must not start on a partially copied volume. */
 export async function checkNoImportInProgress(cli: Cli, target: Target): Promise<void> {
   const record = await new RecordStore(cli, target).read().catch((error: unknown) => {
     if (!isForbidden(error)) throw error;

@@ -15,7 +15,7 @@ import type { ImportRecord, RecordStore } from "./record.ts";
 import { createVolumes, discardVolumes, fillVolume } from "./volume_copy.ts";
 
 export interface ImportOptions extends PlanOptions {
-  /** For `docker stop`. */
+  /** The timeout of `docker stop`. */
   readonly stopSeconds: number | undefined;
   readonly waitMs: number | undefined;
   readonly signal: AbortSignal;
@@ -24,7 +24,7 @@ export interface ImportOptions extends PlanOptions {
 /** A service without a health check counts as working once it has run for this long. */
 const stableMs = 5000;
 
-/** If a step fails, the original project is started again. */
+/** Performs the import. If a step fails, the original project is started again. */
 export async function performImport(given: Cli, store: RecordStore, plan: ImportPlan, options: ImportOptions) {
   // The services must come back even if the terminal is gone.
   const cli: Cli = { ...given, warn: (line) => given.warn(line).catch(() => undefined) };

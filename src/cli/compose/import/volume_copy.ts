@@ -27,7 +27,7 @@ const bindTimeoutMs = 60_000;
 export interface EmptyVolume {
   readonly copy: SizedCopy;
   readonly directory: string;
-  /** For a volume of an image. */
+  /** The name of the new Docker volume, if the copy is of an image's VOLUME. */
   readonly dockerVolume?: string;
 }
 

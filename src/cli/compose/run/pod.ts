@@ -36,7 +36,7 @@ export interface Overrides {
   readonly capAdd: readonly string[];
   readonly capDrop: readonly string[];
   readonly ports: readonly PortSpec[];
-  /** They replace the service's mounts at the same paths. */
+  /** Extra mounts, which replace the service's mounts at the same paths. */
   readonly mounts: readonly ExtraMount[];
   readonly node: string | undefined;
   /** Undefined if the container is detached. */
@@ -69,7 +69,7 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
     ...(container.volumeMounts ?? []).filter(({ mountPath }) => !extra.some(({ path }) => path === mountPath)),
     ...extra.map(({ name, path, isReadOnly }) => ({ name, mountPath: path, readOnly: isReadOnly })),
   ];
-  // A hostPath volume also marks the pod for Pod Security.
+  // Drop only the unused claims. An unused hostPath volume stays, so that Pod Security still checks it.
   const volumes = (template.spec.volumes ?? []).filter(
     ({ name, persistentVolumeClaim }) => !persistentVolumeClaim || volumeMounts.some((one) => one.name === name),
   );
@@ -144,7 +144,7 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
   };
 }
 
-/** The service's own policy does not select the pod. Only the ports that the command publishes are open to all. */
+/** Derives the pod's NetworkPolicy, because the service's does not select it. Only published ports are open to all. */
 export function oneOffPolicy(policy: AnyObject, { name, ports }: Pick<Overrides, "name" | "ports">): AnyObject {
   const rules = [fieldOf(policy, "spec", "ingress") ?? []].flat().filter((rule) => fieldOf(rule, "from"));
   const open = ports.map(({ target, protocol }) => ({ port: target, protocol: protocol.toUpperCase() }));
