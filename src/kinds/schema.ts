@@ -49,7 +49,7 @@ export type Type = Scalar | ListType | MapType | Message;
 export type FieldMap = Readonly<Record<string, Field>>;
 
 export interface FieldOptions {
-  /** Strategic merge: lists of this field are merged by this key of their items. "" merges a list of scalars as a set. */
+  /** Strategic merge: the key by which the list's items are merged. "" merges a list of scalars as a set. */
   readonly patchMergeKey?: string;
   readonly patchStrategy?: "merge" | "replace" | "retainKeys" | "merge,retainKeys";
   /** Server-side apply tracks ownership by these keys ("map"), by value ("set"), or for the whole list ("atomic"). */

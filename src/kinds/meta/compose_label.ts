@@ -1,7 +1,7 @@
 /** The keys that mark the objects of Compose projects. This file imports nothing, so that the console can load it. */
 
 export const composeProjectLabel = "compose.wherry.io/project";
-/** On volumes and claims: a label for selecting them, an annotation with an `ImageVolume`, and the provisioner's name. */
+/** On volumes and claims: the key of a selection label and of an `ImageVolume` annotation, and the provisioner name. */
 export const imageVolumeKey = "compose.wherry.io/image-volume";
 /** On a Secret with a service's environment: the service's name. Older versions remain for rollbacks. */
 export const environmentLabel = "compose.wherry.io/environment";

@@ -53,7 +53,7 @@ export interface Forecast {
   }[];
 }
 
-/** The earlier name of `timeSeriesPath`, used like `legacyForecastPath`. It takes the query of `usageTimeSeriesPath`. */
+/** The earlier name of `timeSeriesPath`, used like `legacyForecastPath`, with the query of `usageTimeSeriesPath`. */
 export const legacyTimeSeriesPath = "/wherry/v1/course";
 
 export interface TimeSeriesQuery {

@@ -21,7 +21,7 @@ export const replicaAnnotation = "wherry.io/replica";
 
 /** A changed volume is copied to its standby this often. */
 export const copyIntervalMs = 10_000;
-/** If no round is confirmed for this long, the holder records the copy's age, although the volume is still Protected. */
+/** If no round is confirmed for this long, the holder records the copy's age, even while still Protected. */
 export const stallMs = 25_000;
 /** How long the record stays in Fencing: the holder's lease (15 s), its watchdog (10 s) and a margin (5 s). */
 export const fencingMs = 30_000;
@@ -110,7 +110,7 @@ const ReplicaRecord = z.object({
   /** True once the holder has delivered a round of the whole group to a standby that keeps complete rounds. */
   copiedTogether: z.optional(z.boolean()),
   /**
-   * With `failoverAfter`: the copy that has matched the idle volume for a long time. A restarted standby needs this.
+   * With `failoverAfter`: the copy that equals the idle volume. Failing over to it loses no data, whatever its age.
    */
   idleCopy: z.optional(z.string()),
   /** The standbys that had no space for the copy since the volume was last Protected. */
