@@ -1,14 +1,14 @@
-import type { SchemaEngine } from "../kinds/custom/engine.ts";
+import type { SchemaCompiler } from "../kinds/custom/compiler.ts";
 
-let loading: Promise<SchemaEngine> | undefined;
+let loading: Promise<SchemaCompiler> | undefined;
 
 /** Patterns and rules for custom resources. Loaded with the first schema that has either: they take 14 MB. */
-export function loadSchemaCompiler(): Promise<SchemaEngine> {
+export function loadSchemaCompiler(): Promise<SchemaCompiler> {
   loading ??= load();
   return loading;
 }
 
-async function load(): Promise<SchemaEngine> {
+async function load(): Promise<SchemaCompiler> {
   const [{ compilePattern }, { compileRules }, { ruleProblems }] = await Promise.all([
     import("../cel/regex.ts"),
     import("../cel/schema_rules.ts"),

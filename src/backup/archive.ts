@@ -170,6 +170,6 @@ function readManifest(name: string, bytes: Uint8Array): Manifest {
     );
   const parsed = Manifest.safeParse(content);
   if (parsed.success) return parsed.data;
-  const faults = parsed.error.issues.map(({ path, message }) => `${path.join(".")}: ${message}`);
-  throw new BackupError(`${name} cannot be read: its manifest.json is invalid: ${faults.join("; ")}`);
+  const problems = parsed.error.issues.map(({ path, message }) => `${path.join(".")}: ${message}`);
+  throw new BackupError(`${name} cannot be read: its manifest.json is invalid: ${problems.join("; ")}`);
 }

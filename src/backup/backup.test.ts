@@ -57,15 +57,15 @@ async function* from(pieces: readonly Uint8Array[]): AsyncGenerator<Uint8Array> 
   yield* pieces;
 }
 
-let made: readonly Uint8Array[];
+let archived: readonly Uint8Array[];
 beforeAll(async () => {
-  made = await archive();
+  archived = await archive();
 });
-const read = (pieces = made): Promise<Backup> => readArchive("x", from(pieces));
+const read = (pieces = archived): Promise<Backup> => readArchive("x", from(pieces));
 const failure = (work: Promise<unknown>) => work.then(() => "no failure", describeError);
 
 describe("a restored data directory", () => {
-  test("holds the state, the credentials, and a cluster of one that others are strangers to", async () => {
+  test("contains the state and the credentials, with one member and a new cluster ID", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
     const restored = await restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
     expect(restored).toEqual({ revision: 5, keys: 1, nodes: ["n1"] });
@@ -80,7 +80,7 @@ describe("a restored data directory", () => {
     await store.close();
   });
 
-  test("is as of an earlier revision when that is asked for", async () => {
+  test("has the state of an earlier revision if one is requested", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
     await restoreBackup(await read(), { dataDir: "/b", revision: 3 }, envOf(disk));
     const store = await openStore(disk, "/b/store");
@@ -90,13 +90,13 @@ describe("a restored data directory", () => {
     expect(await failure(later)).toBe("--revision 6 is not in this backup, which has revisions 1 to 5");
   });
 
-  test("is never one that holds a cluster; one whose restore was interrupted can be restored again, wherever that was", async () => {
+  test("never overwrites a cluster, and a restore can be retried after an interruption at any point", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
     await restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
     const again = restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
     expect(await failure(again)).toContain("/b already contains a cluster (store exists)");
-    for (const room of [1000, 3000, 9000, 20_000]) {
-      const small = new SimulatedDisk({ random: new SeededRandom(3), capacityBytes: room });
+    for (const capacityBytes of [1000, 3000, 9000, 20_000]) {
+      const small = new SimulatedDisk({ random: new SeededRandom(3), capacityBytes });
       const cut = await failure(restoreBackup(await read(), { dataDir: "/b" }, envOf(small)));
       expect(cut).toContain("Cannot restore to /b: its disk is full");
       expect(await small.exists("/b/store")).toBe(false);
@@ -107,35 +107,35 @@ describe("a restored data directory", () => {
 });
 
 describe("an archive", () => {
-  test("that is cut off anywhere, or has one wrong byte, is refused", async () => {
-    const whole = Buffer.concat([...made]);
-    for (let end = 0; end < whole.length - 1024; end += 700)
-      expect(await failure(read([whole.subarray(0, end)]))).toMatch(/truncated|not a Wherry backup/);
-    const wrong = Buffer.from(whole);
-    wrong.write("THE KEY", whole.indexOf("the key"));
+  test("is rejected if it is truncated or corrupt", async () => {
+    const complete = Buffer.concat([...archived]);
+    for (let end = 0; end < complete.length - 1024; end += 700)
+      expect(await failure(read([complete.subarray(0, end)]))).toMatch(/truncated|not a Wherry backup/);
+    const wrong = Buffer.from(complete);
+    wrong.write("THE KEY", complete.indexOf("the key"));
     expect(await failure(read([wrong]))).toContain("SHA256SUMS does not match");
   });
 
-  test("of a later format names the release that reads it", async () => {
-    const whole = Buffer.concat([...made]);
-    whole.write('"version": 2', whole.indexOf('"version": 1'));
-    expect(await failure(read([whole]))).toContain("was written by a newer Wherry, 0.1.0: its format is version 2");
+  test("in a newer format is rejected with the release that wrote it", async () => {
+    const complete = Buffer.concat([...archived]);
+    complete.write('"version": 2', complete.indexOf('"version": 1'));
+    expect(await failure(read([complete]))).toContain("was written by a newer Wherry, 0.1.0: its format is version 2");
   });
 });
 
-describe("a folder of backups", () => {
+describe("a backup directory", () => {
   const at = (disk: SimulatedDisk) => directoryDestination(disk, "/backups");
   const save = (disk: SimulatedDisk) =>
-    saveBackup({ archive: from(made), encryption, destination: at(disk), nowMs: atMs });
-  const open = async (disk: SimulatedDisk, name: string, opening: Decryption) =>
-    readArchive(name, await decryptBackup(name, at(disk).read(name), opening));
+    saveBackup({ archive: from(archived), encryption, destination: at(disk), nowMs: atMs });
+  const open = async (disk: SimulatedDisk, name: string, decryption: Decryption) =>
+    readArchive(name, await decryptBackup(name, at(disk).read(name), decryption));
   const empty = async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(4) });
     await disk.makeDirectory("/backups");
     return disk;
   };
 
-  test("gives back what was sealed to whoever has the passphrase, and to nobody else", async () => {
+  test("stores backups that only the correct passphrase decrypts", async () => {
     const disk = await empty();
     const { name } = await save(disk);
     expect(name).toBe("wherry-20261123T120000Z.tar.gz.age");
@@ -148,20 +148,20 @@ describe("a folder of backups", () => {
     expect(await failure(open(disk, "text", { passphrase }))).toContain("it is not an encrypted backup");
   });
 
-  test("is sealed for age keys too", async () => {
+  test("stores backups that are encrypted for age recipients", async () => {
     const { generateX25519Identity, identityToRecipient } = await import("age-encryption");
     const identity = await generateX25519Identity();
     const disk = await empty();
     const recipients = [await identityToRecipient(identity)];
     const { name } = await saveBackup({
-      archive: from(made),
+      archive: from(archived),
       encryption: { recipients },
       destination: at(disk),
       nowMs: atMs,
     });
     expect((await open(disk, name, { identities: [identity] })).manifest.revision).toBe(5);
     const bad = saveBackup({
-      archive: from(made),
+      archive: from(archived),
       encryption: { recipients: ["age1x"] },
       destination: at(disk),
       nowMs: 0,
@@ -169,13 +169,13 @@ describe("a folder of backups", () => {
     expect(await failure(bad)).toContain('"age1x" is not an age recipient');
   });
 
-  test("keeps the newest, and nothing that was not written whole", async () => {
+  test("retains the newest backups, and no incomplete files", async () => {
     const disk = await empty();
     const owner = ownerOf("the-uid", "1", "nightly");
     let latest = "";
     for (const minute of [0, 1, 2]) {
       const nowMs = atMs + minute * 60_000;
-      latest = (await saveBackup({ archive: from(made), encryption, destination: at(disk), nowMs, owner })).name;
+      latest = (await saveBackup({ archive: from(archived), encryption, destination: at(disk), nowMs, owner })).name;
     }
     await disk.writeFileAtomic("/backups/letter", bytes("mine"));
     const retention = { schedule: { keep: 2 }, owner, incarnation: "1", latest };
@@ -185,7 +185,7 @@ describe("a folder of backups", () => {
       "2026-11-23T12:01:00Z",
     ]);
     const broken = async function* () {
-      yield* made.slice(0, 2);
+      yield* archived.slice(0, 2);
       throw new Error("the server went away");
     };
     const destination = at(disk);
@@ -195,7 +195,7 @@ describe("a folder of backups", () => {
     expect(await disk.list("/backups")).toHaveLength(3);
   });
 
-  test("must be there, for it may be a disk that is not mounted", async () => {
+  test("must exist, because a missing directory may be an unmounted disk", async () => {
     expect(await failure(save(new SimulatedDisk({ random: new SeededRandom(4) })))).toContain(
       "Directory /backups does not exist: mount the backup disk there",
     );

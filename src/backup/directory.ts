@@ -5,12 +5,12 @@ import type { Destination } from "./destination.ts";
 
 const readBytes = 256 * 1024;
 /** The suffix of a file that is still being written, or whose write was interrupted. */
-const unfinished = ".part";
+const partialSuffix = ".part";
 
 /** The directory must exist. If it is missing, its disk may be unmounted, and backups would fill the wrong disk. */
 export function directoryDestination(disk: Disk, path: string): Destination {
-  const inside = (file: string) => `${path}/${file}`;
-  const checkThere = async () => {
+  const pathOf = (file: string) => `${path}/${file}`;
+  const checkExists = async () => {
     if (!(await disk.exists(path)))
       throw new BackupError(
         `Directory ${path} does not exist: mount the backup disk there, or create the directory (mkdir -p ${path})`,
@@ -20,24 +20,24 @@ export function directoryDestination(disk: Disk, path: string): Destination {
     name: path,
 
     async list() {
-      await checkThere();
+      await checkExists();
       const files = [];
       for (const name of await disk.list(path))
-        if (!name.endsWith(unfinished)) files.push({ name, bytes: await sizeOf(disk, inside(name)) });
+        if (!name.endsWith(partialSuffix)) files.push({ name, bytes: await sizeOf(disk, pathOf(name)) });
       return files;
     },
 
     contains: (file) =>
-      disk.exists(inside(file)).catch((error: unknown) => {
+      disk.exists(pathOf(file)).catch((error: unknown) => {
         // Only root can read a restic repository. For other users, check only that its directory exists.
-        if (error instanceof DiskError && error.code === "EACCES") return disk.exists(inside(file.replace(/\/.*/, "")));
+        if (error instanceof DiskError && error.code === "EACCES") return disk.exists(pathOf(file.replace(/\/.*/, "")));
         throw error;
       }),
 
     async write(file, content, check) {
-      await checkThere();
-      if (await disk.exists(inside(file))) throw new BackupError(`${inside(file)} already exists`);
-      const part = inside(file) + unfinished;
+      await checkExists();
+      if (await disk.exists(pathOf(file))) throw new BackupError(`${pathOf(file)} already exists`);
+      const part = pathOf(file) + partialSuffix;
       try {
         await disk.remove(part);
         const target = await disk.open(part, { create: "new" });
@@ -52,29 +52,30 @@ export function directoryDestination(disk: Disk, path: string): Destination {
           await target.close();
         }
         await check(readFile(disk, part));
-        await disk.rename(part, inside(file));
+        await disk.rename(part, pathOf(file));
         await disk.syncDirectory(path);
       } catch (cause) {
         await disk.remove(part).catch(() => undefined);
         if (cause instanceof DiskError)
           throw new BackupError(
-            `Cannot write ${inside(file)}: ${cause.code === "ENOSPC" ? "the disk is full. Remove old backups, or choose another destination" : cause.message}`,
+            `Cannot write ${pathOf(file)}: ${cause.code === "ENOSPC" ? "the disk is full. Remove old backups, or choose another destination" : cause.message}`,
             { cause },
           );
         throw cause;
       }
     },
 
-    read: (file) => readFile(disk, inside(file)),
+    read: (file) => readFile(disk, pathOf(file)),
 
     async remove(file) {
-      await disk.remove(inside(file));
+      await disk.remove(pathOf(file));
       await disk.syncDirectory(path);
     },
 
     async removeIncomplete(isOwn) {
       for (const name of await disk.list(path))
-        if (name.endsWith(unfinished) && isOwn(name.slice(0, -unfinished.length))) await disk.remove(inside(name));
+        if (name.endsWith(partialSuffix) && isOwn(name.slice(0, -partialSuffix.length)))
+          await disk.remove(pathOf(name));
     },
   };
 }

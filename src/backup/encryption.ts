@@ -60,13 +60,13 @@ export async function encryptBackup(
 export async function decryptBackup(
   name: string,
   content: AsyncIterable<Uint8Array>,
-  opening: Decryption,
+  decryption: Decryption,
 ): Promise<AsyncIterable<Uint8Array>> {
   const { Decrypter } = await import("age-encryption");
   const decrypter = new Decrypter();
-  if ("passphrase" in opening) decrypter.addPassphrase(opening.passphrase);
+  if ("passphrase" in decryption) decrypter.addPassphrase(decryption.passphrase);
   else
-    for (const identity of opening.identities)
+    for (const identity of decryption.identities)
       try {
         decrypter.addIdentity(identity);
       } catch (cause) {
@@ -82,24 +82,24 @@ export async function decryptBackup(
   try {
     plain = await decrypter.decrypt(streamOf(content));
   } catch (cause) {
-    throw whyNot(name, opening, describeError(cause));
+    throw decryptionError(name, decryption, describeError(cause));
   }
-  return readWhole(name, streamOf(chunks(plain)).pipeThrough(new DecompressionStream("gzip")));
+  return readVerified(name, streamOf(chunks(plain)).pipeThrough(new DecompressionStream("gzip")));
 }
 
-function whyNot(name: string, opening: Decryption, why: string): BackupError {
-  if (!why.includes("no identity matched"))
+function decryptionError(name: string, decryption: Decryption, reason: string): BackupError {
+  if (!reason.includes("no identity matched"))
     return new BackupError(
-      `${name} cannot be decrypted: it is not an encrypted backup, or its header is damaged (${why})`,
+      `${name} cannot be decrypted: it is not an encrypted backup, or its header is damaged (${reason})`,
     );
   return new WrongKeyError(
-    "passphrase" in opening
+    "passphrase" in decryption
       ? `${name} cannot be decrypted: it was encrypted with another passphrase, or for an age key (in that case, use --identity FILE)`
       : `${name} cannot be decrypted: it was encrypted for another age key, or with a passphrase`,
   );
 }
 
-async function* readWhole(name: string, plain: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* readVerified(name: string, plain: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
     yield* chunks(plain);
   } catch (cause) {

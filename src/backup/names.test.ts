@@ -3,7 +3,7 @@ import { backupName, backupOfSidecar, keyFileName, ownerOf, parseBackupName } fr
 
 const archives = [backupName(0), backupName(0, ownerOf("cluster", "incarnation", "schedule"))];
 
-test.each(archives)("the key file of %s leads back to it", (archive) => {
+test.each(archives)("the key file of %s maps back to the archive", (archive) => {
   expect(backupOfSidecar(keyFileName(archive))).toBe(archive);
   expect(backupOfSidecar(archive)).toBeUndefined();
 });

@@ -33,18 +33,18 @@ export interface Restored {
 }
 
 /** Paths whose presence shows that a data directory belongs, or belonged, to a cluster. */
-const signs = ["store", "store.recovering", "cluster-uid", "pki/ca.key", "pki/ca.crt"];
+const clusterMarkers = ["store", "store.recovering", "cluster-uid", "pki/ca.key", "pki/ca.crt"];
 /** If this file exists and the store does not, a restore was interrupted and may be retried. */
-const markOf = (dataDir: string) => `${dataDir}/restore-under-way`;
+const restoreMarkerPath = (dataDir: string) => `${dataDir}/restore-under-way`;
 const nodePrefix = "/registry/core/nodes/";
 
 /** Rejects with BackupError if the directory already contains a cluster. Writes nothing. */
 export async function checkEmpty(disk: Disk, dataDir: string): Promise<void> {
-  const wasInterrupted = await disk.exists(markOf(dataDir));
-  for (const sign of wasInterrupted ? signs.slice(0, 1) : signs)
-    if (await disk.exists(`${dataDir}/${sign}`))
+  const wasInterrupted = await disk.exists(restoreMarkerPath(dataDir));
+  for (const marker of wasInterrupted ? clusterMarkers.slice(0, 1) : clusterMarkers)
+    if (await disk.exists(`${dataDir}/${marker}`))
       throw new BackupError(
-        `${dataDir} already contains a cluster (${sign} exists), and a restore never overwrites one. Choose another --data-dir, or move store, pki and cluster-uid out of it. Leave storage in place: it contains the pods' volumes`,
+        `${dataDir} already contains a cluster (${marker} exists), and a restore never overwrites one. Choose another --data-dir, or move store, pki and cluster-uid out of it. Leave storage in place: it contains the pods' volumes`,
       );
 }
 
@@ -65,7 +65,7 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
   const heads = headsAt(snapshot, revision);
   try {
     await disk.makeDirectory(dataDir);
-    await disk.writeFileAtomic(markOf(dataDir), new Uint8Array(0));
+    await disk.writeFileAtomic(restoreMarkerPath(dataDir), new Uint8Array(0));
     await disk.writeFileAtomic(`${dataDir}/cluster-uid`, new TextEncoder().encode(`${manifest.clusterUid}\n`));
     await disk.makeDirectory(`${dataDir}/pki`);
     for (const file of credentialFiles)
@@ -74,16 +74,16 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
       await disk.writeFileAtomic(`${dataDir}/${name}`, content, { mode: 0o600 });
     // Use a new peer identity, because the original server may still be running.
     const identity = await loadPeerIdentity(env.pki, "restored", { ...env, dataDir });
-    const [making, directory] = [`${dataDir}/store.restoring`, `${dataDir}/store`];
-    for (const folder of [making, `${making}/wal`])
-      if (await disk.exists(folder))
-        for (const name of await disk.list(folder)) if (name !== "wal") await disk.remove(`${folder}/${name}`);
+    const [staging, directory] = [`${dataDir}/store.restoring`, `${dataDir}/store`];
+    for (const path of [staging, `${staging}/wal`])
+      if (await disk.exists(path))
+        for (const name of await disk.list(path)) if (name !== "wal") await disk.remove(`${path}/${name}`);
     const founder = { name: "", peerAddresses: [], clientUrls: [], publicKey: identity.publicKeySha256 };
-    await createClusterFromState({ ...env, log: silence, directory }, making, founder, snapshot.state, heads);
-    await disk.syncDirectory(making);
-    await disk.rename(making, directory);
+    await createClusterFromState({ ...env, log: silentLog, directory }, staging, founder, snapshot.state, heads);
+    await disk.syncDirectory(staging);
+    await disk.rename(staging, directory);
     await disk.syncDirectory(dataDir);
-    await disk.remove(markOf(dataDir));
+    await disk.remove(restoreMarkerPath(dataDir));
     await disk.syncDirectory(dataDir);
   } catch (cause) {
     if (!(cause instanceof DiskError)) throw cause;
@@ -101,4 +101,4 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
 }
 
 /** Discards the new store's log messages, because the caller reports the result. */
-const silence: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silence };
+const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silentLog };

@@ -9,8 +9,8 @@ const ownedBy = (owner: string) => ({ ownerReferences: [{ name: owner, uid: `uid
 const names = (found: ReturnType<typeof restorableObjects>) =>
   found.map(({ plural, object: { metadata } }) => `${plural}/${(metadata as { name: string }).name}`);
 
-describe("of a namespace in a backup", () => {
-  test("is made again what nobody else makes, in the order in which it is needed", () => {
+describe("restoring a namespace", () => {
+  test("re-creates the objects that no controller generates, in dependency order", () => {
     const found = restorableObjects([
       { plural: "resourcequotas", object: object("limit") },
       { plural: "pods", object: object("web-1", {}, ownedBy("web-abc")) },
@@ -42,16 +42,18 @@ describe("of a namespace in a backup", () => {
     expect(found[1]?.object).toEqual({ metadata: { name: "till", namespace: "shop" } });
   });
 
-  test("nothing keeps its place, its volume or the identity that it had", () => {
-    const made = (plural: string, given: AnyRecord) => restorableObjects([{ plural, object: given }])[0]?.object;
-    expect(made("pods", object("p", { spec: { nodeName: "n1", containers: [] } }))?.spec).toEqual({ containers: [] });
+  test("removes node assignments, volume bindings and generated Job labels", () => {
+    const restored = (plural: string, given: AnyRecord) => restorableObjects([{ plural, object: given }])[0]?.object;
+    expect(restored("pods", object("p", { spec: { nodeName: "n1", containers: [] } }))?.spec).toEqual({
+      containers: [],
+    });
     const annotations = { "pv.kubernetes.io/bind-completed": "yes", mine: "1" };
-    const claim = made("persistentvolumeclaims", object("c", { spec: { volumeName: "pv-1" } }, { annotations }));
+    const claim = restored("persistentvolumeclaims", object("c", { spec: { volumeName: "pv-1" } }, { annotations }));
     expect(claim).toMatchObject({ metadata: { annotations: { mine: "1" } }, spec: {} });
     expect(claim?.spec).toEqual({});
     const labels = { "controller-uid": "x", "batch.kubernetes.io/job-name": "j", app: "j" };
     const template = { metadata: { labels }, spec: {} };
-    const job = made("jobs", object("j", { spec: { selector: { matchLabels: labels }, template } }, { labels }));
+    const job = restored("jobs", object("j", { spec: { selector: { matchLabels: labels }, template } }, { labels }));
     expect(job?.spec).toEqual({ template: { metadata: { labels: { app: "j" } }, spec: {} } });
     expect(job?.metadata).toMatchObject({ labels: { app: "j" } });
   });

@@ -9,7 +9,7 @@ export interface RestorableObject {
 }
 
 /** Resources that the cluster generates itself, or that were valid only when they were written. */
-const passing = new Set([
+const transientResources = new Set([
   "events",
   "endpointslices",
   "leases",
@@ -19,8 +19,8 @@ const passing = new Set([
 ]);
 const defaultObjects: Readonly<Record<string, string>> = { serviceaccounts: "default", configmaps: "kube-root-ca.crt" };
 /** Dependencies are created first, and objects that restrict others last. */
-const first = ["namespaces", "serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services"];
-const last = ["pods", "limitranges", "resourcequotas"];
+const createdFirst = ["namespaces", "serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services"];
+const createdLast = ["pods", "limitranges", "resourcequotas"];
 
 const jobLabels = ["controller-uid", "job-name", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name"];
 const claimAnnotations = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;
@@ -38,34 +38,34 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
   const isIdle = ({ apiVersion, kind, metadata, spec }: AnyRecord) =>
     record(spec).replicas === 0 && idle.has(targetKey({ apiVersion, kind, name: record(metadata).name }));
   const rank = (plural: string) => {
-    const early = first.indexOf(plural);
-    return early >= 0 ? early - first.length : last.indexOf(plural) + 1;
+    const early = createdFirst.indexOf(plural);
+    return early >= 0 ? early - createdFirst.length : createdLast.indexOf(plural) + 1;
   };
   return objects
     .filter(({ plural, object }) => {
       const metadata = record(object.metadata);
       const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(record) : [];
       // Its controller re-creates it. A re-created claim would be empty, so only a pod's ephemeral claim is skipped.
-      const isMade =
+      const isControlled =
         !hasGeneratedData(plural) &&
         owners.some(
           ({ controller, uid, kind }) =>
             controller === true && uids.has(uid) && (plural !== "persistentvolumeclaims" || kind === "Pod"),
         );
-      const isOfService = plural === "endpoints" && services.has(metadata.name);
-      const isGoing = metadata.deletionTimestamp !== undefined && plural !== "namespaces";
+      const belongsToService = plural === "endpoints" && services.has(metadata.name);
+      const isTerminating = metadata.deletionTimestamp !== undefined && plural !== "namespaces";
       return !(
-        isMade ||
-        isOfService ||
-        isGoing ||
-        passing.has(plural) ||
+        isControlled ||
+        belongsToService ||
+        isTerminating ||
+        transientResources.has(plural) ||
         defaultObjects[plural] === metadata.name ||
-        hasEnded(plural, record(object.status))
+        hasFinished(plural, record(object.status))
       );
     })
     .map(({ plural, object }) => ({
       plural,
-      object: renewed(plural, isIdle(object) ? withOneReplica(object) : object),
+      object: withoutClusterState(plural, isIdle(object) ? withOneReplica(object) : object),
     }))
     .sort((a, b) => rank(a.plural) - rank(b.plural));
 }
@@ -87,7 +87,7 @@ function targetKey({ apiVersion, kind, name }: AnyRecord): string {
 const withOneReplica = (object: AnyRecord): AnyRecord => ({ ...object, spec: { ...record(object.spec), replicas: 1 } });
 
 /** A finished workload is skipped, because it would run again if it were re-created. */
-function hasEnded(plural: string, { phase, conditions }: AnyRecord): boolean {
+function hasFinished(plural: string, { phase, conditions }: AnyRecord): boolean {
   if (plural === "pods") return phase === "Succeeded" || phase === "Failed";
   if (plural !== "jobs" || !Array.isArray(conditions)) return false;
   return conditions
@@ -103,43 +103,43 @@ function without(value: unknown, ...names: readonly string[]): Record<string, un
 }
 
 /** Removes the object's identity, node and binding. The caller decides which volume a claim gets. */
-function renewed(plural: string, object: AnyRecord): AnyRecord {
+function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
   const { name, namespace, labels, annotations, finalizers } = record(object.metadata);
   const metadata = { name, namespace, labels, annotations, finalizers };
-  const whole = { ...without(object, "status"), metadata };
+  const base = { ...without(object, "status"), metadata };
   const { spec } = object;
   switch (plural) {
     case "namespaces":
-      return { ...without(whole, "spec"), metadata: { name, labels, annotations } };
+      return { ...without(base, "spec"), metadata: { name, labels, annotations } };
     case "pods":
-      return { ...whole, spec: without(spec, "nodeName") };
+      return { ...base, spec: without(spec, "nodeName") };
     case "persistentvolumeclaims": {
       const kept = Object.entries(record(annotations)).filter(([key]) => !claimAnnotations.test(key));
-      const about = { name, namespace, labels, annotations: Object.fromEntries(kept) };
-      return { ...whole, metadata: about, spec: without(spec, "volumeName") };
+      const newMetadata = { name, namespace, labels, annotations: Object.fromEntries(kept) };
+      return { ...base, metadata: newMetadata, spec: without(spec, "volumeName") };
     }
     case "secrets": {
-      if (object.type !== "kubernetes.io/service-account-token") return whole;
+      if (object.type !== "kubernetes.io/service-account-token") return base;
       // The restored ServiceAccount has a new UID. The token controller fills in the Secret again.
-      const about = { ...metadata, annotations: without(annotations, "kubernetes.io/service-account.uid") };
-      return { ...without(whole, "data"), metadata: about };
+      const newMetadata = { ...metadata, annotations: without(annotations, "kubernetes.io/service-account.uid") };
+      return { ...without(base, "data"), metadata: newMetadata };
     }
     case "jobs": {
       const { manualSelector, template } = record(spec);
-      if (manualSelector === true) return whole;
-      const { metadata: about, ...rest } = record(template);
-      const podLabels = without(record(about).labels, ...jobLabels);
+      if (manualSelector === true) return base;
+      const { metadata: newMetadata, ...rest } = record(template);
+      const podLabels = without(record(newMetadata).labels, ...jobLabels);
       return {
-        ...whole,
+        ...base,
         metadata: { ...metadata, labels: without(labels, ...jobLabels) },
         spec: {
           ...without(spec, "selector"),
-          template: { ...rest, metadata: { ...record(about), labels: podLabels } },
+          template: { ...rest, metadata: { ...record(newMetadata), labels: podLabels } },
         },
       };
     }
     default:
-      return whole;
+      return base;
   }
 }
 

@@ -65,7 +65,7 @@ test("entities and character references are decoded once", () => {
   expect(textIn("<Key>&#39;&#x27;&apos;&amp;lt;&#x1F600;&other;</Key>", "Key")).toBe("'''&lt;😀&other;");
 });
 
-test("a listing that is not one, or that never ends, is an error", async () => {
+test("a malformed or endless listing is an error", async () => {
   const { bucket, destination } = setUp();
   bucket.intercept = () => new Response("<html>Sign in</html>");
   await expect(destination.list()).rejects.toThrow("did not return a bucket listing");
@@ -87,12 +87,15 @@ describe("in a versioned bucket", () => {
     expect(bucket.versions.map(({ key }) => key)).toEqual(["p/a.copy"]);
   });
 
-  test.each(["versions", "versionId"])("credentials denied ?%s hide the object, and that is reported", async (name) => {
-    const { bucket, destination } = await versioned();
-    bucket.intercept = ({ url }) => (url.searchParams.has(name) ? s3Failure(403, "AccessDenied") : undefined);
-    await expect(destination.remove("a")).rejects.toThrow("p/a is hidden but still uses space");
-    expect(bucket.keys()).toEqual(["p/a.copy"]);
-  });
+  test.each(["versions", "versionId"])(
+    "if ?%s is denied, the object is only hidden and an error is reported",
+    async (name) => {
+      const { bucket, destination } = await versioned();
+      bucket.intercept = ({ url }) => (url.searchParams.has(name) ? s3Failure(403, "AccessDenied") : undefined);
+      await expect(destination.remove("a")).rejects.toThrow("p/a is hidden but still uses space");
+      expect(bucket.keys()).toEqual(["p/a.copy"]);
+    },
+  );
 
   test("a locked object stays visible, so that it is deleted later", async () => {
     const { bucket, destination } = await versioned();
@@ -124,7 +127,7 @@ test("requests use the virtual host, and sign the session token", async () => {
   }
 });
 
-test("bad settings are named", async () => {
+test("errors name the invalid setting", async () => {
   expect(() => setUp("s3://harbour", { endpoint: "store.test:9000" })).toThrow('AWS_ENDPOINT_URL is "store.test:9000"');
   expect(() => setUp("s3://harbour/a/../b")).toThrow("in its prefix");
   const { bucket, destination } = setUp();

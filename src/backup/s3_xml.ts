@@ -13,10 +13,10 @@ export function textIn(xml: string, name: string): string {
   const [content = ""] = elements(xml, name);
   return content.replace(
     /&(?:#x([\da-f]+)|#(\d+)|(\w+));/gi,
-    (whole, hex?: string, decimal?: string, word?: string) => {
-      if (word !== undefined) return Object.hasOwn(named, word) ? (named[word] ?? whole) : whole;
+    (match, hex?: string, decimal?: string, entity?: string) => {
+      if (entity !== undefined) return Object.hasOwn(named, entity) ? (named[entity] ?? match) : match;
       const code = hex === undefined ? Number(decimal) : Number.parseInt(hex, 16);
-      return code <= 0x10ffff ? String.fromCodePoint(code) : whole;
+      return code <= 0x10ffff ? String.fromCodePoint(code) : match;
     },
   );
 }

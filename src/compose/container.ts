@@ -11,8 +11,8 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** An object with this one field if the value is set, or else an empty object. */
 export function fieldIfSet(key: string, value: unknown): Fields {
-  const isNothing = value === undefined || (Array.isArray(value) && value.length === 0);
-  return isNothing ? {} : { [key]: value };
+  const isUnset = value === undefined || (Array.isArray(value) && value.length === 0);
+  return isUnset ? {} : { [key]: value };
 }
 
 export interface ContainerParts {
@@ -29,12 +29,12 @@ export async function containerOf(
   spec: ServiceSpec,
   { environment, mounts, hostPorts, gatesStart }: ContainerParts,
 ): Promise<Fields> {
-  const words = (list: readonly string[] | null | undefined) => list?.map((word) => environment.argument(word));
+  const toArguments = (list: readonly string[] | null | undefined) => list?.map((word) => environment.argument(word));
   // An empty entrypoint also replaces the image's, so the command is all that runs.
   const command =
     spec.entrypoint?.join("") === ""
-      ? fieldIfSet("command", words(spec.command))
-      : { ...fieldIfSet("command", words(spec.entrypoint)), ...fieldIfSet("args", words(spec.command)) };
+      ? fieldIfSet("command", toArguments(spec.command))
+      : { ...fieldIfSet("command", toArguments(spec.entrypoint)), ...fieldIfSet("args", toArguments(spec.command)) };
   const check = healthCommand(context, service, spec.healthcheck, environment);
   return {
     name: context.names.get(service),
@@ -128,15 +128,15 @@ function resourcesOf({ note }: Context, service: string, spec: ServiceSpec): Fie
     ...(memory === undefined || memory === "0" ? {} : { memory: bytes(memory, where) }),
   });
   const { cpu_quota: quota = 0, cpu_period: period } = spec;
-  const ofQuota = quota > 0 ? String(quota / (period || 100_000)) : undefined;
-  const most = amounts(limits?.cpus ?? spec.cpus ?? ofQuota, limits?.memory ?? spec.mem_limit);
-  if (most.memory !== undefined)
+  const quotaCpus = quota > 0 ? String(quota / (period || 100_000)) : undefined;
+  const maximum = amounts(limits?.cpus ?? spec.cpus ?? quotaCpus, limits?.memory ?? spec.mem_limit);
+  if (maximum.memory !== undefined)
     note(`${where}.mem_limit: unlike in Docker, the container cannot swap beyond its limit`);
   // Without a request, Kubernetes would reserve the limit in full. Compose reserves nothing.
-  const least = amounts(reservations?.cpus, reservations?.memory ?? spec.mem_reservation);
-  const requests = { ...Object.fromEntries(Object.keys(most).map((key) => [key, "0"])), ...least };
+  const reserved = amounts(reservations?.cpus, reservations?.memory ?? spec.mem_reservation);
+  const requests = { ...Object.fromEntries(Object.keys(maximum).map((key) => [key, "0"])), ...reserved };
   if (Object.keys(requests).length === 0) return undefined;
-  return { ...(Object.keys(most).length > 0 ? { limits: most } : {}), requests };
+  return { ...(Object.keys(maximum).length > 0 ? { limits: maximum } : {}), requests };
 }
 
 function healthCommand(

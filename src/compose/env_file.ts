@@ -65,8 +65,8 @@ export function parseEnvFile(
 /** With `format: raw`, the value is everything after the equals sign, unchanged. */
 export function parseRawEnvFile(written: string, path: string, outer: Values): Record<string, string> {
   const values = new Map<string, string>();
-  for (const [index, whole] of normalized(written, path).split("\n").entries()) {
-    const line = whole.trimStart();
+  for (const [index, raw] of normalized(written, path).split("\n").entries()) {
+    const line = raw.trimStart();
     if (line === "" || line.startsWith("#")) continue;
     const [, name, given] = /^([^=\s]+)(?:=(.*))?$/s.exec(line) ?? [];
     if (name === undefined)
@@ -97,7 +97,7 @@ const escapes: Readonly<Record<string, string>> = {
 
 /** An unknown escape, such as the \d of a regular expression, keeps its backslash. */
 function unescaped(text: string): string {
-  return text.replace(/\\(?:0([0-3][0-7]{2})|([\s\S]))/g, (whole, octal?: string, character?: string) =>
-    octal === undefined ? (escapes[character ?? ""] ?? whole) : String.fromCharCode(Number.parseInt(octal, 8)),
+  return text.replace(/\\(?:0([0-3][0-7]{2})|([\s\S]))/g, (raw, octal?: string, character?: string) =>
+    octal === undefined ? (escapes[character ?? ""] ?? raw) : String.fromCharCode(Number.parseInt(octal, 8)),
   );
 }

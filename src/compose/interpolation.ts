@@ -50,7 +50,7 @@ export function interpolate(text: string, variables: Variables, where: string): 
       out += valueNamed(plain, variables);
       at = dollar + 1 + plain.length;
     } else if (rest.startsWith("{")) {
-      const end = closing(text, dollar + 2);
+      const end = closingBraceIndex(text, dollar + 2);
       if (end < 0) throw new ComposeError(`${where}: "${text}" has an unclosed "\${"`);
       out += braced(text.slice(dollar + 2, end), variables, where);
       at = end + 1;
@@ -64,7 +64,7 @@ export function interpolate(text: string, variables: Variables, where: string): 
 }
 
 /** The brace that ends an expression. A default may contain braces; if they are unbalanced, the last one ends it. */
-function closing(text: string, from: number): number {
+function closingBraceIndex(text: string, from: number): number {
   let depth = 1;
   for (let at = from; at < text.length; at++) {
     if (text[at] === "{") depth++;
@@ -83,7 +83,7 @@ function valueNamed(variable: string, { values, unset, used }: Variables): strin
 
 function braced(inner: string, variables: Variables, where: string): string {
   const variable = name.exec(inner)?.[0];
-  const [, colon, operator, word = ""] =
+  const [, colon, operator, operand = ""] =
     /^(:?)([-?+])([\s\S]*)$/.exec(inner.slice(variable?.length)) ?? ([undefined, "", "", ""] as const);
   if (variable === undefined || (inner.length > variable.length && operator === ""))
     throw new ComposeError(
@@ -94,16 +94,16 @@ function braced(inner: string, variables: Variables, where: string): string {
   switch (operator) {
     case "-": {
       if (isSet) return valueNamed(variable, variables);
-      const fallback = interpolate(word, variables, where);
+      const fallback = interpolate(operand, variables, where);
       variables.used?.(variable, fallback === "" ? "blank" : "default");
       return fallback;
     }
     case "+":
       variables.used?.(variable, value ? "value" : "default");
-      return isSet ? interpolate(word, variables, where) : "";
+      return isSet ? interpolate(operand, variables, where) : "";
     case "?":
       if (isSet) return valueNamed(variable, variables);
-      throw new ComposeError(`${where}: the variable ${variable} is not set${word === "" ? "" : `: ${word}`}`);
+      throw new ComposeError(`${where}: the variable ${variable} is not set${operand === "" ? "" : `: ${operand}`}`);
     default:
       return valueNamed(variable, variables);
   }

@@ -5,7 +5,7 @@ import type { Tree } from "./short_syntax.ts";
 const replaced = new Set(["command", "entrypoint", "test"]);
 
 /** The merge key of each list. Entries with the same key are merged, and other entries are appended. */
-const identity: Readonly<Record<string, (entry: Tree) => string>> = {
+const mergeKeys: Readonly<Record<string, (entry: Tree) => string>> = {
   ports: ({ host_ip, target, published, protocol }) => [host_ip, target, published, protocol ?? "tcp"].join(" "),
   volumes: ({ target }) => String(target),
   devices: ({ source, target }) => String(target ?? source),
@@ -38,8 +38,9 @@ function mergedValue(key: string, earlier: unknown, later: unknown, below: reado
   if (later === null || later === undefined) return earlier ?? later;
   if (isRecord(earlier) && isRecord(later)) return merged(earlier, later, below);
   if (!Array.isArray(earlier) || !Array.isArray(later) || replaced.has(key)) return later;
-  const of = identity[key];
-  const nameOf = (entry: unknown) => (of !== undefined && isRecord(entry) ? of(entry) : JSON.stringify(entry));
+  const mergeKey = mergeKeys[key];
+  const nameOf = (entry: unknown) =>
+    mergeKey !== undefined && isRecord(entry) ? mergeKey(entry) : JSON.stringify(entry);
   const entries = new Map<string, unknown>(earlier.map((entry) => [nameOf(entry), entry]));
   for (const entry of later) {
     const before = entries.get(nameOf(entry));

@@ -59,7 +59,7 @@ function networksOf({ project, reject }: Context, service: string, spec: Service
 }
 
 /** Whether the service has no route to the host and the internet. Docker publishes no ports for it. */
-export function isCutOff(context: Context, service: string, spec: ServiceSpec): boolean {
+export function isIsolated(context: Context, service: string, spec: ServiceSpec): boolean {
   return spec.network_mode !== "host" && networksOf(context, service, spec).every(({ isInternal }) => isInternal);
 }
 
@@ -107,7 +107,7 @@ export function policyOf(
     ],
     ports: ["UDP", "TCP"].map((protocol) => ({ port: 53, protocol })),
   };
-  const isClosed = isCutOff(context, service, spec);
+  const isClosed = isIsolated(context, service, spec);
   if (isClosed && peers.length > 0)
     context.note(
       `services.${service}.networks: an internal network blocks other hosts, but not DNS queries or connections to the service's own node`,

@@ -58,11 +58,11 @@ async function composed(text: string, { files = {}, node, mode = 0o644 }: Given 
 
 const fails = (text: string) =>
   composed(text).then(
-    () => "it went well",
+    () => "no error",
     (error: unknown) => String(error),
   );
 
-test("a service is a Deployment, a Service for the others, and one for the world", async () => {
+test("a service becomes a Deployment, a ClusterIP Service and a LoadBalancer Service", async () => {
   const { find, container, pod } = await composed(`
 services:
   web:
@@ -122,12 +122,12 @@ services:
   });
 });
 
-describe("what others reach a service by", () => {
+describe("a service's ClusterIP Service", () => {
   const ports = (object: ComposedObject) => {
     const { spec } = object;
     return isRecord(spec) && Array.isArray(spec.ports) ? spec.ports.map(({ port }: { port: number }) => port) : spec;
   };
-  test("is each port that the file, the others' settings and files that they are given tell of", async () => {
+  test("lists the ports that are declared, or mentioned in other services' settings and mounted files", async () => {
     const { find } = await composed(
       `
 services:
@@ -140,12 +140,12 @@ services:
     expect(ports(find("Service", "app"))).toEqual([3000, 9000]);
     expect(ports(find("Service", "queue"))).toEqual([5672, 15672]);
   });
-  test("is its name alone, at any port, where nothing tells of one", async () => {
+  test("forwards all ports even if no port is known", async () => {
     const { find } = await composed("services: {app: {image: 'app:16'}}");
     expect(find("Service", "app").spec).toEqual({ selector: expect.anything() });
     expect(find("Service", "app").metadata.annotations).toMatchObject({ "wherry.io/all-ports": "true" });
   });
-  test("are its other names too", async () => {
+  test("is also created for each alias", async () => {
     const { find } = await composed(`
 services:
   web: {image: a, links: ["db:database"]}
@@ -170,7 +170,7 @@ secrets: {password: {file: ./password.txt}}
   const files = { "/app/conf/a/b.conf": "x", "/app/init.sql": "select 1", "/app/password.txt": "swordfish" };
   const sources = (pod: Tree) => (pod.volumes as Tree[]).map(({ name: _, ...source }) => source);
 
-  test("from another machine: claims, and files that are carried along", async () => {
+  test("become claims and copied files if the host is not a node", async () => {
     const { pod, find, container } = await composed(text, { files });
     expect(sources(pod("db"))).toEqual([
       { persistentVolumeClaim: { claimName: "data" } },
@@ -200,19 +200,19 @@ secrets: {password: {file: ./password.txt}}
       readOnly: true,
     });
   });
-  test("on a node its own folders, where the data are already", async () => {
+  test("mount existing directories in place if the host is a node", async () => {
     const { pod } = await composed(text, { files, node: "n1" });
     expect(sources(pod("db"))[4]).toEqual({ hostPath: { path: "/app/state", type: "DirectoryOrCreate" } });
     expect(pod("db").nodeSelector).toEqual({ "kubernetes.io/hostname": "n1" });
   });
-  test("pods are made anew when a file that they were given is another", async () => {
+  test("change the pod template if a copied file changes", async () => {
     const one = await composed(text, { files });
     const other = await composed(text, { files: { ...files, "/app/init.sql": "select 2" } });
     expect(one.find("Deployment", "db").spec).not.toEqual(other.find("Deployment", "db").spec);
   });
 });
 
-test("what ends when it is done is a Job, and what needs another service comes after it", async () => {
+test("a one-off service becomes a Job, and workloads are in dependency order", async () => {
   const { objects, find } = await composed(`
 services:
   web: {image: a, depends_on: {db: {condition: service_healthy}, migrate: {condition: service_completed_successfully}}}
@@ -228,7 +228,7 @@ services:
   });
 });
 
-test("each key without a meaning here is named with the reason; a key that the specification has not is refused", async () => {
+test("unsupported keys are reported with a reason, and keys outside the specification are rejected", async () => {
   const { notes, generalNotes } = await composed(`
 services:
   my_web: {image: a, logging: {driver: syslog}, cpuset: '0', ports: ["127.0.0.1:80:80"], x-own: 1}
@@ -348,7 +348,7 @@ services:
   );
 });
 
-test("keys further down are named too, and those beside the services", async () => {
+test("unsupported nested and top-level keys are reported too", async () => {
   const { notes } = await composed(`
 volume: {}
 services:
@@ -401,12 +401,12 @@ services:
   expect(pod("web")).toMatchObject({ enableServiceLinks: false, automountServiceAccountToken: false });
 });
 
-test("a port is opened once, however many addresses it is written for", async () => {
+test("a port that is listed for several addresses is published once", async () => {
   const { find } = await composed(`services: {web: {image: a, ports: ["0.0.0.0:80:80", "[::]:80:80", "::1:81:81"]}}`);
   expect(find("Service", "web-published").spec).toMatchObject({ ports: [{ port: 80 }] });
 });
 
-test("a health check that is seldom made, or goes by the service's own name, keeps nobody out", async () => {
+test("a health check that is infrequent, or uses the service's own name, does not block traffic", async () => {
   const { container, find } = await composed(`
 services:
   my_web: {image: a, healthcheck: {test: "curl http://my_web/", interval: 5m}}
@@ -420,7 +420,7 @@ services:
   expect(container("pg")).not.toHaveProperty("startupProbe");
 });
 
-test("a value that is wrong is named with its place", async () => {
+test("an invalid value is reported with its path", async () => {
   const deploying = (replicas: string) => fails(`services: {web: {image: a, deploy: {replicas: ${replicas}}}}`);
   expect(await deploying("")).toContain("services.web.deploy.replicas is empty: give it a value");
   expect(await deploying("two")).toContain('services.web.deploy.replicas cannot be "two"');

@@ -52,24 +52,27 @@ export async function composedObjects(
   const names = objectNames([...specs.keys()]);
   for (const [service, spec] of specs) specs.set(service, await withLabelFiles(effects.files, spec));
   const rejections = new Set<string>();
-  const beside = new Map<string, ComposedObject>();
+  const supporting = new Map<string, ComposedObject>();
   const context: Context = {
     project,
     directories: effects.directories,
     specs,
     names,
     labels: { [projectLabel]: objectName(project.name) },
-    add: (object) => void beside.set(`${object.kind}/${object.metadata.name}`, object),
+    add: (object) => void supporting.set(`${object.kind}/${object.metadata.name}`, object),
     origins: new Map(),
     note,
     generalNote: (text) => void generalNotes.add(text),
     reject: (text) => void rejections.add(text),
   };
   const workloads: [string, ServiceSpec, Workload][] = [];
-  for (const [service, spec] of inOrder(specs))
+  for (const [service, spec] of inDependencyOrder(specs))
     workloads.push([service, spec, await workloadOf(context, effects.files, service, spec)]);
-  const words = [...workloads.map(([, , workload]) => workload.words), ...[...beside.values()].map(textIn)].join("\n");
-  const network = workloads.flatMap(([service, spec]) => networkObjectsOf(context, service, spec, words));
+  const configText = [
+    ...workloads.map(([, , workload]) => workload.configText),
+    ...[...supporting.values()].map(textIn),
+  ].join("\n");
+  const network = workloads.flatMap(([service, spec]) => networkObjectsOf(context, service, spec, configText));
   if (rejections.size > 0 && !isLenient)
     throw new ComposeError(
       `nothing was changed, because the project would lose data or a protection:\n  ${[...rejections].join("\n  ")}`,
@@ -77,7 +80,7 @@ export async function composedObjects(
   return {
     project: objectName(project.name),
     ownNamespace: projectNamespace(project.name),
-    objects: [...beside.values(), ...network, ...workloads.map(([, , { object }]) => object)],
+    objects: [...supporting.values(), ...network, ...workloads.map(([, , { object }]) => object)],
     services: workloads.flatMap(([, , { services }]) => services),
     declared: [...names.values(), ...Object.keys(project.inactive ?? {}).map(objectName)],
     notes: grouped([...notes]),
@@ -118,7 +121,7 @@ function textIn(object: ComposedObject): string {
 }
 
 /** The services that have a pod, in dependency order. Throws ComposeError for a dependency cycle. */
-function inOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, ServiceSpec][] {
+function inDependencyOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, ServiceSpec][] {
   const done = new Map<string, ServiceSpec>();
   const visit = (name: string, path: readonly string[]) => {
     const spec = specs.get(name);

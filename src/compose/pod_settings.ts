@@ -113,10 +113,10 @@ function checkNamespaces({ note, reject }: Context, service: string, spec: Servi
     reject(`${where}.runtime: services that share a network need the same runtime`);
   for (const key of ["pid", "ipc"] as const) {
     const value = spec[key] ?? "";
-    const isKept =
+    const isSupported =
       ["", "private", "shareable"].includes(value) ||
       (isGuest ? value === mode || value === owner[key] : value === "host");
-    if (!isKept) note(`${where}.${key}: ${value} is not supported and is ignored: it needs the same network_mode`);
+    if (!isSupported) note(`${where}.${key}: ${value} is not supported and is ignored: it needs the same network_mode`);
     if (isGuest && owner[key] === "host" && value !== "host")
       reject(
         `${where} would share the host's ${key} namespace with the service whose network it uses. Set ${key}: host in both or in neither`,

@@ -1,6 +1,6 @@
 /** Decides how each entry of `ports` is published. */
 import type { Context } from "./context.ts";
-import { isCutOff } from "./networks.ts";
+import { isIsolated } from "./networks.ts";
 import type { PortSpec, ServiceSpec } from "./service_spec.ts";
 
 export interface Ports {
@@ -22,7 +22,7 @@ export function portsOf(context: Context, service: string, spec: ServiceSpec): P
     note("they are ignored with network_mode: host, as in Docker");
     return none;
   }
-  if (isCutOff(context, service, spec)) {
+  if (isIsolated(context, service, spec)) {
     note("they are not published, as in Docker, because the service has no network that is not internal");
     return none;
   }

@@ -19,7 +19,7 @@ async function project(
 }
 const fails = (files: Readonly<Record<string, string>>) =>
   project(files).then(
-    () => "it went well",
+    () => "no error",
     (error: unknown) => String(error),
   );
 
@@ -28,14 +28,14 @@ describe("several files are merged by the specification's rules", () => {
     const text = (service: string) => `services:\n  foo:\n${service.replace(/^/gm, "    ")}`;
     return (await project({ "compose.yaml": text(one), "compose.override.yaml": text(other) })).services.foo;
   };
-  test("maps by keys, lists one after the other", async () => {
+  test("maps are merged by key, and lists are concatenated", async () => {
     const found = await merged("labels: {a: '1', b: '2'}\ndns: [1.1.1.1]", "labels: [b=3]\ndns: 8.8.8.8");
     expect(found).toMatchObject({ labels: { a: "1", b: "3" }, dns: ["1.1.1.1", "8.8.8.8"] });
   });
-  test("commands in place of each other, also where one is a text", async () => {
+  test("a later command replaces the earlier one, also in string form", async () => {
     expect(await merged("command: [echo, foo]", "command: echo 'b a r'")).toMatchObject({ command: ["echo", "b a r"] });
   });
-  test("volumes by their target, ports by all that they say", async () => {
+  test("volumes are merged by target, and ports by the full mapping", async () => {
     const found = await merged(
       "volumes: [foo:/work]\nports: ['80:80']",
       "volumes: [bar:/work]\nports: ['80:80', '81:80']",
@@ -46,7 +46,7 @@ describe("several files are merged by the specification's rules", () => {
       { target: 80, published: 81 },
     ]);
   });
-  test("!reset takes away, !override puts in place", async () => {
+  test("!reset removes a value, and !override replaces it", async () => {
     const base = "ports: ['8080:80']\nenvironment: {FOO: BAR, KEPT: yes}";
     expect(await merged(base, "ports: !reset []\nenvironment:\n  FOO: !reset null")).toEqual({
       environment: { KEPT: "yes" },
@@ -57,7 +57,7 @@ describe("several files are merged by the specification's rules", () => {
   });
 });
 
-test("variables come from the shell, then from .env; defaults may have others in them", async () => {
+test("variables come from the shell, then from .env; defaults may be nested", async () => {
   const files = {
     ".env": "TAG=1.2\nNAME='a b'\n",
     "compose.yaml":
@@ -69,14 +69,14 @@ test("variables come from the shell, then from .env; defaults may have others in
   expect((await project({ "compose.yaml": "services: {web: {image: $GONE}}" })).notes).toEqual([
     "the variable GONE is not set, so an empty string is used",
   ]);
-  expect(await fails({ "compose.yaml": "services: {web: {image: '${TAG:?say which}'}}" })).toContain(
-    "services.web.image: the variable TAG is not set: say which",
+  expect(await fails({ "compose.yaml": "services: {web: {image: '${TAG:?set a tag}'}}" })).toContain(
+    "services.web.image: the variable TAG is not set: set a tag",
   );
   const variables = { values: {}, unset: () => undefined };
   expect(() => interpolate("${A", variables, "here")).toThrow("has an unclosed");
 });
 
-test("a service takes over what it extends, and a file what it includes, with paths of their own folders", async () => {
+test("extends and include resolve paths relative to the referenced file", async () => {
   const files = {
     "compose.yaml":
       "include: [db/compose.yaml]\nservices: {web: {extends: {file: common/base.yaml, service: base}, image: web}}",
@@ -88,7 +88,7 @@ test("a service takes over what it extends, and a file what it includes, with pa
   expect(services.web).toEqual({ image: "web", env_file: [{ path: "/app/common/base.env" }], labels: { a: "b" } });
 });
 
-test("services of a profile are there when it is asked for; who needs one that is not is told so", async () => {
+test("a profile enables its services, and depending on a disabled service is an error", async () => {
   const text = "services: {web: {image: a}, debug: {image: b, profiles: [tools]}}";
   expect(Object.keys((await project({ "compose.yaml": text })).services)).toEqual(["web"]);
   expect(Object.keys((await project({ "compose.yaml": text }, {}, ["tools"])).services)).toEqual(["web", "debug"]);
@@ -96,7 +96,7 @@ test("services of a profile are there when it is asked for; who needs one that i
   expect(await fails({ "compose.yaml": needing })).toContain("enabled only with --profile tools");
 });
 
-test("an env file has quotes, comments, several lines, and signs that are no variables", () => {
+test("an env file supports quotes, comments, escaped newlines and literal dollar signs", () => {
   const text = "# of the shop\nexport A=1 # one\nB=\"x\\ny\"\nC='$A #'\nD=p$%^w\nE=${A}2\nF\nG=\n";
   expect(parseEnvFile(text, "f", { F: "outer" })).toEqual({
     A: "1",
@@ -110,11 +110,11 @@ test("an env file has quotes, comments, several lines, and signs that are no var
   expect(() => parseEnvFile("A=1\n= b\n", "x.env", {})).toThrow('x.env: "= b" is not of the form NAME=VALUE');
 });
 
-test("a command in one text is parted as a shell does it", () => {
+test("a command string is split with shell quoting rules", () => {
   expect(shellSplit(`sh -c "echo \\"a b\\"" 'it''s' a\\ b ''`)).toEqual(["sh", "-c", 'echo "a b"', "its", "a b", ""]);
 });
 
-test("lines may end as on any system", async () => {
+test("CRLF and CR line endings are accepted", async () => {
   for (const end of ["\r\n", "\r"]) {
     const files = {
       ".env": ["# of the shop", "", "TAG=1", 'TWO="a', 'b"', ""].join(end),
@@ -124,7 +124,7 @@ test("lines may end as on any system", async () => {
   }
 });
 
-test("a file that is included has variables of its own, below those of who includes it", async () => {
+test("an included file has its own variables, which the including project overrides", async () => {
   const { services } = await project({
     "compose.yaml": "include: [a/one.yaml, {path: a/two.yaml, env_file: other.env}]",
     ".env": "TAG=outer",

@@ -99,13 +99,13 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   };
   const found: Findings = { uses: new Map(), relativePaths: new Set() };
   const reader = new Reader(options.files, { values: environment, unset, rewritten, substituted }, found);
-  let whole: Tree = {};
+  let combined: Tree = {};
   for (const source of sources) {
     const { tree, directives } = await reader.read(source, directory);
-    whole = merged(whole, tree, directives);
+    combined = merged(combined, tree, directives);
   }
   const profiles = [...options.profiles, ...(environment.COMPOSE_PROFILES ?? "").split(",")];
-  const sections = Object.fromEntries(parts.map((part) => [part, section(whole, part)])) as Pick<
+  const sections = Object.fromEntries(parts.map((part) => [part, section(combined, part)])) as Pick<
     Project,
     (typeof parts)[number]
   >;
@@ -117,7 +117,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     ...found,
     name,
     formerName: isNamedByDotEnv && nameInFile !== name ? nameInFile || undefined : undefined,
-    otherKeys: Object.keys(whole).filter(
+    otherKeys: Object.keys(combined).filter(
       (key) => !key.startsWith("x-") && ![...parts, "name", "version"].includes(key),
     ),
     directory,
@@ -147,8 +147,8 @@ function withoutUndefined(values: Readonly<Record<string, string | undefined>>):
   );
 }
 
-function section(whole: Tree, part: string): Readonly<Record<string, Tree>> {
-  const found = whole[part] ?? {};
+function section(combined: Tree, part: string): Readonly<Record<string, Tree>> {
+  const found = combined[part] ?? {};
   if (!isRecord(found)) throw new ComposeError(`${part} must be a map of names`);
   return Object.fromEntries(
     Object.entries(found).map(([name, entry]) => {
@@ -184,13 +184,13 @@ const directoryOf = (path: string) => path.slice(0, Math.max(1, path.lastIndexOf
 
 /** Resolves a path such as "../a/./b" against a directory, and normalises it. */
 export function resolvePath(directory: string, path: string, home: string | undefined): string {
-  const whole = path.startsWith("~")
+  const absolute = path.startsWith("~")
     ? `${home ?? ""}${path.slice(1)}`
     : path.startsWith("/")
       ? path
       : `${directory}/${path}`;
   const out: string[] = [];
-  for (const part of whole.split("/")) {
+  for (const part of absolute.split("/")) {
     if (part === "..") out.pop();
     else if (part !== "" && part !== ".") out.push(part);
   }
@@ -364,7 +364,7 @@ class Reader {
 }
 
 /** High enough for files that use YAML aliases heavily, but rejects a "billion laughs" file. */
-const mostAliased = 1_000_000;
+const maxAliasCount = 1_000_000;
 
 async function parse(path: string, text: string): Promise<{ value: unknown; directives: Directive[] }> {
   const { parseDocument, visit, isScalar, isPair } = await import("yaml");
@@ -385,7 +385,7 @@ async function parse(path: string, text: string): Promise<{ value: unknown; dire
     },
   });
   try {
-    return { value: document.toJS({ maxAliasCount: mostAliased }), directives };
+    return { value: document.toJS({ maxAliasCount }), directives };
   } catch (error) {
     throw new ComposeError(`${path} cannot be read: ${error instanceof Error ? error.message : error}`);
   }

@@ -131,7 +131,7 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
     ...(spec.expose ?? []).map((text) => Number.parseInt(text, 10)),
   ]);
   // Nodes report the image's ports only for the service whose pod it is.
-  const canAskImage = ownerOf(specs, service) === service;
+  const canUseImagePort = ownerOf(specs, service) === service;
   const routes = all.map((route) => {
     const port = route.port ?? (declared.size > 0 ? Math.min(...declared) : undefined);
     const taken =
@@ -139,14 +139,15 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
     return {
       ...route,
       port,
-      obstacle: route.obstacle ?? taken ?? (port || canAskImage ? undefined : "no port is given"),
+      obstacle: route.obstacle ?? taken ?? (port || canUseImagePort ? undefined : "no port is given"),
     };
   });
   // Another route to the same host would bypass the restriction of one that is left out.
   const blocked = routes.filter(({ obstacle }) => obstacle !== undefined);
   if (blocked.length === 0) return routes;
   const name = names.get(ownerOf(specs, service));
-  const portFlag = (port: number | undefined) => (port === undefined && canAskImage ? "" : ` --port ${port ?? "PORT"}`);
+  const portFlag = (port: number | undefined) =>
+    port === undefined && canUseImagePort ? "" : ` --port ${port ?? "PORT"}`;
   for (const { hosts, port, tls, obstacle } of blocked)
     note(
       `services.${service}.labels: no Ingress is created, because ${obstacle}. To publish the service without these labels' options, run: wherry expose deployment ${name} --name ${name}-http${portFlag(port)} --host ${hosts[0] ?? "HOSTNAME"}${tls ? ` --tls ${tls}` : ""}`,

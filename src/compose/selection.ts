@@ -10,9 +10,9 @@ export function withDependencies({ services }: Pick<Project, "services">, wanted
     const service = services[name];
     if (service === undefined || seen.has(name)) return;
     seen.add(name);
-    const { depends_on: needs, links, volumes_from: lenders, network_mode: network } = service;
+    const { depends_on: needs, links, volumes_from: volumesFrom, network_mode: network } = service;
     if (isRecord(needs)) Object.keys(needs).forEach(visit);
-    for (const entry of [links, lenders, String(network).startsWith("service:") ? network : []].flat())
+    for (const entry of [links, volumesFrom, String(network).startsWith("service:") ? network : []].flat())
       if (typeof entry === "string") visit(entry.replace(/^service:/, "").split(":")[0] ?? "");
     ordered.add(name);
   };

@@ -6,7 +6,7 @@ import { ignoredKeyNotes, unsupportedKeys } from "./unsupported.ts";
 /** After YAML parsing and interpolation, a number or a boolean may also be a string. */
 const text = z.union([z.string(), z.number(), z.boolean()]).transform(String);
 const number = z.union([z.number(), z.string().regex(/^-?\d+(\.\d+)?$/)]).transform(Number);
-const truth = z.union([z.boolean(), z.enum(["true", "false"]).transform((word) => word === "true")]);
+const boolean = z.union([z.boolean(), z.enum(["true", "false"]).transform((word) => word === "true")]);
 const texts = z.array(text);
 const integer = number.pipe(z.number().int());
 const map = z.record(z.string(), text.nullable());
@@ -24,9 +24,9 @@ export const VolumeSpec = z.object({
   type: z.enum(["volume", "bind", "tmpfs"]),
   source: z.string().optional(),
   target: z.string(),
-  read_only: truth.optional(),
-  volume: z.object({ subpath: z.string().optional(), nocopy: truth.optional() }).optional(),
-  bind: z.object({ propagation: z.string().optional(), create_host_path: truth.optional() }).optional(),
+  read_only: boolean.optional(),
+  volume: z.object({ subpath: z.string().optional(), nocopy: boolean.optional() }).optional(),
+  bind: z.object({ propagation: z.string().optional(), create_host_path: boolean.optional() }).optional(),
   /** Coolify's extension: the text of the file, if `source` does not exist. */
   content: z.string().optional(),
   tmpfs: z.object({ size: text.optional(), mode: number.optional() }).optional(),
@@ -84,7 +84,7 @@ const HealthCheck = z.object({
   // Accepted but unused: failures are ignored until the check first passes, however long that takes.
   start_period: text.optional(),
   start_interval: text.optional(),
-  disable: truth.optional(),
+  disable: boolean.optional(),
 });
 export type HealthCheck = z.infer<typeof HealthCheck>;
 
@@ -114,7 +114,7 @@ const fields = {
         condition: z
           .enum(["service_started", "service_healthy", "service_completed_successfully"])
           .default("service_started"),
-        required: truth.default(true),
+        required: boolean.default(true),
       }),
     )
     .optional(),
@@ -138,7 +138,7 @@ const fields = {
   dns_search: texts.optional(),
   entrypoint: texts.nullish(),
   env_file: z
-    .array(z.object({ path: z.string(), required: truth.default(true), format: z.literal("raw").optional() }))
+    .array(z.object({ path: z.string(), required: boolean.default(true), format: z.literal("raw").optional() }))
     .optional(),
   environment: map.optional(),
   expose: texts.optional(),
@@ -148,7 +148,7 @@ const fields = {
   healthcheck: HealthCheck.optional(),
   hostname: text.optional(),
   image: text.optional(),
-  init: truth.optional(),
+  init: boolean.optional(),
   ipc: text.optional(),
   label_file: texts.optional(),
   labels: map.optional(),
@@ -160,10 +160,10 @@ const fields = {
   pid: text.optional(),
   pids_limit: number.optional(),
   ports: z.array(PortSpec).optional(),
-  privileged: truth.optional(),
+  privileged: boolean.optional(),
   profiles: texts.optional(),
   pull_policy: text.optional(),
-  read_only: truth.optional(),
+  read_only: boolean.optional(),
   restart: text
     .pipe(
       z
@@ -179,12 +179,12 @@ const fields = {
   secrets: z.array(FileSpec).optional(),
   security_opt: texts.optional(),
   shm_size: text.optional(),
-  stdin_open: truth.optional(),
+  stdin_open: boolean.optional(),
   stop_grace_period: text.optional(),
   stop_signal: text.optional(),
   sysctls: map.optional(),
   tmpfs: texts.optional(),
-  tty: truth.optional(),
+  tty: boolean.optional(),
   ulimits: Ulimits.optional(),
   user: text.optional(),
   userns_mode: text.optional(),

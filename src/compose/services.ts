@@ -17,7 +17,7 @@ import type { ServiceSpec } from "./service_spec.ts";
 import { range } from "./short_syntax.ts";
 
 /** Default ports of well-known images. Other services often refer to these by hostname only. */
-const usual: readonly (readonly [RegExp, readonly number[]])[] = [
+const wellKnownPorts: readonly (readonly [RegExp, readonly number[]])[] = [
   [/postgres|postgis|pgvector|timescale/, [5432]],
   [/mysql|mariadb|percona/, [3306]],
   [/redis|valkey|keydb/, [6379]],
@@ -42,7 +42,7 @@ export function networkObjectsOf(
   context: Context,
   service: string,
   spec: ServiceSpec,
-  words: string,
+  configText: string,
 ): ComposedObject[] {
   const { names, labels, specs, note } = context;
   const name = names.get(service) ?? service;
@@ -51,24 +51,24 @@ export function networkObjectsOf(
   const routes = members.map(([member, own]) => [member, routesOf(context, member, own)] as const);
   const routed = routes.flatMap(([, own]) => own.flatMap(({ port }) => port ?? []));
   const known = knownNames(context, service, spec);
-  const exposedPorts = exposedPortsOf(service, spec, known, words, routed);
+  const exposedPorts = exposedPortsOf(service, spec, known, configText, routed);
   const serviceNames = serviceNamesOf(context, service, spec);
   const aliases = [...new Set(known.map((one) => one.toLowerCase()))].filter((one) => !serviceNames.includes(one));
   for (const alias of aliases.filter((one) => !isDnsAlias(one)))
     note(`services.${service}: ${alias} is not a valid DNS name, so other services must use ${name}`);
   const networks = networkNames(context, service, spec);
   noteNameDifferences(context, service, spec);
-  const inner = (called: string): ComposedObject => ({
+  const clusterIpService = (serviceName: string): ComposedObject => ({
     apiVersion: "v1",
     kind: "Service",
     metadata: {
-      name: called,
+      name: serviceName,
       labels,
       annotations: {
         [allPortsAnnotation]: "true",
         [serveUnreadyAnnotation]: "true",
         ...(networks.length === 0 ? {} : { [networksAnnotation]: networks.join(",") }),
-        ...(called === name ? { [dnsAliasesAnnotation]: aliases.filter(isDnsAlias).join(",") } : {}),
+        ...(serviceName === name ? { [dnsAliasesAnnotation]: aliases.filter(isDnsAlias).join(",") } : {}),
       },
     },
     spec: {
@@ -109,7 +109,7 @@ export function networkObjectsOf(
   }));
   return [
     ...policyOf(context, service, spec, selector, open),
-    ...serviceNames.map(inner),
+    ...serviceNames.map(clusterIpService),
     ...(balanced.length === 0 ? [] : [published]),
     ...(usesImagePort ? [toImagePort] : []),
     ...routes.flatMap(([member, own]) => ingressesOf(context, member, name, own)),
@@ -124,9 +124,9 @@ function noteNameDifferences(context: Context, service: string, spec: ServiceSpe
     );
   const networksOf = (name: string, own: ServiceSpec) => networkNames(context, name, own).sort().join();
   for (const alias of aliasesOf(context, service, spec))
-    for (const [other, its] of specs) {
-      const isShared = other !== service && [other, ...aliasesOf(context, other, its)].includes(alias);
-      if (isShared && (other === alias || networksOf(other, its) !== networksOf(service, spec)))
+    for (const [other, otherSpec] of specs) {
+      const isShared = other !== service && [other, ...aliasesOf(context, other, otherSpec)].includes(alias);
+      if (isShared && (other === alias || networksOf(other, otherSpec) !== networksOf(service, spec)))
         note(
           `services.${service}: ${alias} is also a name of ${other}, and it does not depend on the client's networks or links as in Docker. Use distinct names`,
         );
@@ -141,7 +141,9 @@ export function serviceNamesOf(context: Context, service: string, spec: ServiceS
     aliasesOf(context, owner, own).flatMap((alias) => (/^[A-Za-z][\w-]*$/.test(alias) ? [objectName(alias)] : []));
   const own = asNames(service, spec);
   const others =
-    own.length === 0 ? [] : [...specs].flatMap(([other, its]) => (other === service ? [] : asNames(other, its)));
+    own.length === 0
+      ? []
+      : [...specs].flatMap(([other, otherSpec]) => (other === service ? [] : asNames(other, otherSpec)));
   const taken = new Set([...names.values(), ...others]);
   return [...new Set([names.get(service) ?? service, ...own.filter((alias) => !taken.has(alias))])];
 }
@@ -179,7 +181,7 @@ function exposedPortsOf(
   service: string,
   spec: ServiceSpec,
   names: readonly string[],
-  words: string,
+  configText: string,
   routed: readonly number[],
 ): ExposedPort[] {
   const exposedPorts = new Map<string, ExposedPort>();
@@ -194,9 +196,9 @@ function exposedPortsOf(
   }
   for (const name of names) {
     const pattern = new RegExp(`(?<![\\w.-])${name.replaceAll(/[^\w-]/g, "\\$&")}:(\\d{2,5})(?!\\d)`, "g");
-    for (const [, port] of words.matchAll(pattern)) add(Number(port));
+    for (const [, port] of configText.matchAll(pattern)) add(Number(port));
   }
   const image = spec.image?.replace(/^.*\//, "").replace(/[:@].*$/, "") ?? "";
-  for (const [pattern, ports] of usual) if (pattern.test(image)) for (const port of ports) add(port);
+  for (const [pattern, ports] of wellKnownPorts) if (pattern.test(image)) for (const port of ports) add(port);
   return [...exposedPorts.values()].sort((a, b) => a.port - b.port);
 }

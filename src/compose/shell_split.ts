@@ -4,20 +4,20 @@ export function shellSplit(text: string): string[] {
   let word: string | undefined;
   let quote = "";
   for (let at = 0; at < text.length; at++) {
-    const sign = text[at] ?? "";
-    if (quote === "'" && sign !== "'") word += sign;
-    else if (quote !== "" && sign === quote) quote = "";
-    else if (sign === "\\" && (quote === "" || /["\\$`\n]/.test(text[at + 1] ?? ""))) {
+    const character = text[at] ?? "";
+    if (quote === "'" && character !== "'") word += character;
+    else if (quote !== "" && character === quote) quote = "";
+    else if (character === "\\" && (quote === "" || /["\\$`\n]/.test(text[at + 1] ?? ""))) {
       at++;
       if (text[at] !== "\n") word = (word ?? "") + (text[at] ?? "");
-    } else if (quote !== "") word += sign;
-    else if (sign === "'" || sign === '"') {
-      quote = sign;
+    } else if (quote !== "") word += character;
+    else if (character === "'" || character === '"') {
+      quote = character;
       word ??= "";
-    } else if (/\s/.test(sign)) {
+    } else if (/\s/.test(character)) {
       if (word !== undefined) words.push(word);
       word = undefined;
-    } else word = (word ?? "") + sign;
+    } else word = (word ?? "") + character;
   }
   return word === undefined ? words : [...words, word];
 }

@@ -49,13 +49,13 @@ function list(value: unknown, where: string): readonly unknown[] {
 
 /** Converts ["A=b", "C"] to { A: "b", C: null }. */
 const pairs =
-  (sign: string) =>
+  (separator: string) =>
   (value: unknown, where: string): Tree => {
     if (isRecord(value)) return value;
     return Object.fromEntries(
       list(value, where).map((one) => {
         const text = String(one);
-        const at = text.indexOf(sign);
+        const at = text.indexOf(separator);
         return at < 0 ? [text, null] : [text.slice(0, at), text.slice(at + 1)];
       }),
     );
@@ -99,14 +99,14 @@ function port(value: unknown, where: string): Tree[] {
     /^(?:(?:(\[[^\]]+\]|[\d.]*|[\da-f]*:[\da-f:]+):)?([\d-]*):)?([\d-]+)(?:\/(\w+))?$/.exec(text) ?? [];
   if (target === "") throw new ComposeError(`${where}: "${text}" is not a port mapping such as "8080:80"`);
   const targets = range(target, where);
-  const outside = published ? range(published, where) : [];
-  if (outside.length > 0 && outside.length !== targets.length && targets.length !== 1)
+  const publishedPorts = published ? range(published, where) : [];
+  if (publishedPorts.length > 0 && publishedPorts.length !== targets.length && targets.length !== 1)
     throw new ComposeError(
-      `${where}: "${text}" maps ${outside.length} published ports to ${targets.length} container ports`,
+      `${where}: "${text}" maps ${publishedPorts.length} published ports to ${targets.length} container ports`,
     );
   return targets.map((inner, at) => ({
     target: inner,
-    ...(outside[at] === undefined ? {} : { published: outside[at] }),
+    ...(publishedPorts[at] === undefined ? {} : { published: publishedPorts[at] }),
     ...(ip === undefined || ip === "" ? {} : { host_ip: ip.replace(/^\[|\]$/g, "") }),
     ...(protocol === undefined ? {} : { protocol }),
   }));

@@ -38,10 +38,10 @@ export const unsupportedKeys: Readonly<Record<string, string>> = {
   uts: "each pod has its own hostname",
 };
 
-const oneNetwork = "all pods use the cluster network and get their IP addresses from it";
+const singleNetworkAdvice = "all pods use the cluster network and get their IP addresses from it";
 
 /** Advice for nested keys, matched by their path without entry names and indexes. The first match applies. */
-const below: readonly (readonly [RegExp, string])[] = [
+const nestedKeys: readonly (readonly [RegExp, string])[] = [
   [
     /^build\./,
     "--build supports only context, dockerfile, target and args; for other options, use docker build and wherry push",
@@ -56,7 +56,7 @@ const below: readonly (readonly [RegExp, string])[] = [
     /^networks\.ipv[46]_address$/,
     "nothing responds at that address. Use the service's name instead, wherever a setting refers to the address",
   ],
-  [/^networks\./, oneNetwork],
+  [/^networks\./, singleNetworkAdvice],
   [/^ports\.(name|app_protocol)$/, "ports are named after their numbers"],
   [/^volumes\.bind\.selinux$/, "the files are not relabelled. If Docker uses SELinux, label them with chcon"],
   [/^volumes\.bind\./, "the directory is mounted unchanged"],
@@ -64,7 +64,7 @@ const below: readonly (readonly [RegExp, string])[] = [
 ];
 
 const unknown = "the key is unknown";
-const isSaid = (key: string, value: unknown) => value !== null && value !== undefined && !key.startsWith("x-");
+const isSet = (key: string, value: unknown) => value !== null && value !== undefined && !key.startsWith("x-");
 
 /** Notes for nested keys that are in `given` but not in `read`: "deploy.update_config is not supported ...". */
 export function ignoredKeyNotes(given: unknown, read: unknown, path: readonly string[] = []): string[] {
@@ -73,33 +73,33 @@ export function ignoredKeyNotes(given: unknown, read: unknown, path: readonly st
   if (!isRecord(given) || !isRecord(read)) return [];
   return Object.entries(given).flatMap(([key, value]) => {
     if (key in read) return ignoredKeyNotes(value, read[key], [...path, key]);
-    if (path.length === 0 || !isSaid(key, value)) return [];
+    if (path.length === 0 || !isSet(key, value)) return [];
     const [first = ""] = path;
     const general = ["depends_on", "networks"].includes(first) ? `${first}.${key}` : [...path, key].join(".");
-    const why = below.find(([pattern]) => pattern.test(general))?.[1] ?? unknown;
+    const why = nestedKeys.find(([pattern]) => pattern.test(general))?.[1] ?? unknown;
     return [`${[...path, key].join(".")} is not supported and is ignored: ${why}`];
   });
 }
 
-const ofFiles = ["file", "environment", "content", "external", "name"];
+const fileKeys = ["file", "environment", "content", "external", "name"];
 const sections = {
   volumes: [
     ["name", "external", "driver_opts"],
     "the volume becomes a PersistentVolumeClaim of the default storage class",
   ],
-  configs: [ofFiles, "it becomes a plain ConfigMap"],
-  secrets: [ofFiles, "it becomes a plain Secret"],
-  networks: [["name", "internal", "external"], oneNetwork],
+  configs: [fileKeys, "it becomes a plain ConfigMap"],
+  secrets: [fileKeys, "it becomes a plain Secret"],
+  networks: [["name", "internal", "external"], singleNetworkAdvice],
 } as const;
 
 /** Notes for ignored keys outside `services`. */
 export function ignoredProjectKeyNotes(project: Project): string[] {
-  const isUsual = (key: string, value: unknown) =>
+  const isDefaultDriver = (key: string, value: unknown) =>
     key === "driver" && ["local", "default", "bridge", "overlay"].includes(String(value));
   const of = (part: keyof typeof sections, name: string, entry: Tree) => {
     const [known, why]: readonly [readonly string[], string] = sections[part];
     return Object.entries(entry)
-      .filter(([key, value]) => isSaid(key, value) && !known.includes(key) && !isUsual(key, value))
+      .filter(([key, value]) => isSet(key, value) && !known.includes(key) && !isDefaultDriver(key, value))
       .map(([key]) => `${part}.${name}.${key} is not supported and is ignored: ${why}`);
   };
   return [

@@ -24,7 +24,7 @@ type Fields = Readonly<Record<string, unknown>>;
 export interface Workload {
   readonly object: ComposedObject;
   /** The environment values and commands of its services, which may refer to other services' ports. */
-  readonly words: string;
+  readonly configText: string;
   readonly services: readonly ServiceInfo[];
 }
 
@@ -47,13 +47,13 @@ export async function workloadOf(
   const isSidecar = members.some(([, own]) => own.depends_on?.[service]?.condition === "service_healthy");
   const containers: Fields[] = [];
   const settings: ComposeSettings["containers"] = {};
-  const words: string[] = [];
+  const configText: string[] = [];
   const services: ServiceInfo[] = [];
   const replicas = spec.deploy?.replicas ?? spec.scale ?? 1;
   for (const [member, own] of members) {
     const isOwner = member === service;
     const environment = await Environment.read(context, files, member, own);
-    const { mounts, settings: ofMounts, data } = await mountsOf(context, volumes, member, own);
+    const { mounts, settings: mountSettings, data } = await mountsOf(context, volumes, member, own);
     const { variables, fromEnvFiles } = environment;
     services.push({
       name: context.names.get(member) ?? member,
@@ -66,13 +66,13 @@ export async function workloadOf(
     containers.push(await containerOf(context, member, own, parts));
     settings[context.names.get(member) ?? member] = {
       ...settingsOf(member, own, members.length === 1),
-      ...ofMounts,
+      ...mountSettings,
       ...(isJob ? {} : exitPolicy(context, member, own)),
     };
     const text = [environment.text, ...(own.entrypoint ?? []), ...(own.command ?? [])].join("\n");
     noteDockerDns(context, `services.${member}.environment or command`, text);
     noteRestarts(context, member, own, isJob);
-    words.push(text);
+    configText.push(text);
   }
   if (Object.values(settings).some(needsHostAccess) && !volumes.volumes.some(({ hostPath }) => hostPath))
     volumes.volumes.push(hostAccessVolume);
@@ -84,7 +84,7 @@ export async function workloadOf(
     ...(needs.size > 0 ? { annotations: { [dependsOnAnnotation]: JSON.stringify(Object.fromEntries(needs)) } } : {}),
   };
   const { fields, hosts } = podSettings(context, service, members);
-  const texts = Object.entries({ ...textsOf(spec.labels), ...textsOf(spec.annotations) });
+  const texts = Object.entries({ ...annotationsOf(spec.labels), ...annotationsOf(spec.annotations) });
   const annotations = {
     ...Object.fromEntries(texts.filter(([, value]) => !hasCredential(context, value))),
     ...(members.length > 1 ? { "kubectl.kubernetes.io/default-container": name } : {}),
@@ -115,7 +115,7 @@ export async function workloadOf(
   };
   const workload = (apiVersion: string, kind: string, own: Fields): Workload => ({
     object: { apiVersion, kind, metadata, spec: { ...own, template } },
-    words: words.join("\n"),
+    configText: configText.join("\n"),
     services,
   });
   if (isJob) {
@@ -191,10 +191,10 @@ function exitPolicy(context: Context, service: string, spec: ServiceSpec): Pick<
 }
 
 /** Converts Docker labels to annotations. Labels whose names are not valid annotation keys are dropped. */
-function textsOf(labels: Readonly<Record<string, string | null>> | undefined): Record<string, string> {
-  const known = /^(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?\/)?[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?$/;
+function annotationsOf(labels: Readonly<Record<string, string | null>> | undefined): Record<string, string> {
+  const validKey = /^(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?\/)?[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?$/;
   return Object.fromEntries(
-    Object.entries(labels ?? {}).flatMap(([key, value]) => (known.test(key) ? [[key, value ?? ""]] : [])),
+    Object.entries(labels ?? {}).flatMap(([key, value]) => (validKey.test(key) ? [[key, value ?? ""]] : [])),
   );
 }
 

@@ -158,7 +158,7 @@ function identify(kinds: KindRegistry, read: ReadObject, fallback: string): Mani
   const { apiVersion = "", kind: kindName = "", metadata } = read.object;
   const kind = kinds.byKind(apiVersion, kindName);
   if (kind === undefined) {
-    const known = kinds.byWord(kindName);
+    const known = kinds.byName(kindName);
     const hint =
       known === undefined
         ? "Check the spelling, or install its CustomResourceDefinition"

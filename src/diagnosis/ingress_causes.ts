@@ -1,7 +1,7 @@
 /** Problems of an app's Ingresses: a rejected host, a backend port that does not exist, or no certificate. */
 
 import type { Observed } from "../kinds/kind.ts";
-import { refusalEndedReason, refusalReasons, refusalRepeatMs } from "../kinds/networking/host_record.ts";
+import { rejectionEndedReason, rejectionReasons, rejectionRepeatMs } from "../kinds/networking/host_record.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import { tlsAnnotation } from "../kinds/networking/tls_annotation.ts";
 import { command } from "./command_text.ts";
@@ -34,10 +34,10 @@ function rejectedHosts({ events = [], nowMs }: Reachability, { metadata, status 
   const { name, namespace, uid } = metadata;
   const [last] = events
     .filter(({ involvedObject }) => involvedObject.uid === uid)
-    .filter(({ reason = "" }) => reason === refusalEndedReason || refusalReasons.includes(reason))
+    .filter(({ reason = "" }) => reason === rejectionEndedReason || rejectionReasons.includes(reason))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
-  if (last === undefined || last.reason === refusalEndedReason) return [];
-  if (nowMs - lastSeenMs(last) > 2 * refusalRepeatMs) return [];
+  if (last === undefined || last.reason === rejectionEndedReason) return [];
+  if (nowMs - lastSeenMs(last) > 2 * rejectionRepeatMs) return [];
   const isPartlyServed = (status?.loadBalancer?.ingress ?? []).length > 0;
   return [
     {

@@ -10,7 +10,7 @@ const identity = { uid: "u", resourceVersion: "1", creationTimestamp: "2026-11-2
 const nowMs = Date.parse("2026-11-23T22:00:00Z");
 
 /** Runs every hook of the kind on the object. No hook may throw, whatever the object contains. */
-function live(kind: AnyKind, body: unknown): void {
+function runAllHooks(kind: AnyKind, body: unknown): void {
   const { object } = checkObject(kind, body);
   const draft: KubeObject = structuredClone(object);
   draft.metadata = { name: "web", ...draft.metadata, ...identity };
@@ -47,13 +47,13 @@ function live(kind: AnyKind, body: unknown): void {
   expect(checkObject(kind, draft).problems).toEqual([]);
 }
 
-describe("no object that passes the check makes anything throw:", () => {
+describe("no hook throws for any object that passes the type check:", () => {
   for (const kind of allKinds)
     test(kind.kind, () => {
       fc.assert(
         fc.property(valuesOf(kind.schema, 7), (body) => {
           if (typeof body !== "object" || body === null) return;
-          live(kind, { ...body, apiVersion: kind.apiVersion, kind: kind.kind });
+          runAllHooks(kind, { ...body, apiVersion: kind.apiVersion, kind: kind.kind });
         }),
         { numRuns: 100 },
       );

@@ -102,7 +102,7 @@ export interface CustomResource {
   /** The CustomResourceDefinition's name. */
   readonly definition: string;
   /** Set for a built-in CRD, which is served until a user creates one with its name. Call it before each write. */
-  readonly builtIn?: { prepareToCheck(): Promise<void> };
+  readonly builtIn?: { prepareValidation(): Promise<void> };
   /** The object's schema in OpenAPI v2 or v3. `objectFields` are the schemas of apiVersion, kind and metadata. */
   openApi(objectFields: Readonly<Record<string, unknown>>, version: 2 | 3): Readonly<Record<string, unknown>>;
 }
@@ -123,7 +123,7 @@ export interface Versions {
   /** The apiVersion in which objects are written. Stored objects may still be in an earlier storage version. */
   readonly storedVersion: string;
   /** The version that controllers use if the storage version is not served. */
-  readonly lookVersion?: string;
+  readonly controllerVersion?: string;
   /**
    * Converts the objects to `apiVersion`, keeping their order. Objects that already have that version are passed in
    * too, and may be returned unchanged. It is asynchronous if it calls a webhook. A StatusError reaches the client.
@@ -173,7 +173,7 @@ export interface KindDefinition<T extends KubeObject> {
   /** The validation rule for metadata.name (default: "subdomain", RFC 1123). */
   readonly nameRule?: NameRule;
   /** A fallback kind is served only while no APIService delegates its group version to an extension API server. */
-  readonly standsIn?: boolean;
+  readonly isFallback?: boolean;
   /** Objects expire this long after their last write. Events use this. */
   readonly timeToLiveSeconds?: number;
   readonly columns: readonly Column<T>[];
@@ -211,7 +211,7 @@ export interface KindDefinition<T extends KubeObject> {
   /** If set, a DELETE without a propagation policy orphans the dependents. The value is the warning, or "" for none. */
   readonly leavesDependents?: string;
   /** Returns the reason why the object may not be deleted (the text after `is forbidden: `), or undefined if it may. */
-  keptBecause?(object: Observed<T>): string | undefined;
+  deleteForbiddenReason?(object: Observed<T>): string | undefined;
 }
 
 /** The verbs of a subresource that passes any HTTP method through. */
@@ -238,7 +238,7 @@ export type AnyKind = Kind<KubeObject>;
  * True for exactly one served version of each resource, normally the storage version. Use it to visit each object once.
  */
 export function isStoredVersion({ apiVersion, versions }: AnyKind): boolean {
-  return versions === undefined || (versions.lookVersion ?? versions.storedVersion) === apiVersion;
+  return versions === undefined || (versions.controllerVersion ?? versions.storedVersion) === apiVersion;
 }
 
 /** The object type of a kind: `ObjectOf<typeof podKind>`. */

@@ -5,7 +5,7 @@ import { KindRegistry } from "./registry.ts";
 const registry = new KindRegistry(allKinds);
 
 describe("the registry", () => {
-  const words: [string, string][] = [
+  const names: [string, string][] = [
     ["po", "Pod"],
     ["pod", "Pod"],
     ["Pods", "Pod"],
@@ -31,18 +31,18 @@ describe("the registry", () => {
     ["pvc", "PersistentVolumeClaim"],
     ["cs", "ComponentStatus"],
   ];
-  for (const [word, kind] of words)
-    test(`knows ${kind} by ${word}`, () => expect(registry.byWord(word)?.kind).toBe(kind));
+  for (const [name, kind] of names)
+    test(`finds ${kind} by ${name}`, () => expect(registry.byName(name)?.kind).toBe(kind));
 
-  test("knows no word for what it has not", () => {
-    expect(registry.byWord("toaster")).toBeUndefined();
-    expect(registry.byWord("constructor")).toBeUndefined();
+  test("returns undefined for an unknown name", () => {
+    expect(registry.byName("toaster")).toBeUndefined();
+    expect(registry.byName("constructor")).toBeUndefined();
   });
 
-  test("knows of a kind's versions the newest by its name alone", () => {
-    expect(registry.byWord("hpa")?.version).toBe("v2");
-    expect(registry.byWord("hpa.v1.autoscaling")?.version).toBe("v1");
-    expect(registry.byWord("events.events.k8s.io")?.group).toBe("events.k8s.io");
+  test("returns the preferred version unless the name specifies one", () => {
+    expect(registry.byName("hpa")?.version).toBe("v2");
+    expect(registry.byName("hpa.v1.autoscaling")?.version).toBe("v1");
+    expect(registry.byName("events.events.k8s.io")?.group).toBe("events.k8s.io");
   });
 
   test("finds kinds by URL and by object", () => {
@@ -70,6 +70,6 @@ describe("the registry", () => {
 
   test("has every kind once", () => {
     expect(new Set(allKinds.map(({ apiVersion, kind }) => `${apiVersion}/${kind}`)).size).toBe(allKinds.length);
-    for (const kind of allKinds) expect(registry.words()).toContain(kind.plural);
+    for (const kind of allKinds) expect(registry.names()).toContain(kind.plural);
   });
 });

@@ -15,7 +15,7 @@ export class KindRegistry {
   #generation = 0;
   #byResource = new Map<string, AnyKind>();
   #byKind = new Map<string, AnyKind>();
-  #byWord = new Map<string, AnyKind>();
+  #byName = new Map<string, AnyKind>();
 
   constructor(kinds: readonly AnyKind[]) {
     this.#builtIn = kinds;
@@ -35,7 +35,7 @@ export class KindRegistry {
   /** Replaces all custom kinds. Kinds that collide with a built-in resource, in any version, are ignored. */
   setCustom(custom: readonly AnyKind[]): void {
     this.#custom = custom;
-    this.#arrange();
+    this.#rebuild();
   }
 
   /** Sets the API versions that other servers serve. Only `ownResource` still finds their fallback kinds. */
@@ -43,17 +43,19 @@ export class KindRegistry {
     const present = this.#replaced;
     if (apiVersions.size === present.size && apiVersions.isSubsetOf(present)) return;
     this.#replaced = apiVersions;
-    this.#arrange();
+    this.#rebuild();
   }
 
-  #arrange(): void {
+  #rebuild(): void {
     this.#generation++;
     this.#byResource = new Map();
     this.#byKind = new Map();
-    this.#byWord = new Map();
+    this.#byName = new Map();
     const taken = new Set(this.#builtIn.map(qualifiedResource));
     const free = this.#custom.filter((kind) => !taken.has(qualifiedResource(kind)));
-    const present = this.#builtIn.filter(({ standsIn, apiVersion }) => !(standsIn && this.#replaced.has(apiVersion)));
+    const present = this.#builtIn.filter(
+      ({ isFallback, apiVersion }) => !(isFallback && this.#replaced.has(apiVersion)),
+    );
     this.#kinds = [...present, ...free].filter((kind) => this.#add(kind));
     for (const listener of this.#listeners) listener();
   }
@@ -69,18 +71,18 @@ export class KindRegistry {
     if (this.#byResource.has(resource)) return false;
     this.#byResource.set(resource, kind);
     this.#byKind.set(`${kind.apiVersion}/${kind.kind}`, kind);
-    for (const word of wordsOf(kind)) {
-      this.#say(word, kind);
+    for (const name of namesOf(kind)) {
+      this.#addName(name, kind);
       if (kind.group === "") continue;
-      this.#say(`${word}.${kind.group}`, kind);
-      this.#say(`${word}.${kind.version}.${kind.group}`, kind);
+      this.#addName(`${name}.${kind.group}`, kind);
+      this.#addName(`${name}.${kind.version}.${kind.group}`, kind);
     }
     return true;
   }
 
   /** If two kinds have the same name, the first one wins. As in kubectl, the core group comes first. */
-  #say(word: string, kind: AnyKind): void {
-    if (!this.#byWord.has(word)) this.#byWord.set(word, kind);
+  #addName(name: string, kind: AnyKind): void {
+    if (!this.#byName.has(name)) this.#byName.set(name, kind);
   }
 
   /** Looks up a kind by the parts of its URL: ("apps", "v1", "deployments"). */
@@ -93,9 +95,9 @@ export class KindRegistry {
    * proxied.
    */
   ownResource(group: string, version: string, plural: string): AnyKind | undefined {
-    const standsIn = (kind: AnyKind) =>
-      kind.standsIn === true && kind.group === group && kind.version === version && kind.plural === plural;
-    return this.byResource(group, version, plural) ?? this.#builtIn.find(standsIn);
+    const isFallback = (kind: AnyKind) =>
+      kind.isFallback === true && kind.group === group && kind.version === version && kind.plural === plural;
+    return this.byResource(group, version, plural) ?? this.#builtIn.find(isFallback);
   }
 
   /** Looks up a kind by an object's apiVersion and kind: ("apps/v1", "Deployment"). */
@@ -104,8 +106,8 @@ export class KindRegistry {
   }
 
   /** Looks up a kind by a case-insensitive name: "deploy", "Deployments", "deployment.apps", "deployments.v1.apps". */
-  byWord(word: string): AnyKind | undefined {
-    return this.#byWord.get(word.toLowerCase());
+  byName(name: string): AnyKind | undefined {
+    return this.#byName.get(name.toLowerCase());
   }
 
   /** The kinds in a category such as "all", with one version of each resource. */
@@ -114,12 +116,12 @@ export class KindRegistry {
   }
 
   /** Every name that `byName` accepts, for completion and typo suggestions. */
-  words(): string[] {
-    return [...this.#byWord.keys()];
+  names(): string[] {
+    return [...this.#byName.keys()];
   }
 }
 
-function wordsOf(kind: AnyKind): string[] {
-  const words = [kind.plural, kind.singular, kind.kind.toLowerCase(), ...(kind.shortNames ?? [])];
-  return words.filter((word) => word !== "");
+function namesOf(kind: AnyKind): string[] {
+  const names = [kind.plural, kind.singular, kind.kind.toLowerCase(), ...(kind.shortNames ?? [])];
+  return names.filter((name) => name !== "");
 }

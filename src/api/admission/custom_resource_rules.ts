@@ -1,7 +1,7 @@
 import { customResourceDefinitionKind } from "../../kinds/apiextensions/custom_resource_definition.ts";
 import type { CustomResourceDefinition } from "../../kinds/apiextensions/definition_messages.ts";
 import { validateDefinition } from "../../kinds/apiextensions/definition_validation.ts";
-import { needsEngine } from "../../kinds/custom/engine.ts";
+import { needsCompiler } from "../../kinds/custom/compiler.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { invalid } from "../../kinds/meta/status_error.ts";
 import { loadSchemaCompiler } from "../schema_compiler.ts";
@@ -13,7 +13,7 @@ export class CustomResourceRules implements AdmissionPlugin {
 
   async validate({ kind, object, old, subresource, name }: AdmissionRequest): Promise<void> {
     if (kind !== customResourceDefinitionKind || object === undefined || subresource !== undefined) return;
-    if (!needsEngine(object.spec)) return;
+    if (!needsCompiler(object.spec)) return;
     // Both were checked against the kind's descriptors.
     const definition = object as unknown as CustomResourceDefinition;
     const before = old as unknown as Observed<CustomResourceDefinition> | undefined;

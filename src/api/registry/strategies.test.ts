@@ -114,7 +114,7 @@ test("tables mark the default IngressClass, and only the StorageClass that is us
       metadata: { name: `c${index}`, creationTimestamp: `${day}T00:00:00Z`, annotations: { [annotation]: "true" } },
       spec: {},
     }));
-    const columns = new TestCluster().kinds.byWord(plural)?.columns.slice(0, 1) ?? [];
+    const columns = new TestCluster().kinds.byName(plural)?.columns.slice(0, 1) ?? [];
     const options = { includeObject: "None", metaVersion: "v1", nowMs: 0, columnDefinitions: false } as const;
     const table = toTable({ kind: "List", items }, columns, options);
     return items.map((_, index) => valueAt(table, `rows.${index}.cells.0`));

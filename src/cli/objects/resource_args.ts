@@ -13,12 +13,12 @@ export interface Target {
 export class UnknownKind extends UsageError {}
 
 export function kindOf(kinds: KindRegistry, resourceType: string): AnyKind {
-  const kind = kinds.byWord(resourceType);
+  const kind = kinds.byName(resourceType);
   if (kind !== undefined) return kind;
   throw new UnknownKind(
     `the server doesn't have a resource type "${resourceType}"${didYouMean(
       resourceType,
-      kinds.words().filter((known) => known.length > 3),
+      kinds.names().filter((known) => known.length > 3),
     )}`,
   );
 }

@@ -21,10 +21,10 @@ const hostPaths =
  */
 export async function bind(
   context: Context,
-  found: Collected,
+  collected: Collected,
   names: ServiceNames,
   volume: VolumeSpec,
-  mountOf: Fields,
+  mountFields: Fields,
 ): Promise<void> {
   const { service } = names;
   const { source = "", target, read_only: readOnly, bind: options, content: inline } = volume;
@@ -34,14 +34,14 @@ export async function bind(
     context.note(
       `${where} shows the node's containers, but without the names, labels and networks that Compose gives them`,
     );
-  if (hostPaths.test(source)) return found.add({ hostPath: { path: source } }, mountOf);
+  if (hostPaths.test(source)) return collected.add({ hostPath: { path: source } }, mountFields);
   const node = await context.directories.node();
   const local = inline !== undefined && node === undefined ? undefined : await context.directories.read(source);
   if (local === undefined && inline !== undefined) {
     const file = { path: "", mode: inline.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inline) };
-    found.report(volume, identity, { type: "copy" });
+    collected.report(volume, identity, { type: "copy" });
     // The text may contain variables' values, so the mode selects a Secret.
-    return found.addCopy(filesToObject(context, copiedName(context, source), found.next(), [file]), target);
+    return collected.addCopy(filesToObject(context, copiedName(context, source), collected.next(), [file]), target);
   }
   const files = local?.files === "large" ? undefined : local?.files;
   for (const file of files ?? []) noteDockerDns(context, where, file.bytes);
@@ -51,16 +51,16 @@ export async function bind(
   const isData = readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
   // A socket, a pipe or a symbolic link.
   const isSpecial = isFile && files?.length === 0;
-  const mustStay = !isFile || isSpecial || files === undefined || isData || !found.isMobile;
+  const mustStay = !isFile || isSpecial || files === undefined || isData || !collected.isMobile;
   if (node !== undefined && mustStay) {
-    found.pod.node = node;
-    found.pod.isSingle ||= readOnly !== true;
+    collected.pod.node = node;
+    collected.pod.isSingle ||= readOnly !== true;
     // Editors replace files, so a change must restart the pod. A writable file is exempt: the container changes it.
     const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
-    if (content !== undefined) found.pod.digests.push(await slowDigest(content, target));
+    if (content !== undefined) collected.pod.digests.push(await slowDigest(content, target));
     const type = isSpecial ? {} : { type: isFile ? "File" : "DirectoryOrCreate" };
-    found.report(volume, identity, { type: "hostPath", path: source, node });
-    return found.add({ hostPath: { path: source, ...type } }, mountOf);
+    collected.report(volume, identity, { type: "hostPath", path: source, node });
+    return collected.add({ hostPath: { path: source, ...type } }, mountFields);
   }
   if (files !== undefined && files.length > 0) {
     if (readOnly !== true)
@@ -69,19 +69,19 @@ export async function bind(
       context.note(
         `${where} is copied to the cluster, so it is owned by root and readable by all users of the container`,
       );
-    found.report(volume, identity, { type: "copy" });
-    return found.addCopy(filesToObject(context, copiedName(context, source), found.next(), files), target);
+    collected.report(volume, identity, { type: "copy" });
+    return collected.addCopy(filesToObject(context, copiedName(context, source), collected.next(), files), target);
   }
   if (local?.kind === "file") {
-    found.report(volume, identity, { type: "none" }, true);
+    collected.report(volume, identity, { type: "none" }, true);
     return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
   }
   const claim = claimForSource(context, names, volume);
   claimOf(context, claim.name);
-  found.pod.isSingle = true;
+  collected.pod.isSingle = true;
   const backing = { type: "claim", name: claim.name } as const;
-  found.report(volume, claim.isSeparate ? anonymous(names, target) : identity, backing, local?.files === "large");
-  found.add({ persistentVolumeClaim: { claimName: claim.name } }, mountOf);
+  collected.report(volume, claim.isSeparate ? anonymous(names, target) : identity, backing, local?.files === "large");
+  collected.add({ persistentVolumeClaim: { claimName: claim.name } }, mountFields);
 }
 
 export function propagationOf({ specs, note }: Context, service: string, { bind, target }: VolumeSpec): Fields {

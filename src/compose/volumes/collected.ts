@@ -36,13 +36,13 @@ export class Collected {
 
   next = () => `v${this.pod.volumes.length}`;
 
-  add(source: Fields, mountOf: Fields): void {
+  add(source: Fields, mountFields: Fields): void {
     const same = this.pod.volumes.find(
       (one) => !source.emptyDir && JSON.stringify({ ...one, name: "" }) === JSON.stringify({ name: "", ...source }),
     );
     const name = same === undefined ? this.next() : String(same.name);
     if (same === undefined) this.pod.volumes.push({ name, ...source });
-    this.mounts.push({ name, ...mountOf });
+    this.mounts.push({ name, ...mountFields });
   }
 
   report(

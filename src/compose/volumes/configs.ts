@@ -12,7 +12,7 @@ import { givenName, isExternal, nameFor, pathIdentity } from "./identity.ts";
 /** Mounts a config or a secret at its target path in the container. */
 export async function mountFile(
   context: Context,
-  found: Collected,
+  collected: Collected,
   { service, kind }: { readonly service: string; readonly kind: "configs" | "secrets" },
   { source, target, mode, uid = "0", gid = "0" }: FileSpec,
 ): Promise<void> {
@@ -26,21 +26,21 @@ export async function mountFile(
   if (isExternal(described)) {
     // The external object must have a key with the same name as the source.
     const volume = isSecret ? { secret: { secretName: name } } : { configMap: { name } };
-    return found.add(volume, { mountPath, subPath: source, readOnly: true });
+    return collected.add(volume, { mountPath, subPath: source, readOnly: true });
   }
   const { file } = described;
   const local = typeof file === "string" ? await context.directories.read(file) : undefined;
   const only = local?.kind === "file" && local.files !== "large" ? local.files[0] : undefined;
   const isPublic = (bits: number) => (bits & 0o004) !== 0;
   // Compose mounts a file where it is, with its owner and mode. A copy is equivalent only if all users may read it.
-  const needsOriginal = local !== undefined && (only === undefined || (!isPublic(only.mode) && !found.isMobile));
+  const needsOriginal = local !== undefined && (only === undefined || (!isPublic(only.mode) && !collected.isMobile));
   if (typeof file === "string" && needsOriginal && (await context.directories.node()) !== undefined) {
     const names = { service, name: context.names.get(service) ?? service };
     const volume = { type: "bind", source: file, target: mountPath, read_only: true } as const;
-    return bind(context, found, names, volume, { mountPath, readOnly: true });
+    return bind(context, collected, names, volume, { mountPath, readOnly: true });
   }
   if (typeof file === "string")
-    found.report({ type: "bind", target: mountPath }, pathIdentity(context, file), { type: "copy" });
+    collected.report({ type: "bind", target: mountPath }, pathIdentity(context, file), { type: "copy" });
   if (local?.files === "large") throw new ComposeError(`${where}: ${String(file)} is too large to copy to the cluster`);
   const content = only?.bytes ?? inlineContent(context, described, where);
   noteDockerDns(context, where, content);
@@ -50,10 +50,10 @@ export async function mountFile(
   if (!keepsMode || (only === undefined && hasOwner))
     context.note(`services.${service}.${kind}: ${source} is owned by root and readable by all users of the container`);
   if (only === undefined) context.note(`services.${service}.${kind}: unlike with Compose, ${source} is read-only`);
-  const copy = filesToKind(context, { name, volumeName: found.next(), isSecret, keepsMode }, [
+  const copy = filesToKind(context, { name, volumeName: collected.next(), isSecret, keepsMode }, [
     { path: "", mode: wanted, bytes: content },
   ]);
-  await found.addCopy(copy, mountPath);
+  await collected.addCopy(copy, mountPath);
 }
 
 function inlineContent({ project }: Context, { file, environment, content }: Tree, where: string): Uint8Array {

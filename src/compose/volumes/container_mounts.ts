@@ -25,28 +25,28 @@ export async function mountsOf(
   readonly settings: ContainerSettings;
   readonly data: readonly Mount[];
 }> {
-  const found = new Collected(pod);
+  const collected = new Collected(pod);
   const volumes = volumesOf(context, service, []);
   const hasClass = ({ source = "" }: VolumeSpec) => {
     const options = context.project.volumes[source]?.driver_opts;
     return isRecord(options) && options.class !== undefined;
   };
   const { deploy, scale } = spec;
-  found.isPlaced = deploy?.mode === "global" || deploy?.placement !== undefined;
-  found.isMobile =
-    found.isPlaced || (deploy?.replicas ?? scale ?? 1) > 1 || volumes.some(({ volume }) => hasClass(volume));
+  collected.isPlaced = deploy?.mode === "global" || deploy?.placement !== undefined;
+  collected.isMobile =
+    collected.isPlaced || (deploy?.replicas ?? scale ?? 1) > 1 || volumes.some(({ volume }) => hasClass(volume));
   for (const { from, volume } of volumes)
-    await mount(context, found, { service: from, name: context.names.get(from) ?? from }, volume);
+    await mount(context, collected, { service: from, name: context.names.get(from) ?? from }, volume);
   for (const entry of spec.tmpfs ?? []) {
     const [target = "", options = ""] = entry.split(":");
-    mountTmpfs(context, found, service, target, options.split(",").filter(Boolean));
+    mountTmpfs(context, collected, service, target, options.split(",").filter(Boolean));
   }
   const shmBytes = byteCount(spec.shm_size ?? 0, `services.${service}.shm_size`);
-  if (shmBytes > 0) mountTmpfs(context, found, service, "/dev/shm", [`size=${shmBytes}`, "mode=1777"]);
-  await mountDevices(context, found, service, spec);
+  if (shmBytes > 0) mountTmpfs(context, collected, service, "/dev/shm", [`size=${shmBytes}`, "mode=1777"]);
+  await mountDevices(context, collected, service, spec);
   for (const kind of ["configs", "secrets"] as const)
-    for (const file of spec[kind] ?? []) await mountFile(context, found, { service, kind }, file);
-  const { mounts, data, fill, tmpfs, devices } = found;
+    for (const file of spec[kind] ?? []) await mountFile(context, collected, { service, kind }, file);
+  const { mounts, data, fill, tmpfs, devices } = collected;
   const settings = Object.entries({ fill, tmpfs, devices }).filter(([, value]) => Object.keys(value).length > 0);
   return { mounts, data, settings: Object.fromEntries(settings) };
 }
@@ -80,22 +80,25 @@ function volumesOf(context: Context, service: string, path: readonly string[]): 
 
 async function mount(
   context: Context,
-  found: Collected,
+  collected: Collected,
   serviceNames: ServiceNames,
   volume: VolumeSpec,
 ): Promise<void> {
   const { type, target, read_only: readOnly } = volume;
   const { service } = serviceNames;
-  const mountOf = { mountPath: target, ...(readOnly === true ? { readOnly } : {}) };
+  const mountFields = { mountPath: target, ...(readOnly === true ? { readOnly } : {}) };
   if (type === "tmpfs") {
     const { size, mode } = volume.tmpfs ?? {};
-    return mountTmpfs(context, found, service, target, [
+    return mountTmpfs(context, collected, service, target, [
       ...(size === undefined ? [] : [`size=${byteCount(size, `services.${service}`)}`]),
       ...(mode === undefined ? [] : [`mode=${mode.toString(8)}`]),
       ...(readOnly === true ? ["ro"] : []),
     ]);
   }
   if (type === "bind")
-    return bind(context, found, serviceNames, volume, { ...mountOf, ...propagationOf(context, service, volume) });
-  return mountVolume(context, found, serviceNames, volume, mountOf);
+    return bind(context, collected, serviceNames, volume, {
+      ...mountFields,
+      ...propagationOf(context, service, volume),
+    });
+  return mountVolume(context, collected, serviceNames, volume, mountFields);
 }

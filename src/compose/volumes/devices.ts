@@ -4,7 +4,7 @@ import { isCdiDevice } from "../host_access.ts";
 import type { ServiceSpec } from "../service_spec.ts";
 import type { Collected } from "./collected.ts";
 
-export async function mountDevices(context: Context, found: Collected, service: string, { devices }: ServiceSpec) {
+export async function mountDevices(context: Context, collected: Collected, service: string, { devices }: ServiceSpec) {
   for (const { source, target = source, permissions } of devices ?? []) {
     if (isCdiDevice(source)) continue;
     if (!source.startsWith("/")) {
@@ -16,8 +16,8 @@ export async function mountDevices(context: Context, found: Collected, service: 
     const isBlock =
       /^\/dev\/(disk\/|mapper\/(?!control)|(sd|vd|xvd|hd)[a-z]|(sr|md|loop|mmcblk|nbd|dm-)\d|nvme\d+n)/.test(source);
     const type = isDirectory ? "Directory" : isBlock ? "BlockDevice" : "CharDevice";
-    found.add({ hostPath: { path: source, type } }, { mountPath: target });
-    found.devices[target] = permissions;
-    found.pod.node ??= found.isPlaced ? undefined : await context.directories.node();
+    collected.add({ hostPath: { path: source, type } }, { mountPath: target });
+    collected.devices[target] = permissions;
+    collected.pod.node ??= collected.isPlaced ? undefined : await context.directories.node();
   }
 }

@@ -15,25 +15,25 @@ const claimSize = "10Gi";
 
 export async function mountVolume(
   context: Context,
-  found: Collected,
+  collected: Collected,
   serviceNames: ServiceNames,
   volume: VolumeSpec,
-  mountOf: Fields,
+  mountFields: Fields,
 ): Promise<void> {
   const { source, target, read_only: readOnly, volume: inner } = volume;
   const { service } = serviceNames;
-  if (inner?.nocopy !== true && inner?.subpath === undefined) found.fill.push(target);
+  if (inner?.nocopy !== true && inner?.subpath === undefined) collected.fill.push(target);
   const subPath = inner?.subpath === undefined ? {} : { subPath: inner.subpath };
   if (source === undefined) {
     // An anonymous volume also outlives its container, so it gets a claim.
     const claim = nameFor(context, "volume", `${serviceNames.name}${target}`, `${target} of ${service}`);
     claimOf(context, claim);
     const { deploy, scale } = context.specs.get(service) ?? {};
-    found.report(volume, anonymous(serviceNames, target), { type: "claim", name: claim });
+    collected.report(volume, anonymous(serviceNames, target), { type: "claim", name: claim });
     if ((deploy?.replicas ?? scale ?? 1) > 1)
       context.note(`services.${service}.volumes: unlike in Docker, all replicas share the volume at ${target}`);
-    found.pod.isSingle = true;
-    return found.add({ persistentVolumeClaim: { claimName: claim } }, mountOf);
+    collected.pod.isSingle = true;
+    return collected.add({ persistentVolumeClaim: { claimName: claim } }, mountFields);
   }
   const described = context.project.volumes[source];
   if (described === undefined)
@@ -43,18 +43,18 @@ export async function mountVolume(
   const options = isRecord(described.driver_opts) ? described.driver_opts : {};
   const dockerName = givenName(described, isExternal(described) ? source : `${context.project.name}_${source}`);
   const identity = { type: "volume", name: dockerName } as const;
-  const direct = await ofDriver(context, found, source, options);
+  const direct = await volumeFromDriverOptions(context, collected, source, options);
   if (direct !== undefined) {
     // An NFS share is meant to be used by replicas on several nodes.
-    found.pod.isSingle ||= readOnly !== true && (direct.backing.type === "hostPath" || !found.isMobile);
-    found.report(volume, identity, direct.backing);
-    return found.add(direct.source, { ...mountOf, ...subPath });
+    collected.pod.isSingle ||= readOnly !== true && (direct.backing.type === "hostPath" || !collected.isMobile);
+    collected.report(volume, identity, direct.backing);
+    return collected.add(direct.source, { ...mountFields, ...subPath });
   }
-  const unread = Object.keys(options).filter((key) => !["size", "class", "failover"].includes(key));
+  const unsupported = Object.keys(options).filter((key) => !["size", "class", "failover"].includes(key));
   const instead = "the service would get an empty local volume instead";
-  if (unread.length > 0)
+  if (unsupported.length > 0)
     context.reject(
-      `volumes.${source}.driver_opts (${unread.join(", ")}): only NFS and bind options are supported, so ${instead}. Mount the storage on the host and bind-mount it, or remove the options`,
+      `volumes.${source}.driver_opts (${unsupported.join(", ")}): only NFS and bind options are supported, so ${instead}. Mount the storage on the host and bind-mount it, or remove the options`,
     );
   else if (!["local", "default"].includes(String(described.driver ?? "local")))
     context.reject(
@@ -62,19 +62,19 @@ export async function mountVolume(
     );
   const claim = nameFor(context, "volume", givenName(described, source));
   if (!isExternal(described)) claimOf(context, claim, options.size, storageClassOf(source, options));
-  found.pod.isSingle = true;
-  found.report(volume, identity, {
+  collected.pod.isSingle = true;
+  collected.report(volume, identity, {
     type: "claim",
     name: claim,
     ...(isExternal(described) ? { isExternal: true } : {}),
   });
-  found.add({ persistentVolumeClaim: { claimName: claim } }, { ...mountOf, ...subPath });
+  collected.add({ persistentVolumeClaim: { claimName: claim } }, { ...mountFields, ...subPath });
 }
 
 /** The options of Docker's local driver are those of mount(8): an NFS share, or a directory of the host. */
-async function ofDriver(
+async function volumeFromDriverOptions(
   { directories, project, reject }: Context,
-  found: Collected,
+  collected: Collected,
   volume: string,
   { type, o, device }: Tree,
 ): Promise<{ readonly source: Fields; readonly backing: Backing } | undefined> {
@@ -88,18 +88,18 @@ async function ofDriver(
   if (!options.includes("bind")) return undefined;
   const path = String(device ?? "");
   const where = `volumes.${volume}.driver_opts.device`;
-  const here = await directories.node();
-  const node = found.isPlaced ? undefined : here;
+  const localNode = await directories.node();
+  const node = collected.isPlaced ? undefined : localNode;
   // The directory may belong to another user. If it cannot be read, the node checks it.
   const isMissing = async () => (await directories.read(path).catch(() => null)) === undefined;
   if (!path.startsWith("/")) reject(`${where} is "${path}", but bind options need a directory. Set it to a path`);
-  else if (here === undefined && project.relativePaths?.has(path) === true)
+  else if (localNode === undefined && project.relativePaths?.has(path) === true)
     reject(`${where} is relative, but the file is not applied on a node. Give the absolute path on the node`);
   else if (node !== undefined && (await isMissing()))
     reject(
       `${where}: ${path} does not exist on ${node}. Mount its disk or create it. If it is on another node, apply the file there`,
     );
-  found.pod.node ??= node;
+  collected.pod.node ??= node;
   // Unlike a bind mount, the directory is never created: its disk may not be mounted.
   const backing = { type: "hostPath", path: cleanPath(path), ...(node === undefined ? {} : { node }) } as const;
   return { source: { hostPath: { path, type: "Directory" } }, backing };

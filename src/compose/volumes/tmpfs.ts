@@ -6,7 +6,7 @@ import type { Collected, Fields } from "./collected.ts";
 
 export function mountTmpfs(
   context: Context,
-  found: Collected,
+  collected: Collected,
   service: string,
   target: string,
   options: readonly string[],
@@ -14,8 +14,8 @@ export function mountTmpfs(
   for (const option of options.filter((one) => !tmpfsOption.test(one)))
     context.note(`services.${service}.tmpfs: the option ${option} is not supported and is ignored`);
   const size = options.map((option) => /^size=(\d+[kmg]?)$/i.exec(option)?.[1]).find(Boolean);
-  found.add({ emptyDir: memory(size, service) }, { mountPath: target });
-  found.tmpfs[target] = options.filter((option) => tmpfsOption.test(option));
+  collected.add({ emptyDir: memory(size, service) }, { mountPath: target });
+  collected.tmpfs[target] = options.filter((option) => tmpfsOption.test(option));
 }
 
 const memory = (size: string | undefined, service: string): Fields => ({

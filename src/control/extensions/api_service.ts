@@ -47,9 +47,9 @@ const priorities: Readonly<Record<string, number>> = {
 /** The APIServices for the groups and versions that this server serves itself, by name. */
 export function localApiServices(kinds: readonly AnyKind[]): ReadonlyMap<string, APIService> {
   const found = new Map<string, APIService>();
-  for (const { group, version, standsIn } of kinds) {
+  for (const { group, version, isFallback } of kinds) {
     // An add-on that serves this kind installs its own APIService, which must not exist yet.
-    if (standsIn) continue;
+    if (isFallback) continue;
     // The apiregistration group cannot be delegated, because it defines which server handles the other groups.
     if (group === apiServiceKind.group) continue;
     const groupPriorityMinimum = priorities[group];

@@ -1,7 +1,7 @@
 import type { EventRecorder } from "../../client/events.ts";
 import type { IngressFinding, IngressRoutes } from "../../ingress/ingress_routes.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import { refusalEndedReason, refusalReasons } from "../../kinds/networking/host_record.ts";
+import { rejectionEndedReason, rejectionReasons } from "../../kinds/networking/host_record.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import type { ControlContext } from "../context.ts";
 import type { Failures } from "../failures.ts";
@@ -53,12 +53,12 @@ export class IngressStatusWriter {
     const problems = [...findings, ...ofPorts, ...served.flatMap(addressesProblem)];
     const { ready, againAfterMs } = this.#findings.settled(problems, this.#context.clock.monotonicMs());
     for (const { ingress, type, reason, message } of ready) this.#events.report(ingress, type, reason, message);
-    const isRejection = ({ reason }: IngressFinding) => refusalReasons.includes(reason);
+    const isRejection = ({ reason }: IngressFinding) => rejectionReasons.includes(reason);
     for (const { ingress } of ready.filter(isRejection)) this.#reportedRejections.add(ingress.metadata.uid);
     const stillRejected = new Set(findings.filter(isRejection).map(({ ingress }) => ingress.metadata.uid));
     for (const ingress of served)
       if (this.#reportedRejections.has(ingress.metadata.uid) && !stillRejected.has(ingress.metadata.uid))
-        this.#events.report(ingress, "Normal", refusalEndedReason, "all hosts of this Ingress are served now");
+        this.#events.report(ingress, "Normal", rejectionEndedReason, "all hosts of this Ingress are served now");
     this.#reportedRejections = this.#reportedRejections.intersection(stillRejected);
     const uids = new Set(served.map(({ metadata }) => metadata.uid));
     for (const ingress of served) {

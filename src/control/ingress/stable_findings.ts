@@ -1,5 +1,5 @@
 import type { IngressFinding } from "../../ingress/ingress_routes.ts";
-import { refusalReasons, refusalRepeatMs } from "../../kinds/networking/host_record.ts";
+import { rejectionReasons, rejectionRepeatMs } from "../../kinds/networking/host_record.ts";
 
 /**
  * A problem is reported only after it has lasted this long, because a Service or Secret is often created just after the
@@ -27,7 +27,7 @@ export class StableFindings {
       let dueMs = this.#dueMs.get(key) ?? nowMs + settleMs;
       if (dueMs <= nowMs) {
         ready.push(finding);
-        dueMs = refusalReasons.includes(finding.reason) ? nowMs + refusalRepeatMs : Number.POSITIVE_INFINITY;
+        dueMs = rejectionReasons.includes(finding.reason) ? nowMs + rejectionRepeatMs : Number.POSITIVE_INFINITY;
       }
       this.#dueMs.set(key, dueMs);
       if (Number.isFinite(dueMs)) againAfterMs = Math.min(againAfterMs ?? dueMs - nowMs, dueMs - nowMs);

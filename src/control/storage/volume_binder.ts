@@ -158,7 +158,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
           const copy = editable(claim);
           const named = {
             [volumeAnnotations.provisioner]: provisioner,
-            [volumeAnnotations.olderProvisioner]: provisioner,
+            [volumeAnnotations.betaProvisioner]: provisioner,
           };
           copy.metadata.annotations = { ...copy.metadata.annotations, ...named };
           await client.update(persistentVolumeClaimKind, copy);

@@ -5,7 +5,7 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { heldPortsCondition, portConflictCondition } from "../../kinds/core/service/held_ports.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { hostTakenReason, recordedHosts, refusalEndedReason } from "../../kinds/networking/host_record.ts";
+import { hostTakenReason, recordedHosts, rejectionEndedReason } from "../../kinds/networking/host_record.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { ObjectRef } from "../manifest.ts";
@@ -42,7 +42,7 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
   const [last] = (await readList(api, eventKind, namespace, { fieldSelector }))
     .filter(
       ({ reason, message }) =>
-        reason === refusalEndedReason ||
+        reason === rejectionEndedReason ||
         (reason === hostTakenReason && subjects.some((subject) => message?.startsWith(`${subject} `))),
     )
     .sort((a, b) => Date.parse(b.lastTimestamp ?? "") - Date.parse(a.lastTimestamp ?? ""));

@@ -17,7 +17,7 @@ type Used = { claims?: string[]; secrets?: string[] };
 type WorkloadFields = Used & { kind?: string; labels?: Labels; spec?: object; needs?: string };
 
 function live(kindName: string, name: string, { metadata = {}, labels = shop, ...fields }: Fields = {}): LiveObject {
-  const kind = kinds.byWord(kindName);
+  const kind = kinds.byName(kindName);
   if (kind === undefined) throw new Error(`unknown kind ${kindName}`);
   const object = {
     apiVersion: kind.apiVersion,

@@ -9,12 +9,12 @@ export const MatchCondition = message("io.k8s.api.admissionregistration.v1.Match
 });
 export type MatchCondition = Infer<typeof MatchCondition>;
 
-const mostConditions = 64;
+const maxConditions = 64;
 
 /** Validates the list and its names. The expressions are compiled during admission. */
 export function validateMatchConditions(conditions: readonly DeepReadonly<MatchCondition>[], path: string): Errors {
   const errors: Errors = [];
-  if (conditions.length > mostConditions) errors.push(tooMany(path, conditions.length, mostConditions));
+  if (conditions.length > maxConditions) errors.push(tooMany(path, conditions.length, maxConditions));
   const names = new Set<string>();
   for (const [index, { name, expression }] of conditions.entries()) {
     const at = `${path}[${index}]`;

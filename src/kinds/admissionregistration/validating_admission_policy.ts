@@ -108,8 +108,8 @@ export const validatingAdmissionPolicyKind = defineKind<typeof ValidatingAdmissi
 });
 
 const reasons = ["Forbidden", "Invalid", "RequestEntityTooLarge", "Unauthorized"];
-const mostAnnotations = 20;
-const longestExpression = 5 * 1024;
+const maxAnnotations = 20;
+const maxExpressionBytes = 5 * 1024;
 
 function validateOutcomes(spec: DeepReadonly<ValidatingAdmissionPolicySpec>, name: string): Errors {
   const { validations = [], auditAnnotations = [] } = spec;
@@ -118,12 +118,12 @@ function validateOutcomes(spec: DeepReadonly<ValidatingAdmissionPolicySpec>, nam
     return [requiredValue("spec.validations", missing), requiredValue("spec.auditAnnotations", missing)];
   }
   const errors = validations.flatMap((validation, index) => validateOne(validation, `spec.validations[${index}]`));
-  if (auditAnnotations.length > mostAnnotations)
+  if (auditAnnotations.length > maxAnnotations)
     errors.push(
       invalidValue(
         "spec.auditAnnotations",
         auditAnnotations,
-        `must not have more than ${mostAnnotations} auditAnnotations`,
+        `must not have more than ${maxAnnotations} auditAnnotations`,
       ),
     );
   const keys = new Set<string>();
@@ -133,8 +133,8 @@ function validateOutcomes(spec: DeepReadonly<ValidatingAdmissionPolicySpec>, nam
     else errors.push(...checkName(qualifiedNameProblems, `${name}/${key}`, `${at}.key`));
     const length = valueExpression.trim().length;
     if (length === 0) errors.push(requiredValue(`${at}.valueExpression`, "valueExpression is not specified"));
-    if (length > longestExpression)
-      errors.push(requiredValue(`${at}.valueExpression`, `must not exceed ${longestExpression} bytes in length`));
+    if (length > maxExpressionBytes)
+      errors.push(requiredValue(`${at}.valueExpression`, `must not exceed ${maxExpressionBytes} bytes in length`));
     if (keys.has(key)) errors.push(duplicateValue(`${at}.key`, key));
     keys.add(key);
   }
@@ -142,15 +142,15 @@ function validateOutcomes(spec: DeepReadonly<ValidatingAdmissionPolicySpec>, nam
 }
 
 function validateOne(validation: DeepReadonly<Validation>, path: string): Errors {
-  const { expression, message: said = "", messageExpression = "", reason } = validation;
+  const { expression, message: text = "", messageExpression = "", reason } = validation;
   const errors: Errors = [];
   if (expression.trim() === "") errors.push(requiredValue(`${path}.expression`, "expression is not specified"));
   if (messageExpression !== "" && messageExpression.trim() === "")
     errors.push(invalidValue(`${path}.messageExpression`, messageExpression, "must be non-empty if specified"));
-  if (said !== "" && said.trim() === "")
-    errors.push(invalidValue(`${path}.message`, said, "message must be non-empty if specified"));
-  else if (/[\n\r]/.test(said.trim()))
-    errors.push(invalidValue(`${path}.message`, said, "message must not contain line breaks"));
+  if (text !== "" && text.trim() === "")
+    errors.push(invalidValue(`${path}.message`, text, "message must be non-empty if specified"));
+  else if (/[\n\r]/.test(text.trim()))
+    errors.push(invalidValue(`${path}.message`, text, "message must not contain line breaks"));
   if (reason !== undefined && !reasons.includes(reason))
     errors.push(notSupportedValue(`${path}.reason`, reason, reasons));
   return errors;

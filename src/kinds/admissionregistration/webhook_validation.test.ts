@@ -31,25 +31,25 @@ test("a webhook gets Kubernetes' defaults", () => {
   });
 });
 
-describe("a webhook is refused", () => {
+describe("a webhook is rejected", () => {
   const cases: [string, object, string][] = [
     [
-      "whose name is no domain",
+      "if its name is not a domain",
       { name: "pods" },
       'webhooks[0].name: Invalid value: "pods": should be a domain with at least three segments separated by dots',
     ],
     [
-      "that has side effects",
+      "if it has side effects",
       { sideEffects: "Some" },
       'webhooks[0].sideEffects: Unsupported value: "Some": supported values: "None", "NoneOnDryRun"',
     ],
     [
-      "that may take a minute",
+      "if its timeout exceeds 30 seconds",
       { timeoutSeconds: 60 },
       "webhooks[0].timeoutSeconds: Invalid value: 60: the timeout value must be between 1 and 30 seconds",
     ],
     [
-      "that is nowhere",
+      "without a URL or a Service",
       { clientConfig: {} },
       "webhooks[0].clientConfig: Required value: exactly one of url or service is required",
     ],
@@ -59,12 +59,12 @@ describe("a webhook is refused", () => {
       "webhooks[0].clientConfig.url: Invalid value: \"http\": 'https' is the only allowed URL scheme; desired format: https://host[/path]",
     ],
     [
-      "with a path of empty steps",
+      "with an empty path segment",
       { clientConfig: { service: { namespace: "a", name: "b", path: "/a//b" } } },
       'webhooks[0].clientConfig.service.path: Invalid value: "/a//b": segment[1] may not be empty',
     ],
     [
-      "that speaks no version of AdmissionReview of ours",
+      "without a supported AdmissionReview version",
       { admissionReviewVersions: ["v2"] },
       'webhooks[0].admissionReviewVersions: Invalid value: ["v2"]: must include at least one of v1, v1beta1',
     ],
@@ -76,14 +76,14 @@ describe("a webhook is refused", () => {
   ];
   for (const [what, change, text] of cases) test(what, () => expect(problems(change)).toEqual([text]));
 
-  test("when another has its name", () => {
+  test("with a duplicate name", () => {
     expect(createProblems(mutatingWebhookConfigurationKind, { webhooks: [webhook, webhook] })).toEqual([
       'webhooks[1].name: Duplicate value: "pods.example.com"',
     ]);
   });
 });
 
-describe("a rule is refused", () => {
+describe("a rule is rejected", () => {
   const path = "webhooks[0].rules[0]";
   const cases: [object, string][] = [
     [

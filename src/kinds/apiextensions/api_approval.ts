@@ -16,11 +16,14 @@ export interface ApiApproval {
 export function apiApproval(group: string, metadata: DeepReadonly<ObjectMeta>): ApiApproval | undefined {
   if (!/(^|\.)(k8s|kubernetes)\.io$/.test(group)) return undefined;
   const annotation = metadata.annotations?.[approvalAnnotation] ?? "";
-  const wants = `protected groups must have approval annotation ${JSON.stringify(approvalAnnotation)}`;
-  if (annotation === "") return { state: "missing", message: `${wants}, ${see}` };
+  const requirement = `protected groups must have approval annotation ${JSON.stringify(approvalAnnotation)}`;
+  if (annotation === "") return { state: "missing", message: `${requirement}, ${see}` };
   if (annotation.startsWith("unapproved"))
     return { state: "bypassed", message: `not approved: ${JSON.stringify(annotation)}` };
   if (URL.canParse(annotation) && new URL(annotation).host !== "")
     return { state: "approved", message: `approved in ${annotation}` };
-  return { state: "invalid", message: `${wants} with either a URL or a reason starting with "unapproved", ${see}` };
+  return {
+    state: "invalid",
+    message: `${requirement} with either a URL or a reason starting with "unapproved", ${see}`,
+  };
 }

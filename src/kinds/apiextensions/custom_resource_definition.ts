@@ -38,7 +38,7 @@ export function setCondition(
 }
 
 /** Adds the storage version to `storedVersions`. Only a user or a storage migration removes versions. */
-function noteStoredVersion({ spec, status }: CustomResourceDefinition): void {
+function recordStoredVersion({ spec, status }: CustomResourceDefinition): void {
   const storage = spec.versions.find((version) => version.storage)?.name;
   if (storage === undefined || status === undefined) return;
   status.storedVersions ??= [];
@@ -90,9 +90,9 @@ export const customResourceDefinitionKind = defineKind<typeof CustomResourceDefi
   },
   prepareForCreate(definition) {
     definition.status = { acceptedNames: { kind: "", plural: "" }, conditions: [], storedVersions: [] };
-    noteStoredVersion(definition);
+    recordStoredVersion(definition);
   },
-  prepareForUpdate: noteStoredVersion,
+  prepareForUpdate: recordStoredVersion,
   validate: (definition, { old }) => validateDefinition(definition, old),
   validateStatus,
   prepareForDelete(definition, nowMs) {

@@ -5,7 +5,7 @@ import { customResourceDefinitionKind } from "./custom_resource_definition.ts";
 import { validateDefinition } from "./definition_validation.ts";
 import type { JsonSchema } from "./json_schema.ts";
 
-const engine = await loadSchemaCompiler();
+const compiler = await loadSchemaCompiler();
 type Json = Readonly<Record<string, unknown>>;
 const string: JsonSchema = { type: "string" };
 const specOf = (spec: JsonSchema): JsonSchema => ({ type: "object", properties: { spec } });
@@ -29,11 +29,11 @@ function definition(openAPIV3Schema: JsonSchema = specOf({ type: "object" }), ve
 }
 
 const problems = (draft: ReturnType<typeof definition>) =>
-  validateDefinition(draft, undefined, engine).map(({ field, message }) => `${field}: ${message}`);
+  validateDefinition(draft, undefined, compiler).map(({ field, message }) => `${field}: ${message}`);
 
-test("a plain definition has nothing wrong", () => expect(problems(definition())).toEqual([]));
+test("a minimal definition is valid", () => expect(problems(definition())).toEqual([]));
 
-describe("a schema is refused in Kubernetes' words:", () => {
+describe("a schema is rejected with Kubernetes' message for", () => {
   const at = "spec.validation.openAPIV3Schema";
   const cases: [string, JsonSchema, string][] = [
     [
@@ -52,12 +52,12 @@ describe("a schema is refused in Kubernetes' words:", () => {
       `${at}.properties[spec].anyOf[0].type: Forbidden: must be empty to be structural`,
     ],
     [
-      "metadata of its own",
+      "a schema for metadata.labels",
       { type: "object", properties: { metadata: { type: "object", properties: { labels: { type: "object" } } } } },
       `${at}.properties[metadata]: Forbidden: must not specify anything other than name and generateName, but metadata is implicitly specified`,
     ],
     [
-      "both sorts of properties",
+      "both properties and additionalProperties",
       specOf({ type: "object", properties: { a: string }, additionalProperties: string }),
       `${at}.properties[spec].additionalProperties: Forbidden: additionalProperties and properties are mutual exclusive`,
     ],
@@ -72,7 +72,7 @@ describe("a schema is refused in Kubernetes' words:", () => {
       `${at}.properties[spec].default: Invalid value: {"b":1}: must not have unknown fields`,
     ],
     [
-      "keys of a list that may be absent",
+      "optional list map keys",
       specOf({
         type: "array",
         items: { type: "object", properties: { k: string } },
@@ -87,12 +87,12 @@ describe("a schema is refused in Kubernetes' words:", () => {
       `${at}.properties[spec].uniqueItems: Forbidden: uniqueItems cannot be set to true since the runtime complexity becomes quadratic`,
     ],
     [
-      "a pattern that is none",
+      "an invalid pattern",
       specOf({ type: "string", pattern: "(" }),
       `${at}.properties[spec].pattern: Invalid value: "(": must be a valid regular expression, but isn't: error parsing regexp: missing closing ): \`(\``,
     ],
     [
-      "a field that only anyOf knows",
+      "a field that is defined only in anyOf",
       { type: "object", anyOf: [{ properties: { spec: { minLength: 1 } } }] },
       `${at}.properties[spec]: Required value: because it is defined in ${at}.anyOf[0].properties[spec]`,
     ],
@@ -107,10 +107,10 @@ describe("a schema is refused in Kubernetes' words:", () => {
   });
 });
 
-describe("a definition is refused for", () => {
+describe("a definition is rejected for", () => {
   const cases: [string, Json, Json, string[]][] = [
     [
-      "its name",
+      "a name that does not match its plural and group",
       {},
       { group: "example.org" },
       ['metadata.name: Invalid value: "boats.example.com": must be spec.names.plural+"."+spec.group'],
@@ -128,19 +128,19 @@ describe("a definition is refused for", () => {
       ['spec.versions[0].deprecationWarning: Invalid value: "old": can only be set for deprecated versions'],
     ],
     [
-      "a scale beside the spec",
+      "a specReplicasPath outside the spec",
       { subresources: { scale: { specReplicasPath: ".n", statusReplicasPath: ".status.n" } } },
       {},
       ['spec.subresources.scale.specReplicasPath: Invalid value: ".n": should be a json path under .spec'],
     ],
     [
-      "a column of no type",
+      "a column with an unknown type",
       { additionalPrinterColumns: [{ name: "A", type: "x", jsonPath: ".spec" }] },
       {},
       ['spec.additionalPrinterColumns[0].type: Invalid value: "x": must be one of boolean,date,integer,number,string'],
     ],
     [
-      "a webhook that is none",
+      "the Webhook strategy without a webhook",
       {},
       { conversion: { strategy: "Webhook" } },
       [
@@ -149,7 +149,7 @@ describe("a definition is refused for", () => {
       ],
     ],
     [
-      "a selectable field that is not there",
+      "a selectable field that does not exist",
       { selectableFields: [{ jsonPath: ".spec.x" }] },
       {},
       ["is an invalid path"],
@@ -162,25 +162,25 @@ describe("a definition is refused for", () => {
       for (const [index, text] of texts.entries()) expect(found[index]).toContain(text);
     });
 
-  test("authorities that are none, once it is established", () => {
+  test("an invalid CA bundle, once it is established", () => {
     const webhook = (caBundle: string) => ({
       conversion: {
         strategy: "Webhook",
         webhook: { conversionReviewVersions: ["v1"], clientConfig: { url: "https://a.example", caBundle } },
       },
     });
-    const made = definition(undefined, {}, webhook(""));
+    const created = definition(undefined, {}, webhook(""));
     const conditions = [{ type: "Established", status: "True" }];
     const identity = { name: "boats.example.com", uid: "u", resourceVersion: "1", creationTimestamp: "" };
-    const old = { ...made, apiVersion: "", kind: "", metadata: identity, status: { ...made.status, conditions } };
+    const old = { ...created, apiVersion: "", kind: "", metadata: identity, status: { ...created.status, conditions } };
     const changed = definition(undefined, {}, webhook(btoa("none")));
     expect(problems(changed)).toEqual([]);
-    expect(validateDefinition(changed, old, engine).map(({ field }) => field)).toEqual([
+    expect(validateDefinition(changed, old, compiler).map(({ field }) => field)).toEqual([
       "spec.conversion.webhookClientConfig.caBundle",
     ]);
   });
 
-  test("a group of Kubernetes' own that nobody approved", () => {
+  test("a protected group without an approval annotation", () => {
     const draft = definition(undefined, {}, { group: "boats.k8s.io" });
     draft.metadata = { name: "boats.boats.k8s.io" };
     expect(problems(draft)[0]).toContain(

@@ -1,5 +1,5 @@
 import { validateClientConfig } from "../admissionregistration/webhook_validation.ts";
-import type { SchemaEngine } from "../custom/engine.ts";
+import type { SchemaCompiler } from "../custom/compiler.ts";
 import { own } from "../custom/json_value.ts";
 import { itemsOf } from "../custom/prune.ts";
 import { schemaProblems } from "../custom/schema_validation.ts";
@@ -30,7 +30,7 @@ type Version = Definition["spec"]["versions"][number];
 export function validateDefinition(
   definition: Definition,
   old?: Observed<CustomResourceDefinition>,
-  engine?: SchemaEngine,
+  compiler?: SchemaCompiler,
 ): FieldError[] {
   const { spec, metadata } = definition;
   const errors: FieldError[] = [];
@@ -39,7 +39,7 @@ export function validateDefinition(
   errors.push(
     ...validateGroup(spec.group),
     ...checkOneOf(spec.scope, ["Cluster", "Namespaced"], "spec.scope", "required"),
-    ...validateVersions(spec.versions, old?.spec.versions ?? [], engine),
+    ...validateVersions(spec.versions, old?.spec.versions ?? [], compiler),
   );
   for (const field of ["plural", "singular", "kind", "listKind"] as const)
     if (!spec.names[field]) errors.push(requiredValue(`spec.names.${field}`));
@@ -85,7 +85,7 @@ function validateChange({ spec }: Definition, old: Observed<CustomResourceDefini
 function validateVersions(
   versions: readonly Version[],
   old: readonly Version[],
-  engine: SchemaEngine | undefined,
+  compiler: SchemaCompiler | undefined,
 ): FieldError[] {
   const errors: FieldError[] = [];
   /** Returns the error path of a per-version field, by version index. */
@@ -121,7 +121,7 @@ function validateVersions(
     // An unchanged schema is not validated again, because the rules or cost estimates may have become stricter.
     else if (before === undefined || !sameValue(before, version.schema))
       once(`${versionPaths.schema(index)}.openAPIV3Schema`, () =>
-        schemaProblems(schema, `${versionPaths.schema(index)}.openAPIV3Schema`, { status, engine }),
+        schemaProblems(schema, `${versionPaths.schema(index)}.openAPIV3Schema`, { status, compiler }),
       );
     once(versionPaths.subresources(index), () =>
       validateSubresources(version.subresources, versionPaths.subresources(index)),
@@ -148,9 +148,11 @@ function deprecationProblems({ deprecated, deprecationWarning: text }: Version):
   const problems: string[] = [];
   if (text.length > 256) problems.push("must be <= 256 characters long");
   if (text === "") problems.push("must not be an empty string");
-  const strange = text.search(/[\p{C}\p{Zl}\p{Zp}]/u);
-  if (strange >= 0)
-    problems.push(`must only contain printable UTF-8 characters; non-printable character found at index ${strange}`);
+  const unprintable = text.search(/[\p{C}\p{Zl}\p{Zp}]/u);
+  if (unprintable >= 0)
+    problems.push(
+      `must only contain printable UTF-8 characters; non-printable character found at index ${unprintable}`,
+    );
   return problems;
 }
 

@@ -16,12 +16,12 @@ const template = (image = "nginx") => ({
   metadata: { labels: { app: "web" } },
   spec: { containers: [{ name: "a", image }] },
 });
-const of = (spec: Fields = {}) => ({ spec: { selector, template: template(), ...spec } });
+const workload = (spec: Fields = {}) => ({ spec: { selector, template: template(), ...spec } });
 
 describe("a StatefulSet", () => {
-  test("has what Kubernetes fills in, also in the claims of its pods", () => {
+  test("gets Kubernetes' defaults, also in its claim templates", () => {
     const claim = { metadata: { name: "data" }, spec: { accessModes: ["ReadWriteOnce"] } };
-    expect(stored(statefulSetKind, of({ volumeClaimTemplates: [claim] })).spec).toMatchObject({
+    expect(stored(statefulSetKind, workload({ volumeClaimTemplates: [claim] })).spec).toMatchObject({
       replicas: 1,
       podManagementPolicy: "OrderedReady",
       updateStrategy: { type: "RollingUpdate", rollingUpdate: { partition: 0 } },
@@ -37,36 +37,38 @@ describe("a StatefulSet", () => {
     });
   });
 
-  test("has a partition only where Kubernetes gives it one: not where somebody names the type alone", () => {
+  test("gets no default partition if only the strategy type is set", () => {
     const strategy = (updateStrategy: Fields) =>
-      stored(statefulSetKind, of({ updateStrategy })).spec.updateStrategy as unknown;
+      stored(statefulSetKind, workload({ updateStrategy })).spec.updateStrategy as unknown;
     expect(strategy({ type: "RollingUpdate" })).toEqual({ type: "RollingUpdate" });
     expect(strategy({ rollingUpdate: {} })).toEqual({ type: "RollingUpdate", rollingUpdate: { partition: 0 } });
     expect(strategy({ type: "OnDelete" })).toEqual({ type: "OnDelete" });
   });
 
-  test("may change how it runs, not what it is", () => {
+  test("may change its replicas and template, but not its serviceName", () => {
     const change = { replicas: 3, template: template("nginx:2"), minReadySeconds: 5 };
-    expect(updateProblems(statefulSetKind, of(), of(change))).toEqual([]);
-    expect(updateProblems(statefulSetKind, of(), of({ serviceName: "db" }))).toEqual([
+    expect(updateProblems(statefulSetKind, workload(), workload(change))).toEqual([]);
+    expect(updateProblems(statefulSetKind, workload(), workload({ serviceName: "db" }))).toEqual([
       'spec.serviceName: Invalid value: "db": field is immutable',
       expect.stringContaining("spec: Forbidden: updates to statefulset spec for fields other than 'replicas'"),
     ]);
   });
 
-  test("is refused with a strategy or a policy that there is not, and a name that is no host's", () => {
+  test("is rejected with an unknown strategy or policy, or a name that is not a DNS label", () => {
     expect(
-      createProblems(statefulSetKind, of({ podManagementPolicy: "Odd", updateStrategy: { type: "Odd" } })),
+      createProblems(statefulSetKind, workload({ podManagementPolicy: "Odd", updateStrategy: { type: "Odd" } })),
     ).toEqual([
       "spec.podManagementPolicy: Invalid value: \"Odd\": must be 'OrderedReady' or 'Parallel'",
       "spec.updateStrategy: Invalid value: {\"type\":\"Odd\"}: must be 'RollingUpdate' or 'OnDelete'",
     ]);
-    expect(createProblems(statefulSetKind, { ...of(), metadata: { name: "a.b" } })[0]).toStartWith("metadata.name:");
+    expect(createProblems(statefulSetKind, { ...workload(), metadata: { name: "a.b" } })[0]).toStartWith(
+      "metadata.name:",
+    );
   });
 
-  test("has no more ready pods than pods", () => {
+  test("cannot have more ready replicas than replicas", () => {
     expect(
-      statusProblems(statefulSetKind, of(), { replicas: 1 }, { status: { replicas: 1, readyReplicas: 2 } }),
+      statusProblems(statefulSetKind, workload(), { replicas: 1 }, { status: { replicas: 1, readyReplicas: 2 } }),
     ).toEqual(["status.readyReplicas: Invalid value: 2: cannot be greater than status.replicas"]);
   });
 });
@@ -74,15 +76,15 @@ describe("a StatefulSet", () => {
 describe("a DaemonSet", () => {
   const generation = "deprecated.daemonset.template.generation";
 
-  test("counts the versions of its template, whatever the client says", () => {
-    const same = updated(daemonSetKind, of(), of({ minReadySeconds: 3 })).object;
+  test("increments its template generation only when the template changes", () => {
+    const same = updated(daemonSetKind, workload(), workload({ minReadySeconds: 3 })).object;
     expect(same.metadata?.annotations).toEqual({ [generation]: "1" });
-    const other = updated(daemonSetKind, of(), of({ template: template("nginx:2") })).object;
+    const other = updated(daemonSetKind, workload(), workload({ template: template("nginx:2") })).object;
     expect(other.metadata?.annotations).toEqual({ [generation]: "2" });
   });
 
-  test("replaces pods either before or after the new one runs", () => {
-    const rolling = (rollingUpdate: Fields) => of({ updateStrategy: { type: "RollingUpdate", rollingUpdate } });
+  test("requires exactly one of maxSurge and maxUnavailable to be non-zero", () => {
+    const rolling = (rollingUpdate: Fields) => workload({ updateStrategy: { type: "RollingUpdate", rollingUpdate } });
     expect(createProblems(daemonSetKind, rolling({ maxUnavailable: 0, maxSurge: "10%" }))).toEqual([]);
     expect(createProblems(daemonSetKind, rolling({ maxUnavailable: 0 }))).toEqual([
       "spec.updateStrategy.rollingUpdate.maxUnavailable: Required value: cannot be 0 when maxSurge is 0",
@@ -93,7 +95,7 @@ describe("a DaemonSet", () => {
   });
 });
 
-test("a ControllerRevision holds an object that does not change", () => {
+test("a ControllerRevision requires its data to be an object, and immutable", () => {
   expect(createProblems(controllerRevisionKind, { revision: 1 })).toEqual(["data: Required value: data is mandatory"]);
   expect(createProblems(controllerRevisionKind, { revision: 1, data: [1] })).toEqual([
     "data: Required value: data must be a valid JSON object",
@@ -103,7 +105,7 @@ test("a ControllerRevision holds an object that does not change", () => {
   ).toEqual(['data: Invalid value: {"a":2}: field is immutable']);
 });
 
-test("neither does without a selector, and each says so in its way", () => {
+test("a StatefulSet or DaemonSet without a selector is rejected, each with its own errors", () => {
   const mismatch =
     'spec.template.metadata.labels: Invalid value: {"app":"web"}: `selector` does not match template `labels`';
   const body = { spec: { template: template() } };

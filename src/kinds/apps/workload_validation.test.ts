@@ -32,28 +32,24 @@ for (const kind of kinds)
         ],
       ],
       [
-        "a selector of everything",
+        "an empty selector",
         { selector: {} },
         ["spec.selector: Invalid value: {}: empty selector is invalid for deployment"],
       ],
       [
-        "a selector of other pods",
+        "a selector that does not match the template",
         { selector: { matchLabels: { app: "db" } } },
         ['spec.template.metadata.labels: Invalid value: {"app":"web"}: `selector` does not match template `labels`'],
       ],
       [
-        "a selector that is none",
+        "an invalid selector",
         { selector: { matchLabels: { app: "web" }, matchExpressions: [{ key: "a", operator: "Like" }] } },
         ['spec.selector.matchExpressions[0].operator: Invalid value: "Like": not a valid selector operator'],
       ],
-      [
-        "fewer than no replicas",
-        { replicas: -1 },
-        ["spec.replicas: Invalid value: -1: must be greater than or equal to 0"],
-      ],
+      ["negative replicas", { replicas: -1 }, ["spec.replicas: Invalid value: -1: must be greater than or equal to 0"]],
       ["no containers", { template: template({ containers: [] }) }, ["spec.template.spec.containers: Required value"]],
       [
-        "pods that end",
+        "pods that are never restarted",
         { template: template({ restartPolicy: "Never" }) },
         ['spec.template.spec.restartPolicy: Unsupported value: "Never": supported values: "Always"'],
       ],
@@ -63,9 +59,9 @@ for (const kind of kinds)
         ["spec.template.spec.activeDeadlineSeconds: Forbidden: activeDeadlineSeconds in ReplicaSet is not Supported"],
       ],
     ];
-    for (const [what, more, texts] of cases) test(`is refused for ${what}`, () => expect(create(more)).toEqual(texts));
+    for (const [what, more, texts] of cases) test(`is rejected for ${what}`, () => expect(create(more)).toEqual(texts));
 
-    test("keeps its selector for ever", () => {
+    test("has an immutable selector", () => {
       const other = { matchLabels: { app: "db" } };
       expect(
         updateProblems(
@@ -76,7 +72,7 @@ for (const kind of kinds)
       ).toEqual(['spec.selector: Invalid value: {"matchLabels":{"app":"db"}}: field is immutable']);
     });
 
-    test("is scaled through its scale", () => {
+    test("supports the scale subresource", () => {
       const object = stored(kind, { spec: { selector, template: template(), replicas: 3 } });
       expect(kind.scale?.replicas(object)).toBe(3);
       expect(kind.scale?.statusReplicas(object)).toBe(0);
@@ -98,27 +94,27 @@ describe("a deployment's strategy", () => {
     expect(rolling(0, "50%")).toEqual([]);
     expect(create({ type: "Recreate" })).toEqual([]);
   });
-  test("must get on", () =>
+  test("cannot set both maxUnavailable and maxSurge to zero", () =>
     expect(rolling(0, "0%")).toEqual([
       "spec.strategy.rollingUpdate.maxUnavailable: Invalid value: 0: may not be 0 when `maxSurge` is 0",
     ]));
-  test("cannot take away more than there is", () =>
+  test("cannot set maxUnavailable above 100%", () =>
     expect(rolling("101%", 1)).toEqual([
       'spec.strategy.rollingUpdate.maxUnavailable: Invalid value: "101%": must not be greater than 100%',
     ]));
-  test("is not a word", () =>
+  test("rejects a string that is not a percentage", () =>
     expect(rolling("half", 1)[0]).toStartWith(
       "spec.strategy.rollingUpdate.maxUnavailable: Invalid value: \"half\": a valid percent string must be a numeric string followed by an ending '%'",
     ));
-  test("does not mix", () =>
+  test("cannot combine Recreate with rollingUpdate", () =>
     expect(create({ type: "Recreate", rollingUpdate: {} })).toEqual([
       "spec.strategy.rollingUpdate: Forbidden: may not be specified when strategy `type` is 'Recreate'",
     ]));
-  test("is one of two", () =>
+  test("must be Recreate or RollingUpdate", () =>
     expect(create({ type: "BlueGreen" })).toEqual([
       'spec.strategy.type: Unsupported value: "BlueGreen": supported values: "Recreate", "RollingUpdate"',
     ]));
-  test("waits longer for progress than for readiness", () =>
+  test("needs a progress deadline above minReadySeconds", () =>
     expect(create({}, { minReadySeconds: 600 })).toEqual([
       "spec.progressDeadlineSeconds: Invalid value: 600: must be greater than minReadySeconds",
     ]));

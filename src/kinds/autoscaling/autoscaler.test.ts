@@ -6,7 +6,7 @@ import { horizontalPodAutoscalerKind, horizontalPodAutoscalerV1Kind } from "./ho
 
 type Fields = Record<string, unknown>;
 const scaleTargetRef = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
-const of = (spec: Fields = {}) => ({ spec: { scaleTargetRef, maxReplicas: 5, ...spec } });
+const autoscaler = (spec: Fields = {}) => ({ spec: { scaleTargetRef, maxReplicas: 5, ...spec } });
 const prefix = "autoscaling.alpha.kubernetes.io";
 const resource = (name: string, averageUtilization: number) => ({
   type: "Resource",
@@ -14,23 +14,24 @@ const resource = (name: string, averageUtilization: number) => ({
 });
 
 describe("an autoscaler", () => {
-  test("looks at the processor where nobody says what to look at", () => {
-    expect(stored(horizontalPodAutoscalerKind, of()).spec).toMatchObject({
+  test("defaults to a CPU utilization target", () => {
+    expect(stored(horizontalPodAutoscalerKind, autoscaler()).spec).toMatchObject({
       minReplicas: 1,
       metrics: [resource("cpu", 80)],
     });
   });
 
-  test("is refused with a metric without a target, and with too few replicas", () => {
+  test("is rejected if a metric has no target, or maxReplicas is below minReplicas", () => {
     const metrics = [{ type: "Pods", pods: { metric: { name: "hits" }, target: { type: "AverageValue" } } }];
-    expect(createProblems(horizontalPodAutoscalerKind, of({ metrics, minReplicas: 7 }))).toEqual([
+    expect(createProblems(horizontalPodAutoscalerKind, autoscaler({ metrics, minReplicas: 7 }))).toEqual([
       "spec.maxReplicas: Invalid value: 5: must be greater than or equal to `minReplicas`",
       "spec.metrics[0].pods.target.averageValue: Required value: must specify a positive target averageValue",
     ]);
   });
 
-  test("names the group of what it scales, but for a ReplicationController", () => {
-    const target = (kind: string, apiVersion?: string) => of({ scaleTargetRef: { kind, apiVersion, name: "web" } });
+  test("requires an API group in its target, except for a ReplicationController", () => {
+    const target = (kind: string, apiVersion?: string) =>
+      autoscaler({ scaleTargetRef: { kind, apiVersion, name: "web" } });
     for (const kind of [horizontalPodAutoscalerKind, horizontalPodAutoscalerV1Kind]) {
       expect(createProblems(kind, target("Deployment"))).toEqual([
         'spec.scaleTargetRef.apiVersion: Invalid value: "": apiVersion must specify API group',
@@ -39,10 +40,10 @@ describe("an autoscaler", () => {
     }
   });
 
-  test("passes through v1 and back with all that v1 has no fields for", () => {
+  test("round-trips through v1, including the fields that v1 lacks", () => {
     const rich = stored(
       horizontalPodAutoscalerKind,
-      of({
+      autoscaler({
         metrics: [
           { type: "Pods", pods: { metric: { name: "hits" }, target: { type: "AverageValue", averageValue: "1k" } } },
           {
@@ -85,10 +86,10 @@ describe("an autoscaler", () => {
     expect(autoscalerConversion.toStored(old)).toEqual(full);
   });
 
-  test("is not hurt by an annotation that is nonsense", () => {
+  test("ignores malformed conversion annotations", () => {
     const annotations = { [`${prefix}/metrics`]: "{", [`${prefix}/behavior`]: '{"ScaleUp":7}', own: "kept" };
     const { spec, metadata } = autoscalerConversion.toStored(
-      stored(horizontalPodAutoscalerV1Kind, { ...of(), metadata: { annotations } }),
+      stored(horizontalPodAutoscalerV1Kind, { ...autoscaler(), metadata: { annotations } }),
     );
     expect(spec?.metrics).toEqual([resource("cpu", 80)]);
     expect(spec?.behavior).toBeUndefined();
@@ -96,7 +97,7 @@ describe("an autoscaler", () => {
   });
 });
 
-test("a budget says either how many stay or how many go", () => {
+test("a PodDisruptionBudget cannot set both minAvailable and maxUnavailable", () => {
   const problems = (spec: Fields) => createProblems(podDisruptionBudgetKind, { spec });
   expect(problems({ minAvailable: 1, selector: {} })).toEqual([]);
   expect(problems({ minAvailable: 1, maxUnavailable: "120%" })).toEqual([

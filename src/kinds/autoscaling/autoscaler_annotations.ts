@@ -4,19 +4,19 @@ import type { MetricSpec, MetricStatus, ResourceMetricSource, ResourceMetricStat
 
 // Converts between autoscaling/v2 metrics and the autoscaling/v1 Go types that appear only in annotations.
 
-type Loose = Readonly<Record<string, unknown>>;
+type AnyRecord = Readonly<Record<string, unknown>>;
 
-function loose(value: unknown): Loose {
+function asRecord(value: unknown): AnyRecord {
   return typeof value === "object" && value !== null ? Object(value) : {};
 }
 
-function each(value: unknown, make: (source: Loose) => unknown): unknown {
-  return value === undefined || value === null ? undefined : make(loose(value));
+function convertIfSet(value: unknown, convert: (source: AnyRecord) => unknown): unknown {
+  return value === undefined || value === null ? undefined : convert(asRecord(value));
 }
 
 export function metricOf(spec: unknown): unknown {
-  const { type, object, pods, resource, containerResource, external } = loose(spec);
-  const ofResource = (source: Loose) => ({
+  const { type, object, pods, resource, containerResource, external } = asRecord(spec);
+  const convertResource = (source: AnyRecord) => ({
     name: source.name,
     target: {
       type: source.targetAverageUtilization === undefined ? "AverageValue" : "Utilization",
@@ -26,18 +26,21 @@ export function metricOf(spec: unknown): unknown {
   });
   return {
     type,
-    object: each(object, ({ target, metricName, selector, targetValue, averageValue }) => ({
+    object: convertIfSet(object, ({ target, metricName, selector, targetValue, averageValue }) => ({
       describedObject: target,
       metric: { name: metricName, selector },
       target: { type: averageValue === undefined ? "Value" : "AverageValue", value: targetValue, averageValue },
     })),
-    pods: each(pods, ({ metricName, selector, targetAverageValue }) => ({
+    pods: convertIfSet(pods, ({ metricName, selector, targetAverageValue }) => ({
       metric: { name: metricName, selector },
       target: { type: "AverageValue", averageValue: targetAverageValue },
     })),
-    resource: each(resource, ofResource),
-    containerResource: each(containerResource, (source) => ({ ...ofResource(source), container: source.container })),
-    external: each(external, ({ metricName, metricSelector, targetValue, targetAverageValue }) => ({
+    resource: convertIfSet(resource, convertResource),
+    containerResource: convertIfSet(containerResource, (source) => ({
+      ...convertResource(source),
+      container: source.container,
+    })),
+    external: convertIfSet(external, ({ metricName, metricSelector, targetValue, targetAverageValue }) => ({
       metric: { name: metricName, selector: metricSelector },
       target: {
         type: targetValue === undefined ? "AverageValue" : "Value",
@@ -56,7 +59,7 @@ export function metricInV1({
   containerResource,
   external,
 }: DeepReadonly<MetricSpec>): unknown {
-  const ofResource = ({ name, target }: DeepReadonly<ResourceMetricSource>) => ({
+  const convertResource = ({ name, target }: DeepReadonly<ResourceMetricSource>) => ({
     name,
     targetAverageUtilization: target.averageUtilization,
     targetAverageValue: target.averageValue,
@@ -75,9 +78,9 @@ export function metricInV1({
       targetAverageValue: pods.target.averageValue ?? "0",
       selector: pods.metric.selector,
     },
-    resource: resource && ofResource(resource),
+    resource: resource && convertResource(resource),
     containerResource: containerResource && {
-      ...ofResource(containerResource),
+      ...convertResource(containerResource),
       container: containerResource.container,
     },
     external: external && {
@@ -90,25 +93,28 @@ export function metricInV1({
 }
 
 export function statusOf(status: unknown): unknown {
-  const { type, object, pods, resource, containerResource, external } = loose(status);
-  const ofResource = (source: Loose) => ({
+  const { type, object, pods, resource, containerResource, external } = asRecord(status);
+  const convertResource = (source: AnyRecord) => ({
     name: source.name,
     current: { averageUtilization: source.currentAverageUtilization, averageValue: source.currentAverageValue },
   });
   return {
     type,
-    object: each(object, ({ target, metricName, selector, currentValue, averageValue }) => ({
+    object: convertIfSet(object, ({ target, metricName, selector, currentValue, averageValue }) => ({
       describedObject: target,
       metric: { name: metricName, selector },
       current: { value: currentValue, averageValue },
     })),
-    pods: each(pods, ({ metricName, selector, currentAverageValue }) => ({
+    pods: convertIfSet(pods, ({ metricName, selector, currentAverageValue }) => ({
       metric: { name: metricName, selector },
       current: { averageValue: currentAverageValue },
     })),
-    resource: each(resource, ofResource),
-    containerResource: each(containerResource, (source) => ({ ...ofResource(source), container: source.container })),
-    external: each(external, ({ metricName, metricSelector, currentValue, currentAverageValue }) => ({
+    resource: convertIfSet(resource, convertResource),
+    containerResource: convertIfSet(containerResource, (source) => ({
+      ...convertResource(source),
+      container: source.container,
+    })),
+    external: convertIfSet(external, ({ metricName, metricSelector, currentValue, currentAverageValue }) => ({
       metric: { name: metricName, selector: metricSelector },
       current: { value: currentValue, averageValue: currentAverageValue },
     })),
@@ -117,7 +123,7 @@ export function statusOf(status: unknown): unknown {
 
 export function statusInV1(status: DeepReadonly<MetricStatus>): unknown {
   const { type, object, pods, resource, containerResource, external } = status;
-  const ofResource = ({ name, current }: DeepReadonly<ResourceMetricStatus>) => ({
+  const convertResource = ({ name, current }: DeepReadonly<ResourceMetricStatus>) => ({
     name,
     currentAverageUtilization: current.averageUtilization,
     currentAverageValue: current.averageValue ?? "0",
@@ -136,9 +142,9 @@ export function statusInV1(status: DeepReadonly<MetricStatus>): unknown {
       currentAverageValue: pods.current.averageValue ?? "0",
       selector: pods.metric.selector,
     },
-    resource: resource && ofResource(resource),
+    resource: resource && convertResource(resource),
     containerResource: containerResource && {
-      ...ofResource(containerResource),
+      ...convertResource(containerResource),
       container: containerResource.container,
     },
     external: external && {
@@ -164,11 +170,11 @@ export const uncapitalize = (key: string) => key.charAt(0).toLowerCase() + key.s
 export function parseAnnotation<M extends Message>(
   schema: M,
   annotation: string | undefined,
-  make: (parsed: unknown) => unknown,
+  convert: (parsed: unknown) => unknown,
 ): Infer<M> | undefined {
   if (annotation === undefined) return undefined;
   try {
-    return checkMessage(schema, make(JSON.parse(annotation))).object;
+    return checkMessage(schema, convert(JSON.parse(annotation))).object;
   } catch (error) {
     if (error instanceof SyntaxError || error instanceof TypeMismatch) return undefined;
     throw error;

@@ -60,7 +60,7 @@ export const HorizontalPodAutoscalerV1 = message("io.k8s.api.autoscaling.v1.Hori
 export type HorizontalPodAutoscalerV1 = Infer<typeof HorizontalPodAutoscalerV1>;
 
 /** Fields that v1 lacks are stored in these annotations, as JSON in the format of v1's Go types. */
-const carried = {
+const annotationKeys = {
   metrics: "autoscaling.alpha.kubernetes.io/metrics",
   behavior: "autoscaling.alpha.kubernetes.io/behavior",
   currentMetrics: "autoscaling.alpha.kubernetes.io/current-metrics",
@@ -86,29 +86,37 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
       currentReplicas: 0,
       desiredReplicas: 0,
     };
-    const { [carried.metrics]: metrics, [carried.behavior]: behavior, ...others } = metadata?.annotations ?? {};
-    const { [carried.currentMetrics]: currentMetrics, [carried.conditions]: conditions, ...annotations } = others;
-    const saidSpec = parseAnnotation(HorizontalPodAutoscalerSpec, metrics, (parsed) => ({
+    const {
+      [annotationKeys.metrics]: metrics,
+      [annotationKeys.behavior]: behavior,
+      ...others
+    } = metadata?.annotations ?? {};
+    const {
+      [annotationKeys.currentMetrics]: currentMetrics,
+      [annotationKeys.conditions]: conditions,
+      ...annotations
+    } = others;
+    const annotatedSpec = parseAnnotation(HorizontalPodAutoscalerSpec, metrics, (parsed) => ({
       metrics: listed(parsed).map(metricOf),
     }));
-    const saidBehavior = parseAnnotation(HorizontalPodAutoscalerBehavior, behavior, (parsed) =>
+    const annotatedBehavior = parseAnnotation(HorizontalPodAutoscalerBehavior, behavior, (parsed) =>
       renamed(parsed, uncapitalize),
     );
-    const saidStatus = parseAnnotation(HorizontalPodAutoscalerStatus, currentMetrics, (parsed) => ({
+    const annotatedStatus = parseAnnotation(HorizontalPodAutoscalerStatus, currentMetrics, (parsed) => ({
       currentMetrics: listed(parsed).map(statusOf),
     }));
-    const saidConditions = parseAnnotation(HorizontalPodAutoscalerStatus, conditions, (parsed) => ({
+    const annotatedConditions = parseAnnotation(HorizontalPodAutoscalerStatus, conditions, (parsed) => ({
       conditions: parsed,
     }));
     const all = [
-      ...(saidSpec?.metrics ?? []),
+      ...(annotatedSpec?.metrics ?? []),
       ...(targetCPUUtilizationPercentage === undefined ? [] : [cpu(targetCPUUtilizationPercentage)]),
     ];
     const cpuNow: MetricStatus[] =
       current === undefined
         ? []
         : [{ type: "Resource", resource: { name: "cpu", current: { averageUtilization: current } } }];
-    const shown = saidStatus?.currentMetrics ?? cpuNow;
+    const shown = annotatedStatus?.currentMetrics ?? cpuNow;
     return {
       apiVersion: "autoscaling/v2",
       kind,
@@ -116,12 +124,12 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
       spec: {
         ...sameSpec,
         metrics: all.length === 0 ? [cpu(defaultCpuUtilization)] : all,
-        ...(saidBehavior === undefined ? {} : { behavior: saidBehavior }),
+        ...(annotatedBehavior === undefined ? {} : { behavior: annotatedBehavior }),
       },
       status: {
         ...sameStatus,
         ...(shown.length === 0 ? {} : { currentMetrics: shown }),
-        ...(saidConditions?.conditions === undefined ? {} : { conditions: saidConditions.conditions }),
+        ...(annotatedConditions?.conditions === undefined ? {} : { conditions: annotatedConditions.conditions }),
       },
     };
   },
@@ -129,12 +137,13 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
     const { metrics = [], behavior, ...sameSpec } = spec ?? { maxReplicas: 0, scaleTargetRef: { kind: "", name: "" } };
     const { currentMetrics = [], conditions = [], ...sameStatus } = status ?? { desiredReplicas: 0 };
     const annotations: Record<string, string> = { ...metadata?.annotations };
-    for (const name of Object.values(carried)) delete annotations[name];
+    for (const name of Object.values(annotationKeys)) delete annotations[name];
     const others = metrics.filter((metric) => !isCpuUtilization(metric));
-    if (others.length > 0) annotations[carried.metrics] = JSON.stringify(others.map(metricInV1));
-    if (currentMetrics.length > 0) annotations[carried.currentMetrics] = JSON.stringify(currentMetrics.map(statusInV1));
-    if (behavior !== undefined) annotations[carried.behavior] = JSON.stringify(renamed(behavior, capitalize));
-    if (conditions.length > 0) annotations[carried.conditions] = JSON.stringify(conditions);
+    if (others.length > 0) annotations[annotationKeys.metrics] = JSON.stringify(others.map(metricInV1));
+    if (currentMetrics.length > 0)
+      annotations[annotationKeys.currentMetrics] = JSON.stringify(currentMetrics.map(statusInV1));
+    if (behavior !== undefined) annotations[annotationKeys.behavior] = JSON.stringify(renamed(behavior, capitalize));
+    if (conditions.length > 0) annotations[annotationKeys.conditions] = JSON.stringify(conditions);
     const target = metrics.find(isCpuUtilization)?.resource?.target.averageUtilization;
     const current = currentMetrics.findLast(({ type, resource }) => type === "Resource" && resource?.name === "cpu");
     const utilization = current?.resource?.current.averageUtilization;

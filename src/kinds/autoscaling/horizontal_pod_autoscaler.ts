@@ -65,8 +65,8 @@ function resourceText(
 }
 
 function defaultRules(rules: HPAScalingRules | undefined, preset: HPAScalingRules): HPAScalingRules {
-  const said = Object.entries(rules ?? {}).filter(([, value]) => value !== undefined);
-  return { ...preset, ...Object.fromEntries(said) };
+  const specified = Object.entries(rules ?? {}).filter(([, value]) => value !== undefined);
+  return { ...preset, ...Object.fromEntries(specified) };
 }
 
 function defaultAutoscaler({ spec }: HorizontalPodAutoscaler): void {

@@ -16,7 +16,7 @@ const metadata = { name: "web", uid: "u" };
 const job = (spec: Fields = {}) => ({ metadata, spec: { template: template(), ...spec } });
 
 describe("a Job", () => {
-  test("gets a selector and labels that are its own, and shows them", () => {
+  test("gets a generated selector, and generated labels on itself and its template", () => {
     const { spec, metadata: shown } = stored(jobKind, job());
     expect(spec.selector).toEqual({ matchLabels: { "batch.kubernetes.io/controller-uid": "u" } });
     const labels = {
@@ -36,7 +36,7 @@ describe("a Job", () => {
     });
   });
 
-  test("keeps labels of its own as they are, also when they are those of its pods", () => {
+  test("keeps explicit labels unchanged, even if they equal the template's", () => {
     const labelsOf = (labels: Fields | undefined) => {
       const spec = { template: { ...template(), metadata: { labels: { app: "web" } } } };
       return stored(jobKind, { metadata: { ...metadata, labels }, spec }).metadata.labels;
@@ -48,12 +48,12 @@ describe("a Job", () => {
 
   const cases: [string, Fields, string[]][] = [
     [
-      "pods that never end",
+      "restartPolicy Always",
       { template: template({ restartPolicy: "Always" }) },
       ['spec.template.spec.restartPolicy: Required value: valid values: "OnFailure", "Never"'],
     ],
     [
-      "another's selector",
+      "a selector that is not generated",
       { selector: { matchLabels: { app: "web" } } },
       [
         'spec.selector: Invalid value: {"matchLabels":{"batch.kubernetes.io/controller-uid":"u","app":"web"}}: `selector` not auto-generated',
@@ -61,17 +61,17 @@ describe("a Job", () => {
       ],
     ],
     [
-      "indexes without a number of them",
+      "Indexed mode but no completions",
       { completionMode: "Indexed", parallelism: 2 },
       ["spec.completions: Required value: when completion mode is Indexed"],
     ],
     [
-      "a limit for each index where there are none",
+      "backoffLimitPerIndex outside Indexed mode",
       { backoffLimitPerIndex: 1 },
       ["spec.backoffLimitPerIndex: Invalid value: 1: requires indexed completion mode"],
     ],
     [
-      "a rule about exit codes that cannot be",
+      "an invalid onExitCodes rule",
       {
         podFailurePolicy: {
           rules: [{ action: "FailJob", onExitCodes: { containerName: "b", operator: "In", values: [2, 0] } }],
@@ -84,7 +84,7 @@ describe("a Job", () => {
       ],
     ],
     [
-      "success by more indexes than there are",
+      "succeededIndexes beyond its completions",
       {
         completionMode: "Indexed",
         completions: 3,
@@ -97,9 +97,9 @@ describe("a Job", () => {
     ],
   ];
   for (const [name, spec, problems] of cases)
-    test(`with ${name} is refused`, () => expect(createProblems(jobKind, job(spec))).toEqual(problems));
+    test(`with ${name} is rejected`, () => expect(createProblems(jobKind, job(spec))).toEqual(problems));
 
-  test("keeps its template once it runs, and may be sent elsewhere before", () => {
+  test("has an immutable template, except for scheduling fields while it is suspended", () => {
     const changed = (before: Fields, change: Fields) => {
       const { spec } = stored(jobKind, job(before));
       const pod = { ...spec.template, spec: { ...spec.template.spec, ...change } };
@@ -111,7 +111,7 @@ describe("a Job", () => {
     expect(changed({ suspend: true }, { hostNetwork: true })[0]).toEndWith("field is immutable");
   });
 
-  test("cannot have succeeded without ending, nor come back from its end", () => {
+  test("cannot be complete with active pods, or remove a terminal condition", () => {
     const startTime = "2026-11-23T21:00:00Z";
     const complete = {
       startTime,
@@ -145,18 +145,18 @@ describe("a list of indexes", () => {
     expect(parseIndexes("0,2-4,7", 8)).toMatchObject({ total: 5 });
     expect(parseIndexes("", 8)).toMatchObject({ total: 0 });
   });
-  test("says what is wrong with it", () => {
+  test("reports parse errors", () => {
     expect(parseIndexes("3-1", 8)).toEqual({ problem: "non-increasing order, previous: 3, current: 1" });
     expect(parseIndexes("1,1", 8)).toEqual({ problem: "non-increasing order, previous: 1, current: 1" });
     expect(parseIndexes("x", 8)).toEqual({ problem: 'cannot convert string to integer for index: "x"' });
   });
-  test("may share some with another", () => {
+  test("reports the first index that it shares with another list", () => {
     expect(sharedIndex("0-3,6", "4-6", 8)).toBe(6);
     expect(sharedIndex("0-3", "4-6", 8)).toBeUndefined();
   });
 });
 
-describe("a schedule", () => {
+describe("a cron schedule", () => {
   for (const schedule of ["*/5 * * * *", "0 2 1,15 jan-mar mon", "? ? ? ? ?", "10/5 * * * *", "@daily", "@every 1h30m"])
     test(`may be ${schedule}`, () => expect(scheduleProblem(schedule)).toBeUndefined());
   const wrong: [string, string][] = [
@@ -189,7 +189,7 @@ describe("a CronJob", () => {
     expect(createProblems(cronJobKind, cron({ timeZone: "Europe/Berlin" }))).toEqual([]);
   });
 
-  test("is refused with a zone in its schedule, an unknown zone, a selector, or a name too long for its Jobs", () => {
+  test("is rejected with a zone in its schedule, an unknown zone, a selector, or a name too long for its Jobs", () => {
     expect(createProblems(cronJobKind, cron({ schedule: "TZ=UTC 0 2 * * *" }))).toEqual([
       'spec.schedule: Invalid value: "TZ=UTC 0 2 * * *": cannot use TZ or CRON_TZ in schedule, use timeZone field instead',
     ]);
@@ -207,7 +207,7 @@ describe("a CronJob", () => {
   });
 });
 
-test("a name that is no host's is warned of when it is new", () => {
+test("a name that is not a DNS label gets a warning on create only", () => {
   const object = { metadata: { name: "web.example" } };
   const old = stored(jobKind, job());
   for (const kind of [jobKind, cronJobKind, deploymentKind, replicaSetKind, podKind])

@@ -49,7 +49,7 @@ export const CronJob = message("io.k8s.api.batch.v1.CronJob", {
 export type CronJob = Infer<typeof CronJob>;
 
 /** A Job's name is the CronJob's name plus 11 characters. */
-const longestName = 63 - 11;
+const maxNameLength = 63 - 11;
 
 function checkSchedule(schedule: string, timeZone: string | undefined, old: string | undefined): Errors {
   const path = "spec.schedule";
@@ -69,12 +69,14 @@ function checkTimeZone(zone: string, path: string): Errors {
   if (zone === "") return [invalidValue(path, zone, "timeZone must be nil or non-empty string")];
   const errors: Errors = [];
   const parts = zone.split("/");
-  const odd = parts.some((part) => part === "." || part === ".." || !/^(?!-)[A-Za-z.\-_0-9+]{1,14}$/.test(part));
+  const isMalformed = parts.some(
+    (part) => part === "." || part === ".." || !/^(?!-)[A-Za-z.\-_0-9+]{1,14}$/.test(part),
+  );
   if (zone.toLowerCase() === "local")
     errors.push(
       invalidValue(path, zone, "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"),
     );
-  else if (odd || !isTimeZone(zone)) errors.push(invalidValue(path, zone, `unknown time zone ${zone}`));
+  else if (isMalformed || !isTimeZone(zone)) errors.push(invalidValue(path, zone, `unknown time zone ${zone}`));
   return errors;
 }
 
@@ -168,8 +170,8 @@ export const cronJobKind = defineKind<typeof CronJob>({
   validate({ metadata, spec }, { old }) {
     const errors = spec === undefined ? [] : validateCronJob(spec, old?.spec);
     const name = metadata?.name ?? "";
-    if (old === undefined && name.length > longestName)
-      errors.push(invalidValue("metadata.name", name, `must be no more than ${longestName} characters`));
+    if (old === undefined && name.length > maxNameLength)
+      errors.push(invalidValue("metadata.name", name, `must be no more than ${maxNameLength} characters`));
     return errors;
   },
   warnsOfNewGenerationsOnly: true,

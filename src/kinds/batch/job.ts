@@ -38,14 +38,14 @@ function defaultJob(job: Job): void {
   defaultFailurePolicy(spec);
   spec.podReplacementPolicy ??= spec.podFailurePolicy === undefined ? "TerminatingOrFailed" : "Failed";
   defaultPodTemplate(spec.template);
-  takeTemplateLabels(job);
+  inheritTemplateLabels(job);
 }
 
 /**
  * A Job without labels uses its template's labels. The map object is shared, which tells `prepareForCreate` that the
  * labels were inherited.
  */
-function takeTemplateLabels(job: Job): void {
+function inheritTemplateLabels(job: Job): void {
   const labels = job.spec?.template.metadata?.labels;
   if (labels === undefined || Object.keys(job.metadata?.labels ?? {}).length > 0) return;
   job.metadata ??= {};
@@ -141,11 +141,11 @@ export const jobKind = defineKind<typeof Job>({
   defaults: defaultJob,
   prepareForCreate(job) {
     job.status = {};
-    const shown = job.metadata?.labels;
-    const own = job.spec?.template.metadata?.labels;
+    const jobLabels = job.metadata?.labels;
+    const templateLabels = job.spec?.template.metadata?.labels;
     generateSelector(job);
     // If the Job inherited its labels from the template, it also inherits the generated labels.
-    if (shown !== own) return;
+    if (jobLabels !== templateLabels) return;
     job.metadata ??= {};
     job.metadata.labels = { ...job.spec?.template.metadata?.labels };
   },

@@ -40,7 +40,7 @@ interface JobLike {
   readonly status: DeepReadonly<JobStatus>;
 }
 
-function holds({ conditions = [] }: DeepReadonly<JobStatus>, type: string): boolean {
+function isConditionTrue({ conditions = [] }: DeepReadonly<JobStatus>, type: string): boolean {
   return conditions.some((condition) => condition.type === type && condition.status === "True");
 }
 
@@ -69,12 +69,12 @@ function problemsOf({ spec, status }: JobLike): Errors {
       seen.add(uid);
     }
 
-  const complete = holds(status, "Complete");
-  const failed = holds(status, "Failed");
-  const target = holds(status, "FailureTarget");
-  const met = holds(status, "SuccessCriteriaMet");
+  const complete = isConditionTrue(status, "Complete");
+  const failed = isConditionTrue(status, "Failed");
+  const target = isConditionTrue(status, "FailureTarget");
+  const met = isConditionTrue(status, "SuccessCriteriaMet");
   const finished = complete || failed;
-  const refuse = (when: boolean, field: keyof JobStatus, detail: string) => {
+  const rejectIf = (when: boolean, field: keyof JobStatus, detail: string) => {
     if (when) errors.push(invalidValue(`status.${field}`, status[field], detail));
   };
   const conflict = (when: boolean, detail: string) => {
@@ -82,28 +82,28 @@ function problemsOf({ spec, status }: JobLike): Errors {
   };
   conflict(complete && failed, "cannot set Complete=True and Failed=true conditions");
   conflict(complete && target, "cannot set Complete=True and FailureTarget=true conditions");
-  refuse(
+  rejectIf(
     completionTime !== undefined && !complete,
     "completionTime",
     "cannot set completionTime when there is no Complete=True condition",
   );
   if (completionTime === undefined && complete)
     errors.push(requiredValue("status.completionTime", "completionTime is required for Complete jobs"));
-  refuse(
+  rejectIf(
     startTime !== undefined && completionTime !== undefined && Date.parse(completionTime) < Date.parse(startTime),
     "completionTime",
     "must be equal to or after `startTime`",
   );
   conflict(failed && !target, "cannot set Failed=True condition without the FailureTarget=true condition");
   conflict(complete && !met, "cannot set Complete=True condition without the SuccessCriteriaMet=true condition");
-  refuse(active > 0 && finished, "active", "active>0 is invalid for finished job");
+  rejectIf(active > 0 && finished, "active", "active>0 is invalid for finished job");
   // A suspended Job with zero completions finishes without starting.
   if (startTime === undefined && finished && !(spec.suspend === true && spec.completions === 0))
     errors.push(requiredValue("status.startTime", "startTime is required for finished job"));
-  refuse(finished && seen.size > 0, "uncountedTerminatedPods", "must be empty for finished job");
+  rejectIf(finished && seen.size > 0, "uncountedTerminatedPods", "must be empty for finished job");
   errors.push(...validateIndexes(spec, status));
-  refuse(terminating > 0 && finished, "terminating", "terminating>0 is invalid for finished job");
-  refuse(ready > active, "ready", "cannot set more ready pods than active");
+  rejectIf(terminating > 0 && finished, "terminating", "terminating>0 is invalid for finished job");
+  rejectIf(ready > active, "ready", "cannot set more ready pods than active");
   conflict(met && failed, "cannot set SuccessCriteriaMet=True and Failed=true conditions");
   conflict(met && target, "cannot set SuccessCriteriaMet=True and FailureTarget=true conditions");
   return errors;
@@ -152,7 +152,7 @@ function validateIndexes(spec: DeepReadonly<JobSpec>, status: DeepReadonly<JobSt
 function validateTransition({ spec, status }: JobLike, { status: old }: JobLike): Errors {
   const errors: Errors = [];
   for (const type of ["Failed", "Complete", "FailureTarget"])
-    if (holds(old, type) && !holds(status, type))
+    if (isConditionTrue(old, type) && !isConditionTrue(status, type))
       errors.push(invalidField("status.conditions", `cannot disable the terminal ${type}=True condition`));
   if ((status.failed ?? 0) < (old.failed ?? 0))
     errors.push(invalidValue("status.failed", status.failed ?? 0, "cannot decrease the failed counter"));
@@ -164,12 +164,13 @@ function validateTransition({ spec, status }: JobLike, { status: old }: JobLike)
     errors.push(invalidValue("status.completionTime", status.completionTime, "field is immutable"));
   // Resuming a Job resets its start time.
   const resumes =
-    holds(old, "Suspended") && status.conditions?.some((each) => each.type === "Suspended" && each.status === "False");
+    isConditionTrue(old, "Suspended") &&
+    status.conditions?.some((each) => each.type === "Suspended" && each.status === "False");
   if (old.startTime !== undefined && status.startTime !== old.startTime && spec.suspend !== true && !resumes)
     errors.push(
       invalidValue("status.startTime", status.startTime ?? null, "field is immutable for unsuspended job once set"),
     );
-  if (holds(old, "SuccessCriteriaMet") && !holds(status, "SuccessCriteriaMet"))
+  if (isConditionTrue(old, "SuccessCriteriaMet") && !isConditionTrue(status, "SuccessCriteriaMet"))
     errors.push(invalidField("status.conditions", "cannot disable the SuccessCriteriaMet=True condition"));
   return errors;
 }

@@ -84,23 +84,23 @@ function checkManager(manager: string, path: string): Errors {
 function validateIndexed(spec: DeepReadonly<JobSpec>, path: string): Errors {
   const { completions, parallelism = 0, maxFailedIndexes, backoffLimitPerIndex, successPolicy } = spec;
   const errors: Errors = [];
-  const refuse = (field: "parallelism" | "maxFailedIndexes", detail: string) =>
+  const reject = (field: "parallelism" | "maxFailedIndexes", detail: string) =>
     errors.push(invalidValue(`${path}.${field}`, spec[field], detail));
   if (completions === undefined) errors.push(requiredValue(`${path}.completions`, "when completion mode is Indexed"));
   if (parallelism > indexedLimit)
-    refuse("parallelism", `must be less than or equal to ${indexedLimit} when completion mode is Indexed`);
+    reject("parallelism", `must be less than or equal to ${indexedLimit} when completion mode is Indexed`);
   if (completions !== undefined && (maxFailedIndexes ?? 0) > completions)
-    refuse("maxFailedIndexes", "must be less than or equal to completions");
+    reject("maxFailedIndexes", "must be less than or equal to completions");
   if ((maxFailedIndexes ?? 0) > indexedLimit)
-    refuse("maxFailedIndexes", `must be less than or equal to ${indexedLimit}`);
+    reject("maxFailedIndexes", `must be less than or equal to ${indexedLimit}`);
   if ((completions ?? 0) > highCompletions && backoffLimitPerIndex !== undefined) {
     const many = `must be less than or equal to ${limitForHighCompletions} when completions are above ${highCompletions} and used with backoff limit per index`;
     if (maxFailedIndexes === undefined)
       errors.push(
         requiredValue(`${path}.maxFailedIndexes`, `must be specified when completions is above ${highCompletions}`),
       );
-    if (parallelism > limitForHighCompletions) refuse("parallelism", many);
-    if ((maxFailedIndexes ?? 0) > limitForHighCompletions) refuse("maxFailedIndexes", many);
+    if (parallelism > limitForHighCompletions) reject("parallelism", many);
+    if ((maxFailedIndexes ?? 0) > limitForHighCompletions) reject("maxFailedIndexes", many);
   }
   if (successPolicy === undefined) return errors;
   const rules = `${path}.successPolicy.rules`;

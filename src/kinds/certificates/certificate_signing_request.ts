@@ -74,7 +74,7 @@ export const builtInSigners = {
   kubeletServing: "kubernetes.io/kubelet-serving",
 } as const;
 
-const leastSeconds = 600;
+const minExpirationSeconds = 600;
 const usageNames: readonly string[] = [
   "signing",
   "digital signature",
@@ -111,7 +111,7 @@ function validateSpec({ request, signerName, usages = [], expirationSeconds }: C
     if (usages.indexOf(usage) !== at) errors.push(duplicateValue(`spec.usages[${at}]`, usage));
   }
   errors.push(...validateSignerName(signerName));
-  if (expirationSeconds !== undefined && expirationSeconds < leastSeconds)
+  if (expirationSeconds !== undefined && expirationSeconds < minExpirationSeconds)
     errors.push(
       invalidValue(
         "spec.expirationSeconds",
@@ -173,12 +173,12 @@ function validateStatusChange({ conditions = [], certificate }: Status, old: Sta
 
 function conditionText({ conditions = [], certificate }: Status): string {
   const has = (type: string) => conditions.some((condition) => condition.type === type);
-  const words = [
+  const states = [
     has("Approved") ? "Approved" : has("Denied") ? "Denied" : "Pending",
     ...(has("Failed") ? ["Failed"] : []),
     ...(certificate ? ["Issued"] : []),
   ];
-  return words.join(",");
+  return states.join(",");
 }
 
 const self = { group: "certificates.k8s.io", version: "v1", kind: "CertificateSigningRequest" };

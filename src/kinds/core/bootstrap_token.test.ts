@@ -19,7 +19,7 @@ const stored = (id: string, secret: string, expiresAt: string, change: Partial<S
   };
 };
 
-test("a join token comes back from its text, and nothing else is taken for one", () => {
+test("a join token round-trips through its text form, and malformed text is rejected", () => {
   const token = { caSha256: caHash("PEM\n"), id: "abc123", secret: "0123456789abcdef" };
   const text = formatJoinToken(token);
   expect(parseJoinToken(` ${text}\n`)).toEqual(token);
@@ -28,7 +28,7 @@ test("a join token comes back from its text, and nothing else is taken for one",
     expect(parseJoinToken(wrong)).toBeUndefined();
 });
 
-test("a token lets in only with its secret, before its end, and for joining", () => {
+test("a token is accepted only with the right secret, before it expires, and with a join usage", () => {
   const secret = "0123456789abcdef";
   const valid = stored("abc123", secret, "2026-01-02T00:00:00Z");
   expect(joinTokenProblem(valid, secret, nowMs)).toBeUndefined();

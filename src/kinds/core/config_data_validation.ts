@@ -24,12 +24,12 @@ export function checkSize(texts: Texts, bytes: Texts): Errors {
   return size > limit ? [tooLongValue("[]", limit)] : [];
 }
 
-interface Sealable {
+interface MaybeImmutable {
   readonly immutable?: boolean | undefined;
 }
 
 /** Once `immutable` is true, neither it nor `fields` may change. */
-export function checkImmutableData<T extends Sealable>(
+export function checkImmutableData<T extends MaybeImmutable>(
   object: T,
   old: T,
   fields: readonly (keyof T & string)[],

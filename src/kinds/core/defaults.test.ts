@@ -13,7 +13,7 @@ import { secretKind } from "./secret.ts";
 import { serviceKind } from "./service.ts";
 
 /** Checks, copies and defaults an object, as the API server does. */
-function filled<T extends KubeObject>(kind: Kind<T>, body: unknown, create = true): T {
+function defaulted<T extends KubeObject>(kind: Kind<T>, body: unknown, create = true): T {
   const object = structuredClone(checkObject(kind, body).object);
   kind.defaults?.(object);
   if (create) kind.prepareForCreate?.(object);
@@ -21,7 +21,7 @@ function filled<T extends KubeObject>(kind: Kind<T>, body: unknown, create = tru
 }
 
 const container = { name: "web", image: "nginx" };
-const filledContainer = {
+const defaultedContainer = {
   name: "web",
   image: "nginx",
   imagePullPolicy: "Always",
@@ -29,7 +29,7 @@ const filledContainer = {
   terminationMessagePolicy: "File",
   resources: {},
 };
-const filledSpec = {
+const defaultedSpec = {
   restartPolicy: "Always",
   dnsPolicy: "ClusterFirst",
   securityContext: {},
@@ -38,14 +38,14 @@ const filledSpec = {
 };
 
 describe("a new pod", () => {
-  test("gets everything that Kubernetes writes into it", () => {
-    expect<unknown>(filled(podKind, { metadata: { name: "web" }, spec: { containers: [container] } })).toEqual({
+  test("gets all of Kubernetes' defaults", () => {
+    expect<unknown>(defaulted(podKind, { metadata: { name: "web" }, spec: { containers: [container] } })).toEqual({
       apiVersion: "v1",
       kind: "Pod",
       metadata: { name: "web" },
       spec: {
-        ...filledSpec,
-        containers: [filledContainer],
+        ...defaultedSpec,
+        containers: [defaultedContainer],
         enableServiceLinks: true,
         serviceAccount: "default",
         serviceAccountName: "default",
@@ -60,7 +60,7 @@ describe("a new pod", () => {
     });
   });
 
-  test("keeps what it says itself", () => {
+  test("keeps explicit values", () => {
     const spec = {
       restartPolicy: "Never",
       dnsPolicy: "None",
@@ -73,13 +73,13 @@ describe("a new pod", () => {
       tolerations: [{ operator: "Exists" }],
       containers: [{ ...container, imagePullPolicy: "Never", terminationMessagePath: "/x" }],
     };
-    const { spec: result } = filled(podKind, { spec });
+    const { spec: result } = defaulted(podKind, { spec });
     expect(result).toMatchObject(spec);
     expect(result?.serviceAccount).toBe("robot");
   });
 
-  test("is the same after a second time", () => {
-    const once = filled(podKind, {
+  test("is unchanged by defaulting it again", () => {
+    const once = defaulted(podKind, {
       spec: { containers: [{ ...container, livenessProbe: { httpGet: { port: 80 } } }] },
     });
     const twice = structuredClone(once);
@@ -87,23 +87,23 @@ describe("a new pod", () => {
     expect(twice).toEqual(once);
   });
 
-  test("requests what it limits", () => {
+  test("defaults its requests to its limits", () => {
     const resources = { limits: { cpu: "1", memory: "1Gi" }, requests: { cpu: "100m" } };
-    const { spec } = filled(podKind, {
+    const { spec } = defaulted(podKind, {
       spec: { containers: [{ ...container, resources }], initContainers: [{ ...container, resources }] },
     });
     for (const each of [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])])
       expect(each.resources?.requests).toEqual({ cpu: "100m", memory: "1Gi" });
   });
 
-  test("listens on the host's ports where it has the host's network", () => {
+  test("defaults hostPort to containerPort with hostNetwork", () => {
     const ports = [{ containerPort: 80 }];
-    const { spec } = filled(podKind, { spec: { hostNetwork: true, containers: [{ ...container, ports }] } });
+    const { spec } = defaulted(podKind, { spec: { hostNetwork: true, containers: [{ ...container, ports }] } });
     expect(spec?.containers[0]?.ports).toEqual([{ containerPort: 80, hostPort: 80, protocol: "TCP" }]);
   });
 
   test("has probes, hooks and references filled in", () => {
-    const { spec } = filled(podKind, {
+    const { spec } = defaulted(podKind, {
       spec: {
         containers: [
           {
@@ -126,7 +126,7 @@ describe("a new pod", () => {
   });
 
   test("has volumes filled in", () => {
-    const { spec } = filled(podKind, {
+    const { spec } = defaulted(podKind, {
       spec: {
         containers: [container],
         volumes: [
@@ -155,7 +155,7 @@ describe("a new pod", () => {
 
   const resources = (limits: Record<string, string>, requests: Record<string, string> = {}) => ({ limits, requests });
   const classes: [string, unknown[], string][] = [
-    ["BestEffort", [{}], "asks for nothing"],
+    ["BestEffort", [{}], "has no requests or limits"],
     ["Burstable", [{ resources: resources({}, { cpu: "1" }) }], "requests without a limit"],
     ["Burstable", [{ resources: resources({ cpu: "1", memory: "1Gi" }) }, {}], "limits one container of two"],
     [
@@ -163,7 +163,7 @@ describe("a new pod", () => {
       [{ resources: resources({ cpu: "1", memory: "1Gi" }, { cpu: "500m" }) }],
       "requests less than its limit",
     ],
-    ["Guaranteed", [{ resources: resources({ cpu: "1", memory: "1Gi" }) }], "limits all"],
+    ["Guaranteed", [{ resources: resources({ cpu: "1", memory: "1Gi" }) }], "limits all containers"],
     [
       "Guaranteed",
       [{ resources: resources({ cpu: "1", memory: "1Gi" }, { cpu: "1000m" }) }],
@@ -173,17 +173,17 @@ describe("a new pod", () => {
   for (const [qosClass, containers, what] of classes)
     test(`is ${qosClass} when it ${what}`, () => {
       const named = containers.map((each, at) => ({ name: `c${at}`, image: "x", ...Object(each) }));
-      expect(filled(podKind, { spec: { containers: named } }).status?.qosClass).toBe(qosClass);
+      expect(defaulted(podKind, { spec: { containers: named } }).status?.qosClass).toBe(qosClass);
     });
 
-  test("keeps its class of service when a status leaves it out", () => {
-    const written = filled(podKind, { spec: { containers: [container] }, status: { phase: "Running" } }, false);
+  test("keeps its QoS class if a status update omits it", () => {
+    const written = defaulted(podKind, { spec: { containers: [container] }, status: { phase: "Running" } }, false);
     expect(written.status).toEqual({ phase: "Running", qosClass: "BestEffort" });
   });
 
-  test("that is gated says so", () =>
+  test("with scheduling gates gets the SchedulingGated condition", () =>
     expect(
-      filled(podKind, { spec: { containers: [container], schedulingGates: [{ name: "a" }] } }).status?.conditions,
+      defaulted(podKind, { spec: { containers: [container], schedulingGates: [{ name: "a" }] } }).status?.conditions,
     ).toEqual([
       {
         type: "PodScheduled",
@@ -207,7 +207,7 @@ describe("an image without a pull policy", () => {
   for (const [image, policy] of cases)
     test(`${image} is pulled ${policy}`, () => expect(defaultPullPolicy(image)).toBe(policy as "Always"));
 
-  test("is read as Docker reads it", () =>
+  test("is parsed like a Docker image reference", () =>
     expect(parseImage("localhost:5000/a/b:c@sha256:d")).toEqual({
       repository: "localhost:5000/a/b",
       tag: "c",
@@ -215,23 +215,23 @@ describe("an image without a pull policy", () => {
     }));
 });
 
-describe("a template", () => {
+describe("a pod template", () => {
   const selector = { matchLabels: { app: "web" } };
   const template = { metadata: { labels: { app: "web" } }, spec: { containers: [container] } };
-  const filledTemplate = {
+  const defaultedTemplate = {
     metadata: { labels: { app: "web" } },
-    spec: { ...filledSpec, containers: [filledContainer] },
+    spec: { ...defaultedSpec, containers: [defaultedContainer] },
   };
 
-  test("of a deployment gets a pod's defaults, and not what admission writes", () => {
-    expect<unknown>(filled(deploymentKind, { metadata: { name: "web" }, spec: { selector, template } })).toEqual({
+  test("in a Deployment gets pod defaults, but not the fields that admission sets", () => {
+    expect<unknown>(defaulted(deploymentKind, { metadata: { name: "web" }, spec: { selector, template } })).toEqual({
       apiVersion: "apps/v1",
       kind: "Deployment",
       metadata: { name: "web" },
       spec: {
         replicas: 1,
         selector,
-        template: filledTemplate,
+        template: defaultedTemplate,
         strategy: { type: "RollingUpdate", rollingUpdate: { maxUnavailable: "25%", maxSurge: "25%" } },
         revisionHistoryLimit: 10,
         progressDeadlineSeconds: 600,
@@ -240,17 +240,17 @@ describe("a template", () => {
     });
   });
 
-  test("of a deployment that recreates has no rolling update", () => {
-    const { spec } = filled(deploymentKind, {
+  test("in a Deployment with the Recreate strategy gets no rollingUpdate defaults", () => {
+    const { spec } = defaulted(deploymentKind, {
       spec: { selector, template, replicas: 0, strategy: { type: "Recreate" } },
     });
     expect(spec?.strategy).toEqual({ type: "Recreate" });
     expect(spec?.replicas).toBe(0);
   });
 
-  test("of a replica set gets them too", () => {
-    const { spec, status } = filled(replicaSetKind, { spec: { selector, template } });
-    expect<unknown>(spec).toEqual({ replicas: 1, selector, template: filledTemplate });
+  test("in a ReplicaSet gets pod defaults", () => {
+    const { spec, status } = defaulted(replicaSetKind, { spec: { selector, template } });
+    expect<unknown>(spec).toEqual({ replicas: 1, selector, template: defaultedTemplate });
     expect(status).toEqual({ replicas: 0 });
   });
 });
@@ -258,8 +258,8 @@ describe("a template", () => {
 describe("a service", () => {
   const ports = [{ port: 80 }];
 
-  test("gets everything that Kubernetes writes into it, but its address", () => {
-    expect<unknown>(filled(serviceKind, { spec: { ports, selector: { app: "web" } } })).toEqual({
+  test("gets all of Kubernetes' defaults, except for its cluster IP", () => {
+    expect<unknown>(defaulted(serviceKind, { spec: { ports, selector: { app: "web" } } })).toEqual({
       apiVersion: "v1",
       kind: "Service",
       spec: {
@@ -276,9 +276,9 @@ describe("a service", () => {
   });
 
   const cases: [string, Record<string, unknown>, Record<string, unknown>][] = [
-    ["on node ports", { type: "NodePort", ports }, { externalTrafficPolicy: "Cluster" }],
+    ["of type NodePort", { type: "NodePort", ports }, { externalTrafficPolicy: "Cluster" }],
     [
-      "on a load balancer",
+      "of type LoadBalancer",
       { type: "LoadBalancer", ports },
       { externalTrafficPolicy: "Cluster", allocateLoadBalancerNodePorts: true },
     ],
@@ -288,37 +288,38 @@ describe("a service", () => {
       { sessionAffinityConfig: { clientIP: { timeoutSeconds: 10800 } } },
     ],
     [
-      "with an address of its own",
+      "with an explicit cluster IP",
       { clusterIP: "10.43.0.9", ports },
       { clusterIPs: ["10.43.0.9"], ipFamilies: ["IPv4"] },
     ],
     [
-      "headless and with a selector",
+      "that is headless and has a selector",
       { clusterIP: "None", selector: { app: "web" }, ports },
       { clusterIPs: ["None"], ipFamilyPolicy: "SingleStack" },
     ],
     [
-      "headless and without a selector",
+      "that is headless and has no selector",
       { clusterIP: "None", ports },
       { clusterIPs: ["None"], ipFamilyPolicy: "RequireDualStack", ipFamilies: ["IPv4", "IPv6"] },
     ],
   ];
   for (const [what, spec, expected] of cases)
-    test(`${what} gets what that needs`, () => expect(filled(serviceKind, { spec }).spec).toMatchObject(expected));
+    test(`${what} gets the matching defaults`, () =>
+      expect(defaulted(serviceKind, { spec }).spec).toMatchObject(expected));
 
-  test("that is only a name gets no address family", () => {
-    const { spec } = filled(serviceKind, { spec: { type: "ExternalName", externalName: "a.example.com" } });
+  test("of type ExternalName gets no IP family", () => {
+    const { spec } = defaulted(serviceKind, { spec: { type: "ExternalName", externalName: "a.example.com" } });
     expect<unknown>(spec).toEqual({ type: "ExternalName", externalName: "a.example.com", sessionAffinity: "None" });
   });
 });
 
-test("a secret's text becomes data, and its type Opaque", () => {
-  const { type, data, stringData } = filled(secretKind, { data: { a: "YQ==", b: "Yg==" }, stringData: { a: "hé" } });
+test("a Secret's stringData is merged into data, and its type defaults to Opaque", () => {
+  const { type, data, stringData } = defaulted(secretKind, { data: { a: "YQ==", b: "Yg==" }, stringData: { a: "hé" } });
   expect({ type, data, stringData }).toEqual({ type: "Opaque", data: { a: "aMOp", b: "Yg==" }, stringData: undefined });
 });
 
-test("a namespace is active, named by a label, and holds on to its content", () => {
-  expect<unknown>(filled(namespaceKind, { metadata: { name: "team", labels: { a: "b" } } })).toEqual({
+test("a new Namespace is Active, and gets the name label and the kubernetes finalizer", () => {
+  expect<unknown>(defaulted(namespaceKind, { metadata: { name: "team", labels: { a: "b" } } })).toEqual({
     apiVersion: "v1",
     kind: "Namespace",
     metadata: { name: "team", labels: { a: "b", "kubernetes.io/metadata.name": "team" } },
@@ -327,14 +328,14 @@ test("a namespace is active, named by a label, and holds on to its content", () 
   });
 });
 
-test("a node can give out all that it has", () =>
-  expect(filled(nodeKind, { status: { capacity: { cpu: "4" } } }).status?.allocatable).toEqual({ cpu: "4" }));
+test("a Node's allocatable defaults to its capacity", () =>
+  expect(defaulted(nodeKind, { status: { capacity: { cpu: "4" } } }).status?.allocatable).toEqual({ cpu: "4" }));
 
-test("endpoints' ports are TCP", () => {
-  expect(filled(endpointsKind, { subsets: [{ ports: [{ port: 80 }] }] }).subsets).toEqual([
+test("endpoint ports default to TCP", () => {
+  expect(defaulted(endpointsKind, { subsets: [{ ports: [{ port: 80 }] }] }).subsets).toEqual([
     { ports: [{ port: 80, protocol: "TCP" }] },
   ]);
-  expect(filled(endpointSliceKind, { addressType: "IPv4", ports: [{ port: 80 }] }).ports).toEqual([
+  expect(defaulted(endpointSliceKind, { addressType: "IPv4", ports: [{ port: 80 }] }).ports).toEqual([
     { name: "", port: 80, protocol: "TCP" },
   ]);
 });

@@ -6,13 +6,13 @@ import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import type { DeepReadonly } from "../schema.ts";
 import { Event, eventVersions } from "./event_versions.ts";
 
-type When = Pick<Observed<Event>, "firstTimestamp" | "lastTimestamp" | "eventTime" | "series">;
+type EventTimes = Pick<Observed<Event>, "firstTimestamp" | "lastTimestamp" | "eventTime" | "series">;
 
-function firstSeen({ firstTimestamp, eventTime }: When): string | undefined {
+function firstSeen({ firstTimestamp, eventTime }: EventTimes): string | undefined {
   return firstTimestamp || eventTime;
 }
 
-function lastSeen(event: When): string | undefined {
+function lastSeen(event: EventTimes): string | undefined {
   return event.series?.lastObservedTime || event.lastTimestamp || firstSeen(event);
 }
 
@@ -26,8 +26,8 @@ export function validateEvent(event: DeepReadonly<Event>, reporter: string): Err
   const involved = event.involvedObject.namespace ?? "";
   const newer = event.eventTime !== undefined;
   // An Event about a cluster-scoped object belongs in `default`, or in the newer format also in `kube-system`.
-  const homes = newer ? ["default", "kube-system"] : ["", "default"];
-  if (involved === "" ? !homes.includes(namespace) : !newer && involved !== namespace)
+  const allowedNamespaces = newer ? ["default", "kube-system"] : ["", "default"];
+  if (involved === "" ? !allowedNamespaces.includes(namespace) : !newer && involved !== namespace)
     errors.push(invalidValue("involvedObject.namespace", involved, "does not match event.namespace"));
   if (!newer) return errors;
   const { reportingComponent = "", message: text = "" } = event;

@@ -181,9 +181,9 @@ export type Node = Infer<typeof Node>;
 
 function statusText({ spec, status }: Observed<Node>): string {
   const ready = status.conditions?.find(({ type }) => type === "Ready");
-  const words = [ready === undefined ? "Unknown" : ready.status === "True" ? "Ready" : "NotReady"];
-  if (spec.unschedulable === true) words.push("SchedulingDisabled");
-  return words.join(",");
+  const states = [ready === undefined ? "Unknown" : ready.status === "True" ? "Ready" : "NotReady"];
+  if (spec.unschedulable === true) states.push("SchedulingDisabled");
+  return states.join(",");
 }
 
 const rolePrefix = "node-role.kubernetes.io/";

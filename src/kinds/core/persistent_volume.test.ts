@@ -14,27 +14,27 @@ const claim = (spec: Fields = {}, storage = "1Gi") => ({
 });
 
 describe("a PersistentVolume", () => {
-  test("is kept by default, and waits to be looked at", () => {
+  test("defaults to the Retain policy and the Pending phase", () => {
     const { spec, status } = stored(persistentVolumeKind, volume());
     expect(spec).toMatchObject({ persistentVolumeReclaimPolicy: "Retain", volumeMode: "Filesystem" });
     expect(status.phase).toBe("Pending");
   });
 
   const cases: [string, Fields, string[]][] = [
-    ["no storage", {}, ["spec: Required value: must specify a volume type"]],
+    ["no source", {}, ["spec: Required value: must specify a volume type"]],
     [
-      "two storages",
+      "two sources",
       { nfs, hostPath: { path: "/x" } },
       ["spec.hostPath: Forbidden: may not specify more than 1 volume type"],
     ],
-    ["half a storage", { nfs: { server: "nas" } }, ["spec.nfs.path: Required value"]],
+    ["an incomplete source", { nfs: { server: "nas" } }, ["spec.nfs.path: Required value"]],
     [
-      "a disk of no node",
+      "a local source but no node affinity",
       { local: { path: "/x" } },
       ["spec.nodeAffinity: Required value: Local volume requires node affinity"],
     ],
     [
-      "no size and odd modes",
+      "no storage capacity and conflicting access modes",
       { nfs, capacity: { cpu: "1" }, accessModes: ["ReadWriteOncePod", "ReadOnlyMany"] },
       [
         "spec.accessModes: Forbidden: may not use ReadWriteOncePod with other access modes",
@@ -43,17 +43,18 @@ describe("a PersistentVolume", () => {
     ],
   ];
   for (const [name, spec, problems] of cases)
-    test(`with ${name} is refused`, () => expect(createProblems(persistentVolumeKind, volume(spec))).toEqual(problems));
+    test(`with ${name} is rejected`, () =>
+      expect(createProblems(persistentVolumeKind, volume(spec))).toEqual(problems));
 
-  test("remembers since when it is what it is", () => {
+  test("records the time of a phase change", () => {
     const old = stored(persistentVolumeKind, volume());
-    const told = { ...volume(), status: { phase: "Available" } };
+    const update = { ...volume(), status: { phase: "Available" } };
     const nowMs = Date.parse("2026-11-23T22:00:00Z");
-    persistentVolumeKind.prepareForStatusUpdate?.(told, old, nowMs);
-    expect(told.status).toMatchObject({ lastPhaseTransitionTime: "2026-11-23T22:00:00Z" });
+    persistentVolumeKind.prepareForStatusUpdate?.(update, old, nowMs);
+    expect(update.status).toMatchObject({ lastPhaseTransitionTime: "2026-11-23T22:00:00Z" });
   });
 
-  test("may get another class and size, but no other storage", () => {
+  test("may change its class and capacity, but not its source", () => {
     const bigger = volume({ nfs, capacity: { storage: "2Gi" }, storageClassName: "fast" });
     expect(updateProblems(persistentVolumeKind, volume(), bigger)).toEqual([]);
     const [problem] = updateProblems(persistentVolumeKind, volume(), volume({ nfs: { ...nfs, path: "/other" } }));
@@ -64,7 +65,7 @@ describe("a PersistentVolume", () => {
 });
 
 describe("a PersistentVolumeClaim", () => {
-  test("says how much and how", () => {
+  test("requires a size and an access mode", () => {
     expect(createProblems(persistentVolumeClaimKind, claim())).toEqual([]);
     expect(createProblems(persistentVolumeClaimKind, { spec: {} })).toEqual([
       "spec.accessModes: Required value: at least 1 access mode is required",
@@ -72,13 +73,13 @@ describe("a PersistentVolumeClaim", () => {
     ]);
   });
 
-  test("names what it copies under both names of the field", () => {
+  test("keeps dataSource and dataSourceRef in sync", () => {
     const dataSource = { kind: "PersistentVolumeClaim", name: "old" };
     expect(stored(persistentVolumeClaimKind, claim({ dataSource })).spec.dataSourceRef).toEqual(dataSource);
     expect(stored(persistentVolumeClaimKind, claim({ dataSourceRef: dataSource })).spec.dataSource).toEqual(dataSource);
   });
 
-  test("gets its volume once, and does not grow before it is bound", () => {
+  test("can set volumeName only once, and cannot be resized before it is bound", () => {
     const update = (before: Fields, after: Fields) => updateProblems(persistentVolumeClaimKind, before, after);
     expect(update(claim(), claim({ volumeName: "disk-1" }))).toEqual([]);
     expect(update(claim({ volumeName: "disk-1" }), claim({ volumeName: "disk-2" }))).toHaveLength(1);

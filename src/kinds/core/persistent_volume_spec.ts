@@ -213,9 +213,9 @@ function checkSource(field: string, source: unknown, path: string): Errors {
     : undefined;
   const type = descriptor && fieldType(descriptor);
   if (type?.type !== "message") return [];
-  const said: Readonly<Record<string, unknown>> = Object(source);
+  const values: Readonly<Record<string, unknown>> = Object(source);
   return Object.entries(type.fields).flatMap(([name, { required }]) => {
-    const value = said[name];
+    const value = values[name];
     const empty = value === undefined || value === "" || (Array.isArray(value) && value.length === 0);
     return required && empty ? [requiredValue(`${path}.${name}`)] : [];
   });

@@ -68,10 +68,10 @@ export const podKind = defineKind<typeof Pod>({
     const seconds = Number(pod.spec.terminationGracePeriodSeconds ?? 30);
     // A StatefulSet's pod gets at least one second, so that its node confirms termination before the replacement
     // starts. Kubernetes allows 0 here and leaves that risk to the user.
-    const isNumbered = pod.metadata.ownerReferences?.some(
+    const isStatefulSetPod = pod.metadata.ownerReferences?.some(
       ({ kind, controller }) => controller && kind === "StatefulSet",
     );
-    return seconds < 0 || (seconds === 0 && isNumbered) ? 1 : seconds;
+    return seconds < 0 || (seconds === 0 && isStatefulSetPod) ? 1 : seconds;
   },
   defaults(pod) {
     defaultPod(pod);

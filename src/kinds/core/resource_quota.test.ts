@@ -36,16 +36,16 @@ describe("a quota", () => {
     ],
   ];
   for (const [spec, text] of cases)
-    test(`of ${JSON.stringify(spec)} is refused`, () => expect(quota(spec)).toEqual([text]));
+    test(`of ${JSON.stringify(spec)} is rejected`, () => expect(quota(spec)).toEqual([text]));
 
-  test("keeps its scopes", () => {
+  test("has immutable scopes", () => {
     const [before, after] = [{ spec: { scopes: ["Terminating"] } }, { spec: {} }];
     expect(updateProblems(resourceQuotaKind, before, after)).toEqual([
       "spec.scopes: Invalid value: []: field is immutable",
     ]);
   });
 
-  test("is printed with what is used of it", () => {
+  test("is printed with its usage", () => {
     const object = stored(resourceQuotaKind, {});
     const hard = { pods: "4", "limits.cpu": "2", "requests.cpu": "1" };
     const shown = { ...object, status: { hard, used: { pods: "1" } } };
@@ -55,7 +55,7 @@ describe("a quota", () => {
 });
 
 describe("a limit range", () => {
-  test("defaults a container's limits to the most, and its requests to the limits", () => {
+  test("defaults a container's limits to the maximum, and its requests to the limits", () => {
     const item = { type: "Container", max: { cpu: "2", memory: "1Gi" }, min: { memory: "1Mi" }, default: { cpu: "1" } };
     expect(stored(limitRangeKind, { spec: { limits: [item] } }).spec.limits[0]).toEqual({
       ...item,
@@ -80,8 +80,8 @@ describe("a limit range", () => {
     ],
   ];
   for (const [item, text] of cases)
-    test(`of ${JSON.stringify(item)} is refused`, () => expect(limits(item)).toEqual([`spec.limits[0].${text}`]));
-  test("names a type once", () => {
+    test(`of ${JSON.stringify(item)} is rejected`, () => expect(limits(item)).toEqual([`spec.limits[0].${text}`]));
+  test("may list each type only once", () => {
     expect(limits({ type: "Pod" }, { type: "Pod" })).toEqual(['spec.limits[1].type: Duplicate value: "Pod"']);
   });
 });

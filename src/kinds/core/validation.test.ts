@@ -15,7 +15,7 @@ import { serviceAccountKind } from "./service_account.ts";
 type Fields = Record<string, unknown>;
 const base64 = (text: string) => btoa(text);
 const mebibyte = 1024 * 1024;
-const sealed = "field is immutable when `immutable` is set";
+const immutableError = "field is immutable when `immutable` is set";
 
 describe("is accepted:", () => {
   const cases: [string, AnyKind, Fields][] = [
@@ -57,10 +57,10 @@ describe("is accepted:", () => {
   for (const [what, kind, body] of cases) test(what, () => expect(createProblems(kind, body)).toEqual([]));
 });
 
-describe("is refused:", () => {
+describe("is rejected:", () => {
   const cases: [string, AnyKind, Fields, string[]][] = [
     [
-      "a config map's key that is no file name",
+      "a config map key that is not a valid file name",
       configMapKind,
       { data: { "a/b": "x" } },
       [
@@ -68,7 +68,7 @@ describe("is refused:", () => {
       ],
     ],
     [
-      "a config map's key in both places",
+      "a config map key in both data and binaryData",
       configMapKind,
       { data: { a: "x" }, binaryData: { a: "" } },
       ['data[a]: Invalid value: "a": duplicate of key present in binaryData'],
@@ -92,13 +92,13 @@ describe("is refused:", () => {
       ["data[tls.key]: Required value"],
     ],
     [
-      "a secret for a registry that is no JSON",
+      "a secret for a registry that is not JSON",
       secretKind,
       { type: "kubernetes.io/dockerconfigjson", stringData: { ".dockerconfigjson": "password" } },
       ['data[.dockerconfigjson]: Invalid value: "<secret contents redacted>": must be valid JSON'],
     ],
     [
-      "a token of no service account",
+      "a token secret without a service account name",
       secretKind,
       { type: "kubernetes.io/service-account-token" },
       ["metadata.annotations[kubernetes.io/service-account.name]: Required value"],
@@ -110,7 +110,7 @@ describe("is refused:", () => {
       ["spec.taints[0].effect: Required value"],
     ],
     [
-      "one taint twice",
+      "a duplicate taint",
       nodeKind,
       {
         spec: {
@@ -123,19 +123,19 @@ describe("is refused:", () => {
       ['spec.taints[1]: Duplicate value: "a:NoSchedule"'],
     ],
     [
-      "a node's network that is none",
+      "an invalid pod CIDR",
       nodeKind,
       { spec: { podCIDRs: ["x"] } },
       ['spec.podCIDRs[0]: Invalid value: "x": must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)'],
     ],
     [
-      "a lease of no time",
+      "a lease with a duration of zero",
       leaseKind,
       { spec: { leaseDurationSeconds: 0 } },
       ["spec.leaseDurationSeconds: Invalid value: 0: must be greater than 0"],
     ],
     [
-      "a binding to nothing",
+      "a binding without a node",
       bindingKind,
       { target: { kind: "Pod" } },
       ['target.kind: Unsupported value: "Pod": supported values: "<empty>", "Node"', "target.name: Required value"],
@@ -147,14 +147,14 @@ describe("is refused:", () => {
       ["subsets[0]: Required value: must specify `addresses` or `notReadyAddresses`"],
     ],
     [
-      "endpoints on the machine itself",
+      "endpoints with a loopback address",
       endpointsKind,
       { subsets: [{ addresses: [{ ip: "127.0.0.1" }] }] },
       [
         'subsets[0].addresses[0].ip: Invalid value: "127.0.0.1": may not be in the loopback range (127.0.0.0/8, ::1/128)',
       ],
     ],
-    ["an endpoint slice of no type", endpointSliceKind, {}, ["addressType: Required value"]],
+    ["an endpoint slice without an address type", endpointSliceKind, {}, ["addressType: Required value"]],
     [
       "an endpoint without an address",
       endpointSliceKind,
@@ -162,7 +162,7 @@ describe("is refused:", () => {
       ["endpoints[0].addresses: Required value: must contain at least 1 address"],
     ],
     [
-      "an endpoint of another type",
+      "an endpoint of the wrong IP family",
       endpointSliceKind,
       { addressType: "IPv4", endpoints: [{ addresses: ["fd00::1"] }] },
       ['endpoints[0].addresses[0]: Invalid value: "fd00::1": must be a valid IPv4 address'],
@@ -180,7 +180,7 @@ describe("is refused:", () => {
       ['involvedObject.namespace: Invalid value: "other": does not match event.namespace'],
     ],
     [
-      "an event that nobody reports",
+      "an event without a reporting component",
       eventKind,
       { involvedObject: { kind: "Node" }, eventTime: "2026-11-23T21:00:00.000000Z", action: "a", reason: "b" },
       [
@@ -201,41 +201,41 @@ describe("is refused:", () => {
 });
 
 describe("an update", () => {
-  test("leaves a sealed config map as it is", () => {
+  test("cannot change the data of an immutable config map", () => {
     const before = { immutable: true, data: { a: "x" } };
     expect(updateProblems(configMapKind, before, { ...before, metadata: { labels: { a: "b" } } })).toEqual([]);
     expect(updateProblems(configMapKind, before, { data: { a: "y" } })).toEqual([
-      `immutable: Forbidden: ${sealed}`,
-      `data: Forbidden: ${sealed}`,
+      `immutable: Forbidden: ${immutableError}`,
+      `data: Forbidden: ${immutableError}`,
     ]);
     expect(updateProblems(configMapKind, { data: { a: "x" } }, { immutable: true, data: { a: "y" } })).toEqual([]);
   });
 
-  test("leaves a secret's type and what it sealed", () => {
+  test("cannot change a secret's type, or its immutable data", () => {
     expect(updateProblems(secretKind, { type: "a" }, { type: "b" })).toEqual([
       'type: Invalid value: "b": field is immutable',
     ]);
     const before = { immutable: true, stringData: { a: "x" } };
     expect(updateProblems(secretKind, before, { immutable: true, stringData: { a: "y" } })).toEqual([
-      `data: Forbidden: ${sealed}`,
+      `data: Forbidden: ${immutableError}`,
     ]);
   });
 
-  test("leaves a slice's address type", () =>
+  test("cannot change a slice's address type", () =>
     expect(updateProblems(endpointSliceKind, { addressType: "IPv4" }, { addressType: "IPv6" })).toEqual([
       'addressType: Invalid value: "IPv6": field is immutable',
     ]));
 
-  test("gives a node its network once", () => {
+  test("can set a node's pod CIDR only once", () => {
     const cidr = (range: string) => ({ spec: { podCIDRs: [range] } });
     expect(updateProblems(nodeKind, {}, cidr("10.42.0.0/24"))).toEqual([]);
-    const refused = ['spec.podCIDRs: Forbidden: node updates may not change podCIDR except from "" to valid'];
-    expect(updateProblems(nodeKind, cidr("10.42.0.0/24"), cidr("10.42.1.0/24"))).toEqual(refused);
+    const rejected = ['spec.podCIDRs: Forbidden: node updates may not change podCIDR except from "" to valid'];
+    expect(updateProblems(nodeKind, cidr("10.42.0.0/24"), cidr("10.42.1.0/24"))).toEqual(rejected);
     const older = { spec: { podCIDR: "10.42.1.0/24", podCIDRs: ["10.42.0.0/24"] } };
-    expect(updateProblems(nodeKind, cidr("10.42.0.0/24"), older)).toEqual(refused);
+    expect(updateProblems(nodeKind, cidr("10.42.0.0/24"), older)).toEqual(rejected);
   });
 
-  test("does not take a namespace's finalizer away", () => {
+  test("cannot remove a namespace's finalizer", () => {
     const { object } = updated(namespaceKind, {}, { spec: { finalizers: [] } });
     expect(object.spec?.finalizers).toEqual(["kubernetes"]);
     expect(object.metadata?.labels).toEqual({ "kubernetes.io/metadata.name": "web" });

@@ -13,7 +13,7 @@ export interface VersionsOptions {
   readonly group: string;
   readonly plural: string;
   readonly storedVersion: string;
-  readonly lookVersion?: string;
+  readonly controllerVersion?: string;
   /** The schemas of all versions, served or not, by apiVersion. */
   readonly schemas: ReadonlyMap<string, JsonSchema>;
   /** Undefined for the strategy None, which changes only the apiVersion. */

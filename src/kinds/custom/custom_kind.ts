@@ -12,10 +12,10 @@ import {
 } from "../kind.ts";
 import { TypeMismatch } from "../machinery/check.ts";
 import { type FieldError, invalidValue, StatusError } from "../meta/status_error.ts";
+import type { SchemaCompiler } from "./compiler.ts";
 import { type Converter, customVersions } from "./conversion.ts";
 import { setDefaults } from "./defaulting.ts";
 import { rootDescriptor } from "./descriptor.ts";
-import type { SchemaEngine } from "./engine.ts";
 import { fieldAt, setFieldAt } from "./field_path.ts";
 import { type ObjectCheck, validateObject, validateStatusPart } from "./object_validation.ts";
 import { printerColumns } from "./printer_columns.ts";
@@ -36,49 +36,51 @@ export function customKinds(definition: Definition, serving: ServingOptions = {}
   const apiVersion = ({ name }: Version) => apiVersionOf(group, name);
   const storage = all.find((version) => version.storage) ?? all[0];
   if (storage === undefined) return [];
-  const going = definition.metadata.deletionTimestamp !== undefined;
+  const isTerminating = definition.metadata.deletionTimestamp !== undefined;
   const versions = customVersions({
     group,
     plural,
     storedVersion: apiVersion(storage),
-    ...(storage.served || going ? {} : { lookVersion: apiVersion(all.find(({ served }) => served) ?? storage) }),
-    schemas: new Map(all.map((version) => [apiVersion(version), schemaOf(version) ?? anything])),
+    ...(storage.served || isTerminating
+      ? {}
+      : { controllerVersion: apiVersion(all.find(({ served }) => served) ?? storage) }),
+    schemas: new Map(all.map((version) => [apiVersion(version), schemaOf(version) ?? openSchema])),
     converter: serving.converter,
   });
   return all
-    .filter((version) => version.served || (going && version === storage))
+    .filter((version) => version.served || (isTerminating && version === storage))
     .map((version) => kindOf(definition, version, versions, serving));
 }
 
 /** Dependencies that only the API server provides. */
 export interface ServingOptions {
   /** If absent, patterns and CEL rules are not checked. */
-  readonly engine?: SchemaEngine | undefined;
+  readonly compiler?: SchemaCompiler | undefined;
   /** If absent, conversion changes only the apiVersion. */
   readonly converter?: Converter | undefined;
   /** Replaces `compiler` for Wherry's built-in CRDs, so that the compiler is loaded only on the first write. */
-  readonly loadEngine?: (() => Promise<SchemaEngine>) | undefined;
+  readonly loadCompiler?: (() => Promise<SchemaCompiler>) | undefined;
 }
 
-const anything: JsonSchema = { type: "object", "x-kubernetes-preserve-unknown-fields": true };
+const openSchema: JsonSchema = { type: "object", "x-kubernetes-preserve-unknown-fields": true };
 
 function kindOf(
   definition: Definition,
   version: Version,
   versions: Versions,
-  { loadEngine, ...serving }: ServingOptions,
+  { loadCompiler, ...serving }: ServingOptions,
 ): AnyKind {
-  let { engine } = serving;
+  let { compiler } = serving;
   const { group, scope } = definition.spec;
   const names = definition.status.acceptedNames ?? definition.spec.names;
   const { kind, plural } = names;
   const { subresources } = version;
-  const schema = schemaOf(version) ?? anything;
+  const schema = schemaOf(version) ?? openSchema;
   const apiVersion = apiVersionOf(group, version.name);
   // Compiled on the first write.
   let compiled: ObjectCheck | undefined;
   const check = () => {
-    compiled ??= { schema, engine, rules: engine?.rules(schema) };
+    compiled ??= { schema, compiler, rules: compiler?.rules(schema) };
     return compiled;
   };
   return {
@@ -102,10 +104,10 @@ function kindOf(
     selectableFields: selectableFields(version),
     custom: {
       definition: definition.metadata.name,
-      ...(loadEngine && {
+      ...(loadCompiler && {
         builtIn: {
-          async prepareToCheck() {
-            engine ??= await loadEngine();
+          async prepareValidation() {
+            compiler ??= await loadCompiler();
           },
         },
       }),

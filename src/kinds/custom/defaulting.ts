@@ -23,18 +23,18 @@ export function setDefaults(schema: JsonSchema | undefined, value: unknown): boo
   }
   if (!isRecord(value)) return false;
   for (const [name, property] of Object.entries(schema.properties ?? {}))
-    changed = settle(value, name, property) || changed;
+    changed = defaultField(value, name, property) || changed;
   // `additionalProperties: true` has no schema for its values, so nulls are kept.
   const values = schema.additionalProperties === true ? undefined : valuesOf(schema);
   if (values === undefined) return changed;
   for (const name of Object.keys(value)) {
     if (own(schema.properties, name) !== undefined) continue;
-    changed = (value[name] === null ? settle(value, name, values) : setDefaults(values, value[name])) || changed;
+    changed = (value[name] === null ? defaultField(value, name, values) : setDefaults(values, value[name])) || changed;
   }
   return changed;
 }
 
-function settle(object: JsonObject, name: string, schema: JsonSchema): boolean {
+function defaultField(object: JsonObject, name: string, schema: JsonSchema): boolean {
   const present = own(object, name);
   const missing = present === undefined || (present === null && mayNotBeNull(schema));
   const fills = missing && schema.default !== undefined;
@@ -48,19 +48,19 @@ function mayNotBeNull(schema: JsonSchema): boolean {
   return schema.nullable !== true;
 }
 
-const known = new WeakMap<JsonSchema, boolean>();
+const hasDefaultsCache = new WeakMap<JsonSchema, boolean>();
 
 /** Whether the schema has any defaults. Most do not, so reads can skip copying the object. */
 export function hasDefaults(schema: JsonSchema | undefined): boolean {
   if (schema === undefined) return false;
-  let found = known.get(schema);
+  let found = hasDefaultsCache.get(schema);
   if (found === undefined) {
     found =
       schema.default !== undefined ||
       hasDefaults(itemsOf(schema)) ||
       hasDefaults(valuesOf(schema)) ||
       Object.values(schema.properties ?? {}).some(hasDefaults);
-    known.set(schema, found);
+    hasDefaultsCache.set(schema, found);
   }
   return found;
 }

@@ -10,7 +10,7 @@ import { validateObject } from "./object_validation.ts";
 import { prune } from "./prune.ts";
 import { schemaProblems } from "./schema_validation.ts";
 
-const engine = await loadSchemaCompiler();
+const compiler = await loadSchemaCompiler();
 
 /** Few distinct names and values, so that generated objects often match generated schemas. */
 const name = fc.constantFrom("a", "b", "metadata", "kind", "__proto__", "constructor");
@@ -60,10 +60,10 @@ const { schema } = fc.letrec<{ schema: JsonSchema; some: readonly JsonSchema[] }
   ),
 }));
 
-test("whatever a schema and an object say, nothing throws, and doing it again changes nothing", () => {
+test("pruning, defaulting and validation never throw unexpectedly, and pruning and defaulting are idempotent", () => {
   fc.assert(
     fc.property(schema, value, (anySchema, anyValue) => {
-      schemaProblems(anySchema, "schema", { status: true, engine });
+      schemaProblems(anySchema, "schema", { status: true, compiler });
       let pruned: unknown;
       try {
         pruned = prune(anySchema, anyValue).object;
@@ -78,13 +78,13 @@ test("whatever a schema and an object say, nothing throws, and doing it again ch
       const again = structuredClone(filled);
       expect(setDefaults(anySchema, again)).toBe(false);
       expect(again).toEqual(filled);
-      validateObject({ schema: anySchema, engine, rules: engine.rules(anySchema) }, filled, anyValue);
+      validateObject({ schema: anySchema, compiler, rules: compiler.rules(anySchema) }, filled, anyValue);
     }),
     { numRuns: 60 },
   );
 });
 
-test("a definition of whatever JSON is read or refused", () => {
+test("a CRD with arbitrary JSON as its schema is decoded or rejected with a Status error", () => {
   fc.assert(
     fc.property(fc.oneof(value, schema), (openAPIV3Schema) => {
       const versions = [{ name: "v1", served: true, storage: true, schema: { openAPIV3Schema } }];

@@ -5,7 +5,7 @@ import { dns1035LabelProblems } from "../machinery/names.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { validateMetadata } from "../meta/metadata_validation.ts";
 import { type FieldError, fieldErrors, invalidValue, requiredValue } from "../meta/status_error.ts";
-import type { ObjectRules, SchemaEngine } from "./engine.ts";
+import type { ObjectRules, SchemaCompiler } from "./compiler.ts";
 import { type JsonObject, own } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
@@ -21,15 +21,15 @@ const blocking: readonly FieldError["reason"][] = [
 
 export interface ObjectCheck {
   readonly schema: JsonSchema;
-  readonly engine: SchemaEngine | undefined;
+  readonly compiler: SchemaCompiler | undefined;
   readonly rules: ObjectRules | undefined;
 }
 
 /** Validates a defaulted custom resource, except for its top-level metadata. `old` is absent on create. */
 export function validateObject(check: ObjectCheck, object: unknown, old?: unknown): FieldError[] {
-  const { schema, engine } = check;
+  const { schema, compiler } = check;
   return withRules(check, object, old, [
-    ...validateValue(schema, object, { old, engine }),
+    ...validateValue(schema, object, { old, compiler }),
     ...validateEmbedded(schema, object, ""),
     ...listErrors(schema, object, old),
   ]);
@@ -39,7 +39,7 @@ export function validateObject(check: ObjectCheck, object: unknown, old?: unknow
 export function validateStatusPart(check: ObjectCheck, object: JsonObject, old: JsonObject): FieldError[] {
   const schema = own(check.schema.properties, "status");
   if (schema === undefined || object.status === undefined) return withRules(check, object, old, []);
-  const errors = validateValue(schema, object.status, { old: old.status, engine: check.engine });
+  const errors = validateValue(schema, object.status, { old: old.status, compiler: check.compiler });
   return withRules(check, object, old, [
     ...errors.map((error) => ({ ...error, field: error.field === "<nil>" ? "status" : `status.${error.field}` })),
     ...validateEmbedded(schema, object.status, "status"),

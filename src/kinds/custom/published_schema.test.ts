@@ -5,7 +5,7 @@ import { publishedSchema } from "./published_schema.ts";
 const text = { type: "string" };
 const common = { apiVersion: text, kind: text, metadata: { $ref: "#/meta" } };
 
-test("an object within the object has a kind and metadata too", () => {
+test("an embedded resource gets apiVersion, kind and metadata", () => {
   const template: JsonSchema = { type: "object", "x-kubernetes-embedded-resource": true, properties: { spec: text } };
   const schema: JsonSchema = { type: "object", properties: { list: { type: "array", items: template } } };
   const items = { ...template, required: ["kind", "apiVersion"], properties: { spec: text, ...common } };
@@ -15,7 +15,7 @@ test("an object within the object has a kind and metadata too", () => {
   });
 });
 
-test("version 2 is told what it can say, and nothing of fields that may be anything", () => {
+test("OpenAPI v2 omits unsupported keywords, and the properties of nullable and open objects", () => {
   const open = { "x-kubernetes-preserve-unknown-fields": true };
   const schema: JsonSchema = {
     type: "object",
@@ -41,7 +41,7 @@ test("version 2 is told what it can say, and nothing of fields that may be anyth
   expect(publishedSchema({ ...schema, ...open, description: "All." }, common, 2)).toEqual({ type: "object" });
 });
 
-test("a schema as deep as a request may be is published in time that grows with its size", () => {
+test("a deeply nested schema is published in linear time", () => {
   let schema: JsonSchema = { type: "string" };
   for (let depth = 0; depth < 500; depth++) schema = { type: "array", items: schema };
   expect(JSON.stringify(publishedSchema({ type: "object", properties: { schema } }, common, 3))).toContain("string");

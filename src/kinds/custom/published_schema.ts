@@ -17,7 +17,7 @@ export function publishedSchema(
   const selectable = fields.length > 0 ? { "x-kubernetes-selectable-fields": fields } : {};
   // OpenAPI v2 clients reject fields that are not listed, so an open schema is published without properties.
   if (version === 2 && isOpen(schema)) return { type: "object", ...selectable };
-  const { properties, ...rest } = withEmbedded(version === 2 ? withoutNews(schema) : schema, objectFields, version);
+  const { properties, ...rest } = withEmbedded(version === 2 ? toOpenApiV2(schema) : schema, objectFields, version);
   return { ...rest, type: "object", ...selectable, properties: { ...properties, ...objectFields } };
 }
 
@@ -45,7 +45,7 @@ function withEmbedded(schema: JsonSchema, objectFields: Json, version: 2 | 3): J
 /**
  * Removes the keywords that OpenAPI v2 lacks. A nullable or open schema loses its type, so that it accepts any value.
  */
-function withoutNews(schema: JsonSchema): JsonSchema {
+function toOpenApiV2(schema: JsonSchema): JsonSchema {
   const { allOf: _all, anyOf: _any, oneOf: _one, not: _not, nullable, ...rest } = schema;
   const { properties, items: _items, additionalProperties, type, required, ...plain } = rest;
   const item = itemsOf(schema);
@@ -60,10 +60,10 @@ function withoutNews(schema: JsonSchema): JsonSchema {
       ? {}
       : {
           properties: Object.fromEntries(
-            Object.entries(properties).map(([name, property]) => [name, withoutNews(property)]),
+            Object.entries(properties).map(([name, property]) => [name, toOpenApiV2(property)]),
           ),
         }),
-    ...(item === undefined ? {} : { items: withoutNews(item) }),
-    ...(typeof additionalProperties === "object" ? { additionalProperties: withoutNews(additionalProperties) } : {}),
+    ...(item === undefined ? {} : { items: toOpenApiV2(item) }),
+    ...(typeof additionalProperties === "object" ? { additionalProperties: toOpenApiV2(additionalProperties) } : {}),
   };
 }

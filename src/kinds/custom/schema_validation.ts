@@ -8,7 +8,7 @@ import {
   notSupportedValue,
   requiredValue,
 } from "../meta/status_error.ts";
-import type { SchemaEngine } from "./engine.ts";
+import type { SchemaCompiler } from "./compiler.ts";
 import { own } from "./json_value.ts";
 import { validateEmbedded } from "./object_validation.ts";
 import { itemsOf, prune, valuesOf } from "./prune.ts";
@@ -31,9 +31,9 @@ const allowedAtRoot = new Set([
 export function schemaProblems(
   schema: JsonSchema,
   path: string,
-  options: { readonly status: boolean; readonly engine?: SchemaEngine | undefined },
+  options: { readonly status: boolean; readonly compiler?: SchemaCompiler | undefined },
 ): FieldError[] {
-  const { status, engine } = options;
+  const { status, compiler } = options;
   const errors: FieldError[] = [];
   if (status && schema.type !== undefined && schema.type !== "object")
     errors.push(
@@ -54,13 +54,13 @@ export function schemaProblems(
   if (schema.nullable === true) errors.push(forbiddenValue(`${path}.nullable`, "nullable cannot be true at the root"));
   const structural = structuralProblems(schema, path);
   errors.push(...structural);
-  const patterns = engine === undefined ? [] : patternProblems(schema, path, engine);
+  const patterns = compiler === undefined ? [] : patternProblems(schema, path, compiler);
   errors.push(...patterns);
   if (structural.length === 0 && patterns.length === 0)
-    errors.push(...defaultProblems(schema, path, { root: true, inMetadata: false, engine }));
+    errors.push(...defaultProblems(schema, path, { root: true, inMetadata: false, compiler }));
   errors.push(...keywordProblems(schema, path, { root: true, inMetadata: false }));
   // Rules are compiled only if the rest of the schema is valid.
-  return engine === undefined || errors.length > 0 ? errors : [...engine.ruleProblems(schema, path)];
+  return compiler === undefined || errors.length > 0 ? errors : [...compiler.ruleProblems(schema, path)];
 }
 
 interface SchemaContext {
@@ -227,13 +227,13 @@ function keyProblems(keys: readonly string[], items: JsonSchema | undefined, pat
 interface DefaultContext {
   readonly root: boolean;
   readonly inMetadata: boolean;
-  readonly engine: SchemaEngine | undefined;
+  readonly compiler: SchemaCompiler | undefined;
 }
 
 /** Each default must be valid for its schema, and have no unknown fields. */
 function defaultProblems(schema: JsonSchema, path: string, context: DefaultContext): FieldError[] {
   const errors: FieldError[] = [];
-  const { engine } = context;
+  const { compiler } = context;
   const embedded = schema["x-kubernetes-embedded-resource"] === true;
   const preset = schema.default;
   if (preset !== undefined) {
@@ -242,7 +242,7 @@ function defaultProblems(schema: JsonSchema, path: string, context: DefaultConte
       errors.push(invalidValue(at, preset, "must not have unknown fields"));
     const found = [
       ...validateEmbedded(schema, preset, ""),
-      ...validateValue(schema, preset, { engine }),
+      ...validateValue(schema, preset, { compiler }),
       ...validateListTypes(schema, preset),
     ];
     for (const error of found)
@@ -252,16 +252,16 @@ function defaultProblems(schema: JsonSchema, path: string, context: DefaultConte
   if (items !== undefined) errors.push(...defaultProblems(items, `${path}.items`, { ...context, root: false }));
   for (const [name, property] of Object.entries(schema.properties ?? {})) {
     const inMetadata = context.inMetadata || ((context.root || embedded) && resourceFields.includes(name));
-    errors.push(...defaultProblems(property, `${path}.properties[${name}]`, { root: false, inMetadata, engine }));
+    errors.push(...defaultProblems(property, `${path}.properties[${name}]`, { root: false, inMetadata, compiler }));
   }
   return errors;
 }
 
-function patternProblems(schema: JsonSchema, path: string, engine: SchemaEngine): FieldError[] {
+function patternProblems(schema: JsonSchema, path: string, compiler: SchemaCompiler): FieldError[] {
   const errors: FieldError[] = [];
   if (schema.pattern !== undefined && schema.pattern !== "")
     try {
-      engine.pattern(schema.pattern);
+      compiler.pattern(schema.pattern);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       errors.push(
@@ -278,6 +278,6 @@ function patternProblems(schema: JsonSchema, path: string, engine: SchemaEngine)
     ...junctors(schema),
   ];
   for (const [part, step] of parts)
-    if (part !== undefined) errors.push(...patternProblems(part, `${path}.${step}`, engine));
+    if (part !== undefined) errors.push(...patternProblems(part, `${path}.${step}`, compiler));
   return errors;
 }

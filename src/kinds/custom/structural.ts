@@ -23,8 +23,8 @@ function invariants(schema: JsonSchema, level: Level, path: string): FieldError[
   const errors: FieldError[] = [];
   const { type = "", properties = {} } = schema;
   const embedded = schema["x-kubernetes-embedded-resource"] === true;
-  const keeps = schema["x-kubernetes-preserve-unknown-fields"] === true;
-  const mixed = schema["x-kubernetes-int-or-string"] === true;
+  const preservesUnknown = schema["x-kubernetes-preserve-unknown-fields"] === true;
+  const isIntOrString = schema["x-kubernetes-int-or-string"] === true;
   const items = itemsOf(schema);
   if (type === "array" && items === undefined) errors.push(requiredValue(`${path}.items`, "must be specified"));
   if (items !== undefined) errors.push(...invariants(items, "item", `${path}.items`));
@@ -38,8 +38,9 @@ function invariants(schema: JsonSchema, level: Level, path: string): FieldError[
       errors.push(...invariants(schema.additionalProperties, "field", at));
   }
   const preserve = `${path}.x-kubernetes-preserve-unknown-fields`;
-  if (mixed && keeps) errors.push(invalidValue(preserve, true, "must be false if x-kubernetes-int-or-string is true"));
-  if (mixed && embedded)
+  if (isIntOrString && preservesUnknown)
+    errors.push(invalidValue(preserve, true, "must be false if x-kubernetes-int-or-string is true"));
+  if (isIntOrString && embedded)
     errors.push(
       invalidValue(
         `${path}.x-kubernetes-embedded-resource`,
@@ -47,16 +48,16 @@ function invariants(schema: JsonSchema, level: Level, path: string): FieldError[
         "must be false if x-kubernetes-int-or-string is true",
       ),
     );
-  errors.push(...typeErrors(type, { level, path, embedded, untyped: mixed || keeps }));
+  errors.push(...typeErrors(type, { level, path, embedded, untyped: isIntOrString || preservesUnknown }));
   if (level === "root" || embedded) errors.push(...resourceErrors(properties, level, path));
-  if (embedded && !keeps && Object.keys(properties).length === 0)
+  if (embedded && !preservesUnknown && Object.keys(properties).length === 0)
     errors.push(
       requiredValue(
         `${path}.properties`,
         "must not be empty if x-kubernetes-embedded-resource is true without x-kubernetes-preserve-unknown-fields",
       ),
     );
-  errors.push(...judgements(schema, level, path));
+  errors.push(...junctorErrors(schema, level, path));
   return errors;
 }
 
@@ -67,7 +68,7 @@ interface SchemaContext {
   readonly untyped: boolean;
 }
 
-const absent: Readonly<Record<Level, string>> = {
+const missingTypeMessages: Readonly<Record<Level, string>> = {
   root: "must not be empty at the root",
   item: "must not be empty for specified array items",
   field: "must not be empty for specified object fields",
@@ -79,7 +80,7 @@ function typeErrors(type: string, { level, path, embedded, untyped }: SchemaCont
     const detail = "must be object if x-kubernetes-embedded-resource is true";
     return [type === "" ? requiredValue(at, detail) : invalidValue(at, type, detail)];
   }
-  if (type === "") return untyped ? [] : [requiredValue(at, absent[level])];
+  if (type === "") return untyped ? [] : [requiredValue(at, missingTypeMessages[level])];
   return level === "root" && type !== "object" ? [invalidValue(at, type, "must be object at the root")] : [];
 }
 
@@ -109,20 +110,22 @@ function resourceErrors(properties: Readonly<Record<string, JsonSchema>>, level:
 }
 
 /** allOf, anyOf, oneOf and not may contain only value validations, except for the standard int-or-string pattern. */
-function judgements(schema: JsonSchema, level: Level, path: string): FieldError[] {
+function junctorErrors(schema: JsonSchema, level: Level, path: string): FieldError[] {
   const { allOf = [], anyOf = [], oneOf = [], not } = schema;
-  const spelled = sameValue(anyOf, intOrString);
+  const isIntOrStringPattern = sameValue(anyOf, intOrString);
   return [
-    ...(spelled ? [] : anyOf.flatMap((one, at) => judgement(one, level, `${path}.anyOf[${at}]`))),
+    ...(isIntOrStringPattern
+      ? []
+      : anyOf.flatMap((one, at) => nestedValidationErrors(one, level, `${path}.anyOf[${at}]`))),
     ...allOf.flatMap((one, at) =>
-      judgement(
+      nestedValidationErrors(
         at === 0 && sameValue(one.anyOf, intOrString) ? { ...one, anyOf: [] } : one,
         level,
         `${path}.allOf[${at}]`,
       ),
     ),
-    ...oneOf.flatMap((one, at) => judgement(one, level, `${path}.oneOf[${at}]`)),
-    ...(not === undefined ? [] : judgement(not, level, `${path}.not`)),
+    ...oneOf.flatMap((one, at) => nestedValidationErrors(one, level, `${path}.oneOf[${at}]`)),
+    ...(not === undefined ? [] : nestedValidationErrors(not, level, `${path}.not`)),
   ];
 }
 
@@ -141,12 +144,12 @@ const forbidden: readonly [keyof JsonSchema, string][] = [
   ["x-kubernetes-map-type", "must be undefined to be structural"],
 ];
 
-function judgement(schema: JsonSchema, level: Level, path: string): FieldError[] {
-  const errors = judgements(schema, level, path);
+function nestedValidationErrors(schema: JsonSchema, level: Level, path: string): FieldError[] {
+  const errors = junctorErrors(schema, level, path);
   const items = itemsOf(schema);
-  if (items !== undefined) errors.push(...judgement(items, level, `${path}.items`));
+  if (items !== undefined) errors.push(...nestedValidationErrors(items, level, `${path}.items`));
   for (const [name, property] of Object.entries(schema.properties ?? {}))
-    errors.push(...judgement(property, "field", `${path}.properties[${name}]`));
+    errors.push(...nestedValidationErrors(property, "field", `${path}.properties[${name}]`));
   for (const [keyword, detail] of forbidden) {
     const value = schema[keyword];
     const empty =
@@ -161,24 +164,32 @@ function judgement(schema: JsonSchema, level: Level, path: string): FieldError[]
 /**
  * A field in the root's allOf, anyOf, oneOf or not must also be declared outside them. Kubernetes checks only the root.
  */
-function completeness(judge: JsonSchema, schema: JsonSchema, at: string, judgePath: string): FieldError[] {
-  const { allOf = [], anyOf = [], oneOf = [], not } = judge;
+function completeness(nested: JsonSchema, schema: JsonSchema, at: string, nestedPath: string): FieldError[] {
+  const { allOf = [], anyOf = [], oneOf = [], not } = nested;
   return [
-    ...(not === undefined ? [] : described(not, schema, at, `${judgePath}.not`)),
-    ...allOf.flatMap((one, index) => described(one, schema, at, `${judgePath}.allOf[${index}]`)),
-    ...anyOf.flatMap((one, index) => described(one, schema, at, `${judgePath}.anyOf[${index}]`)),
-    ...oneOf.flatMap((one, index) => described(one, schema, at, `${judgePath}.oneOf[${index}]`)),
+    ...(not === undefined ? [] : undeclaredFieldErrors(not, schema, at, `${nestedPath}.not`)),
+    ...allOf.flatMap((one, index) => undeclaredFieldErrors(one, schema, at, `${nestedPath}.allOf[${index}]`)),
+    ...anyOf.flatMap((one, index) => undeclaredFieldErrors(one, schema, at, `${nestedPath}.anyOf[${index}]`)),
+    ...oneOf.flatMap((one, index) => undeclaredFieldErrors(one, schema, at, `${nestedPath}.oneOf[${index}]`)),
   ];
 }
 
-function described(judge: JsonSchema, schema: JsonSchema | undefined, at: string, judgePath: string): FieldError[] {
-  if (schema === undefined) return [requiredValue(at, `because it is defined in ${judgePath}`)];
-  const errors = completeness(judge, schema, at, judgePath);
-  const items = itemsOf(judge);
-  if (items !== undefined) errors.push(...described(items, itemsOf(schema), `${at}.items`, `${judgePath}.items`));
-  for (const [name, property] of Object.entries(judge.properties ?? {})) {
+function undeclaredFieldErrors(
+  nested: JsonSchema,
+  schema: JsonSchema | undefined,
+  at: string,
+  nestedPath: string,
+): FieldError[] {
+  if (schema === undefined) return [requiredValue(at, `because it is defined in ${nestedPath}`)];
+  const errors = completeness(nested, schema, at, nestedPath);
+  const items = itemsOf(nested);
+  if (items !== undefined)
+    errors.push(...undeclaredFieldErrors(items, itemsOf(schema), `${at}.items`, `${nestedPath}.items`));
+  for (const [name, property] of Object.entries(nested.properties ?? {})) {
     const step = `properties[${name}]`;
-    errors.push(...described(property, own(schema.properties, name), `${at}.${step}`, `${judgePath}.${step}`));
+    errors.push(
+      ...undeclaredFieldErrors(property, own(schema.properties, name), `${at}.${step}`, `${nestedPath}.${step}`),
+    );
   }
   return errors;
 }

@@ -3,15 +3,15 @@ import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { fieldErrors } from "../meta/status_error.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
 
-const of = (properties: Readonly<Record<string, JsonSchema>>, more: JsonSchema = {}): JsonSchema => ({
+const objectOf = (properties: Readonly<Record<string, JsonSchema>>, more: JsonSchema = {}): JsonSchema => ({
   type: "object",
   properties,
   ...more,
 });
-const verdict = (schema: JsonSchema, value: unknown, old?: unknown) =>
+const problems = (schema: JsonSchema, value: unknown, old?: unknown) =>
   validateValue(schema, value, { old }).map(({ field, message }) => `${field}: ${message}`);
 
-describe("a value of a custom resource is refused in Kubernetes' words", () => {
+describe("a value of a custom resource is rejected with Kubernetes' message", () => {
   const cases: [string, JsonSchema, unknown, string][] = [
     ["type", { type: "integer" }, "x", 'v: Invalid value: "string": v in body must be of type integer: "string"'],
     [
@@ -62,7 +62,7 @@ describe("a value of a custom resource is refused in Kubernetes' words", () => {
     ["minItems", { type: "array", minItems: 1 }, [], "v: Invalid value: 0: v in body should have at least 1 items"],
     ["maxItems", { type: "array", maxItems: 1 }, [1, 2], "v: Too many: 2: must have at most 1 item"],
     ["maxProperties", { type: "object", maxProperties: 0 }, { a: 1 }, "v: Too many: 1: must have at most 0 items"],
-    ["required", of({}, { required: ["a"] }), {}, "v.a: Required value"],
+    ["required", objectOf({}, { required: ["a"] }), {}, "v.a: Required value"],
     [
       "not",
       { type: "string", not: { enum: ["a"] } },
@@ -71,50 +71,50 @@ describe("a value of a custom resource is refused in Kubernetes' words", () => {
     ],
   ];
   for (const [what, schema, value, text] of cases)
-    test(what, () => expect(verdict(of({ v: schema }), { v: value })).toEqual([text]));
+    test(what, () => expect(problems(objectOf({ v: schema }), { v: value })).toEqual([text]));
 
-  test("oneOf tells how many fit, and what is wrong with the nearest", () => {
+  test("oneOf reports the number of matches, and the errors of the closest alternative", () => {
     const oneOf = [{ required: ["a"] }, { required: ["b"] }];
-    expect(verdict(of({ v: { type: "object", oneOf } }), { v: { a: 1, b: 2 } })).toEqual([
+    expect(problems(objectOf({ v: { type: "object", oneOf } }), { v: { a: 1, b: 2 } })).toEqual([
       '<nil>: Invalid value: "": "v" must validate one and only one schema (oneOf). Found 2 valid alternatives',
     ]);
-    expect(verdict(of({ v: { type: "object", oneOf } }), { v: {} })).toEqual([
+    expect(problems(objectOf({ v: { type: "object", oneOf } }), { v: {} })).toEqual([
       '<nil>: Invalid value: "": "v" must validate one and only one schema (oneOf). Found none valid',
       "v.a: Required value",
     ]);
   });
 
-  test("values in lists and maps are named by their place", () => {
-    const schema = of({
-      list: { type: "array", items: of({ n: { type: "integer" } }) },
+  test("errors in lists and maps include the index or key", () => {
+    const schema = objectOf({
+      list: { type: "array", items: objectOf({ n: { type: "integer" } }) },
       map: { additionalProperties: { type: "string" } },
     });
-    expect(verdict(schema, { list: [{}, { n: "x" }], map: { k: 1 } }).map((text) => text.split(":")[0])).toEqual([
+    expect(problems(schema, { list: [{}, { n: "x" }], map: { k: 1 } }).map((text) => text.split(":")[0])).toEqual([
       "list[1].n",
       "map.k",
     ]);
   });
 });
 
-test("what is right passes", () => {
-  const schema = of({
+test("valid values are accepted", () => {
+  const schema = objectOf({
     n: { type: "number", multipleOf: 0.1 },
     s: { type: "string", format: "date-time", nullable: true },
     p: { "x-kubernetes-int-or-string": true },
     whatever: { type: "string", format: "something-new" },
   });
-  expect(verdict(schema, { n: 0.3, s: "2026-01-02T03:04:05Z", p: "50%", whatever: "x" })).toEqual([]);
-  expect(verdict(schema, { n: 3, s: null, p: 8080 })).toEqual([]);
+  expect(problems(schema, { n: 0.3, s: "2026-01-02T03:04:05Z", p: "50%", whatever: "x" })).toEqual([]);
+  expect(problems(schema, { n: 3, s: null, p: 8080 })).toEqual([]);
 });
 
-test("alternatives that a value does not fit are no errors, however many there are", () => {
+test("failed anyOf alternatives do not count towards the error limit", () => {
   const schema: JsonSchema = { type: "array", items: { anyOf: [{ type: "integer" }, { type: "string" }] } };
   const ports = Array.from({ length: 5000 }, (_, at) => `port-${at}`);
   expect(fieldErrors(() => validateValue(schema, ports))).toEqual([]);
 });
 
-test("what an update leaves as it was is not complained about, also in lists that are maps", () => {
-  const item = of({ name: { type: "string" }, port: { type: "integer", maximum: 9 } });
+test("unchanged values are not validated on update, also in lists of type map", () => {
+  const item = objectOf({ name: { type: "string" }, port: { type: "integer", maximum: 9 } });
   const list: JsonSchema = {
     type: "array",
     items: item,
@@ -122,9 +122,9 @@ test("what an update leaves as it was is not complained about, also in lists tha
     "x-kubernetes-list-map-keys": ["name"],
   };
   const old = { ports: [{ name: "a", port: 99 }], n: 1 };
-  const schema = of({ ports: list, n: { type: "integer" } });
+  const schema = objectOf({ ports: list, n: { type: "integer" } });
   expect(
-    verdict(
+    problems(
       schema,
       {
         n: 2,
@@ -136,18 +136,18 @@ test("what an update leaves as it was is not complained about, also in lists tha
       old,
     ),
   ).toEqual([]);
-  expect(verdict(schema, { n: 2, ports: [{ name: "a", port: 98 }] }, old)).toHaveLength(1);
+  expect(problems(schema, { n: 2, ports: [{ name: "a", port: 98 }] }, old)).toHaveLength(1);
 });
 
-test("sets and maps hold each value once", () => {
+test("duplicates in lists of type set or map are rejected", () => {
   const set: JsonSchema = { type: "array", "x-kubernetes-list-type": "set", items: { type: "string" } };
   const map: JsonSchema = {
     type: "array",
     "x-kubernetes-list-type": "map",
     "x-kubernetes-list-map-keys": ["a", "b"],
-    items: of({}),
+    items: objectOf({}),
   };
-  const errors = validateListTypes(of({ set, map }), {
+  const errors = validateListTypes(objectOf({ set, map }), {
     set: ["x", "y", "x", "x"],
     map: [{ a: 1 }, { a: 1, b: 2 }, { a: 1, c: 3 }],
   });
@@ -157,9 +157,9 @@ test("sets and maps hold each value once", () => {
   ]);
 });
 
-test("a schema that would take hours with a large object is given up", () => {
+test("validation stops at the work limit", () => {
   const allOf = Array.from({ length: 300 }, () => ({ properties: { x: { minLength: 1 } } }));
-  const schema = of({ list: { type: "array", items: { type: "object", allOf } } });
+  const schema = objectOf({ list: { type: "array", items: { type: "object", allOf } } });
   const [error] = validateValue(
     schema,
     { list: Array.from({ length: 1_000 }, () => ({ x: "a" })) },

@@ -5,20 +5,20 @@ import { sameValue } from "../machinery/equality.ts";
 import { tooMany } from "../machinery/validation.ts";
 import type { FieldError } from "../meta/status_error.ts";
 import { duplicateValue, invalidValue, requiredValue, tooLongValue, withoutCounting } from "../meta/status_error.ts";
-import type { Pattern, SchemaEngine } from "./engine.ts";
+import type { Pattern, SchemaCompiler } from "./compiler.ts";
 import { formatOf } from "./formats.ts";
 import { type JsonObject, own } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 
 const errorLimit = 100;
 /** The limit on values visited, plus pattern characters and instructions. It amounts to a second or two. */
-const usualWorkLimit = 1_000_000;
+const defaultWorkLimit = 1_000_000;
 
 export interface ValueCheck {
   /** The previous value, on an update. Unchanged values are not validated (ratcheting, KEP-4008). */
   readonly old?: unknown;
   /** If absent, patterns are not checked. */
-  readonly engine?: SchemaEngine | undefined;
+  readonly compiler?: SchemaCompiler | undefined;
   /** The maximum number of values to visit, across all alternatives, before validation fails. */
   readonly workLimit?: number;
 }
@@ -30,24 +30,24 @@ export interface ValueCheck {
 export function validateValue(
   schema: JsonSchema,
   value: unknown,
-  { old, engine, workLimit = usualWorkLimit }: ValueCheck = {},
+  { old, compiler, workLimit = defaultWorkLimit }: ValueCheck = {},
 ): FieldError[] {
-  const run = new ValueRun(engine, workLimit);
+  const run = new ValueRun(compiler, workLimit);
   withoutCounting(() => run.value(schema, value, old, ""));
   return run.errors;
 }
 
-class Exhausted extends Error {
-  override readonly name = "Exhausted";
+class WorkLimitExceeded extends Error {
+  override readonly name = "WorkLimitExceeded";
 }
 
 class ValueRun {
   errors: FieldError[] = [];
-  readonly #engine: SchemaEngine | undefined;
+  readonly #compiler: SchemaCompiler | undefined;
   #workLeft: number;
 
-  constructor(engine: SchemaEngine | undefined, workLimit: number) {
-    this.#engine = engine;
+  constructor(compiler: SchemaCompiler | undefined, workLimit: number) {
+    this.#compiler = compiler;
     this.#workLeft = workLimit;
   }
 
@@ -56,7 +56,7 @@ class ValueRun {
     try {
       this.#value(schema, value, old, path);
     } catch (error) {
-      if (!(error instanceof Exhausted)) throw error;
+      if (!(error instanceof WorkLimitExceeded)) throw error;
       this.#add(
         invalidValue(
           path || "<nil>",
@@ -117,17 +117,17 @@ class ValueRun {
       if (maxLength !== undefined && length > maxLength) this.#add(tooLongValue(path, maxLength));
       if (length < minLength) this.#invalid(path, value, `should be at least ${minLength} chars long`);
     }
-    if (pattern !== undefined && this.#engine !== undefined && !this.#matches(this.#engine, pattern, value))
+    if (pattern !== undefined && this.#compiler !== undefined && !this.#matches(this.#compiler, pattern, value))
       this.#invalid(path, value, `should match '${pattern}'`);
     if (format === undefined || formatOf(format)?.(value) !== false) return;
     const text = `${path} in body must be of type ${format}: ${JSON.stringify(value)}`;
     this.#add({ ...invalidValue(path, value, text), reason: "FieldValueTypeInvalid" });
   }
 
-  #matches(engine: SchemaEngine, pattern: string, value: string): boolean {
+  #matches(compiler: SchemaCompiler, pattern: string, value: string): boolean {
     let compiled: Pattern;
     try {
-      compiled = engine.pattern(pattern);
+      compiled = compiler.pattern(pattern);
     } catch {
       // CRD validation rejects an invalid pattern. If one is stored anyway, it matches nothing.
       return false;
@@ -239,7 +239,7 @@ class ValueRun {
 
   #spend(units: number): void {
     this.#workLeft -= units;
-    if (this.#workLeft < 0) throw new Exhausted();
+    if (this.#workLeft < 0) throw new WorkLimitExceeded();
   }
 }
 
@@ -298,9 +298,9 @@ function listErrors(schema: JsonSchema, value: readonly unknown[], path: string)
     return repeated(value).map((at) => duplicateValue(`${path}[${at}]`, value[at]));
   if (schema["x-kubernetes-list-type"] !== "map") return [];
   const keys = schema["x-kubernetes-list-map-keys"] ?? [];
-  const stranger = value.findIndex((item) => item !== null && !isRecord(item));
-  if (stranger >= 0)
-    return [invalidValue(`${path}[${stranger}]`, value[stranger], "must be an object for an array of list-type map")];
+  const nonObject = value.findIndex((item) => item !== null && !isRecord(item));
+  if (nonObject >= 0)
+    return [invalidValue(`${path}[${nonObject}]`, value[nonObject], "must be an object for an array of list-type map")];
   const keysOf = value.map((item) =>
     Object.fromEntries(
       keys.flatMap((key) => (isRecord(item) && own(item, key) !== undefined ? [[key, own(item, key)]] : [])),

@@ -18,14 +18,14 @@ test("hints name each zone once, and at most eight", () => {
   ]);
 });
 
-test("a name as an address has a domain", () => {
+test("an FQDN address needs at least two labels", () => {
   expect(problems("FQDN", { addresses: ["db.example.com."] })).toEqual([]);
   expect(problems("FQDN", { addresses: ["db"] })).toEqual([
     'endpoints[0].addresses[0]: Invalid value: "db": should be a domain with at least two segments separated by dots',
   ]);
 });
 
-test("a lease prefers a holder only where there is a way to choose one", () => {
+test("a Lease's preferredHolder requires a valid strategy", () => {
   expect(createProblems(leaseKind, { spec: { preferredHolder: "boat" } })).toEqual([
     "spec.preferredHolder: Forbidden: may only be specified if `strategy` is defined",
   ]);

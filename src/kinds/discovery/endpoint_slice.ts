@@ -77,18 +77,18 @@ export const EndpointSlice = message("io.k8s.api.discovery.v1.EndpointSlice", {
 });
 export type EndpointSlice = Infer<typeof EndpointSlice>;
 
-const mostEndpoints = 1000;
-const mostAddresses = 100;
-const mostPorts = 20_000;
-const mostHints = 8;
-const mostTopologyLabels = 16;
+const maxEndpoints = 1000;
+const maxAddresses = 100;
+const maxPorts = 20_000;
+const maxHints = 8;
+const maxTopologyLabels = 16;
 
 function validateSlice({ addressType, endpoints, ports = [] }: EndpointSlice): Errors {
   const errors = checkOneOf(addressType, ["FQDN", "IPv4", "IPv6"], "addressType", "required");
-  if (endpoints.length > mostEndpoints) return [...errors, tooMany("endpoints", endpoints.length, mostEndpoints)];
+  if (endpoints.length > maxEndpoints) return [...errors, tooMany("endpoints", endpoints.length, maxEndpoints)];
   for (const [index, endpoint] of endpoints.entries())
     errors.push(...validateEndpoint(endpoint, addressType, `endpoints[${index}]`));
-  if (ports.length > mostPorts) return [...errors, tooMany("ports", ports.length, mostPorts)];
+  if (ports.length > maxPorts) return [...errors, tooMany("ports", ports.length, maxPorts)];
   const names = new Set<string>();
   for (const [index, { name = "", protocol, port, appProtocol }] of ports.entries()) {
     const at = `ports[${index}]`;
@@ -114,7 +114,7 @@ function checkDomainName(text: string, path: string): Errors {
 
 function checkHints(hints: readonly ForZone[] | undefined, check: NameCheck, path: string): Errors {
   if (hints === undefined) return [];
-  if (hints.length > mostHints) return [tooMany(path, hints.length, mostHints)];
+  if (hints.length > maxHints) return [tooMany(path, hints.length, maxHints)];
   return hints.flatMap(({ name }, index) => {
     const at = `${path}[${index}].name`;
     const twice = hints.findIndex((other) => other.name === name) < index;
@@ -126,7 +126,7 @@ function validateEndpoint(endpoint: Endpoint, addressType: string, path: string)
   const { addresses, hostname, nodeName, deprecatedTopology = {}, hints = {} } = endpoint;
   const errors: Errors = [];
   if (addresses.length === 0) errors.push(requiredValue(`${path}.addresses`, "must contain at least 1 address"));
-  if (addresses.length > mostAddresses) errors.push(tooMany(`${path}.addresses`, addresses.length, mostAddresses));
+  if (addresses.length > maxAddresses) errors.push(tooMany(`${path}.addresses`, addresses.length, maxAddresses));
   const seen = new Set<string>();
   for (const [index, address] of addresses.entries()) {
     const at = `${path}.addresses[${index}]`;
@@ -143,7 +143,7 @@ function validateEndpoint(endpoint: Endpoint, addressType: string, path: string)
   if (hostname !== undefined) errors.push(...checkDnsLabel(hostname, `${path}.hostname`));
   if (nodeName !== undefined) errors.push(...checkName(dnsSubdomainProblems, nodeName, `${path}.nodeName`));
   const labels = Object.keys(deprecatedTopology).length;
-  if (labels > mostTopologyLabels) errors.push(tooMany(`${path}.deprecatedTopology`, labels, mostTopologyLabels));
+  if (labels > maxTopologyLabels) errors.push(tooMany(`${path}.deprecatedTopology`, labels, maxTopologyLabels));
   errors.push(
     ...validateLabels(deprecatedTopology, `${path}.deprecatedTopology`),
     ...checkHints(hints.forZones, labelValueProblems, `${path}.hints.forZones`),

@@ -48,7 +48,7 @@ const systemAccount = (name: string): Subject => ({
   kind: "ServiceAccount",
   serviceAccount: { namespace: "kube-system", name },
 });
-const everybody = [group("system:unauthenticated"), group("system:authenticated")];
+const allUsers = [group("system:unauthenticated"), group("system:authenticated")];
 
 function resources(verbs: string[], apiGroups: string[], names: string[], more: Partial<ResourcePolicyRule> = {}) {
   return { verbs, apiGroups, resources: names, namespaces: ["*"], ...more };
@@ -74,7 +74,7 @@ function schema(
 export const defaultFlowSchemas: readonly FlowSchema[] = [
   schema("exempt", 1, "exempt", undefined, { subjects: [group("system:masters")], ...everything }),
   schema("probes", 2, "exempt", undefined, {
-    subjects: everybody,
+    subjects: allUsers,
     nonResourceRules: [{ verbs: ["get"], nonResourceURLs: ["/healthz", "/readyz", "/livez"] }],
   }),
   schema("system-leader-election", 100, "leader-election", "ByUser", {
@@ -113,6 +113,6 @@ export const defaultFlowSchemas: readonly FlowSchema[] = [
     subjects: [group("system:serviceaccounts")],
     ...everything,
   }),
-  schema("global-default", 9900, "global-default", "ByUser", { subjects: everybody, ...everything }),
-  schema("catch-all", 10000, "catch-all", "ByUser", { subjects: everybody, ...everything }),
+  schema("global-default", 9900, "global-default", "ByUser", { subjects: allUsers, ...everything }),
+  schema("catch-all", 10000, "catch-all", "ByUser", { subjects: allUsers, ...everything }),
 ];

@@ -69,11 +69,11 @@ function messagesOf(message: Message, depth: number): fc.Arbitrary<unknown> {
     // At the depth limit, generate only scalars, so that the recursion ends.
     return depth > 0 || (type !== "message" && type !== "list" && type !== "map");
   });
-  const made = fc
+  const arbitrary = fc
     .subarray(fields, { maxLength: Math.min(fields.length, 6) })
     .chain((chosen) =>
       fc.record(Object.fromEntries(chosen.map(([name, field]) => [name, valuesOf(fieldType(field), depth - 1)]))),
     );
-  messages.set(key, made);
-  return made;
+  messages.set(key, arbitrary);
+  return arbitrary;
 }

@@ -26,11 +26,11 @@ function frozen<T>(value: T): T {
   return value;
 }
 
-describe("checking a right object", () => {
-  test("gives back the very same object", () => {
-    const right = frozen(pod());
-    const { object, problems } = checkObject(podKind, right);
-    expect<unknown>(object).toBe(right);
+describe("checking a valid object", () => {
+  test("returns the same object", () => {
+    const valid = frozen(pod());
+    const { object, problems } = checkObject(podKind, valid);
+    expect<unknown>(object).toBe(valid);
     expect(problems).toEqual([]);
   });
 
@@ -61,7 +61,7 @@ describe("checking a right object", () => {
     expect(checkObject(secretKind, { data: { a: "YWJj\nZGVm" } }).object.data).toEqual({ a: "YWJjZGVm" });
   });
 
-  test("keeps integers as far as Go's int64 reaches, and takes none beyond", () => {
+  test("keeps integers as far as Go's int64 reaches, and rejects larger ones", () => {
     const pod = (seconds: string) => parseJson(`{"spec":{"terminationGracePeriodSeconds":${seconds}}}`);
     for (const seconds of ["9007199254740993", "9223372036854775807", "-9223372036854775808"]) {
       const { spec } = checkObject(podKind, pod(seconds)).object;
@@ -71,7 +71,7 @@ describe("checking a right object", () => {
     expect(() => checkObject(podKind, pod("9223372036854775808"))).toThrow("of type int64");
   });
 
-  test("accepts a name or a number where either may stand", () => {
+  test("accepts a name or a number in an int-or-string field", () => {
     const ports = [
       { port: 80, targetPort: "http" },
       { port: 81, targetPort: 8081 },
@@ -106,7 +106,7 @@ describe("null", () => {
 });
 
 describe("unknown fields", () => {
-  test("are named by their path, and left out", () => {
+  test("are reported by their path, and dropped", () => {
     const body = frozen({
       metadata: { name: "web", colour: "red" },
       spec: { foo: 1, containers: [{ name: "a" }, { name: "b", Image: "nginx", foo: { bar: 1 } }] },
@@ -226,7 +226,7 @@ describe("a value of the wrong type", () => {
     [secretKind, { data: { a: "abcde" } }, "illegal base64 data at input byte 4"],
   ];
   for (const [kind, body, detail] of cases)
-    test(`is refused as Kubernetes refuses it: ${detail.slice(0, 100)}`, () => {
+    test(`is rejected with Kubernetes' message: ${detail.slice(0, 100)}`, () => {
       expect(() => checkObject(kind, body)).toThrow(
         expect.objectContaining({
           code: 400,
@@ -236,11 +236,11 @@ describe("a value of the wrong type", () => {
       );
     });
 
-  test("of a message without a kind is refused too", () => {
+  test("is also rejected in a message that has no kind", () => {
     expect(() => checkMessage(DeleteOptions, { gracePeriodSeconds: "0" })).toThrow(TypeMismatch);
   });
 
-  test("is also an object of another kind or version", () => {
+  test("includes an object of another kind or version", () => {
     expect(() => checkObject(deploymentKind, { apiVersion: "v1", kind: "Deployment" })).toThrow(
       "the API version in the data (v1) does not match the expected API version (apps/v1)",
     );

@@ -39,27 +39,27 @@ export function checkMessage<M extends Message>(schema: M, value: unknown, optio
 /** Throws StatusError 400. apiVersion and kind are filled in where they are absent. */
 export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown, options?: CheckOptions): Checked<T> {
   const cannot = (detail: string) => {
-    const said = isRecord(value) && typeof value.kind === "string" && value.kind !== "" ? value.kind : kind.kind;
-    return badRequest(`${said} in version "${kind.version}" cannot be handled as a ${kind.kind}: ${detail}`);
+    const givenKind = isRecord(value) && typeof value.kind === "string" && value.kind !== "" ? value.kind : kind.kind;
+    return badRequest(`${givenKind} in version "${kind.version}" cannot be handled as a ${kind.kind}: ${detail}`);
   };
   let checked: Checked<unknown>;
-  const whole = options?.fillRequired === false ? value : withSpec(kind, value);
+  const input = options?.fillRequired === false ? value : withSpec(kind, value);
   try {
-    checked = kind.check ? kind.check(whole, options) : checkMessage(kind.schema, whole, options);
+    checked = kind.check ? kind.check(input, options) : checkMessage(kind.schema, input, options);
   } catch (error) {
     if (error instanceof TypeMismatch) throw cannot(error.message);
     throw error;
   }
   // The cast is safe as in checkMessage, because defineKind ensures that `T` is inferred from `kind.schema`.
   let object = checked.object as T;
-  const { apiVersion, kind: said } = object;
+  const { apiVersion, kind: givenKind } = object;
   if (apiVersion !== undefined && apiVersion !== "" && apiVersion !== kind.apiVersion)
     throw badRequest(
       `the API version in the data (${apiVersion}) does not match the expected API version (${kind.apiVersion})`,
     );
-  if (said !== undefined && said !== "" && said !== kind.kind)
-    throw cannot(`the kind in the data is ${said}, but the request is for ${kind.plural}`);
-  if (apiVersion !== kind.apiVersion || said !== kind.kind)
+  if (givenKind !== undefined && givenKind !== "" && givenKind !== kind.kind)
+    throw cannot(`the kind in the data is ${givenKind}, but the request is for ${kind.plural}`);
+  if (apiVersion !== kind.apiVersion || givenKind !== kind.kind)
     object = { ...object, apiVersion: kind.apiVersion, kind: kind.kind };
   return { ...checked, object };
 }
@@ -120,8 +120,8 @@ class Run {
 }
 
 /** Truncates client input before it is quoted in a message. */
-export function truncated(text: string, longest: number): string {
-  return text.length > longest ? `${text.slice(0, longest)}...` : text;
+export function truncated(text: string, maxLength: number): string {
+  return text.length > maxLength ? `${text.slice(0, maxLength)}...` : text;
 }
 
 function jsonTypeOf(value: unknown): string {

@@ -15,9 +15,9 @@ const metadata = {
   creationTimestamp: "2026-11-23T21:55:00Z",
 };
 
-function rowOf(word: string, body: Record<string, unknown>): unknown[] {
-  const kind = registry.byWord(word);
-  if (kind === undefined) throw new Error(`Cannot find a kind called ${word}`);
+function rowOf(name: string, body: Record<string, unknown>): unknown[] {
+  const kind = registry.byName(name);
+  if (kind === undefined) throw new Error(`Cannot find a kind called ${name}`);
   const own = typeof body.metadata === "object" ? body.metadata : {};
   const checked = checkObject(kind, { status: {}, ...body, metadata: { ...metadata, ...own } }).object;
   // The cast is safe: `metadata` above has the fields that Observed requires.
@@ -87,7 +87,7 @@ describe("kubectl's row", () => {
       ["web", "Running", "1/3", "3m30s", "5m", "a,b", "x:1,y:2", "app=web"],
     ],
     [
-      "of a job without a number of completions that has ended",
+      "of a finished job without completions",
       "job",
       {
         spec: { parallelism: 4, selector, template },
@@ -116,7 +116,7 @@ describe("kubectl's row", () => {
       ["web", "N/A", "1", 1, "5m"],
     ],
     [
-      "of an autoscaler with more metrics than there is room for",
+      "of an autoscaler with more than two metrics",
       "hpa",
       {
         spec: {
@@ -155,7 +155,7 @@ describe("kubectl's row", () => {
       ["web", "5Gi", "RWO,RWX", "Retain", "Bound", "shop/data", "fast", "<unset>", "", "5m", "<unset>"],
     ],
     [
-      "of a claim that is bound, and going",
+      "of a claim that is bound and terminating",
       "pvc",
       {
         metadata: { deletionTimestamp: "2026-11-23T21:59:00Z" },
@@ -232,7 +232,7 @@ describe("kubectl's row", () => {
       },
       ["web", "10.42.0.1:80,10.42.0.2:80,10.42.0.1:443 + 2 more...", "5m"],
     ],
-    ["of endpoints without any", "ep", {}, ["web", "<none>", "5m"]],
+    ["of endpoints without addresses", "ep", {}, ["web", "<none>", "5m"]],
     [
       "of endpoints of a headless service",
       "ep",
@@ -300,7 +300,7 @@ describe("kubectl's row", () => {
       ],
     ],
     [
-      "of a node that is not heard of",
+      "of an unreachable node",
       "node",
       { status: { conditions: [{ type: "Ready", status: "Unknown" }] } },
       ["web", "NotReady", "<none>", "5m", "", "<none>", "<none>", "<unknown>", "<unknown>", "<unknown>"],
@@ -344,7 +344,7 @@ describe("kubectl's row", () => {
       ["2m", "Normal", "Scheduled", "node", "", "default-scheduler", "", "2m", 1, "web"],
     ],
     [
-      "of an event that happens again and again",
+      "of an event series",
       "ev",
       {
         involvedObject: { kind: "Pod", name: "web-1" },
@@ -354,9 +354,9 @@ describe("kubectl's row", () => {
       ["60s", "", "", "pod/web-1", "", "", "", "60m", 5, "web"],
     ],
   ];
-  for (const [what, word, body, row] of cases) test(what, () => expect(rowOf(word, body)).toEqual(row));
+  for (const [what, name, body, row] of cases) test(what, () => expect(rowOf(name, body)).toEqual(row));
 
-  test("has exactly the columns of kubectl, the wide ones marked", () => {
+  test("has exactly the columns of kubectl, with priority 1 for the wide ones", () => {
     const headers = Object.fromEntries(
       allKinds.map(({ kind, columns }) => [
         kind,
@@ -394,7 +394,7 @@ describe("kubectl's row", () => {
   });
 });
 
-test("a long list is cut after three", () => {
+test("a long list is truncated after three items", () => {
   expect(shortList([], "<none>")).toBe("<none>");
   expect(shortList(["a", "b", "c"], "")).toBe("a,b,c");
   expect(shortList(["a", "b", "c", "d"], "")).toBe("a,b,c + 1 more...");

@@ -6,7 +6,7 @@ test("a value is the same as a copy of itself", () => {
   fc.assert(fc.property(fc.jsonValue(), (value) => sameValue(value, structuredClone(value))));
 });
 
-test("what is absent, null or empty is the same", () => {
+test("absent, null and empty values are equal", () => {
   expect(sameValue({ a: undefined, b: null, c: [], d: {} }, {})).toBe(true);
   expect(sameValue({ a: "" }, {})).toBe(false);
   expect(sameValue({ a: 0 }, {})).toBe(false);

@@ -8,7 +8,7 @@ export function sameValue(a: unknown, b: unknown): boolean {
   return a === b || firstDifference(a, b, "") === undefined;
 }
 
-function isNothing(value: unknown): boolean {
+function isEmpty(value: unknown): boolean {
   if (value === undefined || value === null) return true;
   return Array.isArray(value)
     ? value.length === 0
@@ -17,7 +17,7 @@ function isNothing(value: unknown): boolean {
 
 /** Returns the path of the first difference, prefixed with `path`, or undefined if the values are equal. */
 export function firstDifference(a: unknown, b: unknown, path: string): string | undefined {
-  if (a === b || (isNothing(a) && isNothing(b))) return undefined;
+  if (a === b || (isEmpty(a) && isEmpty(b))) return undefined;
   if (Array.isArray(a) && Array.isArray(b)) {
     if (a.length !== b.length) return path;
     for (let index = 0; index < a.length; index++) {

@@ -42,17 +42,17 @@ const checks: [string, NameCheck, string[], string[]][] = [
   ["environment variable's name", envNameProblems, ["A", "a.b-c", "1", "a b", "{}"], ["", "a=b", "ä", "a\n"]],
   ["config key", configKeyProblems, ["a", "A_b.c-d", ".hidden"], ["", ".", "..", "..a", "a/b", "a b", long(254)]],
 ];
-for (const [what, check, right, wrong] of checks)
+for (const [what, check, valid, invalid] of checks)
   describe(`a ${what}`, () => {
-    for (const value of right)
+    for (const value of valid)
       test(`may be ${JSON.stringify(value.slice(0, 30))}`, () => expect(check(value)).toEqual([]));
-    for (const value of wrong)
+    for (const value of invalid)
       test(`may not be ${JSON.stringify(value.slice(0, 30))}, ${value.length} characters`, () =>
         expect(check(value)).not.toEqual([]));
   });
 
-describe("the texts of Kubernetes", () => {
-  test("tell what a label is", () => {
+describe("the messages, as in Kubernetes,", () => {
+  test("describe a valid label", () => {
     expect(dnsLabelProblems("A")).toEqual([
       "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')",
     ]);
@@ -60,24 +60,24 @@ describe("the texts of Kubernetes", () => {
     expect(dnsLabelProblems(long(64))).toEqual(["must be no more than 63 characters"]);
   });
 
-  test("tell which part of a qualified name is wrong", () => {
+  test("identify which part of a qualified name is wrong", () => {
     expect(qualifiedNameProblems("/a")).toEqual(["prefix part must be non-empty"]);
     expect(qualifiedNameProblems("a/")[0]).toBe("name part must be non-empty");
     expect(qualifiedNameProblems("A/b")[0]).toStartWith("prefix part a lowercase RFC 1123 subdomain must consist");
   });
 });
 
-test("a generated name's start may end in a dash", () => {
+test("a generateName prefix may end in a dash", () => {
   expect(nameProblems("subdomain", "web-", true)).toEqual([]);
   expect(nameProblems("subdomain", "web-")).not.toEqual([]);
   expect(nameProblems("label1035", "1-", true)).not.toEqual([]);
 });
 
-test("IP addresses are told from what only looks like one", () => {
+test("valid IP addresses and CIDRs are accepted, and malformed ones are rejected", () => {
   for (const text of ["0.0.0.0", "10.42.0.1", "255.255.255.255"]) expect(ipFamily(text)).toBe("IPv4");
   for (const text of ["::", "::1", "2001:db8::ffff", "1:2:3:4:5:6:7:8", "::ffff:10.0.0.1", "fe80::"])
     expect(ipFamily(text)).toBe("IPv6");
-  const wrong = [
+  const invalid = [
     "",
     "1.2.3",
     "01.2.3.4",
@@ -89,7 +89,7 @@ test("IP addresses are told from what only looks like one", () => {
     "1:2:3:4:5:6:7:8:9",
     "g::",
   ];
-  for (const text of wrong) expect(ipFamily(text)).toBeUndefined();
+  for (const text of invalid) expect(ipFamily(text)).toBeUndefined();
   expect(cidrProblems("10.42.0.0/16")).toEqual([]);
   expect(cidrProblems("2001:db8::/64")).toEqual([]);
   for (const text of ["10.42.0.0", "10.42.0.0/33", "10.42.0.0/1/2", "x/8"]) expect(cidrProblems(text)).not.toEqual([]);

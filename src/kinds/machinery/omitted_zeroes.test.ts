@@ -36,7 +36,7 @@ for (const name of readdirSync(directory, { recursive: true, encoding: "utf8" })
     ({ kind, apiVersion }) => kind === document?.get("kind") && apiVersion === document.get("apiVersion"),
   );
   if (kind === undefined) continue;
-  test(`${name}: what is false, 0 or empty says nothing, and is not kept`, () => {
+  test(`${name}: zero values of omitempty fields are dropped`, () => {
     const { object } = checkObject(kind, { metadata: { name: "a" }, ...document?.toJS() });
     const padded = structuredClone(object) as Record<string, unknown>;
     expect(pad(kind.schema, padded)).toBeGreaterThan(0);
@@ -44,7 +44,7 @@ for (const name of readdirSync(directory, { recursive: true, encoding: "utf8" })
   });
 }
 
-test("behind a pointer 0, false and an empty message say something, and stay", () => {
+test("0, false and empty messages are kept in pointer fields", () => {
   const spec = {
     terminationGracePeriodSeconds: 0,
     enableServiceLinks: false,

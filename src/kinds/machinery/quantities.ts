@@ -24,11 +24,11 @@ export function subtractAll(a: Quantities, b: Quantities): Map<string, Quantity>
 }
 
 /** The maximum of each resource. */
-export function atLeast(a: Quantities, b: Quantities): Map<string, Quantity> {
-  const most = new Map(a);
+export function maxOfEach(a: Quantities, b: Quantities): Map<string, Quantity> {
+  const result = new Map(a);
   for (const [name, quantity] of b) {
-    const other = most.get(name);
-    if (other === undefined || compareQuantities(quantity, other) > 0) most.set(name, quantity);
+    const other = result.get(name);
+    if (other === undefined || compareQuantities(quantity, other) > 0) result.set(name, quantity);
   }
-  return most;
+  return result;
 }

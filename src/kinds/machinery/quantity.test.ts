@@ -49,7 +49,7 @@ describe("a quantity's canonical form", () => {
   for (const [text, canonical] of cases)
     test(`of ${text} is ${canonical}`, () => expect(canonicalQuantity(text)).toBe(canonical));
 
-  test("is what was written, where only signs, zeros in front, a bare point or a capital E are too much", () => {
+  test("keeps the spelling if it differs only by a sign, leading zeros, a trailing point or a capital E", () => {
     for (const text of ["1E3", "+1", "5.", "5.Mi", "+5Mi", "0005Ki", "0100m", "12E18", "1E+3"])
       expect(canonicalQuantity(text)).toBe(text);
   });
@@ -69,7 +69,7 @@ describe("a quantity's canonical form", () => {
   });
 });
 
-describe("a text that is no quantity", () => {
+describe("an invalid quantity", () => {
   const form = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
   const cases: [string, string][] = [
     ["", form],
@@ -85,7 +85,7 @@ describe("a text that is no quantity", () => {
     ["1e", "unable to parse quantity's suffix"],
   ];
   for (const [text, message] of cases)
-    test(`such as ${JSON.stringify(text)} is refused in Kubernetes' words`, () => {
+    test(`such as ${JSON.stringify(text)} is rejected with Kubernetes' message`, () => {
       expect(() => parseQuantity(text)).toThrow(new QuantityError(message));
       expect(tryParseQuantity(text)).toBeUndefined();
     });
@@ -108,14 +108,14 @@ describe("arithmetic on quantities", () => {
     );
   });
 
-  test("adds what was written in different ways", () => {
+  test("adds quantities with different suffixes", () => {
     const sum = addQuantities(parseQuantity("1.5Gi"), parseQuantity("512Mi"));
     expect(formatQuantity(sum)).toBe("2Gi");
     expect(formatQuantity(addQuantities(parseQuantity("0"), parseQuantity("1Gi")))).toBe("1Gi");
     expect(formatQuantity(addQuantities(parseQuantity("100m"), parseQuantity("0.9")))).toBe("1");
   });
 
-  test("rounds away from zero where whole or milli units are asked for", () => {
+  test("rounds away from zero when converting to whole or milli units", () => {
     expect(milliValue(parseQuantity("1"))).toBe(1000);
     expect(milliValue(parseQuantity("1u"))).toBe(1);
     expect(milliValue(parseQuantity("-1u"))).toBe(-1);

@@ -38,7 +38,7 @@ const decimalSuffixes: ReadonlyMap<number, string> = new Map([...decimalExponent
 const binarySuffixes = ["", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 /** Limits on the exponent and on the length of the text. No real quantity exceeds them. */
 const maxExponent = 1000;
-const longestText = 2 * maxExponent;
+const maxTextLength = 2 * maxExponent;
 
 interface Scale {
   readonly numerator: bigint;
@@ -79,7 +79,7 @@ export function parseQuantity(text: string): Quantity {
 
 function parseFresh(text: string): Quantity {
   // Parsing a huge number takes superlinear time, and the result would stay in the cache.
-  if (text.length > longestText) throw new QuantityError(wrongNumber);
+  if (text.length > maxTextLength) throw new QuantityError(wrongNumber);
   // Suffix digits must follow a letter or a sign. This keeps the pattern unambiguous, so it does not backtrack.
   const match = /^([+-]?)([0-9.]*)((?:[eEinumkKMGTP]+[-+]?|[-+])[0-9]*)?$/.exec(text);
   if (match === null || text === "") throw new QuantityError(wrongForm);

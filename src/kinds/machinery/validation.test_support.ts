@@ -6,7 +6,7 @@ import { checkObject } from "./check.ts";
 const nowMs = Date.parse("2026-11-23T22:00:00Z");
 const identity = { uid: "u", resourceVersion: "1", creationTimestamp: "2026-11-23T21:55:00Z" };
 
-const told = (errors: readonly FieldError[]) => errors.map(({ field, message }) => `${field}: ${message}`);
+const formatErrors = (errors: readonly FieldError[]) => errors.map(({ field, message }) => `${field}: ${message}`);
 
 type Body = Readonly<Record<string, unknown>>;
 
@@ -30,14 +30,17 @@ export function stored<T extends KubeObject>(kind: Kind<T>, body: Body): Observe
 export function createProblems(kind: AnyKind, body: Body): string[] {
   const object = named(kind, body);
   kind.prepareForCreate?.(object);
-  return told([...validateMetadata(kind, object.metadata ?? {}), ...(kind.validate?.(object, { nowMs }) ?? [])]);
+  return formatErrors([
+    ...validateMetadata(kind, object.metadata ?? {}),
+    ...(kind.validate?.(object, { nowMs }) ?? []),
+  ]);
 }
 
 /** The validation errors of an update from `before` to `after`. */
 export function updateProblems(kind: AnyKind, before: Body, after: Body): string[] {
   const { object, old } = updated(kind, before, after);
   const metadata = validateMetadataUpdate(object.metadata ?? {}, old.metadata);
-  return told([...metadata, ...(kind.validate?.(object, { old, nowMs }) ?? [])]);
+  return formatErrors([...metadata, ...(kind.validate?.(object, { old, nowMs }) ?? [])]);
 }
 
 /** The object that an update would store. */
@@ -61,5 +64,5 @@ export function statusProblems(kind: AnyKind, before: Body, status: Body, after:
   const old: Observed<KubeObject> = Object.assign(structuredClone(stored(kind, before)), { status });
   const object = Object.assign(named(kind, before), after);
   Object.assign(object, { metadata: { ...object.metadata, ...identity } });
-  return told(kind.validateStatus?.(object, { old, nowMs }) ?? []);
+  return formatErrors(kind.validateStatus?.(object, { old, nowMs }) ?? []);
 }

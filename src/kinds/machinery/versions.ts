@@ -47,14 +47,14 @@ export function changeAsStored<T extends KubeObject, Stored extends KubeObject>(
   change(stored);
   const changed = structuredClone(conversion.fromStored(stored as DeepReadonly<Stored>)) as T;
   const { metadata } = object;
-  become(object, changed);
+  replaceContents(object, changed);
   // Keep the same metadata object, because the registry holds a reference to it.
   if (metadata === undefined) return;
-  become(metadata, changed.metadata ?? {});
+  replaceContents(metadata, changed.metadata ?? {});
   object.metadata = metadata;
 }
 
-function become(object: object, wanted: object): void {
+function replaceContents(object: object, wanted: object): void {
   for (const field of Object.keys(object)) if (!Object.hasOwn(wanted, field)) Reflect.deleteProperty(object, field);
   Object.assign(object, wanted);
 }

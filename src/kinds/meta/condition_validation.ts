@@ -5,8 +5,8 @@ import type { Condition } from "./meta.ts";
 import { duplicateValue, invalidValue, requiredValue, tooLongValue } from "./status_error.ts";
 
 const reason = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?";
-const longestReason = 1024;
-const longestMessage = 32 * 1024;
+const maxReasonBytes = 1024;
+const maxMessageBytes = 32 * 1024;
 
 /** Validates metav1.Condition lists: each type is a unique name, and each reason is one word. */
 export function validateConditions(conditions: readonly DeepReadonly<Condition>[], path: string): Errors {
@@ -34,8 +34,8 @@ export function validateConditions(conditions: readonly DeepReadonly<Condition>[
           `a condition reason must start with alphabetic character, optionally followed by a string of alphanumeric characters or '_,:', and must end with an alphanumeric character or '_' (e.g. 'my_name', or 'MY_NAME', or 'MyName', or 'ReasonA,ReasonB', or 'ReasonA:ReasonB', regex used for validation is '${reason}')`,
         ),
       );
-    if (byteLength(condition.reason) > longestReason) errors.push(tooLongValue(`${at}.reason`, longestReason));
-    if (byteLength(condition.message) > longestMessage) errors.push(tooLongValue(`${at}.message`, longestMessage));
+    if (byteLength(condition.reason) > maxReasonBytes) errors.push(tooLongValue(`${at}.reason`, maxReasonBytes));
+    if (byteLength(condition.message) > maxMessageBytes) errors.push(tooLongValue(`${at}.message`, maxMessageBytes));
   }
   return errors;
 }

@@ -34,19 +34,19 @@ describe("a field selector", () => {
     test(`${JSON.stringify(text)} ${matches ? "matches" : "does not match"}`, () =>
       expect(fieldMatcher(podKind, parseFieldSelector(text))(pod)).toBe(matches));
 
-  test("may hold escaped signs", () => {
+  test("may contain escaped characters", () => {
     expect(parseFieldSelector("a=x\\,y\\=z\\\\")).toEqual([{ field: "a", operator: "=", value: "x,y=z\\" }]);
     expect(() => parseFieldSelector("a=b=c")).toThrow("invalid field selector");
     expect(() => parseFieldSelector("a=\\n")).toThrow("invalid field selector");
   });
 
-  test("that says nothing of a value is refused", () => {
+  test("without an operator is rejected", () => {
     expect(() => parseFieldSelector("metadata.name")).toThrow(
       "invalid selector: 'metadata.name'; can't understand 'metadata.name'",
     );
   });
 
-  test("on a field that the kind does not offer is refused", () => {
+  test("on a field that the kind does not support is rejected", () => {
     expect(() => fieldMatcher(podKind, parseFieldSelector("spec.foo=1"))).toThrow(
       "field label not supported: spec.foo",
     );
@@ -55,7 +55,7 @@ describe("a field selector", () => {
     );
   });
 
-  test("tells the one name that it demands", () => {
+  test("reports the value that it requires for a field", () => {
     expect(requiredFieldValue(parseFieldSelector("metadata.name=web"), "metadata.name")).toBe("web");
     expect(requiredFieldValue(parseFieldSelector("metadata.name!=web"), "metadata.name")).toBeUndefined();
   });

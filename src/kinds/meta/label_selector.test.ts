@@ -62,16 +62,16 @@ describe("a label selector", () => {
     ["!", "unable to parse requirement: found '', expected: identifier"],
   ];
   for (const [text, message] of wrong)
-    test(`${JSON.stringify(text)} is refused`, () =>
+    test(`${JSON.stringify(text)} is rejected`, () =>
       expect(() => parseLabelSelector(text)).toThrow(new SelectorError(message)));
 
-  test("with a key or value that no label can have is refused", () => {
+  test("with an invalid key or value is rejected", () => {
     expect(() => parseLabelSelector("a/b/c=d")).toThrow('unable to parse requirement: key: Invalid value: "a/b/c"');
     expect(() => parseLabelSelector("a=-b")).toThrow('unable to parse requirement: values[0][a]: Invalid value: "-b"');
     expect(() => parseLabelSelector("a>b")).toThrow("the value must be an integer");
   });
 
-  test("survives being written and read again", () => {
+  test("round-trips through its string form", () => {
     const word = fc.stringMatching(/^[a-z0-9]([a-z0-9-]{0,5}[a-z0-9])?$/);
     const term = fc.oneof(
       fc.tuple(word, fc.constantFrom("=", "!=", "=="), word).map((parts) => parts.join("")),
@@ -109,7 +109,7 @@ describe("a LabelSelector object", () => {
     expect(selectorText({ matchExpressions: [{ key: "a", operator: "Like" }] })).toBe("<error>");
   });
 
-  test("matches when all of it holds", () => {
+  test("matches only if all of its terms match", () => {
     const labels = { app: "web", tier: "front", zone: "a", owner: "me" };
     expect(matchesSelector(selector, labels)).toBe(true);
     expect(matchesSelector(selector, { ...labels, canary: "" })).toBe(false);

@@ -20,7 +20,7 @@ export class SelectorError extends Error {
 }
 
 export function matchesLabels(requirements: LabelRequirements, labels: Labels): boolean {
-  for (const requirement of requirements) if (!holds(requirement, labels)) return false;
+  for (const requirement of requirements) if (!matchesRequirement(requirement, labels)) return false;
   return true;
 }
 
@@ -29,12 +29,16 @@ export function labelMatcher(requirements: LabelRequirements): (labels: Labels) 
   const compiled = requirements.map((requirement) => ({ requirement, listed: new Set(requirement.values) }));
   // A plain loop, because this runs twice for each change and watcher.
   return (labels) => {
-    for (const { requirement, listed } of compiled) if (!holds(requirement, labels, listed)) return false;
+    for (const { requirement, listed } of compiled) if (!matchesRequirement(requirement, labels, listed)) return false;
     return true;
   };
 }
 
-function holds({ key, operator, values }: LabelRequirement, labels: Labels, listed?: ReadonlySet<string>): boolean {
+function matchesRequirement(
+  { key, operator, values }: LabelRequirement,
+  labels: Labels,
+  listed?: ReadonlySet<string>,
+): boolean {
   const value = labels !== undefined && Object.hasOwn(labels, key) ? labels[key] : undefined;
   const isListed = value !== undefined && (listed ? listed.has(value) : values.includes(value));
   switch (operator) {
@@ -161,14 +165,14 @@ class Parser {
     return token;
   }
 
-  #isWord(token: string): boolean {
+  #isIdentifier(token: string): boolean {
     return token !== "" && !special.test(token);
   }
 
   parse(): LabelRequirement[] {
     const requirements: LabelRequirement[] = [];
     if (this.#peek() === "") return requirements;
-    if (!this.#isWord(this.#peek()) && this.#peek() !== "!")
+    if (!this.#isIdentifier(this.#peek()) && this.#peek() !== "!")
       throw unparsable(`found '${this.#peek()}', expected: !, identifier, or 'end of string'`);
     for (;;) {
       if (requirements.length === maxRequirements) throw tooManyRequirements();
@@ -177,7 +181,8 @@ class Parser {
       if (separator === "") return requirements;
       if (separator !== ",") throw unparsable(`found '${separator}', expected: ',' or 'end of string'`);
       const next = this.#peek();
-      if (!this.#isWord(next) && next !== "!") throw unparsable(`found '${next}', expected: identifier after ','`);
+      if (!this.#isIdentifier(next) && next !== "!")
+        throw unparsable(`found '${next}', expected: identifier after ','`);
     }
   }
 
@@ -185,7 +190,7 @@ class Parser {
     const negated = this.#peek() === "!";
     if (negated) this.#take();
     const key = this.#take();
-    if (!this.#isWord(key)) throw unparsable(`found '${key}', expected: identifier`);
+    if (!this.#isIdentifier(key)) throw unparsable(`found '${key}', expected: identifier`);
     const problem = qualifiedNameProblems(key)[0];
     if (problem !== undefined) throw unparsable(`key: Invalid value: ${JSON.stringify(key)}: ${problem}`);
     if (negated) return { key, operator: "!", values: [] };
@@ -217,7 +222,7 @@ class Parser {
   #exactValue(): string {
     if (this.#peek() === "" || this.#peek() === ",") return "";
     const value = this.#take();
-    if (!this.#isWord(value)) throw unparsable(`found '${value}', expected: identifier`);
+    if (!this.#isIdentifier(value)) throw unparsable(`found '${value}', expected: identifier`);
     return value;
   }
 
@@ -227,7 +232,7 @@ class Parser {
     const values = new Set<string>();
     for (;;) {
       const token = this.#peek();
-      if (this.#isWord(token)) values.add(this.#take());
+      if (this.#isIdentifier(token)) values.add(this.#take());
       else if (token === "," || token === ")") values.add("");
       else throw unparsable(`found '${token}', expected: ',', ')' or identifier`);
       const separator = this.#take();

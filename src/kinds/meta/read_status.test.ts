@@ -13,7 +13,7 @@ test("a Status is read as it was written, with its details", () => {
   expect(again.toStatus()).toEqual(error.toStatus());
 });
 
-test("the one that ends an exec is known without its kind", () => {
+test("the Status at the end of an exec stream is recognized without a kind", () => {
   expect(read(500, { status: "Failure", reason: "NotFound", message: "no such container", code: 404 })).toEqual([
     404,
     "NotFound",
@@ -21,15 +21,15 @@ test("the one that ends an exec is known without its kind", () => {
   ]);
 });
 
-test("what is no Status is shown with its code, in part when it is long", () => {
-  const answered = "the server responded with HTTP status 502: ";
-  expect(read(502, "<h1>Bad gateway</h1>\n")).toEqual([502, "", `${answered}<h1>Bad gateway</h1>`]);
-  expect(read(502, "")).toEqual([502, "", `${answered}the server gave no reason`]);
-  for (const body of ["null", "7", '"text"', "[]", '{"kind":"Pod"}']) expect(read(502, body)[2]).toBe(answered + body);
-  expect(String(read(502, "x".repeat(5000))[2]).length).toBe(answered.length + 1024);
+test("a body that is not a Status is reported with the HTTP code, and truncated if it is long", () => {
+  const prefix = "the server responded with HTTP status 502: ";
+  expect(read(502, "<h1>Bad gateway</h1>\n")).toEqual([502, "", `${prefix}<h1>Bad gateway</h1>`]);
+  expect(read(502, "")).toEqual([502, "", `${prefix}the server gave no reason`]);
+  for (const body of ["null", "7", '"text"', "[]", '{"kind":"Pod"}']) expect(read(502, body)[2]).toBe(prefix + body);
+  expect(String(read(502, "x".repeat(5000))[2]).length).toBe(prefix.length + 1024);
 });
 
-test("a Status whose parts have other forms loses only those", () => {
+test("only the fields of a Status that have the wrong type are dropped", () => {
   const details = { name: 7, uid: "u", causes: [{ reason: "ExitCode", message: "3" }, 4] };
   const error = readStatus(500, JSON.stringify({ kind: "Status", code: "x", reason: {}, message: "m", details }));
   expect([error.code, error.reason, error.message]).toEqual([500, "", "m"]);

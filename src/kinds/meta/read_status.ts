@@ -22,8 +22,8 @@ export function readStatus(code: number, body: string): StatusError {
   // The Status at the end of an exec stream has no `kind`.
   if (status !== undefined && (status.kind === "Status" || status.status === "Failure"))
     return new StatusError(status.code ?? code, status.reason ?? "", status.message ?? "", detailsOf(status.details));
-  const words = body.trim() === "" ? "the server gave no reason" : body.trim().slice(0, 1024);
-  return new StatusError(code, "", `the server responded with HTTP status ${code}: ${words}`);
+  const detail = body.trim() === "" ? "the server gave no reason" : body.trim().slice(0, 1024);
+  return new StatusError(code, "", `the server responded with HTTP status ${code}: ${detail}`);
 }
 
 function detailsOf(details: Readonly<Record<string, unknown>> | undefined): StatusDetails | undefined {

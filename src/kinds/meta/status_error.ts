@@ -23,17 +23,17 @@ export interface FieldError {
 }
 
 /** The limit for a value that is quoted in a message, so that each error does not repeat a large request body. */
-const longestShown = 4096;
+const maxShownLength = 4096;
 
 /** Formats a value as JSON, truncated to the limit. */
 function shown(value: unknown): string {
-  return written(value, { left: longestShown });
+  return formatWithin(value, { left: maxShownLength });
 }
 
-function written(value: unknown, room: { left: number }): string {
+function formatWithin(value: unknown, budget: { left: number }): string {
   if (typeof value === "string") {
-    const text = value.length > room.left ? `${value.slice(0, Math.max(room.left, 0))}...` : value;
-    room.left -= text.length;
+    const text = value.length > budget.left ? `${value.slice(0, Math.max(budget.left, 0))}...` : value;
+    budget.left -= text.length;
     return JSON.stringify(text);
   }
   if (typeof value !== "object" || value === null) return stringifyJson(value) ?? "null";
@@ -41,27 +41,27 @@ function written(value: unknown, room: { left: number }): string {
   const parts: string[] = [];
   for (const [key, member] of isList ? value.entries() : Object.entries(value)) {
     if (!isList && member === undefined) continue;
-    room.left -= isList ? 1 : String(key).length;
-    if (room.left <= 0) {
+    budget.left -= isList ? 1 : String(key).length;
+    if (budget.left <= 0) {
       parts.push("...");
       break;
     }
-    parts.push(`${isList ? "" : `${JSON.stringify(key)}:`}${written(member, room)}`);
+    parts.push(`${isList ? "" : `${JSON.stringify(key)}:`}${formatWithin(member, budget)}`);
   }
   return isList ? `[${parts.join(",")}]` : `{${parts.join(",")}}`;
 }
 
 /** A body of a few megabytes can have a million errors, whose messages would not fit in memory. */
-const mostErrors = 1000;
+const maxErrors = 1000;
 /** The errors of the validation that is currently running. */
 let found: FieldError[] | undefined;
 
-class EnoughErrors extends Error {}
+class ErrorLimitReached extends Error {}
 
-function noted(error: FieldError): FieldError {
+function counted(error: FieldError): FieldError {
   if (found === undefined) return error;
   found.push(error);
-  if (found.length >= mostErrors) throw new EnoughErrors();
+  if (found.length >= maxErrors) throw new ErrorLimitReached();
   return error;
 }
 
@@ -73,7 +73,7 @@ export function fieldErrors(validate: () => readonly FieldError[]): readonly Fie
   try {
     return validate();
   } catch (error) {
-    if (error instanceof EnoughErrors) return own;
+    if (error instanceof ErrorLimitReached) return own;
     throw error;
   } finally {
     found = outer;
@@ -99,20 +99,20 @@ function withDetail(head: string, detail: string): string {
 }
 
 export function requiredValue(field: string, detail = ""): FieldError {
-  return noted({ reason: "FieldValueRequired", field, message: withDetail("Required value", detail) });
+  return counted({ reason: "FieldValueRequired", field, message: withDetail("Required value", detail) });
 }
 export function invalidValue(field: string, value: unknown, detail: string): FieldError {
-  return noted({ reason: "FieldValueInvalid", field, message: withDetail(`Invalid value: ${shown(value)}`, detail) });
+  return counted({ reason: "FieldValueInvalid", field, message: withDetail(`Invalid value: ${shown(value)}`, detail) });
 }
 /** Like `invalidValue`, but without the value, for cases where it adds nothing to `detail`. */
 export function invalidField(field: string, detail: string): FieldError {
-  return noted({ reason: "FieldValueInvalid", field, message: `Invalid value: ${detail}` });
+  return counted({ reason: "FieldValueInvalid", field, message: `Invalid value: ${detail}` });
 }
 export function duplicateValue(field: string, value: unknown): FieldError {
-  return noted({ reason: "FieldValueDuplicate", field, message: `Duplicate value: ${shown(value)}` });
+  return counted({ reason: "FieldValueDuplicate", field, message: `Duplicate value: ${shown(value)}` });
 }
 export function forbiddenValue(field: string, detail: string): FieldError {
-  return noted({ reason: "FieldValueForbidden", field, message: withDetail("Forbidden", detail) });
+  return counted({ reason: "FieldValueForbidden", field, message: withDetail("Forbidden", detail) });
 }
 /** `inOrder` keeps the order of `supported`, because a few of Kubernetes' messages do not sort it. */
 export function notSupportedValue(
@@ -122,17 +122,17 @@ export function notSupportedValue(
   inOrder = false,
 ): FieldError {
   const list = (inOrder ? supported : [...supported].sort()).map(shown).join(", ");
-  return noted({
+  return counted({
     reason: "FieldValueNotSupported",
     field,
     message: `Unsupported value: ${shown(value)}: supported values: ${list}`,
   });
 }
 export function tooLongValue(field: string, maxLength: number): FieldError {
-  return noted({ reason: "FieldValueTooLong", field, message: `Too long: may not be more than ${maxLength} bytes` });
+  return counted({ reason: "FieldValueTooLong", field, message: `Too long: may not be more than ${maxLength} bytes` });
 }
 export function notFoundValue(field: string, value: unknown): FieldError {
-  return noted({ reason: "FieldValueNotFound", field, message: `Not found: ${shown(value)}` });
+  return counted({ reason: "FieldValueNotFound", field, message: `Not found: ${shown(value)}` });
 }
 
 /** The object that an error is about. As in Kubernetes, `kind` is the plural resource name in most errors. */
@@ -147,9 +147,9 @@ export interface StatusDetails {
 
 /** Omits empty strings, such as the group of a pod, because some clients compare the serialized Status. */
 function withoutEmpty<T extends object>(fields: T): Partial<T> {
-  const said: Partial<T> = { ...fields };
-  for (const key in said) if (said[key] === "") delete said[key];
-  return said;
+  const result: Partial<T> = { ...fields };
+  for (const key in result) if (result[key] === "") delete result[key];
+  return result;
 }
 
 /**

@@ -22,12 +22,12 @@ describe("a time", () => {
   for (const [text, canonical] of cases)
     test(`${text} is kept as ${canonical}`, () => expect(canonicalTime(text)).toBe(canonical));
 
-  test("of microseconds keeps six digits", () => {
+  test("with microsecond precision keeps six digits", () => {
     expect(canonicalMicroTime("2026-11-23T21:44:00.9876543Z")).toBe("2026-11-23T21:44:00.987654Z");
     expect(canonicalMicroTime("2026-11-23T22:44:00+01:00")).toBe("2026-11-23T21:44:00.000000Z");
   });
 
-  test("comes back from milliseconds as it went in", () => {
+  test("round-trips through milliseconds", () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 4_000_000_000_000 }), (ms) => {
         expect(timeMs(formatTime(ms))).toBe(Math.floor(ms / 1000) * 1000);
@@ -49,7 +49,7 @@ describe("a time", () => {
     ["2026-01-01T00:00:00Zzz", 'parsing time "2026-01-01T00:00:00Zzz": extra text: "zz"'],
   ];
   for (const [text, message] of wrong)
-    test(`${JSON.stringify(text)} is refused in Go's words`, () => {
+    test(`${JSON.stringify(text)} is rejected with Go's message`, () => {
       try {
         canonicalTime(text);
         expect.unreachable();

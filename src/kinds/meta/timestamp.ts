@@ -3,7 +3,7 @@
 /** Throws TimeError with Go's message. `fraction` is the digits after the decimal point. */
 function parse(text: string): { readonly seconds: number; readonly fraction: string } {
   const match = /^(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?(?:Z|([+-])(\d\d):(\d\d))$/.exec(text);
-  if (match === null) throw new TimeError(text, whereItFails(text));
+  if (match === null) throw new TimeError(text, layoutError(text));
   const [, year, month, day, hour, minute, second, fraction = "", sign, zoneHour = "0", zoneMinute = "0"] = match;
   const [y, mo, d, h, mi, s] = [Number(year), Number(month), Number(day), Number(hour), Number(minute), Number(second)];
   if (mo < 1 || mo > 12) throw new TimeError(text, "month out of range");
@@ -26,7 +26,7 @@ function daysOf(year: number, month: number): number {
 const layout = "2006-01-02T15:04:05Z07:00";
 
 /** The error message of Go's time.Parse for a text that does not match the layout. */
-function whereItFails(text: string): string {
+function layoutError(text: string): string {
   const elements: [RegExp, string][] = [
     [/^\d{4}/, "2006"],
     [/^-/, "-"],

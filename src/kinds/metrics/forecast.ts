@@ -88,8 +88,8 @@ const dayMinutes = 1440;
 export function parseTimeSeriesQuery(query: URLSearchParams): TimeSeriesQuery | undefined {
   const namespace = query.get("namespace");
   const [minutes, steps] = [Number(query.get("minutes") ?? dayMinutes), Number(query.get("steps") ?? 96)];
-  const fit = [minutes, steps].every((number) => Number.isInteger(number) && number >= 1 && number <= dayMinutes);
-  return namespace && fit ? { namespace, minutes, steps } : undefined;
+  const isInRange = [minutes, steps].every((number) => Number.isInteger(number) && number >= 1 && number <= dayMinutes);
+  return namespace && isInRange ? { namespace, minutes, steps } : undefined;
 }
 
 export const formatTimeSeriesQuery = ({ namespace, minutes, steps }: TimeSeriesQuery) =>

@@ -43,7 +43,7 @@ const common = {
   version: "v1beta1",
   // Empty, as in metrics-server, because the names "pod" and "node" belong to the core group.
   singular: "",
-  standsIn: true,
+  isFallback: true,
   verbs: ["get", "list"],
 } as const;
 
@@ -55,11 +55,11 @@ function sumOf(usages: readonly Usage[], resource: string): string {
   return formatQuantity(each.reduce(addQuantities, zero));
 }
 
-interface Looked {
+interface Sampled {
   readonly window: string;
 }
 
-function columnsOf<T extends Looked>(usagesOf: (object: T) => readonly Usage[]) {
+function columnsOf<T extends Sampled>(usagesOf: (object: T) => readonly Usage[]) {
   const column = (name: string, format: string, description: string, cell: (object: T) => string) => ({
     name,
     type: "string" as const,

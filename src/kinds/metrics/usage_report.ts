@@ -1,13 +1,13 @@
 /** A node's report of its resource usage, from which any server can serve metrics.k8s.io. */
 import { z } from "zod";
 
-const Share = z.object({
+const ResourceUsage = z.object({
   /** CPU usage, in billionths of a core. */
   cpuNanoCores: z.number(),
   memoryBytes: z.number(),
 });
 
-const Looked = {
+const SampleTime = {
   /** The time of the sample, in milliseconds since the epoch. */
   atMs: z.number(),
   /** The interval over which CPU usage was measured. */
@@ -15,13 +15,13 @@ const Looked = {
 };
 
 export const UsageReport = z.object({
-  node: z.object({ ...Looked, ...Share.shape }).optional(),
+  node: z.object({ ...SampleTime, ...ResourceUsage.shape }).optional(),
   pods: z.array(
     z.object({
       namespace: z.string(),
       name: z.string(),
-      ...Looked,
-      containers: z.array(z.object({ name: z.string(), ...Share.shape })),
+      ...SampleTime,
+      containers: z.array(z.object({ name: z.string(), ...ResourceUsage.shape })),
     }),
   ),
 });
@@ -30,12 +30,12 @@ export type UsageReport = z.infer<typeof UsageReport>;
 /** A path of the kubelet's API. */
 export const usageReportPath = "/wherry/v1/usage";
 
-const Spread = z.object({ average: z.number(), highest: z.number() });
+const AverageAndPeak = z.object({ average: z.number(), highest: z.number() });
 const Past = z.object({
   /** The number of minutes that have samples. */
   minutes: z.number(),
-  cpuMillis: Spread,
-  memoryBytes: Spread,
+  cpuMillis: AverageAndPeak,
+  memoryBytes: AverageAndPeak,
 });
 export type PastUsage = z.infer<typeof Past>;
 

@@ -13,9 +13,9 @@ export const shareHostsAnnotation = "wherry.io/share-hosts-with";
 /** The reasons of the events on a rejected Ingress. The leader repeats them until the Ingress is accepted. */
 export const hostTakenReason = "HostTaken";
 export const tooManyRoutesReason = "TooManyRoutes";
-export const refusalReasons: readonly string[] = [hostTakenReason, tooManyRoutesReason];
-export const refusalEndedReason = "RulesAccepted";
-export const refusalRepeatMs = 600_000;
+export const rejectionReasons: readonly string[] = [hostTakenReason, tooManyRoutesReason];
+export const rejectionEndedReason = "RulesAccepted";
+export const rejectionRepeatMs = 600_000;
 
 /** An owner keeps a host for this long after its last object is deleted, so that it can create the object again. */
 export const hostReleaseMinutes = 2;

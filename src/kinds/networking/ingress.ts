@@ -250,11 +250,15 @@ export const ingressKind = defineKind<typeof Ingress>({
   },
   validate(ingress, { old }) {
     const errors = validateSpec(ingress.spec ?? {});
-    const said = ingress.metadata?.annotations?.[classAnnotation];
+    const annotated = ingress.metadata?.annotations?.[classAnnotation];
     const named = ingress.spec?.ingressClassName;
-    if (old === undefined && said !== undefined && named !== undefined && said !== named)
+    if (old === undefined && annotated !== undefined && named !== undefined && annotated !== named)
       errors.push(
-        invalidValue(`annotations.${classAnnotation}`, said, "must match `ingressClassName` when both are specified"),
+        invalidValue(
+          `annotations.${classAnnotation}`,
+          annotated,
+          "must match `ingressClassName` when both are specified",
+        ),
       );
     return errors;
   },

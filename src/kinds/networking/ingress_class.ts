@@ -30,7 +30,7 @@ export const IngressClass = message("io.k8s.api.networking.v1.IngressClass", {
 });
 export type IngressClass = Infer<typeof IngressClass>;
 
-const mostController = 250;
+const maxControllerBytes = 250;
 
 function validateParameters(parameters: IngressClassParametersReference, path: string): Errors {
   const { scope, namespace } = parameters;
@@ -86,7 +86,7 @@ export const ingressClassKind = defineKind<typeof IngressClass>({
     const { controller = "", parameters } = spec;
     return [
       ...(old === undefined ? [] : checkImmutable(controller, old.spec.controller ?? "", "spec.controller")),
-      ...(byteLength(controller) > mostController ? [tooLongValue("spec.controller", mostController)] : []),
+      ...(byteLength(controller) > maxControllerBytes ? [tooLongValue("spec.controller", maxControllerBytes)] : []),
       ...checkDomainPrefixedPath(controller, "spec.controller"),
       ...(parameters === undefined ? [] : validateParameters(parameters, "spec.parameters")),
     ];

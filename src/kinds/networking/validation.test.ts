@@ -14,10 +14,10 @@ const rule = (changes: Fields) => ({ rules: [{ http: { paths: [{ ...path, ...cha
 const from = (peer: Fields) => ({ ingress: [{ from: [peer] }] });
 const port = (port: Fields) => ({ ingress: [{ ports: [port] }] });
 
-describe("refused, in Kubernetes' words:", () => {
+describe("is rejected with Kubernetes' message:", () => {
   const cases: [string, AnyKind, Fields, string][] = [
     [
-      "an Ingress that leads nowhere",
+      "an Ingress without rules or a default backend",
       ingressKind,
       {},
       "spec: Invalid value: []: either `defaultBackend` or `rules` must be specified",
@@ -35,7 +35,7 @@ describe("refused, in Kubernetes' words:", () => {
       'spec.rules[0].http.paths[0].path: Invalid value: "shop": must be an absolute path',
     ],
     [
-      "a path upwards",
+      "a path that ends in '/..'",
       ingressKind,
       rule({ path: "/a/.." }),
       "spec.rules[0].http.paths[0].path: Invalid value: \"/a/..\": cannot end with '/..'",
@@ -53,7 +53,7 @@ describe("refused, in Kubernetes' words:", () => {
       "spec.defaultBackend: Required value: port name or number is required",
     ],
     [
-      "two backends in one",
+      "a backend with both a service and a resource",
       ingressKind,
       { defaultBackend: { ...backend, resource: { kind: "Bucket", name: "b" } } },
       'spec.defaultBackend: Invalid value: "": cannot set both resource and service backends',
@@ -71,44 +71,39 @@ describe("refused, in Kubernetes' words:", () => {
       'spec.controller: Invalid value: "proxy": must be a domain-prefixed path (such as "acme.io/foo")',
     ],
     [
-      "parameters of a namespace without it",
+      "namespaced parameters without a namespace",
       ingressClassKind,
       { controller: "a.io/b", parameters: { kind: "K", name: "n", scope: "Namespace" } },
       "spec.parameters.namespace: Required value: `parameters.scope` is set to 'Namespace'",
     ],
+    ["an empty peer", networkPolicyKind, from({}), "spec.ingress[0].from[0]: Required value: must specify a peer"],
     [
-      "a peer that is nobody",
-      networkPolicyKind,
-      from({}),
-      "spec.ingress[0].from[0]: Required value: must specify a peer",
-    ],
-    [
-      "a peer that is two things",
+      "a peer with both a selector and an ipBlock",
       networkPolicyKind,
       from({ podSelector: {}, ipBlock: { cidr: "10.0.0.0/8" } }),
       "spec.ingress[0].from[0]: Forbidden: may not specify both ipBlock and another peer",
     ],
     [
-      "an exception that is none",
+      "an except range outside the CIDR",
       networkPolicyKind,
       from({ ipBlock: { cidr: "10.0.0.0/8", except: ["192.168.0.0/16"] } }),
       'spec.ingress[0].from[0].ipBlock.except[0]: Invalid value: "192.168.0.0/16": must be a strict subset of `cidr`',
     ],
     [
-      "an end before the beginning",
+      "an endPort below the port",
       networkPolicyKind,
       port({ port: 80, endPort: 79 }),
       "spec.ingress[0].ports[0].endPort: Invalid value: 80: must be greater than or equal to `port`",
     ],
     [
-      "an end without a beginning",
+      "an endPort without a port",
       networkPolicyKind,
       port({ endPort: 79 }),
       "spec.ingress[0].ports[0].endPort: Invalid value: 79: may not be specified when `port` is not specified",
     ],
-    ["a ServiceCIDR without a network", serviceCidrKind, {}, "spec.cidrs: Required value: at least one CIDR required"],
+    ["a ServiceCIDR without a CIDR", serviceCidrKind, {}, "spec.cidrs: Required value: at least one CIDR required"],
     [
-      "two networks of one family",
+      "two CIDRs of the same IP family",
       serviceCidrKind,
       { cidrs: ["10.0.0.0/24", "10.1.0.0/24"] },
       'spec.cidrs: Invalid value: ["10.0.0.0/24","10.1.0.0/24"]: may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64',
@@ -117,7 +112,7 @@ describe("refused, in Kubernetes' words:", () => {
   for (const [what, kind, spec, problem] of cases)
     test(what, () => expect(createProblems(kind, { spec })).toEqual([problem]));
 
-  test("an IPAddress whose name is none, or that is nobody's", () => {
+  test("an IPAddress with an invalid name, or without a parentRef", () => {
     const spec = { parentRef: { resource: "services", namespace: "default", name: "web" } };
     expect(createProblems(ipAddressKind, { metadata: { name: "web" }, spec })).toEqual([
       'metadata.name: Invalid value: "web": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)',
@@ -128,32 +123,32 @@ describe("refused, in Kubernetes' words:", () => {
   });
 });
 
-describe("what may not change:", () => {
+describe("an update", () => {
   const metadata = { name: "10.0.0.1" };
   const cases: [string, AnyKind, Fields, Fields, string[]][] = [
     [
-      "the controller of a class",
+      "cannot change an IngressClass's controller",
       ingressClassKind,
       { spec: { controller: "a.io/b" } },
       { spec: { controller: "a.io/c" } },
       ['spec.controller: Invalid value: "a.io/c": field is immutable'],
     ],
     [
-      "whose an address is",
+      "cannot change an IPAddress's parentRef",
       ipAddressKind,
       { metadata, spec: { parentRef: { resource: "a", name: "b" } } },
       { metadata, spec: { parentRef: { resource: "a", name: "c" } } },
       ['spec.parentRef: Invalid value: {"resource":"a","name":"c"}: field is immutable'],
     ],
     [
-      "a network of Services",
+      "cannot change a ServiceCIDR's CIDR",
       serviceCidrKind,
       { spec: { cidrs: ["10.0.0.0/24"] } },
       { spec: { cidrs: ["10.1.0.0/24"] } },
       ['spec.cidrs[0]: Invalid value: "10.1.0.0/24": field is immutable'],
     ],
     [
-      "but one of the other family may join it",
+      "can add a CIDR of the other IP family",
       serviceCidrKind,
       { spec: { cidrs: ["10.0.0.0/24"] } },
       { spec: { cidrs: ["10.0.0.0/24", "2001:db8::/112"] } },
@@ -164,14 +159,14 @@ describe("what may not change:", () => {
     test(what, () => expect(updateProblems(kind, before, after)).toEqual(problems));
 });
 
-test("a policy is about what comes in, and about what goes out where it says so", () => {
+test("policyTypes defaults to Ingress, plus Egress if there are egress rules", () => {
   expect(stored(networkPolicyKind, {}).spec.policyTypes).toEqual(["Ingress"]);
   const { spec } = stored(networkPolicyKind, { spec: { egress: [{ ports: [{ port: 53 }] }] } });
   expect(spec.policyTypes).toEqual(["Ingress", "Egress"]);
   expect(spec.egress?.[0]?.ports).toEqual([{ port: 53, protocol: "TCP" }]);
 });
 
-test("the old annotation for a class is warned of", () => {
+test("the deprecated ingress class annotation produces a warning", () => {
   const annotations = { "kubernetes.io/ingress.class": "proxy" };
   expect(ingressKind.warnings?.({ metadata: { annotations }, spec: {} })).toEqual([
     "annotation \"kubernetes.io/ingress.class\" is deprecated, please use 'spec.ingressClassName' instead",

@@ -9,10 +9,10 @@ type Labelled = {
     readonly labels?: Readonly<Record<string, string>> | undefined;
   };
 };
-type Protecting = Labelled & { readonly spec: { readonly selector?: DeepReadonly<LabelSelector> | undefined } };
+type Budget = Labelled & { readonly spec: { readonly selector?: DeepReadonly<LabelSelector> | undefined } };
 
 /** An empty selector matches every pod in the namespace. A missing or invalid selector matches none. */
-export function protects({ metadata, spec }: Protecting, pod: Labelled): boolean {
+export function protects({ metadata, spec }: Budget, pod: Labelled): boolean {
   if (metadata.namespace !== pod.metadata.namespace) return false;
   try {
     return matchesSelector(spec.selector, pod.metadata.labels);

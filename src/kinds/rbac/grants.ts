@@ -37,7 +37,7 @@ export type Grant =
   | { readonly verb: string; readonly group: string; readonly resource: string; readonly name: string | undefined };
 
 /** A rule expands to the product of its lists, so a small role could otherwise require billions of comparisons. */
-const mostGrants = 50_000;
+const maxGrants = 50_000;
 
 export class TooManyGrants extends Error {
   override readonly name = "TooManyGrants";
@@ -49,8 +49,8 @@ export function missingGrants(held: readonly Rule[], wanted: readonly Rule[]): G
   let count = 0;
   for (const rule of wanted)
     for (const grant of grantsOf(rule)) {
-      if (++count > mostGrants)
-        throw new TooManyGrants(`more than ${mostGrants} combinations of verb, group and resource`);
+      if (++count > maxGrants)
+        throw new TooManyGrants(`more than ${maxGrants} combinations of verb, group and resource`);
       if (!held.some((own) => covers(own, grant))) missing.push(grant);
     }
   return missing;
@@ -78,21 +78,21 @@ function covers(own: Rule, grant: Grant): boolean {
 export function rulesOfGrants(grants: readonly Grant[]): Rule[] {
   const rules = new Map<string, { verbs: string[]; rule: Omit<Rule, "verbs"> }>();
   for (const grant of grants) {
-    const { verb, ...thing } = grant;
-    const key = JSON.stringify(thing);
+    const { verb, ...target } = grant;
+    const key = JSON.stringify(target);
     const known = rules.get(key);
     if (known) {
       if (!known.verbs.includes(verb)) known.verbs.push(verb);
-    } else rules.set(key, { verbs: [verb], rule: thingOf(grant) });
+    } else rules.set(key, { verbs: [verb], rule: targetOf(grant) });
   }
   return [...rules.values()].map(({ verbs, rule }) => ({ ...rule, verbs }));
 }
 
 export function ruleOfGrant(grant: Grant): PolicyRule {
-  return { ...thingOf(grant), verbs: [grant.verb] };
+  return { ...targetOf(grant), verbs: [grant.verb] };
 }
 
-function thingOf(grant: Grant): Omit<PolicyRule, "verbs"> {
+function targetOf(grant: Grant): Omit<PolicyRule, "verbs"> {
   if ("path" in grant) return { nonResourceURLs: [grant.path] };
   const { group, resource, name } = grant;
   return { apiGroups: [group], resources: [resource], ...(name === undefined ? {} : { resourceNames: [name] }) };

@@ -21,10 +21,10 @@ function validateRule(rule: DeepReadonly<PolicyRule>, namespaced: boolean, path:
   const errors: Errors = [];
   if (verbs.length === 0) errors.push(requiredValue(`${path}.verbs`, "verbs must contain at least one value"));
   if (nonResourceURLs.length > 0) {
-    const refuse = (detail: string) => errors.push(invalidValue(`${path}.nonResourceURLs`, nonResourceURLs, detail));
-    if (namespaced) refuse("namespaced rules cannot apply to non-resource URLs");
+    const reject = (detail: string) => errors.push(invalidValue(`${path}.nonResourceURLs`, nonResourceURLs, detail));
+    if (namespaced) reject("namespaced rules cannot apply to non-resource URLs");
     if (apiGroups.length + resources.length + resourceNames.length > 0)
-      refuse("rules cannot apply to both regular resources and non-resource URLs");
+      reject("rules cannot apply to both regular resources and non-resource URLs");
     return errors;
   }
   if (apiGroups.length === 0)

@@ -25,7 +25,7 @@ describe("a rule", () => {
     expect(problems(roleKind, { rules: [{ verbs: ["get"], apiGroups: [""], resources: ["pods"] }] })).toEqual([]);
   });
 
-  test("is about paths only in a ClusterRole, and then about nothing else", () => {
+  test("may have nonResourceURLs only in a ClusterRole, and not together with resources", () => {
     const rules = [{ verbs: ["get"], nonResourceURLs: ["/metrics"] }];
     expect(problems(clusterRoleKind, { rules })).toEqual([]);
     expect(problems(roleKind, { rules })).toEqual([
@@ -38,7 +38,7 @@ describe("a rule", () => {
 });
 
 describe("a binding", () => {
-  test("names its groups by itself", () => {
+  test("gets default API groups", () => {
     const subjects = [
       { kind: "User", name: "jane" },
       { kind: "ServiceAccount", name: "web", namespace: "shop" },
@@ -47,7 +47,7 @@ describe("a binding", () => {
     expect(problems(clusterRoleBindingKind, { roleRef, subjects })).toEqual([]);
   });
 
-  test("of the whole cluster wants a ClusterRole, and the namespaces of its ServiceAccounts", () => {
+  test("at cluster scope requires a ClusterRole, and a namespace for each ServiceAccount", () => {
     const subjects = [{ kind: "ServiceAccount", name: "web" }];
     expect(problems(clusterRoleBindingKind, { roleRef: { kind: "Role", name: "view" }, subjects })).toEqual([
       'roleRef.kind: Unsupported value: "Role": supported values: "ClusterRole"',
@@ -56,7 +56,7 @@ describe("a binding", () => {
     expect(problems(roleBindingKind, { roleRef, subjects })).toEqual([]);
   });
 
-  test("keeps its role", () => {
+  test("cannot change its roleRef", () => {
     const old = { roleRef: { ...roleRef, apiGroup: "rbac.authorization.k8s.io" } };
     expect(problems(roleBindingKind, { roleRef }, old)).toEqual([]);
     const [problem = ""] = problems(roleBindingKind, { roleRef: { ...roleRef, name: "edit" } }, old);

@@ -3,13 +3,13 @@ import { checkDnsSubdomain, checkQualifiedName, type Errors } from "../machinery
 import { invalidValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
 import { checkList, checkUnique } from "./device_validation.ts";
 
-const longestPool = 253;
-const mostBindingConditions = 4;
+const maxPoolNameBytes = 253;
+const maxBindingConditions = 4;
 
 /** A pool name is one or more DNS subdomains, separated by slashes. */
 export function checkPoolName(name: string, path: string): Errors {
   if (name === "") return [requiredValue(path)];
-  const errors = byteLength(name) > longestPool ? [tooLongValue(path, longestPool)] : [];
+  const errors = byteLength(name) > maxPoolNameBytes ? [tooLongValue(path, maxPoolNameBytes)] : [];
   return [...errors, ...name.split("/").flatMap((part) => checkDnsSubdomain(part, path))];
 }
 
@@ -35,7 +35,7 @@ export function checkBindingConditions(device: BindingConditions, path: string):
   const errors: Errors = [];
   for (const [field, conditions] of Object.entries({ bindingConditions: waits, bindingFailureConditions: fails }))
     errors.push(
-      ...checkList(conditions, mostBindingConditions, `${path}.${field}`, checkQualifiedName),
+      ...checkList(conditions, maxBindingConditions, `${path}.${field}`, checkQualifiedName),
       ...checkUnique(conditions, `${path}.${field}`, (condition) => condition),
     );
   for (const [index, condition] of fails.entries())

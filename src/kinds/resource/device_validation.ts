@@ -24,21 +24,21 @@ import type {
 
 /** The maximum number of requests, constraints, configurations or selectors in one list. */
 export const maxDeviceItems = 32;
-const mostAlternatives = 8;
+const maxSubrequests = 8;
 /** Also the limit for opaque parameters. */
-const longestExpression = 10 * 1024;
-const longestIdentifier = 32;
+const maxExpressionBytes = 10 * 1024;
+const maxIdentifierBytes = 32;
 export const deviceTaintEffects: readonly string[] = ["NoExecute", "NoSchedule", "None"];
 
 /** Checks each item. A list that is too long is rejected without checking its items. */
 export function checkList<Item>(
   items: readonly Item[] | undefined,
-  most: number,
+  maxItems: number,
   path: string,
   check: (item: Item, path: string) => Errors,
 ): Errors {
   if (items === undefined) return [];
-  if (items.length > most) return [tooMany(path, items.length, most)];
+  if (items.length > maxItems) return [tooMany(path, items.length, maxItems)];
   return items.flatMap((item, index) => check(item, `${path}[${index}]`));
 }
 
@@ -61,7 +61,7 @@ export function checkDeviceProperty(name: string, path: string, full = false): E
   const [first = "", second, ...more] = name.split("/");
   const errors: Errors = [];
   const identifier = (id: string) => [
-    ...(byteLength(id) > longestIdentifier ? [tooLongValue(path, longestIdentifier)] : []),
+    ...(byteLength(id) > maxIdentifierBytes ? [tooLongValue(path, maxIdentifierBytes)] : []),
     ...checkName(cIdentifierProblems, id, path),
   ];
   if (second === undefined) errors.push(...identifier(first));
@@ -79,7 +79,7 @@ export function checkDeviceProperty(name: string, path: string, full = false): E
 /** A JSON object that only the driver reads. */
 export function checkOpaqueObject(value: unknown, path: string): Errors {
   if (value === undefined || value === null) return [requiredValue(path)];
-  if (byteLength(stringifyJson(value)) > longestExpression) return [tooLongValue(path, longestExpression)];
+  if (byteLength(stringifyJson(value)) > maxExpressionBytes) return [tooLongValue(path, maxExpressionBytes)];
   return typeof value === "object" && !Array.isArray(value)
     ? []
     : [invalidValue(path, "<value omitted>", "must be a valid JSON object")];
@@ -98,8 +98,8 @@ export function validateConfiguration(
 
 export function validateSelector({ cel }: DeepReadonly<DeviceSelector>, path: string): Errors {
   if (cel === undefined) return [requiredValue(`${path}.cel`)];
-  return byteLength(cel.expression) > longestExpression
-    ? [tooLongValue(`${path}.cel.expression`, longestExpression)]
+  return byteLength(cel.expression) > maxExpressionBytes
+    ? [tooLongValue(`${path}.cel.expression`, maxExpressionBytes)]
     : [];
 }
 
@@ -142,7 +142,7 @@ function validateRequest({ name, exactly, firstAvailable = [] }: DeepReadonly<De
   else {
     const at = `${path}.firstAvailable`;
     errors.push(
-      ...checkList(firstAvailable, mostAlternatives, at, (sub, path) => [
+      ...checkList(firstAvailable, maxSubrequests, at, (sub, path) => [
         ...checkDnsLabel(sub.name, `${path}.name`),
         ...validateExact(sub, path),
       ]),

@@ -117,9 +117,9 @@ export const ResourceClaim = message("io.k8s.api.resource.v1.ResourceClaim", {
 });
 export type ResourceClaim = Infer<typeof ResourceClaim>;
 
-const mostConsumers = 256;
-const mostConditions = 8;
-const mostAddresses = 16;
+const maxConsumers = 256;
+const maxConditions = 8;
+const maxAddresses = 16;
 
 interface DeviceId {
   readonly driver: string;
@@ -162,7 +162,7 @@ function validateDevice(device: AllocatedDeviceStatus, allocated: ReadonlySet<st
   ];
   if (!allocated.has(deviceText(device)))
     errors.push(invalidValue(path, deviceText(device), "must be an allocated device in the claim"));
-  if (conditions.length > mostConditions) errors.push(tooMany(`${path}.conditions`, conditions.length, mostConditions));
+  if (conditions.length > maxConditions) errors.push(tooMany(`${path}.conditions`, conditions.length, maxConditions));
   errors.push(...validateConditions(conditions, `${path}.conditions`));
   if (data !== undefined) errors.push(...checkOpaqueObject(data, `${path}.data`));
   const { interfaceName = "", hardwareAddress = "", ips } = networkData;
@@ -170,7 +170,7 @@ function validateDevice(device: AllocatedDeviceStatus, allocated: ReadonlySet<st
   if (byteLength(interfaceName) > 256) errors.push(tooLongValue(`${network}.interfaceName`, 256));
   if (byteLength(hardwareAddress) > 128) errors.push(tooLongValue(`${network}.hardwareAddress`, 128));
   errors.push(
-    ...checkList(ips, mostAddresses, `${network}.ips`, (address, at) =>
+    ...checkList(ips, maxAddresses, `${network}.ips`, (address, at) =>
       checkName(interfaceAddressProblems, address, at),
     ),
     ...checkUnique(ips, `${network}.ips`, (address) => address),
@@ -181,7 +181,7 @@ function validateDevice(device: AllocatedDeviceStatus, allocated: ReadonlySet<st
 function validateStatus(claim: ResourceClaim, old: Observed<ResourceClaim> | undefined): Errors {
   const { allocation, reservedFor = [], devices } = claim.status ?? {};
   const errors = [
-    ...checkList(reservedFor, mostConsumers, "status.reservedFor", (consumer, at) =>
+    ...checkList(reservedFor, maxConsumers, "status.reservedFor", (consumer, at) =>
       (["resource", "name", "uid"] as const)
         .filter((field) => consumer[field] === "")
         .map((field) => requiredValue(`${at}.${field}`)),

@@ -30,16 +30,16 @@ import type {
 
 type Spec = DeepReadonly<ResourceSliceSpec>;
 
-const mostDevices = 128;
+const maxDevices = 128;
 /** The limit if devices have taints or consume counters, which make them large. */
-const mostLargeDevices = 64;
-const mostCounterSets = 8;
-const mostCounters = 32;
-const mostConsumptions = 2;
-const mostProperties = 32;
-const mostTaints = 16;
-const mostPolicyValues = 10;
-const longestAttribute = 64;
+const maxLargeDevices = 64;
+const maxCounterSets = 8;
+const maxCounters = 32;
+const maxConsumptions = 2;
+const maxProperties = 32;
+const maxTaints = 16;
+const maxPolicyValues = 10;
+const maxAttributeBytes = 64;
 
 const semver =
   /^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)(-(0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*)(\.(0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*))*)?(\+[0-9a-zA-Z-]+(\.[0-9a-zA-Z-]+)*)?$/;
@@ -57,12 +57,12 @@ export function validateSliceSpec(spec: Spec, old: Spec | undefined): Errors {
       ...checkImmutable(driver, old.driver, "spec.driver"),
       ...checkImmutable(spec.nodeName, old.nodeName, "spec.nodeName"),
     );
-  errors.push(...validateWhere(spec));
+  errors.push(...validateNodeSelection(spec));
   if (sharedCounters !== undefined && devices !== undefined)
     errors.push(invalidValue("spec", "", "only one of `sharedCounters` or `devices` is allowed"));
   const large = devices?.some(({ taints = [], consumesCounters = [] }) => taints.length + consumesCounters.length > 0);
   errors.push(
-    ...checkList(devices, large ? mostLargeDevices : mostDevices, "spec.devices", (device, at) =>
+    ...checkList(devices, large ? maxLargeDevices : maxDevices, "spec.devices", (device, at) =>
       validateDevice(
         device,
         old?.devices?.find(({ name }) => name === device.name),
@@ -71,7 +71,7 @@ export function validateSliceSpec(spec: Spec, old: Spec | undefined): Errors {
       ),
     ),
     ...checkUnique(devices, "spec.devices", ({ name }) => name),
-    ...checkList(sharedCounters, mostCounterSets, "spec.sharedCounters", ({ name, counters }, at) => [
+    ...checkList(sharedCounters, maxCounterSets, "spec.sharedCounters", ({ name, counters }, at) => [
       ...(name === "" ? [requiredValue(`${at}.name`)] : checkDnsLabel(name, `${at}.name`)),
       ...validateCounters(counters, `${at}.counters`),
     ]),
@@ -81,17 +81,17 @@ export function validateSliceSpec(spec: Spec, old: Spec | undefined): Errors {
 }
 
 /** Exactly one field must specify which nodes can access the devices. */
-function validateWhere(spec: Spec): Errors {
+function validateNodeSelection(spec: Spec): Errors {
   const errors: Errors = [];
-  const said: string[] = [];
+  const setFields: string[] = [];
   if (spec.nodeName !== undefined) {
     if (spec.nodeName === "")
       errors.push(invalidValue("spec.nodeName", "", "must be either unset or set to a non-empty string"));
-    else said.push("`nodeName`");
+    else setFields.push("`nodeName`");
     if (spec.nodeName !== "") errors.push(...checkDnsSubdomain(spec.nodeName, "spec.nodeName"));
   }
   if (spec.nodeSelector !== undefined) {
-    said.push("`nodeSelector`");
+    setFields.push("`nodeSelector`");
     errors.push(...validateNodeSelector(spec.nodeSelector, "spec.nodeSelector"));
     const { nodeSelectorTerms: terms } = spec.nodeSelector;
     if (terms.length !== 1)
@@ -100,12 +100,13 @@ function validateWhere(spec: Spec): Errors {
       );
   }
   for (const field of ["allNodes", "perDeviceNodeSelection"] as const) {
-    if (spec[field] === true) said.push(`\`${field}\``);
+    if (spec[field] === true) setFields.push(`\`${field}\``);
     if (spec[field] === false) errors.push(invalidValue(`spec.${field}`, false, "must be either unset or set to true"));
   }
   const one = "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required";
-  if (said.length === 0) errors.push(requiredValue("spec", one));
-  if (said.length > 1) errors.push(invalidValue("spec", `{${said.join(", ")}}`, `${one}, but multiple fields are set`));
+  if (setFields.length === 0) errors.push(requiredValue("spec", one));
+  if (setFields.length > 1)
+    errors.push(invalidValue("spec", `{${setFields.join(", ")}}`, `${one}, but multiple fields are set`));
   return errors;
 }
 
@@ -118,9 +119,9 @@ function validateDevice(
   const { attributes = {}, capacity = {}, taints = [], consumesCounters } = device;
   const errors = checkDnsLabel(device.name, `${path}.name`);
   const properties = Object.keys(attributes).length + Object.keys(capacity).length;
-  if (properties > mostProperties)
+  if (properties > maxProperties)
     errors.push(
-      invalidValue(path, properties, `the total number of attributes and capacities must not exceed ${mostProperties}`),
+      invalidValue(path, properties, `the total number of attributes and capacities must not exceed ${maxProperties}`),
     );
   for (const [name, attribute] of Object.entries(attributes)) {
     const at = `${path}.attributes[${name}]`;
@@ -135,14 +136,14 @@ function validateDevice(
   }
   // Unchanged taints are not validated again, because they may have been stored under looser rules.
   if (old === undefined || !sameValue(old.taints, taints))
-    errors.push(...checkList(taints, mostTaints, `${path}.taints`, validateTaint));
+    errors.push(...checkList(taints, maxTaints, `${path}.taints`, validateTaint));
   errors.push(
-    ...checkList(consumesCounters, mostConsumptions, `${path}.consumesCounters`, ({ counterSet, counters }, at) => [
+    ...checkList(consumesCounters, maxConsumptions, `${path}.consumesCounters`, ({ counterSet, counters }, at) => [
       ...(counterSet === "" ? [requiredValue(`${at}.counterSet`)] : checkDnsLabel(counterSet, `${at}.counterSet`)),
       ...validateCounters(counters, `${at}.counters`),
     ]),
     ...checkUnique(consumesCounters, `${path}.consumesCounters`, ({ counterSet }) => counterSet),
-    ...(choosesNodes ? validateNodesOfDevice(device, path) : refuseNodesOfDevice(device, path)),
+    ...(choosesNodes ? validateNodesOfDevice(device, path) : forbidNodesOfDevice(device, path)),
     ...checkBindingConditions(device, path),
   );
   return errors;
@@ -150,26 +151,26 @@ function validateDevice(
 
 function validateNodesOfDevice({ nodeName, nodeSelector, allNodes }: DeepReadonly<Device>, path: string): Errors {
   const errors: Errors = [];
-  const said: string[] = [];
+  const setFields: string[] = [];
   if (nodeName === "") errors.push(invalidValue(`${path}.nodeName`, "", "must not be empty"));
   else if (nodeName !== undefined) {
-    said.push("`nodeName`");
+    setFields.push("`nodeName`");
     errors.push(...checkDnsSubdomain(nodeName, `${path}.nodeName`));
   }
   if (nodeSelector !== undefined) {
-    said.push("`nodeSelector`");
+    setFields.push("`nodeSelector`");
     errors.push(...validateNodeSelector(nodeSelector, `${path}.nodeSelector`));
   }
-  if (allNodes === true) said.push("`allNodes`");
+  if (allNodes === true) setFields.push("`allNodes`");
   if (allNodes === false) errors.push(invalidValue(`${path}.allNodes`, false, "must be either unset or set to true"));
   const one =
     "exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when `perDeviceNodeSelection` is set to true in the ResourceSlice spec";
-  if (said.length === 0) errors.push(requiredValue(path, one));
-  if (said.length > 1) errors.push(invalidValue(path, `{${said.join(", ")}}`, one));
+  if (setFields.length === 0) errors.push(requiredValue(path, one));
+  if (setFields.length > 1) errors.push(invalidValue(path, `{${setFields.join(", ")}}`, one));
   return errors;
 }
 
-function refuseNodesOfDevice({ nodeName, nodeSelector, allNodes }: DeepReadonly<Device>, path: string): Errors {
+function forbidNodesOfDevice({ nodeName, nodeSelector, allNodes }: DeepReadonly<Device>, path: string): Errors {
   if (nodeName === undefined && nodeSelector === undefined && allNodes === undefined) return [];
   return [
     invalidValue(
@@ -186,8 +187,8 @@ function validateAttribute(attribute: DeepReadonly<DeviceAttribute>, path: strin
   if (version !== undefined && !semver.test(version))
     errors.push(invalidValue(`${path}.version`, version, "must be a string compatible with semver.org spec 2.0.0"));
   for (const [field, text] of Object.entries({ string, version }))
-    if (text !== undefined && byteLength(text) > longestAttribute)
-      errors.push(tooLongValue(`${path}.${field}`, longestAttribute));
+    if (text !== undefined && byteLength(text) > maxAttributeBytes)
+      errors.push(tooLongValue(`${path}.${field}`, maxAttributeBytes));
   const values = Object.values(attribute).filter((value) => value !== undefined).length;
   if (values !== 1)
     errors.push(invalidValue(path, values === 0 ? "" : attribute, "exactly one value must be specified"));
@@ -205,7 +206,7 @@ export function validateTaint({ key, value = "", effect }: DeepReadonly<DeviceTa
 function validateCounters(counters: Readonly<Record<string, DeepReadonly<Counter>>>, path: string): Errors {
   const names = Object.keys(counters);
   if (names.length === 0) return [requiredValue(path)];
-  if (names.length > mostCounters) return [tooMany(path, names.length, mostCounters)];
+  if (names.length > maxCounters) return [tooMany(path, names.length, maxCounters)];
   return names.flatMap((name) => checkDnsLabel(name, `${path}[${name}]`));
 }
 
@@ -221,7 +222,7 @@ const less = (a: string, b: string) => compareQuantities(parseQuantity(a), parse
 
 /** Validates the amounts of a shared device's capacity that may be requested, and the default amount. */
 function validatePolicy(capacity: string, policy: DeepReadonly<CapacityRequestPolicy>, path: string): Errors {
-  const { default: usual, validValues = [], validRange } = policy;
+  const { default: defaultValue, validValues = [], validRange } = policy;
   if (validValues.length > 0 && validRange !== undefined)
     return [
       forbiddenValue(
@@ -230,16 +231,16 @@ function validatePolicy(capacity: string, policy: DeepReadonly<CapacityRequestPo
       ),
     ];
   if (validValues.length > 0)
-    return usual === undefined
+    return defaultValue === undefined
       ? [requiredValue(`${path}.default`, "required when validValues is defined")]
-      : validateValues(usual, capacity, validValues, `${path}.validValues`);
+      : validateValues(defaultValue, capacity, validValues, `${path}.validValues`);
   if (validRange === undefined) return [];
-  return usual === undefined
+  return defaultValue === undefined
     ? [requiredValue(`${path}.default`, "required when validRange is defined")]
-    : validateRange(usual, capacity, validRange, `${path}.validRange`);
+    : validateRange(defaultValue, capacity, validRange, `${path}.validRange`);
 }
 
-function validateValues(usual: string, capacity: string, values: readonly string[], path: string): Errors {
+function validateValues(defaultValue: string, capacity: string, values: readonly string[], path: string): Errors {
   const errors: Errors = [];
   for (const [index, value] of values.entries()) {
     const before = values[index - 1];
@@ -247,18 +248,18 @@ function validateValues(usual: string, capacity: string, values: readonly string
       errors.push(invalidValue(`${path}[${index}]`, value, "values must be sorted in ascending order"));
   }
   errors.push(
-    ...checkList(values, mostPolicyValues, path, (value, at) =>
+    ...checkList(values, maxPolicyValues, path, (value, at) =>
       less(capacity, value) ? [invalidValue(at, value, `option is larger than capacity value: ${capacity}`)] : [],
     ),
     ...checkUnique(values, path, (value) => value),
   );
-  if (!values.some((value) => !less(value, usual) && !less(usual, value)))
-    errors.push(invalidValue(path, usual, "default value is not valid according to the requestPolicy"));
+  if (!values.some((value) => !less(value, defaultValue) && !less(defaultValue, value)))
+    errors.push(invalidValue(path, defaultValue, "default value is not valid according to the requestPolicy"));
   return errors;
 }
 
 function validateRange(
-  usual: string,
+  defaultValue: string,
   capacity: string,
   { min, max, step }: DeepReadonly<CapacityRequestPolicyRange>,
   path: string,
@@ -267,17 +268,17 @@ function validateRange(
   const wrong = (field: string, value: string, detail: string) =>
     errors.push(invalidValue(`${path}.${field}`, value, detail));
   if (less(capacity, min)) wrong("min", min, `min is larger than capacity value: ${capacity}`);
-  if (less(usual, min)) wrong("min", usual, `default is less than min: ${min}`);
+  if (less(defaultValue, min)) wrong("min", defaultValue, `default is less than min: ${min}`);
   if (max !== undefined) {
     if (less(max, min)) wrong("max", min, `min is larger than max: ${max}`);
     if (less(capacity, max)) wrong("max", max, `max is larger than capacity value: ${capacity}`);
-    if (less(max, usual)) wrong("max", usual, `default is more than max: ${max}`);
+    if (less(max, defaultValue)) wrong("max", defaultValue, `default is more than max: ${max}`);
   }
   if (step === undefined) return errors;
   const [first, size] = [parseQuantity(min), parseQuantity(step)];
   if (compareQuantities(addQuantities(first, size), parseQuantity(capacity)) > 0)
     wrong("step", step, `one step ${step} is larger than capacity value: ${capacity}`);
-  for (const value of max === undefined ? [usual] : [usual, max])
+  for (const value of max === undefined ? [defaultValue] : [defaultValue, max])
     if (size.nanos <= 0n || (parseQuantity(value).nanos - first.nanos) % size.nanos !== 0n)
       wrong("step", value, `value is not a multiple of a given step (${step}) from (${min})`);
   return errors;

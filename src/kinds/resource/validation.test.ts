@@ -13,26 +13,26 @@ const slice = (spec: Fields) => ({
 });
 const device = (fields: Fields) => slice({ devices: [{ name: "gpu-0", ...fields }] });
 
-describe("refused, in Kubernetes' words:", () => {
+describe("is rejected with Kubernetes' message:", () => {
   const capacity = (requestPolicy: Fields) => ({
     allowMultipleAllocations: true,
     capacity: { memory: { value: "8Gi", requestPolicy } },
   });
   const cases: [string, AnyKind, Fields, string][] = [
     [
-      "a request for nothing",
+      "a request without exactly or firstAvailable",
       resourceClaimKind,
       claim({ requests: [{ name: "gpu" }] }),
       "spec.devices.requests[0]: Required value: exactly one of `exactly` or `firstAvailable` is required",
     ],
     [
-      "a number of all",
+      "a count with allocationMode All",
       resourceClaimKind,
       claim({ requests: [{ name: "gpu", exactly: { ...exactly, allocationMode: "All", count: 2 } }] }),
       "spec.devices.requests[0].exactly.count: Invalid value: 2: must not be specified when allocationMode is 'All'",
     ],
     [
-      "two requests of one name",
+      "duplicate request names",
       resourceClaimKind,
       claim({
         requests: [
@@ -43,7 +43,7 @@ describe("refused, in Kubernetes' words:", () => {
       'spec.devices.requests[1]: Duplicate value: "gpu"',
     ],
     [
-      "a constraint on a request that is not there",
+      "a constraint on an unknown request",
       resourceClaimKind,
       claim({ requests: [{ name: "gpu", exactly }], constraints: [{ requests: ["tpu"], matchAttribute: "a.io/b" }] }),
       "spec.devices.constraints[0].requests[0]: Invalid value: \"tpu\": must be the name of a request in the claim or the name of a request and a subrequest separated by '/'",
@@ -61,13 +61,13 @@ describe("refused, in Kubernetes' words:", () => {
       'spec.extendedResourceName: Invalid value: "gpu": must be a valid extended resource name',
     ],
     [
-      "a slice of nowhere",
+      "a slice without a node selection",
       resourceSliceKind,
       slice({ nodeName: undefined }),
       "spec: Required value: exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required",
     ],
     [
-      "a slice of two places",
+      "a slice with two node selections",
       resourceSliceKind,
       slice({ allNodes: true }),
       'spec: Invalid value: "{`nodeName`, `allNodes`}": exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required, but multiple fields are set',
@@ -79,19 +79,19 @@ describe("refused, in Kubernetes' words:", () => {
       'spec.devices[0].attributes[model]: Invalid value: "": exactly one value must be specified',
     ],
     [
-      "a version that is none",
+      "an invalid version",
       resourceSliceKind,
       device({ attributes: { model: { version: "1.2" } } }),
       'spec.devices[0].attributes[model].version: Invalid value: "1.2": must be a string compatible with semver.org spec 2.0.0',
     ],
     [
-      "more of a device than there is",
+      "a valid value above the device's capacity",
       resourceSliceKind,
       device(capacity({ default: "1Gi", validValues: ["1Gi", "16Gi"] })),
       'spec.devices[0].capacity[memory].requestPolicy.validValues[1]: Invalid value: "16Gi": option is larger than capacity value: 8Gi',
     ],
     [
-      "a usual share between two steps",
+      "a default that is not a multiple of the step",
       resourceSliceKind,
       device(capacity({ default: "1536Mi", validRange: { min: "1Gi", step: "1Gi" } })),
       'spec.devices[0].capacity[memory].requestPolicy.validRange.step: Invalid value: "1536Mi": value is not a multiple of a given step (1Gi) from (1Gi)',
@@ -100,7 +100,7 @@ describe("refused, in Kubernetes' words:", () => {
   for (const [what, kind, body, problem] of cases)
     test(what, () => expect(createProblems(kind, body)).toEqual([problem]));
 
-  test("a list that is too long, without reading it", () => {
+  test("a list that is too long, before its items are checked", () => {
     const requests = Array.from({ length: 33 }, () => ({ name: "?" }));
     expect(createProblems(resourceClaimKind, claim({ requests }))[0]).toBe(
       "spec.devices.requests: Too many: 33: must have at most 32 items",
@@ -108,7 +108,7 @@ describe("refused, in Kubernetes' words:", () => {
   });
 });
 
-test("a claim asks for one device unless it says otherwise, and its wish never changes", () => {
+test("a claim requests one device by default, and its spec is immutable", () => {
   const one = claim({ requests: [{ name: "gpu", exactly }] });
   expect(stored(resourceClaimKind, one).spec.devices?.requests?.[0]?.exactly).toEqual({
     deviceClassName: "gpu",
@@ -120,7 +120,7 @@ test("a claim asks for one device unless it says otherwise, and its wish never c
   ]);
 });
 
-test("what only a driver reads may have integers that are no exact numbers", () => {
+test("opaque parameters may contain integers beyond 2^53", () => {
   const opaque = { driver: "gpu.example.com", parameters: { seed: 9007199254740993n } };
   expect(
     createProblems(resourceClaimKind, claim({ requests: [{ name: "gpu", exactly }], config: [{ opaque }] })),
@@ -132,19 +132,19 @@ describe("the status of a claim", () => {
   const result = { request: "gpu", driver: "gpu.example.com", pool: "boat", device: "gpu-0" };
   const allocation = { devices: { results: [result] } };
   const reservedFor = [{ resource: "pods", name: "web", uid: "1" }];
-  const told = (before: Fields, status: Fields) => statusProblems(resourceClaimKind, one, before, { status });
+  const problems = (before: Fields, status: Fields) => statusProblems(resourceClaimKind, one, before, { status });
 
-  test("may allocate and reserve", () => expect(told({}, { allocation, reservedFor })).toEqual([]));
-  test("reserves nothing that is not allocated", () =>
-    expect(told({}, { reservedFor })).toEqual([
+  test("may allocate and reserve", () => expect(problems({}, { allocation, reservedFor })).toEqual([]));
+  test("cannot reserve without an allocation", () =>
+    expect(problems({}, { reservedFor })).toEqual([
       "status.reservedFor: Forbidden: may not be specified when `allocated` is not set",
     ]));
-  test("does not change its mind", () => {
+  test("cannot change its allocation", () => {
     const other = { devices: { results: [{ ...result, device: "gpu-1" }] } };
-    expect(told({ allocation }, { allocation: other })[0]).toEndWith("field is immutable");
+    expect(problems({ allocation }, { allocation: other })[0]).toEndWith("field is immutable");
   });
-  test("speaks only of devices that the claim has", () =>
-    expect(told({}, { allocation, devices: [{ ...result, device: "gpu-1" }] })).toEqual([
+  test("may list only allocated devices", () =>
+    expect(problems({}, { allocation, devices: [{ ...result, device: "gpu-1" }] })).toEqual([
       'status.devices[0]: Invalid value: "gpu.example.com/boat/gpu-1": must be an allocated device in the claim',
     ]));
 });

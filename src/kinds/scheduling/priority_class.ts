@@ -16,7 +16,7 @@ export const PriorityClass = message("io.k8s.api.scheduling.v1.PriorityClass", {
 });
 export type PriorityClass = Infer<typeof PriorityClass>;
 
-const highestOfUsers = 1_000_000_000;
+const maxUserPriority = 1_000_000_000;
 const systemPrefix = "system-";
 
 /** The built-in classes for critical system pods. */
@@ -53,8 +53,8 @@ function validateNew(priorityClass: PriorityClass): Errors {
           `priority class names with '${systemPrefix}' prefix are reserved for system use only. error: ${problem}`,
         ),
       );
-  } else if (value > highestOfUsers)
-    errors.push(forbiddenValue("value", `maximum allowed value of a user defined priority is ${highestOfUsers}`));
+  } else if (value > maxUserPriority)
+    errors.push(forbiddenValue("value", `maximum allowed value of a user defined priority is ${maxUserPriority}`));
   return [
     ...errors,
     ...checkOneOf(preemptionPolicy, ["Never", "PreemptLowerPriority"], "preemptionPolicy", "required"),
@@ -101,7 +101,7 @@ export const priorityClassKind = defineKind<typeof PriorityClass>({
           ...checkImmutable(priorityClass.value, old.value, "value"),
           ...checkImmutable(priorityClass.preemptionPolicy, old.preemptionPolicy, "preemptionPolicy"),
         ],
-  keptBecause: ({ metadata }) =>
+  deleteForbiddenReason: ({ metadata }) =>
     Object.hasOwn(systemPriorityClasses, metadata.name)
       ? "this is a system priority class and cannot be deleted"
       : undefined,

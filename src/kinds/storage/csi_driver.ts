@@ -37,8 +37,8 @@ export type CSIDriver = Infer<typeof CSIDriver>;
 
 const fsGroupPolicies = ["File", "None", "ReadWriteOnceWithFSType"];
 const lifecycleModes: readonly string[] = ["Ephemeral", "Persistent"];
-const shortestToken = 600;
-const longestToken = 2 ** 32;
+const minTokenSeconds = 600;
+const maxTokenSeconds = 2 ** 32;
 
 function validateTokens(requests: readonly TokenRequest[]): Errors {
   const errors: Errors = [];
@@ -52,8 +52,8 @@ function validateTokens(requests: readonly TokenRequest[]): Errors {
     audiences.add(audience);
     const wrong = (detail: string) => errors.push(invalidValue(`${at}.expirationSeconds`, seconds, detail));
     if (seconds === undefined) continue;
-    if (seconds < shortestToken) wrong("may not specify a duration less than 10 minutes");
-    if (seconds > longestToken) wrong("may not specify a duration larger than 2^32 seconds");
+    if (seconds < minTokenSeconds) wrong("may not specify a duration less than 10 minutes");
+    if (seconds > maxTokenSeconds) wrong("may not specify a duration larger than 2^32 seconds");
   }
   return errors;
 }
@@ -140,8 +140,8 @@ export const csiDriverKind = defineKind<typeof CSIDriver>({
   },
   /** The generation changes only with fields that affect a running driver. It is unset until the first such change. */
   prepareForUpdate({ spec, metadata }, old) {
-    const heard = ["tokenRequests", "requiresRepublish", "seLinuxMount"] as const;
-    if (metadata !== undefined && heard.some((field) => !sameValue(spec[field], old.spec[field])))
+    const generationFields = ["tokenRequests", "requiresRepublish", "seLinuxMount"] as const;
+    if (metadata !== undefined && generationFields.some((field) => !sameValue(spec[field], old.spec[field])))
       metadata.generation = Number(old.metadata.generation ?? 0) + 1;
   },
   validate({ spec }, { old }) {

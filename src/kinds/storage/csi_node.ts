@@ -50,13 +50,13 @@ export const CSINode = message("io.k8s.api.storage.v1.CSINode", {
 });
 export type CSINode = Infer<typeof CSINode>;
 
-const longestNodeId = 256;
+const maxNodeIdBytes = 256;
 
 function validateDriver({ name, nodeID, topologyKeys = [], allocatable }: CSINodeDriver, path: string): Errors {
   const errors = checkDriverName(name, `${path}.name`);
   if (nodeID === "") errors.push(requiredValue(`${path}.nodeID`));
-  if (byteLength(nodeID) > longestNodeId)
-    errors.push(invalidValue(`${path}.nodeID`, nodeID, `must be ${longestNodeId} characters or less`));
+  if (byteLength(nodeID) > maxNodeIdBytes)
+    errors.push(invalidValue(`${path}.nodeID`, nodeID, `must be ${maxNodeIdBytes} characters or less`));
   errors.push(...checkNotNegative(allocatable?.count, `${path}.allocatable.count`));
   for (const [index, key] of topologyKeys.entries()) {
     if (key === "") errors.push(requiredValue(path));

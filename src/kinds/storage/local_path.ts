@@ -27,8 +27,8 @@ export const localPathFinalizer = "wherry.io/local-path";
 export function deletableHostPath({ metadata, spec }: Observed<PersistentVolume>): string | undefined {
   const isProvisioned = metadata.annotations?.[volumeAnnotations.provisionedBy] !== undefined;
   const path = spec.hostPath?.path ?? "";
-  const isPassing = /^\/tmp\/[^/]/.test(path) && !path.split("/").includes("..");
-  return isPassing && !isProvisioned && spec.persistentVolumeReclaimPolicy === "Delete" ? path : undefined;
+  const isTemporary = /^\/tmp\/[^/]/.test(path) && !path.split("/").includes("..");
+  return isTemporary && !isProvisioned && spec.persistentVolumeReclaimPolicy === "Delete" ? path : undefined;
 }
 
 const hostName = "kubernetes.io/hostname";

@@ -2,8 +2,8 @@ import { byteLength } from "../machinery/names.ts";
 import { checkQualifiedName, type Errors } from "../machinery/validation.ts";
 import { invalidValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
 
-const mostParameters = 512;
-const mostBytes = 256 * 1024;
+const maxParameters = 512;
+const maxBytes = 256 * 1024;
 
 export function checkProvisioner(provisioner: string, path: string): Errors {
   if (provisioner === "") return [requiredValue(path)];
@@ -13,10 +13,10 @@ export function checkProvisioner(provisioner: string, path: string): Errors {
 /** Parameters are passed to the provisioner unchanged, so only their size is validated. */
 export function checkParameters(parameters: Readonly<Record<string, string>>, path: string): Errors {
   const entries = Object.entries(parameters);
-  if (entries.length > mostParameters) return [tooLongValue(path, mostParameters)];
+  if (entries.length > maxParameters) return [tooLongValue(path, maxParameters)];
   const errors = entries
     .filter(([key]) => key === "")
     .map(([key]) => invalidValue(path, key, "field can not be empty."));
   const size = entries.reduce((sum, [key, value]) => sum + byteLength(key) + byteLength(value), 0);
-  return size > mostBytes ? [...errors, tooLongValue(path, mostBytes)] : errors;
+  return size > maxBytes ? [...errors, tooLongValue(path, maxBytes)] : errors;
 }

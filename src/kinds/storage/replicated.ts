@@ -26,7 +26,7 @@ export const stallMs = 25_000;
 /** How long the record stays in Fencing: the holder's lease (15 s), its watchdog (10 s) and a margin (5 s). */
 export const fencingMs = 30_000;
 const defaultMaxLossMs = 60_000;
-const leastMaxLossMs = 2 * copyIntervalMs;
+const minMaxLossMs = 2 * copyIntervalMs;
 
 type Texts = Readonly<Record<string, string>>;
 
@@ -37,18 +37,18 @@ export interface ReplicationParameters {
   readonly maxLossMs: number;
 }
 
-const leastDurationsMs = new Map([
+const minDurationsMs = new Map([
   ["failoverAfter", fencingMs],
-  ["maxLoss", leastMaxLossMs],
+  ["maxLoss", minMaxLossMs],
 ]);
 
 /** Validates the `parameters` of a StorageClass whose provisioner is `replicatedDriver`. */
 export function checkReplicationParameters(parameters: Texts, path: string): Errors {
   return Object.entries(parameters).flatMap(([key, value]) => {
-    const leastMs = leastDurationsMs.get(key);
-    if (leastMs === undefined) return [notSupportedValue(path, key, [...leastDurationsMs.keys()])];
-    if ((durationMs(value) ?? 0) >= leastMs) return [];
-    return [invalidValue(`${path}[${key}]`, value, `must be a duration of at least ${leastMs / 1000}s, such as "60s"`)];
+    const minMs = minDurationsMs.get(key);
+    if (minMs === undefined) return [notSupportedValue(path, key, [...minDurationsMs.keys()])];
+    if ((durationMs(value) ?? 0) >= minMs) return [];
+    return [invalidValue(`${path}[${key}]`, value, `must be a duration of at least ${minMs / 1000}s, such as "60s"`)];
   });
 }
 
@@ -58,7 +58,7 @@ export function replicationParameters({ spec }: Observed<PersistentVolume>): Rep
   const failoverAfterMs = durationMs(failoverAfter);
   return {
     failoverAfterMs: failoverAfterMs === undefined ? undefined : Math.max(failoverAfterMs, fencingMs),
-    maxLossMs: Math.max(durationMs(maxLoss) ?? defaultMaxLossMs, leastMaxLossMs),
+    maxLossMs: Math.max(durationMs(maxLoss) ?? defaultMaxLossMs, minMaxLossMs),
   };
 }
 

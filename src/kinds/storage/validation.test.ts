@@ -12,12 +12,12 @@ type Fields = Record<string, unknown>;
 const provisioner = "example.com/disks";
 const driver = { name: "disks.example.com", nodeID: "boat" };
 
-describe("refused, in Kubernetes' words:", () => {
+describe("is rejected with Kubernetes' message:", () => {
   const expression = { key: "zone", values: ["a", "a"] };
   const cases: [string, AnyKind, Fields, string][] = [
     ["a class without a provisioner", storageClassKind, {}, "provisioner: Required value"],
     [
-      "a policy that is none",
+      "an unsupported reclaim policy",
       storageClassKind,
       { provisioner, reclaimPolicy: "Recycle" },
       'reclaimPolicy: Unsupported value: "Recycle": supported values: "Delete", "Retain"',
@@ -35,7 +35,7 @@ describe("refused, in Kubernetes' words:", () => {
       "parameters: Required value: must contain at least one key/value pair",
     ],
     [
-      "a token that is too short",
+      "a token that expires in under 10 minutes",
       csiDriverKind,
       { spec: { tokenRequests: [{ audience: "", expirationSeconds: 5 }] } },
       "spec.tokenRequests[0].expirationSeconds: Invalid value: 5: may not specify a duration less than 10 minutes",
@@ -47,25 +47,25 @@ describe("refused, in Kubernetes' words:", () => {
       'spec.drivers[1].name: Duplicate value: "disks.example.com"',
     ],
     [
-      "a driver that does not know its node",
+      "a driver without a nodeID",
       csiNodeKind,
       { spec: { drivers: [{ name: "a" }] } },
       "spec.drivers[0].nodeID: Required value",
     ],
     [
-      "less room than none",
+      "a negative capacity",
       csiStorageCapacityKind,
       { storageClassName: "fast", capacity: "-1" },
       'capacity: Invalid value: "-1": must be greater than or equal to 0',
     ],
     [
-      "a priority above the system's",
+      "a user priority above the maximum",
       priorityClassKind,
       { value: 1_000_000_001 },
       "value: Forbidden: maximum allowed value of a user defined priority is 1000000000",
     ],
     [
-      "a name of the system's",
+      "an unknown name with the system- prefix",
       priorityClassKind,
       { metadata: { name: "system-mine" }, value: 1 },
       "metadata.name: Forbidden: priority class names with 'system-' prefix are reserved for system use only. error: system-mine is not a known system priority class",
@@ -75,39 +75,45 @@ describe("refused, in Kubernetes' words:", () => {
     test(what, () => expect(createProblems(kind, body)).toEqual([problem]));
 });
 
-describe("what may not change:", () => {
+describe("an update", () => {
   const cases: [string, AnyKind, Fields, Fields, string[]][] = [
     [
-      "a class's parameters",
+      "cannot change a class's parameters",
       storageClassKind,
       { provisioner },
       { provisioner, parameters: { a: "b" } },
       ['parameters: Invalid value: {"a":"b"}: field is immutable'],
     ],
     [
-      "a class's policy",
+      "cannot change a class's reclaim policy",
       storageClassKind,
       { provisioner },
       { provisioner, reclaimPolicy: "Retain" },
       ['reclaimPolicy: Invalid value: "Retain": field is immutable'],
     ],
     [
-      "but whether volumes may grow",
+      "can change allowVolumeExpansion",
       storageClassKind,
       { provisioner },
       { provisioner, allowVolumeExpansion: true },
       [],
     ],
     [
-      "whether volumes are attached",
+      "cannot change attachRequired",
       csiDriverKind,
       { spec: {} },
       { spec: { attachRequired: false } },
       ["spec.attachedRequired: Invalid value: false: field is immutable"],
     ],
-    ["a priority", priorityClassKind, { value: 1 }, { value: 2 }, ["value: Invalid value: 2: field is immutable"]],
     [
-      "a driver of a node",
+      "cannot change a priority",
+      priorityClassKind,
+      { value: 1 },
+      { value: 2 },
+      ["value: Invalid value: 2: field is immutable"],
+    ],
+    [
+      "cannot change a CSINode's driver",
       csiNodeKind,
       { spec: { drivers: [driver] } },
       { spec: { drivers: [{ ...driver, nodeID: "b" }] } },
@@ -118,7 +124,7 @@ describe("what may not change:", () => {
     test(what, () => expect(updateProblems(kind, before, after)).toEqual(problems));
 });
 
-test("defaults are Kubernetes'", () => {
+test("defaults match Kubernetes", () => {
   expect(stored(storageClassKind, { provisioner })).toMatchObject({
     reclaimPolicy: "Delete",
     volumeBindingMode: "Immediate",
@@ -135,7 +141,7 @@ test("defaults are Kubernetes'", () => {
   });
 });
 
-test("only what a CSI driver must hear of makes a new generation", () => {
+test("a CSIDriver's generation changes only with fields that affect a running driver", () => {
   const generation = (spec: Fields) => updated(csiDriverKind, { spec: {} }, { spec }).object.metadata?.generation;
   expect(generation({ podInfoOnMount: true })).toBeUndefined();
   expect(generation({ requiresRepublish: true })).toBe(1);

@@ -10,5 +10,5 @@ export const volumeAnnotations = {
   provisionedBy: "pv.kubernetes.io/provisioned-by",
   selectedNode: "volume.kubernetes.io/selected-node",
   provisioner: "volume.kubernetes.io/storage-provisioner",
-  olderProvisioner: "volume.beta.kubernetes.io/storage-provisioner",
+  betaProvisioner: "volume.beta.kubernetes.io/storage-provisioner",
 } as const;

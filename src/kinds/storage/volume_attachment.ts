@@ -44,8 +44,8 @@ export const VolumeAttachment = message("io.k8s.api.storage.v1.VolumeAttachment"
 });
 export type VolumeAttachment = Infer<typeof VolumeAttachment>;
 
-const longestMessage = 1024;
-const mostMetadata = 256 * 1024;
+const maxMessageBytes = 1024;
+const maxMetadataBytes = 256 * 1024;
 
 function validateSource({ inlineVolumeSpec, persistentVolumeName: name }: VolumeAttachmentSource): Errors {
   const at = "spec.source";
@@ -63,10 +63,10 @@ function validateStatus({ status }: VolumeAttachment): Errors {
     (sum, [key, value]) => sum + byteLength(key) + byteLength(value),
     0,
   );
-  if (size > mostMetadata) errors.push(tooLongValue("status.attachmentMetadata", mostMetadata));
+  if (size > maxMetadataBytes) errors.push(tooLongValue("status.attachmentMetadata", maxMetadataBytes));
   for (const [field, error] of Object.entries({ attachError, detachError }))
-    if (byteLength(error?.message ?? "") > longestMessage)
-      errors.push(tooLongValue(`status.${field}.message`, longestMessage));
+    if (byteLength(error?.message ?? "") > maxMessageBytes)
+      errors.push(tooLongValue(`status.${field}.message`, maxMessageBytes));
   return errors;
 }
 

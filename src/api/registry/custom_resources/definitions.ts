@@ -3,8 +3,8 @@ import { describeError, type Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { customResourceDefinitionKind } from "../../../kinds/apiextensions/custom_resource_definition.ts";
 import type { CustomResourceDefinition } from "../../../kinds/apiextensions/definition_messages.ts";
+import { needsCompiler, type SchemaCompiler } from "../../../kinds/custom/compiler.ts";
 import { customKinds } from "../../../kinds/custom/custom_kind.ts";
-import { needsEngine, type SchemaEngine } from "../../../kinds/custom/engine.ts";
 import type { AnyKind, Observed } from "../../../kinds/kind.ts";
 import { sameValue } from "../../../kinds/machinery/equality.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
@@ -48,7 +48,7 @@ export class Definitions {
   /** Everything up to here is in #known. */
   #revision = 0;
   #published: readonly AnyKind[] = [];
-  #engine: SchemaEngine | undefined;
+  #engine: SchemaCompiler | undefined;
   /** By the keys that they would have. */
   #builtIn: ReadonlyMap<string, readonly AnyKind[]> | undefined;
   #subscription: Subscription | undefined;
@@ -137,7 +137,7 @@ export class Definitions {
     const isNew = ({ kinds }: Known) => kinds === undefined;
     if (
       this.#engine === undefined &&
-      [...this.#known.values()].some((one) => isNew(one) && needsEngine(one.definition.spec))
+      [...this.#known.values()].some((one) => isNew(one) && needsCompiler(one.definition.spec))
     )
       this.#engine = await loadSchemaCompiler();
     this.#builtIn ??= await this.#loadBuiltIn();
@@ -158,7 +158,7 @@ export class Definitions {
     return new Map(
       definitions.map((definition) => [
         objectKey(customResourceDefinitionKind, undefined, definition.metadata.name),
-        customKinds(definition, { loadEngine: loadSchemaCompiler }),
+        customKinds(definition, { loadCompiler: loadSchemaCompiler }),
       ]),
     );
   }
@@ -166,7 +166,7 @@ export class Definitions {
   #made(definition: Observed<CustomResourceDefinition>): readonly AnyKind[] {
     try {
       const converter = conversionWebhook(definition, this.#options.webhooks, this.#options.random);
-      return customKinds(definition, { engine: this.#engine, converter });
+      return customKinds(definition, { compiler: this.#engine, converter });
     } catch (error) {
       const { name } = definition.metadata;
       this.#options.log.error("a CustomResourceDefinition is invalid and is not served", {

@@ -112,7 +112,7 @@ export async function deleteObject(
     if (stored === undefined) throw notFound(kind, name);
     const old = registry.renewals.current(stored).object;
     checkPreconditions(subject, name, removal, old);
-    const kept = kind.keptBecause?.(old);
+    const kept = kind.deleteForbiddenReason?.(old);
     if (kept !== undefined)
       throw new StatusError(403, "Forbidden", `${qualifiedResource(kind)} "${name}" is forbidden: ${kept}`, {
         name,

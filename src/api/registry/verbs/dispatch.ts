@@ -32,7 +32,7 @@ export function dispatch(registry: Registry, subject: Subject, request: CoreRequ
   }
   const { builtIn } = kind.custom ?? {};
   const isWrite = request.verb === "create" || request.verb === "update" || request.verb === "patch";
-  if (builtIn && isWrite) return builtIn.prepareToCheck().then(() => onKind(registry, subject, request));
+  if (builtIn && isWrite) return builtIn.prepareValidation().then(() => onKind(registry, subject, request));
   return onKind(registry, subject, request);
 }
 

@@ -58,9 +58,9 @@ async function resourceAttributes(
   namespace: string,
 ): Promise<SelfSubjectAccessReviewSpec> {
   const [resourceType = "", name] = target.split("/");
-  if (resourceType !== "*" && cli.kinds.byWord(resourceType) === undefined)
+  if (resourceType !== "*" && cli.kinds.byName(resourceType) === undefined)
     await (await import("../../client/custom_kinds.ts")).discoverCustomKinds(cli);
-  const kind = cli.kinds.byWord(resourceType);
+  const kind = cli.kinds.byName(resourceType);
   if (kind === undefined && resourceType !== "*")
     await cli.warn(`Warning: the server doesn't have a resource type '${resourceType}'\n`);
   if (kind?.namespaced === false && namespace !== "")

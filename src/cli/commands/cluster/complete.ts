@@ -42,7 +42,7 @@ interface ParsedLine {
 
 async function candidates(cli: Cli, before: readonly string[], prefix: string): Promise<readonly string[]> {
   const { entry, args, flags, pendingFlag } = await parseLine(cli, before);
-  if (pendingFlag === "--namespace") return objectNames(cli, cli.kinds.byWord("namespaces"), flags);
+  if (pendingFlag === "--namespace") return objectNames(cli, cli.kinds.byName("namespaces"), flags);
   if (pendingFlag === "--context") return contexts(cli, flags);
   if (pendingFlag === "--output")
     return ["json", "yaml", "name", "wide", "jsonpath=", "custom-columns=", "go-template="];
@@ -53,7 +53,7 @@ async function candidates(cli: Cli, before: readonly string[], prefix: string): 
   const subcommandNames = args.length > 0 ? [] : (subcommands ?? []).map(({ name }) => name);
   if (entry === undefined) return args.length > 0 ? [] : [...subcommandNames, ...otherCommands.map(({ name }) => name)];
   const slash = prefix.indexOf("/");
-  const target = slash > 0 ? cli.kinds.byWord(prefix.slice(0, slash)) : undefined;
+  const target = slash > 0 ? cli.kinds.byName(prefix.slice(0, slash)) : undefined;
   switch (entry.takes) {
     case "types":
       return args.length === 0 ? types(cli) : [];
@@ -70,7 +70,7 @@ async function candidates(cli: Cli, before: readonly string[], prefix: string): 
         return (await objectNames(cli, target, flags)).map((name) => prefix.slice(0, slash + 1) + name);
       const [first] = args;
       if (first === undefined) return [...subcommandNames, ...types(cli)];
-      return first.includes("/") ? [] : objectNames(cli, cli.kinds.byWord(first), flags);
+      return first.includes("/") ? [] : objectNames(cli, cli.kinds.byName(first), flags);
     }
     default:
       return subcommandNames;

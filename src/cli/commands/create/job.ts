@@ -37,7 +37,7 @@ export function define(cli: Cli) {
 /** The Job that the CronJob controller would create, annotated as manually created. */
 async function jobFromCronJob(cli: Cli, from: string, name: string) {
   const [type = "", source = ""] = from.split("/");
-  if (cli.kinds.byWord(type) !== cronJobKind || source === "")
+  if (cli.kinds.byName(type) !== cronJobKind || source === "")
     throw new UsageError(`from must be an existing cronjob, as cronjob/NAME, not ${JSON.stringify(from)}`);
   const { api, namespace } = await cli.session();
   const { metadata, spec } = await readObject(api, cronJobKind, namespace, source);

@@ -76,9 +76,9 @@ export function preparePodUpdate(
   addDefaultTolerations(pod.spec, { notReady: before(notReadyTaint), unreachable: before(unreachableTaint) });
 }
 
-function isPartOf(part: ResourceRequirements | undefined, whole: DeepReadonly<ResourceRequirements>): boolean {
-  const requests = { ...whole.requests, ...part?.requests };
-  return sameValue({ ...part, requests, limits: { ...whole.limits, ...part?.limits } }, whole);
+function isPartOf(part: ResourceRequirements | undefined, full: DeepReadonly<ResourceRequirements>): boolean {
+  const requests = { ...full.requests, ...part?.requests };
+  return sameValue({ ...part, requests, limits: { ...full.limits, ...part?.limits } }, full);
 }
 
 /** How long a pod stays on a node that is not ready or unreachable, unless it has its own toleration. */

@@ -18,7 +18,7 @@ test("an AppArmor annotation becomes the container's field", () => {
   expect(fieldOf("unconfined")).toEqual({ type: "Unconfined" });
 });
 
-test("one that names no profile, no container, or something else than the field is refused", () => {
+test("an annotation is rejected if its profile is invalid, its container is unknown, or it contradicts the field", () => {
   expect(createProblems(podKind, pod({ [key("a")]: "bogus" }))).toEqual([
     `metadata.annotations[${key("a")}]: Invalid value: "bogus": invalid AppArmor profile name: "bogus"`,
   ]);

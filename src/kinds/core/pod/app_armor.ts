@@ -57,8 +57,8 @@ export function validateAppArmorAnnotations(
   }
   for (const field of ["initContainers", "containers"] as const)
     for (const [index, { name, securityContext }] of (spec[field] ?? []).entries()) {
-      const said = annotations[appArmorAnnotation + name];
-      const profile = said === undefined ? undefined : profileOfAnnotation(said);
+      const annotation = annotations[appArmorAnnotation + name];
+      const profile = annotation === undefined ? undefined : profileOfAnnotation(annotation);
       const given = securityContext?.appArmorProfile;
       if (profile === undefined || given === undefined || profile.type === given.type) continue;
       const path = `spec.${field}[${index}].securityContext.appArmorProfile.type`;

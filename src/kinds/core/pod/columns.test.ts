@@ -19,7 +19,7 @@ const running = (name: string, more: Partial<ContainerStatus> = {}): ContainerSt
 });
 const waiting = (name: string, reason: string, more: Partial<ContainerStatus> = {}) =>
   running(name, { ready: false, started: false, state: { waiting: { reason } }, ...more });
-const ended = (name: string, exitCode: number, reason?: string, signal?: number) =>
+const terminated = (name: string, exitCode: number, reason?: string, signal?: number) =>
   running(name, { ready: false, started: false, state: { terminated: { exitCode, reason, signal } } });
 
 interface Parts {
@@ -55,9 +55,9 @@ function pod({ status, init = [], sidecars = [], deleted = false }: Parts) {
 
 describe("STATUS and READY of a pod", () => {
   const cases: [string, Parts, string, string][] = [
-    ["nothing is known yet", { status: { phase: "Pending" } }, "Pending", "0/1"],
+    ["it has no container statuses yet", { status: { phase: "Pending" } }, "Pending", "0/1"],
     [
-      "it waits for its gates",
+      "it has scheduling gates",
       {
         status: {
           phase: "Pending",
@@ -68,13 +68,13 @@ describe("STATUS and READY of a pod", () => {
       "0/1",
     ],
     [
-      "it is being made",
+      "its container is being created",
       { status: { phase: "Pending", containerStatuses: [waiting("a", "ContainerCreating")] } },
       "ContainerCreating",
       "0/1",
     ],
     [
-      "an image cannot be had",
+      "an image pull fails",
       { status: { phase: "Pending", containerStatuses: [running("a"), waiting("b", "ErrImagePull")] } },
       "ErrImagePull",
       "1/2",
@@ -87,27 +87,32 @@ describe("STATUS and READY of a pod", () => {
       "0/1",
     ],
     [
-      "it crashes again and again",
+      "it is in a crash loop",
       { status: { phase: "Running", containerStatuses: [waiting("a", "CrashLoopBackOff")] } },
       "CrashLoopBackOff",
       "0/1",
     ],
     [
       "it has completed",
-      { status: { phase: "Succeeded", containerStatuses: [ended("a", 0, "Completed")] } },
+      { status: { phase: "Succeeded", containerStatuses: [terminated("a", 0, "Completed")] } },
       "Completed",
       "0/1",
     ],
-    ["it has failed", { status: { phase: "Failed", containerStatuses: [ended("a", 3, "Error")] } }, "Error", "0/1"],
     [
-      "it ended without a reason",
-      { status: { phase: "Failed", containerStatuses: [ended("a", 3)] } },
+      "it has failed",
+      { status: { phase: "Failed", containerStatuses: [terminated("a", 3, "Error")] } },
+      "Error",
+      "0/1",
+    ],
+    [
+      "it exited without a reason",
+      { status: { phase: "Failed", containerStatuses: [terminated("a", 3)] } },
       "ExitCode:3",
       "0/1",
     ],
     [
-      "a signal ended it",
-      { status: { phase: "Failed", containerStatuses: [ended("a", 137, "", 9)] } },
+      "a signal killed it",
+      { status: { phase: "Failed", containerStatuses: [terminated("a", 137, "", 9)] } },
       "Signal:9",
       "0/1",
     ],
@@ -116,7 +121,7 @@ describe("STATUS and READY of a pod", () => {
       {
         status: {
           phase: "Running",
-          containerStatuses: [ended("a", 0, "Completed"), running("b")],
+          containerStatuses: [terminated("a", 0, "Completed"), running("b")],
           conditions: [{ type: "Ready", status: "True" }],
         },
       },
@@ -125,7 +130,7 @@ describe("STATUS and READY of a pod", () => {
     ],
     [
       "one container has completed and the pod is not ready",
-      { status: { phase: "Running", containerStatuses: [ended("a", 0, "Completed"), running("b")] } },
+      { status: { phase: "Running", containerStatuses: [terminated("a", 0, "Completed"), running("b")] } },
       "NotReady",
       "1/2",
     ],
@@ -150,7 +155,7 @@ describe("STATUS and READY of a pod", () => {
         init: ["i", "j"],
         status: {
           phase: "Pending",
-          initContainerStatuses: [ended("i", 0, "Completed"), waiting("j", "PodInitializing")],
+          initContainerStatuses: [terminated("i", 0, "Completed"), waiting("j", "PodInitializing")],
         },
       },
       "Init:1/2",
@@ -158,18 +163,18 @@ describe("STATUS and READY of a pod", () => {
     ],
     [
       "an init container fails",
-      { init: ["i"], status: { phase: "Pending", initContainerStatuses: [ended("i", 1, "Error")] } },
+      { init: ["i"], status: { phase: "Pending", initContainerStatuses: [terminated("i", 1, "Error")] } },
       "Init:Error",
       "0/1",
     ],
     [
       "an init container failed without a reason",
-      { init: ["i"], status: { phase: "Pending", initContainerStatuses: [ended("i", 2)] } },
+      { init: ["i"], status: { phase: "Pending", initContainerStatuses: [terminated("i", 2)] } },
       "Init:ExitCode:2",
       "0/1",
     ],
     [
-      "an init container crashes again and again",
+      "an init container is in a crash loop",
       { init: ["i"], status: { phase: "Pending", initContainerStatuses: [waiting("i", "CrashLoopBackOff")] } },
       "Init:CrashLoopBackOff",
       "0/1",
@@ -180,7 +185,7 @@ describe("STATUS and READY of a pod", () => {
         init: ["i"],
         status: {
           phase: "Pending",
-          initContainerStatuses: [ended("i", 0, "Completed")],
+          initContainerStatuses: [terminated("i", 0, "Completed")],
           containerStatuses: [waiting("a", "PodInitializing")],
         },
       },
@@ -188,7 +193,7 @@ describe("STATUS and READY of a pod", () => {
       "0/1",
     ],
     [
-      "a sidecar runs beside it",
+      "it has a running sidecar",
       {
         sidecars: ["s"],
         status: {
@@ -207,8 +212,8 @@ describe("STATUS and READY of a pod", () => {
       "1/1",
     ],
     [
-      "it is being deleted and has ended",
-      { deleted: true, status: { phase: "Succeeded", containerStatuses: [ended("a", 0, "Completed")] } },
+      "it is being deleted and has completed",
+      { deleted: true, status: { phase: "Succeeded", containerStatuses: [terminated("a", 0, "Completed")] } },
       "Completed",
       "0/1",
     ],
@@ -232,7 +237,7 @@ describe("the row of a pod", () => {
   const cells = (object: ReturnType<typeof pod>) =>
     Object.fromEntries(podKind.columns.map((column) => [column.name, column.cell(object, now)]));
 
-  test("has kubectl's columns, the wide ones marked", () => {
+  test("has kubectl's columns, with priority 1 for the wide ones", () => {
     expect(podKind.columns.map(({ name, priority }) => (priority === 1 ? `${name}*` : name))).toEqual([
       "Name",
       "Ready",
@@ -247,7 +252,7 @@ describe("the row of a pod", () => {
     expect(podKind.columns[0]?.format).toBe("name");
   });
 
-  test("tells restarts and when the last one was", () => {
+  test("shows the restart count and the time of the last restart", () => {
     const restarted = (count: number, seconds: number) => ({
       restartCount: count,
       lastState: { terminated: { exitCode: 1, finishedAt: ago(seconds) } },
@@ -265,19 +270,19 @@ describe("the row of a pod", () => {
   test("counts the restarts of init containers only until they are done", () => {
     const initContainerStatuses = [running("i", { restartCount: 4 })];
     expect(cells(pod({ init: ["i"], status: { initContainerStatuses } })).Restarts).toBe("4");
-    const done = [{ ...ended("i", 0, "Completed"), restartCount: 4 }];
+    const done = [{ ...terminated("i", 0, "Completed"), restartCount: 4 }];
     const status = { initContainerStatuses: done, containerStatuses: [running("a", { restartCount: 1 })] };
     expect(cells(pod({ init: ["i"], status })).Restarts).toBe("1");
   });
 
-  test("tells where it is", () => {
-    const somewhere = pod({
+  test("shows the IP, the node and the readiness gates", () => {
+    const withAddress = pod({
       status: { podIPs: [{ ip: "10.42.0.7" }], conditions: [{ type: "example.com/ok", status: "True" }] },
     });
     const gated = {
-      ...somewhere,
+      ...withAddress,
       spec: {
-        ...somewhere.spec,
+        ...withAddress.spec,
         nodeName: "n1",
         readinessGates: [{ conditionType: "example.com/ok" }, { conditionType: "example.com/no" }],
       },
@@ -297,7 +302,7 @@ describe("the row of a pod", () => {
   });
 });
 
-describe("the grace of a pod that is deleted", () => {
+describe("a pod's deletion grace period", () => {
   const grace = (nodeName: string, phase: string, seconds?: number) => {
     const bare = pod({ status: { phase } });
     return podKind.gracePeriodSeconds?.({
@@ -305,10 +310,10 @@ describe("the grace of a pod that is deleted", () => {
       spec: { ...bare.spec, nodeName, terminationGracePeriodSeconds: seconds },
     });
   };
-  test("is the pod's own", () => expect(grace("n1", "Running", 7)).toBe(7));
-  test("is one second where the pod's own is negative", () => expect(grace("n1", "Running", -5)).toBe(1));
-  test("is 30 seconds where the pod does not say", () => expect(grace("n1", "Running")).toBe(30));
-  test("is none where nothing runs", () => {
+  test("is terminationGracePeriodSeconds", () => expect(grace("n1", "Running", 7)).toBe(7));
+  test("is one second if that value is negative", () => expect(grace("n1", "Running", -5)).toBe(1));
+  test("defaults to 30 seconds", () => expect(grace("n1", "Running")).toBe(30));
+  test("is zero for an unscheduled or terminated pod", () => {
     expect(grace("", "Pending", 7)).toBe(0);
     expect(grace("n1", "Succeeded", 7)).toBe(0);
     expect(grace("n1", "Failed", 7)).toBe(0);

@@ -34,8 +34,8 @@ class Restarts {
 
   add(status: Status): void {
     this.count += status.restartCount;
-    const ended = status.lastState?.terminated?.finishedAt;
-    if (ended !== undefined && (timeMs(ended) ?? 0) > (timeMs(this.last) ?? 0)) this.last = ended;
+    const finishedAt = status.lastState?.terminated?.finishedAt;
+    if (finishedAt !== undefined && (timeMs(finishedAt) ?? 0) > (timeMs(this.last) ?? 0)) this.last = finishedAt;
   }
 }
 
@@ -53,13 +53,13 @@ export function podSummary(pod: PodView): PodSummary {
   const total = spec.containers.length + initContainers.filter(isSidecar).length;
   let ready = 0;
 
-  const whileStarting = new Restarts();
-  const once = new Restarts();
+  const duringInit = new Restarts();
+  const afterInit = new Restarts();
   let starting = false;
   for (const [index, each] of (status.initContainerStatuses ?? []).entries()) {
-    whileStarting.add(each);
+    duringInit.add(each);
     const sidecar = isSidecar(initContainers.find(({ name }) => name === each.name));
-    if (sidecar) once.add(each);
+    if (sidecar) afterInit.add(each);
     const { terminated, waiting } = each.state ?? {};
     if (terminated?.exitCode === 0) continue;
     if (sidecar && each.started === true) {
@@ -67,7 +67,7 @@ export function podSummary(pod: PodView): PodSummary {
       continue;
     }
     starting = true;
-    if (terminated !== undefined) reason = `Init:${terminated.reason || endingOf(terminated)}`;
+    if (terminated !== undefined) reason = `Init:${terminated.reason || exitText(terminated)}`;
     else if (waiting?.reason && waiting.reason !== "PodInitializing") reason = `Init:${waiting.reason}`;
     else reason = `Init:${index}/${initContainers.length}`;
     break;
@@ -77,10 +77,10 @@ export function podSummary(pod: PodView): PodSummary {
   if (!starting || initialized) {
     let running = false;
     for (const each of [...statuses].reverse()) {
-      once.add(each);
+      afterInit.add(each);
       const { terminated, waiting, running: state } = each.state ?? {};
       if (waiting?.reason) reason = waiting.reason;
-      else if (terminated !== undefined) reason = terminated.reason || endingOf(terminated);
+      else if (terminated !== undefined) reason = terminated.reason || exitText(terminated);
       else if (each.ready && state !== undefined) {
         running = true;
         ready++;
@@ -94,11 +94,11 @@ export function podSummary(pod: PodView): PodSummary {
     if (status.reason === "NodeLost") reason = "Unknown";
     else if (status.phase !== "Succeeded" && status.phase !== "Failed") reason = "Terminating";
   }
-  const { count, last } = !starting || initialized ? once : whileStarting;
+  const { count, last } = !starting || initialized ? afterInit : duringInit;
   return { status: reason, ready, total, restarts: count, lastRestart: last };
 }
 
-function endingOf({ signal, exitCode }: DeepReadonly<NonNullable<ContainerState["terminated"]>>): string {
+function exitText({ signal, exitCode }: DeepReadonly<NonNullable<ContainerState["terminated"]>>): string {
   return signal ? `Signal:${signal}` : `ExitCode:${exitCode}`;
 }
 

@@ -51,11 +51,11 @@ export interface ContainerValidationContext {
   readonly isPod: boolean;
 }
 
-type Any = DeepReadonly<Container> | DeepReadonly<EphemeralContainer>;
+type AnyContainer = DeepReadonly<Container> | DeepReadonly<EphemeralContainer>;
 
 export function validateContainers(
   containers: readonly DeepReadonly<Container>[],
-  around: ContainerValidationContext,
+  context: ContainerValidationContext,
   path: string,
 ): Errors {
   if (containers.length === 0) return [requiredValue(path)];
@@ -63,10 +63,10 @@ export function validateContainers(
   const names = new Set<string>();
   for (const [index, container] of containers.entries()) {
     const at = `${path}[${index}]`;
-    errors.push(...validateContainer(container, around, at));
+    errors.push(...validateContainer(container, context, at));
     if (names.has(container.name)) errors.push(duplicateValue(`${at}.name`, container.name));
     names.add(container.name);
-    errors.push(...validateProbes(container, around.graceSeconds, at));
+    errors.push(...validateProbes(container, context.graceSeconds, at));
     errors.push(...validateRestartPolicy(container, at));
   }
   return [...errors, ...checkHostPorts(containers, path)];
@@ -75,21 +75,21 @@ export function validateContainers(
 export function validateInitContainers(
   containers: readonly DeepReadonly<Container>[],
   regular: readonly DeepReadonly<Container>[],
-  around: ContainerValidationContext,
+  context: ContainerValidationContext,
   path: string,
 ): Errors {
   const errors: Errors = [];
   const names = new Set(regular.map(({ name }) => name));
   for (const [index, container] of containers.entries()) {
     const at = `${path}[${index}]`;
-    errors.push(...validateContainer(container, around, at));
+    errors.push(...validateContainer(container, context, at));
     errors.push(...validateRestartPolicy(container, at));
     if (names.has(container.name)) errors.push(duplicateValue(`${at}.name`, container.name));
     else if (container.name !== "") names.add(container.name);
     // Init containers run one at a time, so host ports can conflict only within one container.
     errors.push(...checkHostPorts([container], path));
     if (container.restartPolicy === "Always") {
-      errors.push(...validateProbes(container, around.graceSeconds, at));
+      errors.push(...validateProbes(container, context.graceSeconds, at));
       continue;
     }
     for (const [policy, { restartPolicy }] of (container.resizePolicy ?? []).entries()) {
@@ -106,7 +106,7 @@ export function validateInitContainers(
   return errors;
 }
 
-const ephemeralMayNot = [
+const forbiddenEphemeralFields = [
   "ports",
   "lifecycle",
   "livenessProbe",
@@ -120,7 +120,7 @@ const ephemeralMayNot = [
 export function validateEphemeralContainers(
   containers: readonly DeepReadonly<EphemeralContainer>[],
   others: readonly DeepReadonly<Container>[],
-  around: ContainerValidationContext,
+  context: ContainerValidationContext,
   path: string,
 ): Errors {
   const errors: Errors = [];
@@ -130,12 +130,12 @@ export function validateEphemeralContainers(
     const at = `${path}[${index}]`;
     const forbid = (field: string) =>
       errors.push(forbiddenValue(`${at}.${field}`, "cannot be set for an Ephemeral Container"));
-    errors.push(...validateContainer(container, around, at));
+    errors.push(...validateContainer(container, context, at));
     if (names.has(container.name)) errors.push(duplicateValue(`${at}.name`, container.name));
     names.add(container.name);
     const target = container.targetContainerName ?? "";
     if (target !== "" && !targets.has(target)) errors.push(notFoundValue(`${at}.targetContainerName`, target));
-    for (const field of ephemeralMayNot) if (container[field] !== undefined) forbid(field);
+    for (const field of forbiddenEphemeralFields) if (container[field] !== undefined) forbid(field);
     if (Object.keys(container.resources ?? {}).length > 0) forbid("resources");
     for (const [mountIndex, mount] of (container.volumeMounts ?? []).entries()) {
       if (mount.subPath) forbid(`volumeMounts[${mountIndex}].subPath`);
@@ -145,11 +145,11 @@ export function validateEphemeralContainers(
   return errors;
 }
 
-function validateContainer(container: Any, around: ContainerValidationContext, path: string): Errors {
+function validateContainer(container: AnyContainer, context: ContainerValidationContext, path: string): Errors {
   const image = container.image ?? "";
   const errors = requireName(dnsLabelProblems, container.name, `${path}.name`);
   if (image === "") errors.push(requiredValue(`${path}.image`));
-  else if (around.isPod && image !== image.trim())
+  else if (context.isPod && image !== image.trim())
     errors.push(invalidValue(`${path}.image`, image, "must not have leading or trailing whitespace"));
   errors.push(
     ...checkOneOf(
@@ -159,18 +159,18 @@ function validateContainer(container: Any, around: ContainerValidationContext, p
       "required",
     ),
     ...validatePorts(container.ports ?? [], `${path}.ports`),
-    ...validateEnv(container.env ?? [], around, `${path}.env`),
+    ...validateEnv(container.env ?? [], context, `${path}.env`),
     ...validateEnvFrom(container.envFrom ?? [], `${path}.envFrom`),
-    ...validateMounts(container, around, path),
+    ...validateMounts(container, context, path),
     ...checkOneOf(
       container.imagePullPolicy,
       ["Always", "IfNotPresent", "Never"],
       `${path}.imagePullPolicy`,
       "required",
     ),
-    ...validateResources(container.resources, `${path}.resources`, around.claimNames),
-    ...validateResizePolicy(container, around, `${path}.resizePolicy`),
-    ...validateContainerSecurity(container.securityContext, around.hostUsers, `${path}.securityContext`),
+    ...validateResources(container.resources, `${path}.resources`, context.claimNames),
+    ...validateResizePolicy(container, context, `${path}.resizePolicy`),
+    ...validateContainerSecurity(container.securityContext, context.hostUsers, `${path}.securityContext`),
   );
   return errors;
 }
@@ -239,7 +239,7 @@ function validateFileKeyRef(
 
 function validateEnv(
   variables: readonly DeepReadonly<EnvVar>[],
-  around: ContainerValidationContext,
+  context: ContainerValidationContext,
   path: string,
 ): Errors {
   const errors: Errors = [];
@@ -257,7 +257,7 @@ function validateEnv(
       errors.push(...checkName(dnsSubdomainProblems, reference.name ?? "", `${from}.${kind}.name`));
       errors.push(...requireName(configKeyProblems, reference.key, `${from}.${kind}.key`));
     }
-    if (fileKeyRef !== undefined) errors.push(...validateFileKeyRef(fileKeyRef, around, `${from}.fileKeyRef`));
+    if (fileKeyRef !== undefined) errors.push(...validateFileKeyRef(fileKeyRef, context, `${from}.fileKeyRef`));
     const sources = [fieldRef, resourceFieldRef, configMapKeyRef, secretKeyRef, fileKeyRef];
     const count = sources.filter((source) => source !== undefined).length;
     if (count === 0)
@@ -355,7 +355,7 @@ export function validateResourceFieldRef(
   ];
 }
 
-function validateMounts(container: Any, { volumes }: ContainerValidationContext, path: string): Errors {
+function validateMounts(container: AnyContainer, { volumes }: ContainerValidationContext, path: string): Errors {
   const errors: Errors = [];
   const devices = container.volumeDevices ?? [];
   const mounts = container.volumeMounts ?? [];
@@ -428,14 +428,14 @@ function validateMounts(container: Any, { volumes }: ContainerValidationContext,
   return errors;
 }
 
-const [mostRules, mostExitCodes] = [20, 255];
+const [maxRules, maxExitCodes] = [20, 255];
 
 function validateRestartPolicy({ restartPolicy, restartPolicyRules: rules = [] }: DeepReadonly<Container>, at: string) {
   const errors = [...checkOneOf(restartPolicy, ["Always", "Never", "OnFailure"], `${at}.restartPolicy`, "optional")];
   if (rules.length > 0 && restartPolicy === undefined)
     errors.push(requiredValue(`${at}.restartPolicy`, "must specify restartPolicy when restart rules are used"));
-  if (rules.length > mostRules)
-    errors.push(invalidValue(`${at}.restartPolicyRules`, rules.length, `must have at most ${mostRules} items`));
+  if (rules.length > maxRules)
+    errors.push(invalidValue(`${at}.restartPolicyRules`, rules.length, `must have at most ${maxRules} items`));
   for (const [index, { action, exitCodes }] of rules.entries()) {
     const path = `${at}.restartPolicyRules[${index}]`;
     errors.push(...checkOneOf(action, ["Restart"], `${path}.action`, "required"));
@@ -445,13 +445,13 @@ function validateRestartPolicy({ restartPolicy, restartPolicyRules: rules = [] }
     }
     errors.push(...checkOneOf(exitCodes.operator, ["In", "NotIn"], `${path}.exitCodes.operator`, "required"));
     const count = exitCodes.values?.length ?? 0;
-    if (count > mostExitCodes)
-      errors.push(invalidValue(`${path}.exitCodes.values`, count, `must have at most ${mostExitCodes} items`));
+    if (count > maxExitCodes)
+      errors.push(invalidValue(`${path}.exitCodes.values`, count, `must have at most ${maxExitCodes} items`));
   }
   return errors;
 }
 
-function validateResizePolicy(container: Any, around: ContainerValidationContext, path: string): Errors {
+function validateResizePolicy(container: AnyContainer, context: ContainerValidationContext, path: string): Errors {
   const errors: Errors = [];
   const seen = new Set<string>();
   for (const [index, { resourceName, restartPolicy }] of (container.resizePolicy ?? []).entries()) {
@@ -461,7 +461,7 @@ function validateResizePolicy(container: Any, around: ContainerValidationContext
       ...checkOneOf(resourceName, ["cpu", "memory"], path, "required"),
       ...checkOneOf(restartPolicy, ["NotRequired", "RestartContainer"], path, "required"),
     );
-    if (around.restartPolicy === "Never" && restartPolicy !== "NotRequired")
+    if (context.restartPolicy === "Never" && restartPolicy !== "NotRequired")
       errors.push(invalidValue(path, restartPolicy, "must be 'NotRequired' when pod `restartPolicy` is 'Never'"));
   }
   return errors;

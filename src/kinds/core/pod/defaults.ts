@@ -9,7 +9,7 @@ import { defaultVolume } from "./volume_defaults.ts";
 export function defaultPod(pod: { spec?: PodSpec | undefined }): void {
   pod.spec ??= { containers: [] };
   const { spec } = pod;
-  for (const container of [...spec.containers, ...(spec.initContainers ?? [])]) requestWhatIsLimited(container);
+  for (const container of [...spec.containers, ...(spec.initContainers ?? [])]) defaultRequestsToLimits(container);
   if ((spec.terminationGracePeriodSeconds ?? 0) < 0) spec.terminationGracePeriodSeconds = 1;
   spec.enableServiceLinks ??= true;
   if (spec.hostNetwork === true)
@@ -85,7 +85,7 @@ function defaultHttpGet(action: NonNullable<Probe["httpGet"]>): void {
 }
 
 /** A resource that has a limit but no request gets the limit as its request. */
-function requestWhatIsLimited(container: Container): void {
+function defaultRequestsToLimits(container: Container): void {
   const limits = container.resources?.limits;
   if (container.resources === undefined || limits === undefined || Object.keys(limits).length === 0) return;
   container.resources.requests = { ...limits, ...container.resources.requests };

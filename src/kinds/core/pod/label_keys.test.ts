@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { podKind } from "../pod.ts";
 
-test("a new pod's own values of matchLabelKeys and mismatchLabelKeys stand in the selectors", () => {
+test("matchLabelKeys and mismatchLabelKeys are merged into a new pod's selectors", () => {
   const term = () => ({ topologyKey: "host", labelSelector: { matchLabels: { app: "web" } } });
   const keys = { matchLabelKeys: ["hash", "absent"], mismatchLabelKeys: ["tier"] };
-  const wish = { weight: 1, podAffinityTerm: { ...term(), matchLabelKeys: ["hash"] } };
+  const preferred = { weight: 1, podAffinityTerm: { ...term(), matchLabelKeys: ["hash"] } };
   const pod = {
     metadata: { name: "p", labels: { app: "web", hash: "abc", tier: "front" } },
     spec: {
@@ -15,7 +15,7 @@ test("a new pod's own values of matchLabelKeys and mismatchLabelKeys stand in th
             { ...term(), ...keys },
             { topologyKey: "host", ...keys },
           ],
-          preferredDuringSchedulingIgnoredDuringExecution: [wish],
+          preferredDuringSchedulingIgnoredDuringExecution: [preferred],
         },
       },
       topologySpreadConstraints: [
@@ -32,7 +32,7 @@ test("a new pod's own values of matchLabelKeys and mismatchLabelKeys stand in th
     { labelSelector: { matchLabels, matchExpressions: [same, other] } },
     { topologyKey: "host" },
   ]);
-  expect(wish.podAffinityTerm.labelSelector).toEqual({ matchLabels, matchExpressions: [same] } as object as never);
+  expect(preferred.podAffinityTerm.labelSelector).toEqual({ matchLabels, matchExpressions: [same] } as object as never);
   expect(pod.spec.topologySpreadConstraints).toMatchObject([
     { labelSelector: { matchLabels, matchExpressions: [same] } },
   ]);

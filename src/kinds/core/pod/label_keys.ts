@@ -9,23 +9,23 @@ import type { PodSpec } from "./spec.ts";
 export function mergeLabelKeys(spec: PodSpec, labels: Readonly<Record<string, string>> = {}): void {
   const { podAffinity, podAntiAffinity } = spec.affinity ?? {};
   for (const affinity of [podAffinity, podAntiAffinity]) {
-    for (const term of affinity?.requiredDuringSchedulingIgnoredDuringExecution ?? []) settleTerm(term, labels);
+    for (const term of affinity?.requiredDuringSchedulingIgnoredDuringExecution ?? []) mergeTerm(term, labels);
     for (const { podAffinityTerm } of affinity?.preferredDuringSchedulingIgnoredDuringExecution ?? [])
-      settleTerm(podAffinityTerm, labels);
+      mergeTerm(podAffinityTerm, labels);
   }
   for (const { labelSelector, matchLabelKeys } of spec.topologySpreadConstraints ?? [])
-    demand(labelSelector, "In", matchLabelKeys, labels);
+    addRequirements(labelSelector, "In", matchLabelKeys, labels);
 }
 
-function settleTerm({ labelSelector, matchLabelKeys, mismatchLabelKeys }: PodAffinityTerm, labels: Labels): void {
-  demand(labelSelector, "In", matchLabelKeys, labels);
-  demand(labelSelector, "NotIn", mismatchLabelKeys, labels);
+function mergeTerm({ labelSelector, matchLabelKeys, mismatchLabelKeys }: PodAffinityTerm, labels: Labels): void {
+  addRequirements(labelSelector, "In", matchLabelKeys, labels);
+  addRequirements(labelSelector, "NotIn", mismatchLabelKeys, labels);
 }
 
 type Labels = Readonly<Record<string, string>>;
 
 /** Adds a requirement for each key to `selector`. Keys that are not among the pod's labels are ignored. */
-function demand(
+function addRequirements(
   selector: LabelSelector | undefined,
   operator: "In" | "NotIn",
   keys: readonly string[] = [],

@@ -34,12 +34,15 @@ export function matchesNodeTerm(term: DeepReadonly<NodeSelectorTerm>, { metadata
   const labels = metadata.labels ?? {};
   const fields: Readonly<Record<string, string>> = { "metadata.name": metadata.name };
   return (
-    matchExpressions.every((requirement) => holds(requirement, labels[requirement.key])) &&
-    matchFields.every((requirement) => holds(requirement, fields[requirement.key]))
+    matchExpressions.every((requirement) => matchesRequirement(requirement, labels[requirement.key])) &&
+    matchFields.every((requirement) => matchesRequirement(requirement, fields[requirement.key]))
   );
 }
 
-function holds({ operator, values = [] }: DeepReadonly<NodeSelectorRequirement>, value: string | undefined): boolean {
+function matchesRequirement(
+  { operator, values = [] }: DeepReadonly<NodeSelectorRequirement>,
+  value: string | undefined,
+): boolean {
   switch (operator) {
     case "In":
       return value !== undefined && values.includes(value);

@@ -1,4 +1,4 @@
-import { addAll, atLeast, type Quantities, quantitiesOf } from "../../machinery/quantities.ts";
+import { addAll, maxOfEach, type Quantities, quantitiesOf } from "../../machinery/quantities.ts";
 import type { DeepReadonly } from "../../schema.ts";
 import type { PodSpec } from "./spec.ts";
 
@@ -14,9 +14,9 @@ export function podResources(spec: DeepReadonly<PodSpec>, part: "requests" | "li
   for (const { resources, restartPolicy } of spec.initContainers ?? []) {
     const together = addAll(sidecars, quantitiesOf(resources?.[part]));
     if (restartPolicy === "Always") sidecars = together;
-    peak = atLeast(peak, together);
+    peak = maxOfEach(peak, together);
   }
-  return new Map([...atLeast(addAll(total, sidecars), peak), ...quantitiesOf(spec.resources?.[part])]);
+  return new Map([...maxOfEach(addAll(total, sidecars), peak), ...quantitiesOf(spec.resources?.[part])]);
 }
 
 /** Like `podResources`, plus the pod overhead. Overhead is added to a limit only if that limit is set. */

@@ -59,19 +59,19 @@ export function validateTolerations(tolerations: readonly DeepReadonly<Toleratio
 export function validateAffinity(affinity: DeepReadonly<Affinity> | undefined, path: string): Errors {
   const errors: Errors = [];
   const { nodeAffinity, podAffinity, podAntiAffinity } = affinity ?? {};
-  const must = "requiredDuringSchedulingIgnoredDuringExecution";
-  const should = "preferredDuringSchedulingIgnoredDuringExecution";
-  if (nodeAffinity?.[must] !== undefined)
-    errors.push(...validateNodeSelector(nodeAffinity[must], `${path}.nodeAffinity.${must}`));
-  for (const [index, { weight, preference }] of (nodeAffinity?.[should] ?? []).entries()) {
-    const at = `${path}.nodeAffinity.${should}[${index}]`;
+  const requiredField = "requiredDuringSchedulingIgnoredDuringExecution";
+  const preferredField = "preferredDuringSchedulingIgnoredDuringExecution";
+  if (nodeAffinity?.[requiredField] !== undefined)
+    errors.push(...validateNodeSelector(nodeAffinity[requiredField], `${path}.nodeAffinity.${requiredField}`));
+  for (const [index, { weight, preference }] of (nodeAffinity?.[preferredField] ?? []).entries()) {
+    const at = `${path}.nodeAffinity.${preferredField}[${index}]`;
     errors.push(...checkWeight(weight, at), ...validateNodeTerm(preference, `${at}.preference`, false));
   }
   for (const [name, pods] of Object.entries({ podAffinity, podAntiAffinity })) {
-    for (const [index, term] of (pods?.[must] ?? []).entries())
-      errors.push(...validatePodTerm(term, `${path}.${name}.${must}[${index}]`));
-    for (const [index, { weight, podAffinityTerm }] of (pods?.[should] ?? []).entries()) {
-      const at = `${path}.${name}.${should}[${index}]`;
+    for (const [index, term] of (pods?.[requiredField] ?? []).entries())
+      errors.push(...validatePodTerm(term, `${path}.${name}.${requiredField}[${index}]`));
+    for (const [index, { weight, podAffinityTerm }] of (pods?.[preferredField] ?? []).entries()) {
+      const at = `${path}.${name}.${preferredField}[${index}]`;
       errors.push(...checkWeight(weight, at), ...validatePodTerm(podAffinityTerm, `${at}.podAffinityTerm`));
     }
   }

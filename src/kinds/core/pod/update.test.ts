@@ -14,11 +14,11 @@ const spec = (more: Fields = {}) => ({
 const change = (before: Fields, after: Fields) =>
   updateProblems(podKind, { spec: spec(before) }, { spec: spec(after) });
 
-describe("a pod's spec may change in", () => {
+describe("a pod spec update is accepted for", () => {
   const cases: [string, Fields, Fields][] = [
-    ["nothing", {}, {}],
+    ["no change", {}, {}],
     ["images", {}, { containers: [container({ image: "nginx:2" })], initContainers: [{ name: "i", image: "x:2" }] }],
-    ["a deadline that was none", {}, { activeDeadlineSeconds: 60 }],
+    ["a new deadline", {}, { activeDeadlineSeconds: 60 }],
     ["a shorter deadline", { activeDeadlineSeconds: 60 }, { activeDeadlineSeconds: 30 }],
     ["more tolerations", {}, { tolerations: [{ key: "a", operator: "Exists" }] }],
     [
@@ -27,17 +27,21 @@ describe("a pod's spec may change in", () => {
       { schedulingGates: [{ name: "y" }] },
     ],
     [
-      "a narrower choice of nodes while it is gated",
+      "a narrower node selector while the pod is gated",
       { schedulingGates: [{ name: "x" }] },
       { schedulingGates: [{ name: "x" }], nodeSelector: { a: "b" } },
     ],
-    ["a grace of 1 that was negative", { terminationGracePeriodSeconds: -1 }, { terminationGracePeriodSeconds: 1 }],
-    ["what is absent and what is empty", {}, { nodeSelector: {}, imagePullSecrets: [] }],
+    [
+      "changing a negative grace period to 1",
+      { terminationGracePeriodSeconds: -1 },
+      { terminationGracePeriodSeconds: 1 },
+    ],
+    ["changing absent fields to empty ones", {}, { nodeSelector: {}, imagePullSecrets: [] }],
   ];
   for (const [what, before, after] of cases) test(what, () => expect(change(before, after)).toEqual([]));
 });
 
-describe("a pod's spec may not change in", () => {
+describe("a pod spec update is rejected for", () => {
   const list =
     "spec: Forbidden: pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)";
   const cases: [string, Fields, Fields, string][] = [
@@ -47,16 +51,26 @@ describe("a pod's spec may not change in", () => {
       { containers: [container({ ports: [{ containerPort: 80 }] })] },
       `${list}\nspec.containers[0].ports differs`,
     ],
-    ["variables", {}, { containers: [container({ env: [{ name: "A" }] })] }, `${list}\nspec.containers[0].env differs`],
-    ["its node", { nodeName: "n1" }, { nodeName: "n2" }, `${list}\nspec.nodeName differs`],
-    ["the choice of nodes", {}, { nodeSelector: { a: "b" } }, `${list}\nspec.nodeSelector differs`],
+    [
+      "environment variables",
+      {},
+      { containers: [container({ env: [{ name: "A" }] })] },
+      `${list}\nspec.containers[0].env differs`,
+    ],
+    ["the node name", { nodeName: "n1" }, { nodeName: "n2" }, `${list}\nspec.nodeName differs`],
+    ["the node selector", {}, { nodeSelector: { a: "b" } }, `${list}\nspec.nodeSelector differs`],
     [
       "the number of containers",
       {},
       { containers: [container(), container({ name: "b" })] },
       "spec.containers: Forbidden: pod updates may not add or remove containers",
     ],
-    ["the grace", {}, { terminationGracePeriodSeconds: 1 }, `${list}\nspec.terminationGracePeriodSeconds differs`],
+    [
+      "the grace period",
+      {},
+      { terminationGracePeriodSeconds: 1 },
+      `${list}\nspec.terminationGracePeriodSeconds differs`,
+    ],
     [
       "a longer deadline",
       { activeDeadlineSeconds: 30 },
@@ -64,7 +78,7 @@ describe("a pod's spec may not change in", () => {
       "spec.activeDeadlineSeconds: Invalid value: 60: must be less than or equal to previous value",
     ],
     [
-      "a deadline taken away",
+      "a removed deadline",
       { activeDeadlineSeconds: 30 },
       {},
       "spec.activeDeadlineSeconds: Invalid value: null: must not update from a positive integer to nil value",
@@ -85,7 +99,7 @@ describe("a pod's spec may not change in", () => {
   for (const [what, before, after, text] of cases) test(what, () => expect(change(before, after)).toEqual([text]));
 });
 
-test("a restarted container does not come back where its pod restarts none", () => {
+test("a status update cannot restart a container under restartPolicy Never, or change the QoS class", () => {
   const body = { spec: spec({ restartPolicy: "Never" }) };
   const containerStatus = (state: Fields) => ({
     name: "a",
@@ -95,19 +109,19 @@ test("a restarted container does not come back where its pod restarts none", () 
     restartCount: 0,
     state,
   });
-  const ended = { containerStatuses: [containerStatus({ terminated: { exitCode: 1 } })], qosClass: "BestEffort" };
+  const terminated = { containerStatuses: [containerStatus({ terminated: { exitCode: 1 } })], qosClass: "BestEffort" };
   const running = { containerStatuses: [containerStatus({ running: {} })], qosClass: "BestEffort" };
-  expect(statusProblems(podKind, body, ended, { status: ended })).toEqual([]);
-  expect(statusProblems(podKind, body, ended, { status: running })).toEqual([
+  expect(statusProblems(podKind, body, terminated, { status: terminated })).toEqual([]);
+  expect(statusProblems(podKind, body, terminated, { status: running })).toEqual([
     "status.containerStatuses[0].state: Forbidden: may not be transitioned to non-terminated state",
   ]);
-  expect(statusProblems(podKind, { spec: spec() }, ended, { status: running })).toEqual([]);
-  expect(statusProblems(podKind, body, ended, { status: { ...ended, qosClass: "Burstable" } })).toEqual([
+  expect(statusProblems(podKind, { spec: spec() }, terminated, { status: running })).toEqual([]);
+  expect(statusProblems(podKind, body, terminated, { status: { ...terminated, qosClass: "Burstable" } })).toEqual([
     'status.qosClass: Invalid value: "Burstable": field is immutable',
   ]);
 });
 
-test("ephemeral containers are added, and never changed or taken away", () => {
+test("ephemeral containers can be added, but not changed or removed", () => {
   const debug = { name: "debug", image: "busybox" };
   const before = { containers: [container()], ephemeralContainers: [debug] };
   const check = (list: (typeof debug)[]) =>
@@ -129,9 +143,9 @@ describe("a resize", () => {
   const check = (after: ReturnType<typeof sized>) =>
     validateResize(after, old).map(({ field, message }) => `${field}: ${message}`);
 
-  test("changes processor and memory", () =>
+  test("may change CPU and memory", () =>
     expect(check(sized({ cpu: "500m", memory: "1Gi" }, { cpu: "4", memory: "3Gi" }))).toEqual([]));
-  test("changes nothing else", () => {
+  test("may not change other fields", () => {
     const resizePolicy = [{ resourceName: "cpu", restartPolicy: "RestartContainer" }];
     expect(check(sized({ cpu: "1", memory: "1Gi" }, { cpu: "2", memory: "2Gi" }, { resizePolicy }))).toEqual([
       "spec: Forbidden: only cpu and memory resources are mutable",
@@ -145,28 +159,28 @@ describe("a resize", () => {
       ...(restartPolicy ? { restartPolicy } : {}),
     });
     const before = { containers: [one("a"), one("b")], initContainers: [one("i"), one("s", "1", "Always")] };
-    const faults = (after: Partial<typeof before>) =>
+    const problems = (after: Partial<typeof before>) =>
       validateResize({ ...before, ...after }, before).map(({ field, message }) => `${field}: ${message}`);
-    expect(faults({ containers: [one("b"), one("a")] })).toEqual([
+    expect(problems({ containers: [one("b"), one("a")] })).toEqual([
       "spec.containers[0].name: Forbidden: containers may not be renamed or reordered on resize",
       "spec.containers[1].name: Forbidden: containers may not be renamed or reordered on resize",
     ]);
-    expect(faults({ containers: [one("a")] })).toEqual([
+    expect(problems({ containers: [one("a")] })).toEqual([
       "spec.containers: Forbidden: containers may not be added or removed on resize",
     ]);
-    expect(faults({ initContainers: [one("i"), one("s", "2", "Always")] })).toEqual([]);
-    expect(faults({ initContainers: [one("i", "2"), one("s", "1", "Always")] })).toEqual([]);
+    expect(problems({ initContainers: [one("i"), one("s", "2", "Always")] })).toEqual([]);
+    expect(problems({ initContainers: [one("i", "2"), one("s", "1", "Always")] })).toEqual([]);
   });
-  test("takes nothing away", () =>
+  test("may not remove a request", () =>
     expect(check(sized({ cpu: "1" }, { cpu: "2", memory: "2Gi" }))).toEqual([
       "spec.containers[0].resources.requests: Forbidden: resource requests cannot be removed",
     ]));
-  test("may shrink the memory of a running process, and limit what had no limit", () => {
+  test("may lower a memory limit, or add one", () => {
     expect(check(sized({ cpu: "1", memory: "1Gi" }, { cpu: "2", memory: "1536Mi" }))).toEqual([]);
     const unlimited = sized({ cpu: "1", memory: "1Gi" }, {});
     expect(validateResize(sized({ cpu: "1", memory: "1Gi" }, { memory: "2Gi" }), unlimited)).toEqual([]);
   });
-  test("keeps the pod's class of service", () =>
+  test("may not change the QoS class", () =>
     expect(check(sized({ cpu: "2", memory: "2Gi" }, { cpu: "2", memory: "2Gi" }))).toEqual([
       'spec: Invalid value: "Burstable": Pod QOS Class may not change as a result of resizing',
     ]));

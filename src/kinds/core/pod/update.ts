@@ -10,7 +10,7 @@ import type { ContainerStatus, PodStatus } from "./status.ts";
 
 type Spec = DeepReadonly<PodSpec>;
 
-const mayChange = [
+const mutableFields = [
   "`spec.containers[*].image`",
   "`spec.initContainers[*].image`",
   "`spec.activeDeadlineSeconds`",
@@ -52,7 +52,7 @@ export function validatePodSpecUpdate(spec: Spec, old: Spec): Errors {
   const difference = firstDifference(comparable, old, "spec");
   if (difference !== undefined)
     errors.push(
-      forbiddenValue("spec", `pod updates may not change fields other than ${mayChange}\n${difference} differs`),
+      forbiddenValue("spec", `pod updates may not change fields other than ${mutableFields}\n${difference} differs`),
     );
   return errors;
 }
@@ -208,7 +208,7 @@ export function validatePodStatusUpdate(
     for (const [index, before] of (old[field] ?? []).entries()) {
       const own = [...oldSpec.containers, ...sidecars].find(({ name }) => name === before.name);
       // A container-level restart policy overrides the pod's.
-      if (own?.restartPolicy !== undefined || !hasEnded(before, policy)) continue;
+      if (own?.restartPolicy !== undefined || !hasTerminated(before, policy)) continue;
       const after = status[field]?.find(({ name }) => name === before.name);
       if (after !== undefined && after.state?.terminated === undefined)
         errors.push(
@@ -233,7 +233,7 @@ function validateHealthMessages({ allocatedResourcesStatus }: DeepReadonly<Conta
   );
 }
 
-function hasEnded(status: DeepReadonly<ContainerStatus>, policy: string | undefined): boolean {
-  const ended = status.state?.terminated;
-  return ended !== undefined && !(ended.exitCode !== 0 && policy === "OnFailure");
+function hasTerminated(status: DeepReadonly<ContainerStatus>, policy: string | undefined): boolean {
+  const terminated = status.state?.terminated;
+  return terminated !== undefined && !(terminated.exitCode !== 0 && policy === "OnFailure");
 }

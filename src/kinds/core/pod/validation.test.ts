@@ -5,14 +5,14 @@ import { podTemplateWarnings, podWarnings } from "./warnings.ts";
 
 type Fields = Record<string, unknown>;
 const container = (more: Fields = {}) => ({ name: "a", image: "nginx", ...more });
-const of = (more: Fields) => createProblems(podKind, { spec: { containers: [container()], ...more } });
-const ofContainer = (more: Fields) => of({ containers: [container(more)] });
+const podProblems = (more: Fields) => createProblems(podKind, { spec: { containers: [container()], ...more } });
+const containerProblems = (more: Fields) => podProblems({ containers: [container(more)] });
 const at = "spec.containers[0]";
 
-test("a pod that says much and nothing wrong is accepted", () => {
+test("a valid pod that uses many fields is accepted", () => {
   const probe = { httpGet: { path: "/", port: "http" }, initialDelaySeconds: 5 };
   expect(
-    of({
+    podProblems({
       initContainers: [
         { name: "init", image: "x" },
         { name: "sidecar", image: "x", restartPolicy: "Always", livenessProbe: { exec: { command: ["true"] } } },
@@ -76,18 +76,18 @@ test("a pod that says much and nothing wrong is accepted", () => {
   ).toEqual([]);
 });
 
-describe("a container is refused for", () => {
+describe("a container is rejected for", () => {
   const cases: [string, Fields, string, number?][] = [
     ["no name", { name: undefined }, `${at}.name: Required value`],
-    ["a name that is no label", { name: "a.b" }, `${at}.name: Invalid value: "a.b": must not contain dots`],
+    ["a name that is not a DNS label", { name: "a.b" }, `${at}.name: Invalid value: "a.b": must not contain dots`],
     ["no image", { image: "" }, `${at}.image: Required value`],
     [
-      "rules of restart without a policy",
+      "restart rules without a restart policy",
       { restartPolicyRules: [{ action: "Restart", exitCodes: { operator: "In", values: [42] } }] },
       `${at}.restartPolicy: Required value: must specify restartPolicy when restart rules are used`,
     ],
     [
-      "a rule of restart that looks at nothing",
+      "a restart rule without exit codes",
       { restartPolicy: "Never", restartPolicyRules: [{ action: "Restart" }] },
       `${at}.restartPolicyRules[0].exitCodes: Required value: must be specified`,
     ],
@@ -97,23 +97,23 @@ describe("a container is refused for", () => {
       `${at}.image: Invalid value: " x": must not have leading or trailing whitespace`,
     ],
     [
-      "a pull policy that is none",
+      "an unknown pull policy",
       { imagePullPolicy: "Sometimes" },
       `${at}.imagePullPolicy: Unsupported value: "Sometimes": supported values: "Always", "IfNotPresent", "Never"`,
     ],
-    ["a port 0", { ports: [{}] }, `${at}.ports[0].containerPort: Required value`],
+    ["a missing containerPort", { ports: [{}] }, `${at}.ports[0].containerPort: Required value`],
     [
       "a port beyond 65535",
       { ports: [{ containerPort: 70000 }] },
       `${at}.ports[0].containerPort: Invalid value: 70000: must be between 1 and 65535, inclusive`,
     ],
     [
-      "a protocol that is none",
+      "an unknown protocol",
       { ports: [{ containerPort: 80, protocol: "tcp" }] },
       `${at}.ports[0].protocol: Unsupported value: "tcp": supported values: "SCTP", "TCP", "UDP"`,
     ],
     [
-      "two ports of one name",
+      "duplicate port names",
       {
         ports: [
           { name: "http", containerPort: 80 },
@@ -123,12 +123,12 @@ describe("a container is refused for", () => {
       `${at}.ports[1].name: Duplicate value: "http"`,
     ],
     [
-      "a port's name that is none",
+      "an invalid port name",
       { ports: [{ name: "80", containerPort: 80 }] },
       `${at}.ports[0].name: Invalid value: "80": must contain at least one letter (a-z)`,
     ],
     [
-      "one host port twice",
+      "a duplicate host port",
       {
         ports: [
           { containerPort: 80, hostPort: 80 },
@@ -158,22 +158,22 @@ describe("a container is refused for", () => {
       `${at}.env[0].valueFrom: Invalid value: "": may not have more than one field specified at a time`,
     ],
     [
-      "a variable from a field that there is not",
+      "a variable from an unsupported field",
       { env: [{ name: "A", valueFrom: { fieldRef: { fieldPath: "spec.foo" } } }] },
       `${at}.env[0].valueFrom.fieldRef.fieldPath: Unsupported value: "spec.foo": supported values: "metadata.name"`,
     ],
     [
-      "a variable in a unit that there is not",
+      "a variable with an unsupported divisor",
       { env: [{ name: "A", valueFrom: { resourceFieldRef: { resource: "limits.cpu", divisor: "1Mi" } } }] },
       `${at}.env[0].valueFrom.resourceFieldRef.divisor: Invalid value: "limits.cpu": only divisor's values 1m and 1 are supported with the cpu resource`,
     ],
     [
-      "a key that is missing",
+      "a secretKeyRef without a key",
       { env: [{ name: "A", valueFrom: { secretKeyRef: { name: "s" } } }] },
       `${at}.env[0].valueFrom.secretKeyRef.key: Required value`,
     ],
     [
-      "variables from nowhere",
+      "an envFrom entry without a source",
       { envFrom: [{}] },
       `${at}.envFrom: Invalid value: "": must specify one of: \`configMapRef\` or \`secretRef\``,
     ],
@@ -183,55 +183,55 @@ describe("a container is refused for", () => {
       `${at}.resources.requests: Invalid value: "2": must be less than or equal to cpu limit of 1`,
     ],
     [
-      "a resource that is none",
+      "an unknown resource",
       { resources: { limits: { disk: "1" } } },
       `${at}.resources.limits[disk]: Invalid value: "disk": must be a standard resource for containers`,
       // The limit is also the request.
       2,
     ],
     [
-      "less than nothing",
+      "a negative quantity",
       { resources: { limits: { memory: "-1Gi" } } },
       `${at}.resources.limits[memory]: Invalid value: "-1Gi": must be greater than or equal to 0`,
       // The limit is also the request.
       2,
     ],
     [
-      "half of what is had whole",
+      "a fractional extended resource",
       { resources: { limits: { "example.com/gpu": "500m" } } },
       `${at}.resources.limits[example.com/gpu]: Invalid value: "500m": must be an integer`,
       // The limit is also the request.
       2,
     ],
     [
-      "what is had whole requested without a limit",
+      "an extended resource request without a limit",
       { resources: { requests: { "example.com/gpu": "1" } } },
       `${at}.resources.limits: Required value: Limit must be set for non overcommitable resources`,
     ],
     [
-      "a resource that has the name of an object's prototype",
+      "a resource named __proto__",
       { resources: { limits: { cpu: "1" }, requests: JSON.parse('{"__proto__":"1"}') } },
       `${at}.resources.requests[__proto__]: Invalid value: "__proto__": name part must consist of`,
       2,
     ],
     [
-      "a mount of no volume",
+      "a mount of an undefined volume",
       { volumeMounts: [{ name: "v", mountPath: "/v" }] },
       `${at}.volumeMounts[0].name: Not found: "v"`,
     ],
     [
-      "a probe that does nothing",
+      "a probe without a handler",
       { livenessProbe: {} },
       `${at}.livenessProbe: Required value: must specify a handler type`,
     ],
     [
-      "a probe that does two things",
+      "a probe with two handlers",
       { livenessProbe: { exec: { command: ["a"] }, tcpSocket: { port: 1 } } },
       `${at}.livenessProbe.tcpSocket: Forbidden: may not specify more than 1 handler type`,
     ],
     ["a probe without a command", { livenessProbe: { exec: {} } }, `${at}.livenessProbe.exec.command: Required value`],
     [
-      "a probe of a port that is none",
+      "a probe with an invalid port",
       { livenessProbe: { httpGet: { port: 0 } } },
       `${at}.livenessProbe.httpGet.port: Invalid value: 0: must be between 1 and 65535, inclusive`,
     ],
@@ -241,50 +241,50 @@ describe("a container is refused for", () => {
       `${at}.livenessProbe.successThreshold: Invalid value: 2: must be 1`,
     ],
     [
-      "a probe in the past",
+      "a probe with a negative initial delay",
       { readinessProbe: { tcpSocket: { port: 1 }, initialDelaySeconds: -1 } },
       `${at}.readinessProbe.initialDelaySeconds: Invalid value: -1: must be greater than or equal to 0`,
     ],
     [
-      "a readiness probe with a grace",
+      "a readiness probe with a grace period",
       { readinessProbe: { tcpSocket: { port: 1 }, terminationGracePeriodSeconds: 1 } },
       `${at}.readinessProbe.terminationGracePeriodSeconds: Invalid value: 1: must not be set for readinessProbes`,
     ],
     [
-      "a hook longer than the grace",
+      "a sleep hook longer than the grace period",
       { lifecycle: { preStop: { sleep: { seconds: 31 } } } },
       `${at}.lifecycle.preStop.sleep: Invalid value: 31: must be non-negative and less than terminationGracePeriodSeconds (30)`,
     ],
     [
-      "a user that is none",
+      "a negative runAsUser",
       { securityContext: { runAsUser: -1 } },
       `${at}.securityContext.runAsUser: Invalid value: -1: must be between 0 and 4294967295, inclusive`,
     ],
     [
-      "privileges both had and refused",
+      "privileged mode with allowPrivilegeEscalation: false",
       { securityContext: { privileged: true, allowPrivilegeEscalation: false } },
       `${at}.securityContext: Invalid value: {"privileged":true,"allowPrivilegeEscalation":false}: cannot set \`allowPrivilegeEscalation\` to false and \`privileged\` to true`,
     ],
   ];
   for (const [what, more, text, count = 1] of cases)
     test(what, () => {
-      const problems = ofContainer(more);
+      const problems = containerProblems(more);
       expect(problems.length).toBe(count);
       expect(problems[0]).toStartWith(text);
     });
 });
 
-describe("a pod is refused for", () => {
+describe("a pod is rejected for", () => {
   const volumes = (...list: Fields[]) => ({ volumes: list });
   const cases: [string, Fields, string, number?][] = [
     ["no containers", { containers: [] }, "spec.containers: Required value"],
     [
-      "two containers of one name",
+      "duplicate container names",
       { containers: [container(), container()] },
       'spec.containers[1].name: Duplicate value: "a"',
     ],
     [
-      "an init container of the same name",
+      "an init container with a container's name",
       { initContainers: [container()] },
       'spec.initContainers[0].name: Duplicate value: "a"',
     ],
@@ -294,18 +294,18 @@ describe("a pod is refused for", () => {
       "spec.initContainers[0].readinessProbe: Forbidden: may not be set for init containers without restartPolicy=Always",
     ],
     [
-      "an ephemeral container at its creation",
+      "an ephemeral container on create",
       { ephemeralContainers: [{ name: "e", image: "x" }] },
       "spec.ephemeralContainers: Forbidden: cannot be set on create",
     ],
     [
-      "a restart policy that is none",
+      "an unknown restart policy",
       { restartPolicy: "always" },
       'spec.restartPolicy: Unsupported value: "always": supported values: "Always", "Never", "OnFailure"',
     ],
-    ["a DNS policy that is none", { dnsPolicy: "x" }, 'spec.dnsPolicy: Unsupported value: "x"'],
+    ["an unknown DNS policy", { dnsPolicy: "x" }, 'spec.dnsPolicy: Unsupported value: "x"'],
     [
-      "DNS by itself without servers",
+      "dnsPolicy None without dnsConfig",
       { dnsPolicy: "None" },
       "spec.dnsConfig: Required value: must provide `dnsConfig` when `dnsPolicy` is None",
     ],
@@ -314,32 +314,32 @@ describe("a pod is refused for", () => {
       { dnsConfig: { nameservers: ["1.1.1.1", "1.1.1.2", "1.1.1.3", "1.1.1.4"] } },
       "spec.dnsConfig.nameservers: Invalid value",
     ],
-    ["a node selector that is none", { nodeSelector: { "a b": "c" } }, 'spec.nodeSelector: Invalid value: "a b"'],
+    ["an invalid node selector", { nodeSelector: { "a b": "c" } }, 'spec.nodeSelector: Invalid value: "a b"'],
     [
-      "a deadline of nothing",
+      "a deadline of zero",
       { activeDeadlineSeconds: 0 },
       "spec.activeDeadlineSeconds: Invalid value: 0: must be between 1 and 2147483647, inclusive",
     ],
     ["a host name with dots", { hostname: "a.b" }, 'spec.hostname: Invalid value: "a.b": must not contain dots'],
-    ["a service account that is none", { serviceAccountName: "A" }, 'spec.serviceAccountName: Invalid value: "A"'],
+    ["an invalid service account name", { serviceAccountName: "A" }, 'spec.serviceAccountName: Invalid value: "A"'],
     [
-      "a toleration of everything by value",
+      "a toleration with a value but no key",
       { tolerations: [{ value: "x" }] },
       'spec.tolerations[0].operator: Invalid value: "": operator must be Exists when `key` is empty, which means "match all values and all keys"',
     ],
     [
-      "a toleration that ends and does not evict",
+      "tolerationSeconds without the NoExecute effect",
       { tolerations: [{ key: "a", operator: "Exists", effect: "NoSchedule", tolerationSeconds: 1 }] },
       "spec.tolerations[0].effect: Invalid value: \"NoSchedule\": effect must be 'NoExecute' when `tolerationSeconds` is set",
     ],
     [
-      "an affinity without a topology",
+      "a pod affinity without a topology key",
       { affinity: { podAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ labelSelector: {} }] } } },
       "spec.affinity.podAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey: Required value: can not be empty",
       3,
     ],
     [
-      "a preference beyond measure",
+      "a preference weight above 100",
       {
         affinity: {
           nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 101, preference: {} }] },
@@ -348,39 +348,39 @@ describe("a pod is refused for", () => {
       "spec.affinity.nodeAffinity.preferredDuringSchedulingIgnoredDuringExecution[0].weight: Invalid value: 101: must be in the range 1-100",
     ],
     [
-      "a skew of nothing",
+      "a maxSkew of zero",
       { topologySpreadConstraints: [{ maxSkew: 0, topologyKey: "zone", whenUnsatisfiable: "ScheduleAnyway" }] },
       "spec.topologySpreadConstraints[0].maxSkew: Invalid value: 0: must be greater than zero",
     ],
     [
-      "an alias of no address",
+      "a host alias with an invalid IP",
       { hostAliases: [{ ip: "x" }] },
       'spec.hostAliases[0].ip: Invalid value: "x": must be a valid IP address',
     ],
     [
-      "a sysctl of a namespace that is the machine's",
+      "a network sysctl with hostNetwork",
       { hostNetwork: true, securityContext: { sysctls: [{ name: "net.ipv4.tcp_syncookies", value: "1" }] } },
       "spec.securityContext.sysctls[0].name: Invalid value: \"net.ipv4.tcp_syncookies\": may not be specified when 'hostNetwork' is true",
     ],
     [
-      "an unmasked /proc for the machine's users",
+      "an unmasked /proc without a user namespace",
       { containers: [container({ securityContext: { procMount: "Unmasked" } })] },
       'spec.containers[0].securityContext.procMount: Invalid value: "Unmasked": `hostUsers` must be false to use `Unmasked`',
     ],
     [
-      "a sysctl that is none",
+      "an invalid sysctl name",
       { securityContext: { sysctls: [{ name: "A" }] } },
       'spec.securityContext.sysctls[0].name: Invalid value: "A"',
     ],
     [
-      "a volume of two kinds",
+      "a volume with two sources",
       volumes({ name: "v", emptyDir: {}, hostPath: { path: "/" } }),
       "spec.volumes[0].hostPath: Forbidden: may not specify more than 1 volume type",
     ],
     ["a volume without a name", volumes({ emptyDir: {} }), "spec.volumes[0].name: Required value"],
-    ["two volumes of one name", volumes({ name: "v" }, { name: "v" }), 'spec.volumes[1].name: Duplicate value: "v"'],
+    ["duplicate volume names", volumes({ name: "v" }, { name: "v" }), 'spec.volumes[1].name: Duplicate value: "v"'],
     [
-      "a path upwards",
+      "a hostPath that contains '..'",
       volumes({ name: "v", hostPath: { path: "/a/../b" } }),
       "spec.volumes[0].hostPath.path: Invalid value: \"/a/../b\": must not contain '..'",
     ],
@@ -395,7 +395,7 @@ describe("a pod is refused for", () => {
       "spec.volumes[0].configMap.name: Required value",
     ],
     [
-      "a file mode that is none",
+      "an invalid file mode",
       volumes({ name: "v", secret: { secretName: "s", defaultMode: 0o1000 } }),
       "spec.volumes[0].secret.defaultMode: Invalid value: 512: must be a number between 0 and 0777 (octal), both inclusive",
     ],
@@ -405,25 +405,25 @@ describe("a pod is refused for", () => {
       'spec.volumes[0].secret.items[0].path: Invalid value: "/etc/passwd": must be a relative path',
     ],
     [
-      "a token too short-lived",
+      "a token that expires in under 10 minutes",
       volumes({ name: "v", projected: { sources: [{ serviceAccountToken: { path: "t", expirationSeconds: 60 } }] } }),
       "spec.volumes[0].projected.sources[0].serviceAccountToken.expirationSeconds: Invalid value: 60: may not specify a duration less than 10 minutes",
     ],
     [
-      "the host's processes shared twice",
+      "both hostPID and shareProcessNamespace",
       { hostPID: true, shareProcessNamespace: true },
       "spec.securityContext.shareProcessNamespace: Invalid value: true: ShareProcessNamespace and HostPID cannot both be enabled",
     ],
   ];
   for (const [what, more, text, count = 1] of cases)
     test(what, () => {
-      const problems = of(more);
+      const problems = podProblems(more);
       expect(problems[0]).toStartWith(text);
       expect(problems.length).toBe(count);
     });
 });
 
-test("a pod that is unwise is warned about", () => {
+test("deprecated and suspicious pod fields produce warnings", () => {
   const env = [{ name: "A" }, { name: "B" }, { name: "A" }, { name: "B", value: "$(B):more" }];
   const ports = [{ containerPort: 80 }, { containerPort: 80 }];
   const resources = { requests: { cpu: "100m", memory: "100m" } };
@@ -457,7 +457,7 @@ test("a pod that is unwise is warned about", () => {
 
 test("recursiveReadOnly needs a known mode, a read-only mount and no mount propagation", () => {
   const problems = (mount: Fields) =>
-    of({
+    podProblems({
       volumes: [{ name: "v", emptyDir: {} }],
       containers: [container({ volumeMounts: [{ name: "v", mountPath: "/v", ...mount }] })],
     });

@@ -29,7 +29,7 @@ const maxInt32 = 2 ** 31 - 1;
 /** `isPod` is true for a pod's spec and false for a template's. Defaults have already been applied. */
 export function validatePodSpec(spec: DeepReadonly<PodSpec>, path: string, isPod: boolean): Errors {
   const initContainers = spec.initContainers ?? [];
-  const around: ContainerValidationContext = {
+  const context: ContainerValidationContext = {
     volumes: new Map((spec.volumes ?? []).map((volume) => [volume.name, volume])),
     claimNames: new Set((spec.resourceClaims ?? []).map(({ name }) => name)),
     graceSeconds: spec.terminationGracePeriodSeconds,
@@ -39,12 +39,12 @@ export function validatePodSpec(spec: DeepReadonly<PodSpec>, path: string, isPod
   };
   return [
     ...validateVolumes(spec.volumes ?? [], `${path}.volumes`, isPod),
-    ...validateContainers(spec.containers, around, `${path}.containers`),
-    ...validateInitContainers(initContainers, spec.containers, around, `${path}.initContainers`),
+    ...validateContainers(spec.containers, context, `${path}.containers`),
+    ...validateInitContainers(initContainers, spec.containers, context, `${path}.initContainers`),
     ...validateEphemeralContainers(
       spec.ephemeralContainers ?? [],
       [...spec.containers, ...initContainers],
-      around,
+      context,
       `${path}.ephemeralContainers`,
     ),
     ...validatePodResources(spec, `${path}.resources`),

@@ -25,7 +25,7 @@ function validateItem(item: Item, path: string): Errors {
   const errors = checkQualifiedName(item.type, `${path}.type`);
   if (errors.length === 0 && !item.type.includes("/") && !types.includes(item.type))
     errors.push(invalidValue(`${path}.type`, item.type, "must be a standard limit type or fully qualified"));
-  const ofPods = item.type === "Pod" || item.type === "Container";
+  const isPodOrContainer = item.type === "Pod" || item.type === "Container";
   const names = new Set<string>();
   for (const field of fields) {
     if (item.type === "Pod" && (field === "default" || field === "defaultRequest")) {
@@ -36,7 +36,7 @@ function validateItem(item: Item, path: string): Errors {
     for (const name of Object.keys(item[field] ?? {})) {
       names.add(name);
       errors.push(
-        ...(ofPods ? validateContainerResourceName : validateResourceName)(name, `${path}.${field}[${name}]`),
+        ...(isPodOrContainer ? validateContainerResourceName : validateResourceName)(name, `${path}.${field}[${name}]`),
       );
     }
   }
@@ -49,7 +49,7 @@ function validateItem(item: Item, path: string): Errors {
 }
 
 /** Pairs of fields where the first must not exceed the second, with the value to show and the error message. */
-const orders: readonly (readonly [less: Field, more: Field, blamed: Field, shown: Field, text: string])[] = [
+const orders: readonly (readonly [less: Field, more: Field, errorField: Field, shown: Field, text: string])[] = [
   ["min", "max", "min", "min", "min value % is greater than max value %"],
   ["min", "defaultRequest", "defaultRequest", "defaultRequest", "min value % is greater than default request value %"],
   ["defaultRequest", "max", "defaultRequest", "defaultRequest", "default request value % is greater than max value %"],
@@ -66,20 +66,27 @@ const orders: readonly (readonly [less: Field, more: Field, blamed: Field, shown
 
 function checkOrder(item: Item, name: string, path: string): Errors {
   const errors: Errors = [];
-  const said = (field: Field): string | undefined => {
+  const quantityIn = (field: Field): string | undefined => {
     const values = item.type === "Pod" && field.startsWith("default") ? undefined : item[field];
     return values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
   };
-  for (const [less, more, blamed, shown, text] of orders) {
-    const [low, high] = [said(less), said(more)];
+  for (const [less, more, errorField, shown, text] of orders) {
+    const [low, high] = [quantityIn(less), quantityIn(more)];
     if (low === undefined || high === undefined || compareQuantities(parseQuantity(low), parseQuantity(high)) <= 0)
       continue;
-    errors.push(invalidValue(`${path}.${blamed}[${name}]`, said(shown), text.replace("%", low).replace("%", high)));
+    errors.push(
+      invalidValue(`${path}.${errorField}[${name}]`, quantityIn(shown), text.replace("%", low).replace("%", high)),
+    );
   }
   errors.push(
-    ...checkRatio(said("maxLimitRequestRatio"), said("min"), said("max"), `${path}.maxLimitRequestRatio[${name}]`),
+    ...checkRatio(
+      quantityIn("maxLimitRequestRatio"),
+      quantityIn("min"),
+      quantityIn("max"),
+      `${path}.maxLimitRequestRatio[${name}]`,
+    ),
   );
-  const [limit, request] = [said("default"), said("defaultRequest")];
+  const [limit, request] = [quantityIn("default"), quantityIn("defaultRequest")];
   if (limit !== undefined && request !== undefined && limit !== request && !isOvercommitted(name))
     errors.push(
       invalidValue(

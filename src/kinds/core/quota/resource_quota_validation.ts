@@ -9,15 +9,15 @@ import type { ResourceQuotaSpec } from "./resource_quota_spec.ts";
 type Spec = DeepReadonly<ResourceQuotaSpec>;
 
 const compute = ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
-const ofPods = ["pods", ...compute];
+const podResources = ["pods", ...compute];
 /** The standard resources that a quota of each scope may limit. */
 const scopes: ReadonlyMap<string, readonly string[]> = new Map([
-  ["Terminating", ofPods],
-  ["NotTerminating", ofPods],
+  ["Terminating", podResources],
+  ["NotTerminating", podResources],
   ["BestEffort", ["pods"]],
-  ["NotBestEffort", ofPods],
-  ["PriorityClass", ofPods],
-  ["CrossNamespacePodAffinity", ofPods],
+  ["NotBestEffort", podResources],
+  ["PriorityClass", podResources],
+  ["CrossNamespacePodAffinity", podResources],
   ["VolumeAttributesClass", ["persistentvolumeclaims", "requests.storage"]],
 ]);
 const opposites = [
@@ -54,19 +54,22 @@ function isCounted(name: string): boolean {
   return extended && qualifiedNameProblems(`requests.${name}`).length === 0;
 }
 
-function validateScopes({ hard = {}, scopes: said = [] }: Spec, path: string): Errors {
+function validateScopes({ hard = {}, scopes: specified = [] }: Spec, path: string): Errors {
   const at = `${path}.scopes`;
   const errors: Errors = [];
-  for (const scope of said) {
-    if (!scopes.has(scope)) errors.push(invalidValue(at, said, "unsupported scope"));
-    for (const _ of unfit(scope, hard)) errors.push(invalidValue(at, said, "unsupported scope applied to resource"));
+  for (const scope of specified) {
+    if (!scopes.has(scope)) errors.push(invalidValue(at, specified, "unsupported scope"));
+    for (const _ of unsupportedResources(scope, hard))
+      errors.push(invalidValue(at, specified, "unsupported scope applied to resource"));
   }
-  return [...errors, ...checkOpposites(said, said, at)];
+  return [...errors, ...checkOpposites(specified, specified, at)];
 }
 
-function unfit(scope: string, hard: Readonly<Record<string, string>>): string[] {
-  const fit = scopes.get(scope);
-  return Object.keys(hard).filter((name) => isQuotaResource(name) && fit !== undefined && !fit.includes(name));
+function unsupportedResources(scope: string, hard: Readonly<Record<string, string>>): string[] {
+  const supported = scopes.get(scope);
+  return Object.keys(hard).filter(
+    (name) => isQuotaResource(name) && supported !== undefined && !supported.includes(name),
+  );
 }
 
 function checkOpposites(names: readonly string[], shown: unknown, path: string): Errors {
@@ -75,14 +78,14 @@ function checkOpposites(names: readonly string[], shown: unknown, path: string):
     .map(() => invalidValue(path, shown, "conflicting scopes"));
 }
 
-function validateSelector({ hard = {}, scopeSelector, scopes: said }: Spec, path: string): Errors {
+function validateSelector({ hard = {}, scopeSelector, scopes: specified }: Spec, path: string): Errors {
   if (scopeSelector === undefined) return [];
   const at = `${path}.scopeSelector.matchExpressions`;
   const { matchExpressions = [] } = scopeSelector;
   const errors: Errors = [];
   for (const { scopeName, operator, values = [] } of matchExpressions) {
     if (!scopes.has(scopeName)) errors.push(invalidValue(`${at}.scopeName`, scopeName, "unsupported scope"));
-    for (const _ of unfit(scopeName, hard))
+    for (const _ of unsupportedResources(scopeName, hard))
       errors.push(invalidValue(at, scopeSelector, "unsupported scope applied to resource"));
     if (plainScopes.includes(scopeName) && operator !== "Exists")
       errors.push(
@@ -115,7 +118,7 @@ function validateSelector({ hard = {}, scopeSelector, scopes: said }: Spec, path
     ...errors,
     ...checkOpposites(
       matchExpressions.map(({ scopeName }) => scopeName),
-      said ?? null,
+      specified ?? null,
       `${path}.scopes`,
     ),
   ];

@@ -88,16 +88,16 @@ interface Claim {
 
 function claimUsage({ metadata, spec, status }: Claim): Quantities {
   const usage = new Map([["persistentvolumeclaims", one]]);
-  const asked = spec?.resources?.requests?.storage;
+  const requested = spec?.resources?.requests?.storage;
   const allocated = status?.allocatedResources?.storage;
-  if (asked !== undefined) {
+  if (requested !== undefined) {
     // During an expansion, the larger of the requested and the allocated size counts.
-    const sizes = [asked, ...(allocated === undefined ? [] : [allocated])].map((text) =>
+    const sizes = [requested, ...(allocated === undefined ? [] : [allocated])].map((text) =>
       wholeUnits(parseQuantity(text)),
     );
     usage.set(
       "requests.storage",
-      sizes.reduce((most, each) => (each.nanos > most.nanos ? each : most)),
+      sizes.reduce((largest, each) => (each.nanos > largest.nanos ? each : largest)),
     );
   }
   const storageClass =
@@ -111,12 +111,12 @@ function claimUsage({ metadata, spec, status }: Claim): Quantities {
 function deviceUsage({ devices }: DeepReadonly<ResourceClaimSpec>): Quantities {
   let usage: Quantities = new Map();
   for (const { exactly, firstAvailable = [] } of devices?.requests ?? []) {
-    const most = new Map<string, number>();
+    const largest = new Map<string, number>();
     for (const { deviceClassName, allocationMode, count = 1 } of exactly ? [exactly] : firstAvailable) {
       const name = deviceClassName + devicesSuffix;
-      most.set(name, Math.max(most.get(name) ?? 0, allocationMode === "All" ? maxDeviceItems : Number(count)));
+      largest.set(name, Math.max(largest.get(name) ?? 0, allocationMode === "All" ? maxDeviceItems : Number(count)));
     }
-    usage = addAll(usage, new Map([...most].map(([name, number]) => [name, quantityOf(number)])));
+    usage = addAll(usage, new Map([...largest].map(([name, number]) => [name, quantityOf(number)])));
   }
   return usage;
 }
@@ -199,7 +199,7 @@ function claimMatches(requirement: Requirement, { spec, status }: Claim): boolea
 const operators = { In: "in", NotIn: "notin", Exists: "exists", DoesNotExist: "!" } as const;
 
 function nameMatches({ operator, values = [] }: Requirement, name: string | undefined): boolean {
-  const known = Object.entries(operators).find(([word]) => word === operator)?.[1];
+  const known = Object.entries(operators).find(([key]) => key === operator)?.[1];
   return known !== undefined && matchesLabels([{ key: "name", operator: known, values }], name ? { name } : {});
 }
 
@@ -221,10 +221,10 @@ export function missingQuotaResources(names: readonly string[], spec: DeepReadon
     const part = name.startsWith("limits.") ? "limits" : "requests";
     const resource = name.slice(name.indexOf(".") + 1);
     if (spec.resources?.[part]?.[resource] !== undefined) return [];
-    const silent = [...spec.containers, ...(spec.initContainers ?? [])]
+    const unspecified = [...spec.containers, ...(spec.initContainers ?? [])]
       .filter(({ resources }) => resources?.[part]?.[resource] === undefined)
       .map((container) => container.name);
-    return silent.length === 0 ? [] : [`${name} for: ${silent.sort().join(",")}`];
+    return unspecified.length === 0 ? [] : [`${name} for: ${unspecified.sort().join(",")}`];
   });
   return missing.length === 0 ? undefined : `must specify ${missing.join("; ")}`;
 }

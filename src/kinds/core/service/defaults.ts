@@ -21,7 +21,7 @@ export function defaultService(service: ServiceParts): void {
     port.protocol ||= "TCP";
     port.targetPort ||= port.port;
   }
-  if (isReachedFromOutside(spec)) spec.externalTrafficPolicy ||= "Cluster";
+  if (isExternallyAccessible(spec)) spec.externalTrafficPolicy ||= "Cluster";
   if (spec.type !== "ExternalName") spec.internalTrafficPolicy ||= "Cluster";
   if (spec.type === "LoadBalancer") {
     spec.allocateLoadBalancerNodePorts ??= true;
@@ -29,7 +29,7 @@ export function defaultService(service: ServiceParts): void {
   }
 }
 
-function isReachedFromOutside(spec: Spec): boolean {
+function isExternallyAccessible(spec: Spec): boolean {
   if (spec.type === "LoadBalancer" || spec.type === "NodePort") return true;
   return spec.type === "ClusterIP" && (spec.externalIPs ?? []).length > 0;
 }
@@ -66,8 +66,8 @@ export function prepareServiceForUpdate(service: ServiceParts, old: DeepReadonly
   const spec = service.spec;
   const before = old.spec;
   if (spec === undefined || before === undefined) return;
-  giveUp(spec, before);
-  if (!isBalanced(spec) && service.status !== undefined) service.status.loadBalancer = {};
+  dropUnusedFields(spec, before);
+  if (!isLoadBalancer(spec) && service.status !== undefined) service.status.loadBalancer = {};
   if (spec.type === "ExternalName") return;
   if (before.type !== "ExternalName") {
     // If an older client changes only clusterIP, change clusterIPs too, so that the error reports the immutable field.
@@ -88,21 +88,21 @@ export function prepareServiceForUpdate(service: ServiceParts, old: DeepReadonly
 
 type Spec = DeepReadonly<ServiceSpec>;
 
-const isBalanced = ({ type }: Spec) => type === "LoadBalancer";
-const hasHealthCheck = (spec: Spec) => isBalanced(spec) && spec.externalTrafficPolicy === "Local";
+const isLoadBalancer = ({ type }: Spec) => type === "LoadBalancer";
+const hasHealthCheck = (spec: Spec) => isLoadBalancer(spec) && spec.externalTrafficPolicy === "Local";
 /** Fields that apply only to some Services, each with its condition. */
 const conditionalFields: readonly (readonly [(spec: Spec) => boolean, readonly (keyof ServiceSpec)[]])[] = [
   [
     ({ type }) => type !== "ExternalName",
     ["clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy", "internalTrafficPolicy"],
   ],
-  [isReachedFromOutside, ["externalTrafficPolicy"]],
-  [isBalanced, ["allocateLoadBalancerNodePorts", "loadBalancerClass"]],
+  [isExternallyAccessible, ["externalTrafficPolicy"]],
+  [isLoadBalancer, ["allocateLoadBalancerNodePorts", "loadBalancerClass"]],
   [hasHealthCheck, ["healthCheckNodePort"]],
 ];
 
 /** Drops the fields that no longer apply after a type change, unless the update also changes them. */
-function giveUp(spec: ServiceSpec, before: Spec): void {
+function dropUnusedFields(spec: ServiceSpec, before: Spec): void {
   if (!spec.clusterIP) {
     // If an older client clears only clusterIP, clear clusterIPs too.
     delete spec.clusterIP;
@@ -112,7 +112,7 @@ function giveUp(spec: ServiceSpec, before: Spec): void {
     if (has(spec) || !has(before)) continue;
     for (const field of fields) if (sameValue(spec[field], before[field])) delete spec[field];
   }
-  if (!usesNodePorts(spec)) giveNodePortsUp(spec, before);
+  if (!usesNodePorts(spec)) dropNodePorts(spec, before);
 }
 
 function usesNodePorts(spec: Spec): boolean {
@@ -132,7 +132,7 @@ function keepNodePorts(spec: ServiceSpec, before: Spec): void {
   }
 }
 
-function giveNodePortsUp(spec: ServiceSpec, before: Spec): void {
+function dropNodePorts(spec: ServiceSpec, before: Spec): void {
   if (!usesNodePorts(before)) return;
   const old = nodePortsOf(before);
   for (const port of spec.ports ?? []) if (port.nodePort === old.get(portKey(port))) delete port.nodePort;

@@ -28,17 +28,17 @@ describe("a service is accepted", () => {
         ],
       },
     ],
-    ["on a node port", { type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] }],
+    ["of type NodePort", { type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] }],
     ["headless and without ports", { clusterIP: "None" }],
-    ["as a name", { type: "ExternalName", externalName: "db.example.com." }],
+    ["of type ExternalName", { type: "ExternalName", externalName: "db.example.com." }],
     ["with affinity", { ports, sessionAffinity: "ClientIP" }],
-    ["with an address outside", { ports, externalIPs: ["192.0.2.1"] }],
-    ["on a load balancer", { type: "LoadBalancer", ports, loadBalancerSourceRanges: ["10.0.0.0/8"] }],
+    ["with an external IP", { ports, externalIPs: ["192.0.2.1"] }],
+    ["of type LoadBalancer", { type: "LoadBalancer", ports, loadBalancerSourceRanges: ["10.0.0.0/8"] }],
   ];
   for (const [what, spec] of cases) test(what, () => expect(create(spec)).toEqual([]));
 });
 
-describe("a service is refused for", () => {
+describe("a service is rejected for", () => {
   const range = "must be between 1 and 65535, inclusive";
   const cases: [string, Fields, string, number?][] = [
     ["no ports", {}, "spec.ports: Required value"],
@@ -46,7 +46,7 @@ describe("a service is refused for", () => {
     ["a port beyond 65535", { ports: [{ port: 65536 }] }, `spec.ports[0].port: Invalid value: 65536: ${range}`, 2],
     ["ports without names", { ports: [{ name: "a", port: 80 }, { port: 81 }] }, "spec.ports[1].name: Required value"],
     [
-      "two ports of one name",
+      "duplicate port names",
       {
         ports: [
           { name: "a", port: 80 },
@@ -56,7 +56,7 @@ describe("a service is refused for", () => {
       'spec.ports[1].name: Duplicate value: "a"',
     ],
     [
-      "one port twice",
+      "a duplicate port",
       {
         ports: [
           { name: "a", port: 80 },
@@ -66,22 +66,22 @@ describe("a service is refused for", () => {
       'spec.ports[1]: Duplicate value: {"protocol":"TCP","port":80}',
     ],
     [
-      "a protocol that is none",
+      "an unknown protocol",
       { ports: [{ port: 80, protocol: "ICMP" }] },
       'spec.ports[0].protocol: Unsupported value: "ICMP": supported values: "SCTP", "TCP", "UDP"',
     ],
     [
-      "a target that is none",
+      "an invalid targetPort",
       { ports: [{ port: 80, targetPort: "Http" }] },
       'spec.ports[0].targetPort: Invalid value: "Http": must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)',
     ],
     [
-      "a node port without its type",
+      "a node port with type ClusterIP",
       { ports: [{ port: 80, nodePort: 30080 }] },
       "spec.ports[0].nodePort: Forbidden: may not be used when `type` is 'ClusterIP'",
     ],
     [
-      "one node port twice",
+      "a duplicate node port",
       {
         type: "NodePort",
         ports: [
@@ -92,13 +92,13 @@ describe("a service is refused for", () => {
       "spec.ports[1].nodePort: Duplicate value: 30080",
     ],
     [
-      "a type that is none",
+      "an unknown type",
       { type: "Internal", ports },
       'spec.type: Unsupported value: "Internal": supported values: "ClusterIP", "ExternalName", "LoadBalancer", "NodePort"',
     ],
-    ["a name of nothing", { type: "ExternalName" }, "spec.externalName: Required value"],
+    ["type ExternalName without a name", { type: "ExternalName" }, "spec.externalName: Required value"],
     [
-      "an address that is none",
+      "an invalid cluster IP",
       { ports, clusterIP: "x" },
       'spec.clusterIPs[0]: Invalid value: "x": must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)',
     ],
@@ -108,33 +108,33 @@ describe("a service is refused for", () => {
       "spec.clusterIPs[0]: Invalid value: \"None\": may not be set to 'None' for NodePort services",
     ],
     [
-      "an address outside that is the machine's own",
+      "a loopback external IP",
       { ports, externalIPs: ["127.0.0.1"] },
       'spec.externalIPs[0]: Invalid value: "127.0.0.1": may not be in the loopback range (127.0.0.0/8, ::1/128)',
     ],
     [
-      "an affinity that is none",
+      "an unknown session affinity",
       { ports, sessionAffinity: "Cookie" },
       'spec.sessionAffinity: Unsupported value: "Cookie": supported values: "ClientIP", "None"',
     ],
     [
-      "an affinity beyond a day",
+      "an affinity timeout above one day",
       { ports, sessionAffinity: "ClientIP", sessionAffinityConfig: { clientIP: { timeoutSeconds: 86401 } } },
       "spec.sessionAffinityConfig.clientIP.timeoutSeconds: Invalid value: 86401: must be greater than 0 and less than 86400",
     ],
     [
-      "a policy of what is not reached",
+      "externalTrafficPolicy without external access",
       { ports, externalTrafficPolicy: "Local" },
       'spec.externalTrafficPolicy: Invalid value: "Local": may only be set for externally-accessible services',
     ],
-    ["a selector that is none", { ports, selector: { "a b": "c" } }, 'spec.selector: Invalid value: "a b"'],
+    ["an invalid selector", { ports, selector: { "a b": "c" } }, 'spec.selector: Invalid value: "a b"'],
     [
-      "ranges without a load balancer",
+      "source ranges without a load balancer",
       { ports, loadBalancerSourceRanges: ["10.0.0.0/8"] },
       "spec.LoadBalancerSourceRanges: Forbidden: may only be used when `type` is 'LoadBalancer'",
     ],
     [
-      "addresses that contradict each other",
+      "clusterIPs that contradict clusterIP",
       { ports, clusterIP: "10.43.0.1", clusterIPs: ["10.43.0.2"] },
       'spec.clusterIPs: Invalid value: ["10.43.0.2"]: first value must match `clusterIP`',
     ],
@@ -147,7 +147,7 @@ describe("a service is refused for", () => {
     });
 });
 
-test("a service is warned about what it does not heed", () => {
+test("a service gets warnings for fields that its type ignores", () => {
   const warnings = (spec: Fields) => serviceKind.warnings?.({ spec });
   const headless = { type: "ClusterIP", clusterIP: "None" };
   expect(warnings({ ...headless, sessionAffinity: "None" })).toEqual([]);
@@ -163,19 +163,19 @@ test("a service is warned about what it does not heed", () => {
 describe("an update of a service", () => {
   const before = { ports, clusterIP: "10.43.0.1" };
 
-  test("may not change its address, nor the older field for it alone", () => {
-    const refused = ['spec.clusterIPs[0]: Invalid value: ["10.43.0.2"]: may not change once set'];
-    expect(update(before, { ports, clusterIP: "10.43.0.2" })).toEqual(refused);
-    expect(update(before, { ports, clusterIP: "10.43.0.2", clusterIPs: ["10.43.0.1"] })).toEqual(refused);
+  test("may not change the cluster IP, even through clusterIP alone", () => {
+    const rejected = ['spec.clusterIPs[0]: Invalid value: ["10.43.0.2"]: may not change once set'];
+    expect(update(before, { ports, clusterIP: "10.43.0.2" })).toEqual(rejected);
+    expect(update(before, { ports, clusterIP: "10.43.0.2", clusterIPs: ["10.43.0.1"] })).toEqual(rejected);
   });
 
-  test("keeps the address that it leaves out", () => {
+  test("keeps the cluster IP if it is omitted", () => {
     const { object } = updated(serviceKind, { spec: before }, { spec: { ports: [{ port: 81 }] } });
     expect(object.spec).toMatchObject({ clusterIP: "10.43.0.1", clusterIPs: ["10.43.0.1"], ipFamilies: ["IPv4"] });
     expect(update(before, { ports: [{ port: 81 }] })).toEqual([]);
   });
 
-  test("keeps the node ports that it leaves out", () => {
+  test("keeps node ports that are omitted", () => {
     const old = { ...before, type: "NodePort", ports: [{ name: "a", port: 80, nodePort: 30080 }] };
     const after = {
       type: "NodePort",
@@ -188,13 +188,13 @@ describe("an update of a service", () => {
     expect(object.spec?.ports?.map(({ nodePort }) => nodePort)).toEqual([30080, undefined]);
   });
 
-  test("keeps the port of its health checks that it leaves out", () => {
+  test("keeps healthCheckNodePort if it is omitted", () => {
     const old = { ...before, type: "LoadBalancer", externalTrafficPolicy: "Local", healthCheckNodePort: 30081 };
     const { object } = updated(serviceKind, { spec: old }, { spec: { ...old, healthCheckNodePort: 0 } });
     expect(object.spec?.healthCheckNodePort).toBe(30081);
   });
 
-  test("does not give a port's old node port to a port that another has taken it for", () => {
+  test("does not keep an omitted node port that another port now specifies", () => {
     const old = { ...before, type: "NodePort", ports: [{ name: "a", port: 80, nodePort: 30080 }] };
     const after = {
       type: "NodePort",
@@ -207,13 +207,13 @@ describe("an update of a service", () => {
     expect(object.spec?.ports?.map(({ nodePort }) => nodePort)).toEqual([undefined, 30080]);
   });
 
-  test("to a type without node ports gives them back", () => {
+  test("to a type without node ports releases them", () => {
     const old = { ...before, type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] };
     const { object } = updated(serviceKind, { spec: old }, { spec: { ...old, type: "ClusterIP" } });
     expect(object.spec?.ports?.[0]).toEqual({ port: 80, protocol: "TCP", targetPort: 80 });
   });
 
-  test("to another type needs no word about what the old type had", () => {
+  test("to another type drops the old type's unchanged fields", () => {
     const address = {
       clusterIP: "10.43.0.1",
       clusterIPs: ["10.43.0.1"],
@@ -250,7 +250,7 @@ describe("an update of a service", () => {
     expect(update(nodePort, { ...nodePort, type: "ClusterIP", externalTrafficPolicy: "Local" })).toHaveLength(1);
   });
 
-  test("to another type gives the load balancer's address back, and nothing else of the status", () => {
+  test("to another type clears the load balancer status, but keeps the conditions", () => {
     const status = {
       loadBalancer: { ingress: [{ ip: "192.0.2.100" }] },
       conditions: [{ type: "X", status: "True", reason: "Y", message: "", lastTransitionTime: "2026-01-01T00:00:00Z" }],
@@ -264,7 +264,7 @@ describe("an update of a service", () => {
       expect(statusAfter({ ...old, type })).toEqual({ ...status, loadBalancer: {} });
   });
 
-  test("to a name gives the address back", () => {
+  test("to ExternalName releases the cluster IP", () => {
     const after = { ...before, type: "ExternalName", externalName: "a.example.com" };
     const { object } = updated(serviceKind, { spec: before }, { spec: after });
     expect(object.spec).not.toHaveProperty("clusterIP");

@@ -6,7 +6,7 @@ import { PatchError } from "./patch_error.ts";
 
 const document = () => ({ metadata: { labels: { a: "1" } }, list: ["x", "y"], "a/b": { "m~n": 1 } });
 
-test("each operation does what RFC 6902 says", () => {
+test("each operation follows RFC 6902", () => {
   const patched = jsonPatch(document(), [
     { op: "add", path: "/metadata/labels/b", value: "2" },
     { op: "replace", path: "/metadata/labels/a", value: "3" },
@@ -49,7 +49,7 @@ test.each([
   [[{ op: "add", path: "/x" }], "operation 0: add needs a value", true],
   [[{ op: "grow", path: "/x" }], 'operation 0: unexpected kind "grow"', true],
   [{ op: "add" }, "a JSON patch is a list of operations", true],
-])("%j is refused", (patch, message, malformed) => {
+])("%j is rejected", (patch, message, malformed) => {
   try {
     jsonPatch(document(), patch);
     throw new Error("it was applied");
@@ -59,19 +59,19 @@ test.each([
   }
 });
 
-test("copies cannot blow a document up", () => {
+test("copy operations cannot grow a document without limit", () => {
   const patch = Array.from({ length: 40 }, (_, at) => ({ op: "copy", from: "", path: `/c${at}` }));
   expect(() => jsonPatch({ list: ["x".repeat(1000)] }, patch)).toThrow("the copies of this patch exceed");
 });
 
-test("more operations than Kubernetes takes are too large a request", () => {
+test("more than 10,000 operations are rejected as too large", () => {
   const patch = Array.from({ length: 10_001 }, () => ({ op: "test", path: "/a", value: 1 }));
   expect(() => jsonPatch({ a: 1 }, patch)).toThrow(
     "The allowed maximum operations in a JSON patch is 10000, got 10001",
   );
 });
 
-test("a field called __proto__ is a field", () => {
+test("__proto__ is treated as an ordinary field", () => {
   const patched = jsonPatch({}, [{ op: "add", path: "/__proto__", value: { polluted: true } }]);
   expect(Object.hasOwn(patched as object, "__proto__")).toBe(true);
   expect(({} as { polluted?: boolean }).polluted).toBeUndefined();
@@ -79,7 +79,7 @@ test("a field called __proto__ is a field", () => {
 
 const json = fc.jsonValue({ maxDepth: 3 });
 
-test("what is added can be tested, and removing it restores the document", () => {
+test("an added value can be tested, and removing it restores the document", () => {
   fc.assert(
     fc.property(fc.dictionary(fc.string(), json), fc.string(), json, (fields, name, value) => {
       fc.pre(!Object.hasOwn(fields, name));
@@ -96,7 +96,7 @@ test("what is added can be tested, and removing it restores the document", () =>
   );
 });
 
-test("any patch is applied or refused, never anything else", () => {
+test("any patch either applies or throws PatchError", () => {
   const path = fc.constantFrom("", "/list", "/list/0", "/list/-", "/metadata/labels", "/a~1b/m~0n", "/absent/x");
   const operation = fc.record({
     op: fc.constantFrom("add", "remove", "replace", "move", "copy", "test"),

@@ -24,24 +24,24 @@ interface Operation {
 export function jsonPatch(document: unknown, patch: unknown): unknown {
   const operations = parse(patch);
   let copied = 0;
-  const room = { left: movedItemsLimit };
+  const budget = { left: movedItemsLimit };
   let root = document;
   for (const { op, path, from, value } of operations)
     switch (op) {
       case "add":
-        root = add(root, path, value, room);
+        root = add(root, path, value, budget);
         break;
       case "replace":
         read(root, path, true);
         root = path.length === 0 ? value : replace(root, path, value);
         break;
       case "remove":
-        root = remove(root, path, room).root;
+        root = remove(root, path, budget).root;
         break;
       case "move": {
         if (isInside(path, from)) throw new PatchError(`cannot move ${text(from)} into itself`);
-        const taken = remove(root, from, room);
-        root = add(taken.root, path, taken.value, room);
+        const taken = remove(root, from, budget);
+        root = add(taken.root, path, taken.value, budget);
         break;
       }
       case "copy": {
@@ -49,7 +49,7 @@ export function jsonPatch(document: unknown, patch: unknown): unknown {
         copied += stringifyJson(source)?.length ?? 0;
         if (copied > copiedBytesLimit)
           throw new PatchError(`the copies of this patch exceed ${copiedBytesLimit} bytes`);
-        root = add(root, path, source, room);
+        root = add(root, path, source, budget);
         break;
       }
       case "test": {
@@ -131,17 +131,17 @@ interface MoveBudget {
   left: number;
 }
 
-function splice(list: unknown[], at: number, gone: number, added: readonly unknown[], room: MoveBudget): void {
-  room.left -= list.length - at;
-  if (room.left < 0) throw new PatchError(`the patch moves more than ${movedItemsLimit} items of lists`);
-  list.splice(at, gone, ...added);
+function splice(list: unknown[], at: number, deleteCount: number, added: readonly unknown[], budget: MoveBudget): void {
+  budget.left -= list.length - at;
+  if (budget.left < 0) throw new PatchError(`the patch moves more than ${movedItemsLimit} items of lists`);
+  list.splice(at, deleteCount, ...added);
 }
 
-function add(root: unknown, path: readonly string[], value: unknown, room: MoveBudget): unknown {
+function add(root: unknown, path: readonly string[], value: unknown, budget: MoveBudget): unknown {
   if (path.length === 0) return value;
   const { parent, last } = parentOf(root, path);
   if (Array.isArray(parent))
-    splice(parent, last === "-" ? parent.length : index(last, parent.length, path), 0, [value], room);
+    splice(parent, last === "-" ? parent.length : index(last, parent.length, path), 0, [value], budget);
   else if (isRecord(parent)) setField(parent, last, value);
   else throw new PatchError(`doc is missing path: ${text(path)}`);
   return root;
@@ -157,12 +157,12 @@ function replace(root: unknown, path: readonly string[], value: unknown): unknow
 function remove(
   root: unknown,
   path: readonly string[],
-  room: MoveBudget,
+  budget: MoveBudget,
 ): { readonly root: unknown; readonly value: unknown } {
   if (path.length === 0) return { root: null, value: root };
   const value = read(root, path);
   const { parent, last }: { parent: unknown; last: string } = parentOf(root, path);
-  if (Array.isArray(parent)) splice(parent, index(last, parent.length - 1, path), 1, [], room);
+  if (Array.isArray(parent)) splice(parent, index(last, parent.length - 1, path), 1, [], budget);
   else if (isRecord(parent)) deleteField(parent, last);
   return { root, value };
 }

@@ -60,7 +60,7 @@ test("the difference of two documents turns one into the other, and changes neit
   );
 });
 
-test("a patch applied twice is a patch applied once", () => {
+test("patches are idempotent", () => {
   fc.assert(
     fc.property(document, document, (a, patch) => {
       const once = mergePatch(a, patch);

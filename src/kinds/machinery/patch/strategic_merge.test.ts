@@ -9,7 +9,7 @@ import { strategicMerge } from "./strategic_merge.ts";
 const pod = (containers: unknown, rest: Fields = {}) => deepFreeze({ spec: { containers, ...rest } });
 
 describe("lists of objects", () => {
-  test("merge by the key of their items, and keep what the patch does not name, new items first", () => {
+  test("merge by their merge key, keep unlisted items, and put new items first", () => {
     const original = pod([
       { name: "a", image: "1", env: [{ name: "X", value: "1" }] },
       { name: "b", image: "1" },
@@ -32,7 +32,7 @@ describe("lists of objects", () => {
     });
   });
 
-  test("lose an item to $patch: delete, and everything to $patch: replace", () => {
+  test("support $patch: delete for one item, and $patch: replace for the list", () => {
     const original = pod([{ name: "a" }, { name: "b" }]);
     expect(strategicMerge(Pod, original, { spec: { containers: [{ name: "a", $patch: "delete" }] } })).toEqual(
       pod([{ name: "b" }]),
@@ -41,7 +41,7 @@ describe("lists of objects", () => {
     expect(strategicMerge(Pod, original, replace)).toEqual(pod([{ name: "c" }]));
   });
 
-  test("are ordered by $setElementOrder; what only the server knows keeps its place", () => {
+  test("are ordered by $setElementOrder; unlisted items keep their position", () => {
     const original = pod([{ name: "sidecar" }, { name: "a" }, { name: "b" }]);
     const patch = {
       spec: {
@@ -54,7 +54,7 @@ describe("lists of objects", () => {
     );
   });
 
-  test("as kubectl set image sends it", () => {
+  test("accept the patch that kubectl set image sends", () => {
     const original = deepFreeze({
       spec: { template: { spec: { containers: [{ name: "nginx", image: "nginx", ports: [{ containerPort: 80 }] }] } } },
     });
@@ -93,7 +93,7 @@ describe("lists of scalars", () => {
     });
   });
 
-  test("lose values to $deleteFromPrimitiveList", () => {
+  test("support $deleteFromPrimitiveList", () => {
     const patch = { metadata: { "$deleteFromPrimitiveList/finalizers": ["b/x", "z/x"] } };
     expect(strategicMerge(Pod, original, patch)).toEqual({ metadata: { finalizers: ["a/x", "c/x"] } });
   });
@@ -105,13 +105,13 @@ describe("lists of scalars", () => {
 });
 
 describe("objects", () => {
-  test("merge, lose a field to null, and labels one by one", () => {
+  test("merge key by key, and null deletes a field", () => {
     const original = deepFreeze({ metadata: { labels: { a: "1", b: "2" }, annotations: { x: "y" } } });
     const patch = { metadata: { labels: { a: null, c: "3" }, annotations: null } };
     expect(strategicMerge(Pod, original, patch)).toEqual({ metadata: { labels: { b: "2", c: "3" } } });
   });
 
-  test("keep only what $retainKeys names", () => {
+  test("keep only the fields in $retainKeys", () => {
     const original = deepFreeze({ spec: { strategy: { type: "RollingUpdate", rollingUpdate: { maxSurge: 1 } } } });
     const patch = { spec: { strategy: { $retainKeys: ["type"], type: "Recreate" } } };
     expect(strategicMerge(Deployment, original, patch)).toEqual({ spec: { strategy: { type: "Recreate" } } });
@@ -127,7 +127,7 @@ describe("objects", () => {
     });
   });
 
-  test("that are new come without directives, deleted items and nulls", () => {
+  test("that are new are stored without directives, deleted items and nulls", () => {
     const patch = {
       spec: {
         containers: [
@@ -148,7 +148,7 @@ test.each([
   [{ spec: { $retainKeys: "x" } }, "$retainKeys must be a list"],
   [{ spec: { "$setElementOrder/containers": [{ name: "b" }], containers: [{ name: "a" }] } }, "doesn't match"],
   [{ spec: { "$deleteFromPrimitiveList/x": "y" } }, "must be a list"],
-])("%j is refused", (patch, message) => {
+])("%j is rejected", (patch, message) => {
   expect(() => strategicMerge(Pod, pod([{ name: "a" }]), patch)).toThrow(message);
 });
 
@@ -166,10 +166,10 @@ const items = fc
 /** The patch that kubectl computes between two versions of a list whose merge key is `name`. */
 function listPatch(from: readonly Item[], to: readonly Item[]): Fields {
   const changed = to.filter((item) => !from.some((other) => equalJson(other, item)));
-  const gone = from.filter((item) => !to.some((other) => other.name === item.name));
+  const removed = from.filter((item) => !to.some((other) => other.name === item.name));
   return {
     "$setElementOrder/env": to.map(({ name }) => ({ name })),
-    env: [...changed, ...gone.map(({ name }) => ({ name, $patch: "delete" }))],
+    env: [...changed, ...removed.map(({ name }) => ({ name, $patch: "delete" }))],
   };
 }
 
@@ -186,7 +186,7 @@ test("kubectl's patch between two lists turns one into the other, in its order",
   );
 });
 
-test("what another added meanwhile survives a patch between two lists", () => {
+test("an item that another client added survives kubectl's patch", () => {
   fc.assert(
     fc.property(items, items, fc.nat(5), (from, to, at) => {
       const foreign = { name: "foreign", value: "x" };
@@ -202,7 +202,7 @@ test("what another added meanwhile survives a patch between two lists", () => {
   );
 });
 
-test("a patch applied twice is a patch applied once, and the original is untouched", () => {
+test("patches are idempotent, and do not modify the original", () => {
   fc.assert(
     fc.property(items, items, items, (from, a, b) => {
       const original = withEnv(from);

@@ -96,11 +96,11 @@ function deleteFromList(result: Fields, name: string, values: unknown): void {
   if (!Array.isArray(values))
     throw new PatchError(`invalid patch format of primitive list: ${deletePrefix}${name} must be a list`, true);
   if (!Array.isArray(present)) return;
-  const gone = new Set(values.map(canonicalJson));
+  const removed = new Set(values.map(canonicalJson));
   setField(
     result,
     name,
-    present.filter((item) => !gone.has(canonicalJson(item))),
+    present.filter((item) => !removed.has(canonicalJson(item))),
   );
 }
 
@@ -124,8 +124,8 @@ function mergeList(strategy: Strategy, original: readonly unknown[], patch: read
   if (wanted.some((value) => ownField(value, "$patch") === "replace"))
     return wanted.filter((value) => ownField(value, "$patch") !== "replace").map(withoutDirectives);
 
-  const nameOf = namedBy(key);
-  const merged = new KeyedItems(original, nameOf);
+  const keyOf = keyedBy(key);
+  const merged = new KeyedItems(original, keyOf);
   for (const value of wanted) {
     if (ownField(value, key) === undefined)
       throw new PatchError(`map: ${stringifyJson(value)} does not contain declared merge key: ${key}`, true);
@@ -133,26 +133,26 @@ function mergeList(strategy: Strategy, original: readonly unknown[], patch: read
     else merged.change(value, (base) => mergeObject(item, isRecord(base) ? base : {}, value));
   }
   const kept = wanted.filter((value) => ownField(value, "$patch") !== "delete");
-  return ordered(merged.items(), kept, original, nameOf);
+  return ordered(merged.items(), kept, original, keyOf);
 }
 
 /** A list with an index by merge key, because both patches and lists can be long. */
 class KeyedItems {
-  readonly #nameOf: NameOf;
+  readonly #keyOf: KeyOf;
   /** Deleted items leave a gap. */
   readonly #items: (readonly [unknown] | undefined)[] = [];
   readonly #indexes = new Map<string, number[]>();
 
-  constructor(items: readonly unknown[], nameOf: NameOf) {
-    this.#nameOf = nameOf;
+  constructor(items: readonly unknown[], keyOf: KeyOf) {
+    this.#keyOf = keyOf;
     for (const item of items) this.#push(item);
   }
 
   #push(item: unknown): void {
-    const name = this.#nameOf(item);
+    const name = this.#keyOf(item);
     if (name !== undefined) {
-      const places = this.#indexes.get(name);
-      if (places) places.push(this.#items.length);
+      const positions = this.#indexes.get(name);
+      if (positions) positions.push(this.#items.length);
       else this.#indexes.set(name, [this.#items.length]);
     }
     this.#items.push([item]);
@@ -160,16 +160,16 @@ class KeyedItems {
 
   /** Deletes every item with the same merge key as `like`. */
   delete(like: unknown): void {
-    const name = this.#nameOf(like) ?? "";
-    for (const place of this.#indexes.get(name) ?? []) this.#items[place] = undefined;
+    const name = this.#keyOf(like) ?? "";
+    for (const position of this.#indexes.get(name) ?? []) this.#items[position] = undefined;
     this.#indexes.delete(name);
   }
 
   /** Replaces the first item with the same merge key as `like`, or appends an item if there is none. */
-  change(like: unknown, make: (present: unknown) => unknown): void {
-    const [place] = this.#indexes.get(this.#nameOf(like) ?? "") ?? [];
-    if (place === undefined) this.#push(make(undefined));
-    else this.#items[place] = [make(this.#items[place]?.[0])];
+  change(like: unknown, update: (present: unknown) => unknown): void {
+    const [position] = this.#indexes.get(this.#keyOf(like) ?? "") ?? [];
+    if (position === undefined) this.#push(update(undefined));
+    else this.#items[position] = [update(this.#items[position]?.[0])];
   }
 
   items(): unknown[] {
@@ -192,35 +192,34 @@ function setOrder(
     for (const value of order)
       if (!isRecord(value) || ownField(value, key) === undefined)
         throw new PatchError(`${orderPrefix}${name}: each item must have the merge key ${key}`, true);
-  const nameOf = key === "" ? canonicalJson : namedBy(key);
+  const keyOf = key === "" ? canonicalJson : keyedBy(key);
   const wanted = ownField(patch, name);
   if (Array.isArray(wanted)) {
-    const named = new Set(order.map(nameOf));
+    const named = new Set(order.map(keyOf));
     for (const value of wanted)
-      if (!(isRecord(value) && value.$patch !== undefined) && !named.has(nameOf(value)))
+      if (!(isRecord(value) && value.$patch !== undefined) && !named.has(keyOf(value)))
         throw new PatchError(`The order in patch list: ${name} doesn't match ${orderPrefix}${name}`, true);
   }
   const merged = ownField(result, name);
   const before = ownField(original, name);
-  if (Array.isArray(merged))
-    setField(result, name, ordered(merged, order, Array.isArray(before) ? before : [], nameOf));
+  if (Array.isArray(merged)) setField(result, name, ordered(merged, order, Array.isArray(before) ? before : [], keyOf));
 }
 
 /** Returns an item's merge key. An item without one (undefined) matches no other item. */
-type NameOf = (item: unknown) => string | undefined;
+type KeyOf = (item: unknown) => string | undefined;
 
-function namedBy(key: string): NameOf {
+function keyedBy(key: string): KeyOf {
   return (item) => (isRecord(item) ? canonicalJson(ownField(item, key)) : undefined);
 }
 
 /** Returns a lookup for the index of the first item with the same merge key, or -1. */
-function indexesIn(list: readonly unknown[], nameOf: NameOf): (item: unknown) => number {
-  const places = new Map<string, number>();
+function indexesIn(list: readonly unknown[], keyOf: KeyOf): (item: unknown) => number {
+  const positions = new Map<string, number>();
   for (const [at, item] of list.entries()) {
-    const name = nameOf(item);
-    if (name !== undefined && !places.has(name)) places.set(name, at);
+    const name = keyOf(item);
+    if (name !== undefined && !positions.has(name)) positions.set(name, at);
   }
-  return (item) => places.get(nameOf(item) ?? "") ?? -1;
+  return (item) => positions.get(keyOf(item) ?? "") ?? -1;
 }
 
 /**
@@ -231,25 +230,25 @@ function ordered(
   items: readonly unknown[],
   order: readonly unknown[],
   before: readonly unknown[],
-  nameOf: NameOf,
+  keyOf: KeyOf,
 ): unknown[] {
-  const [indexInOrder, indexBefore] = [indexesIn(order, nameOf), indexesIn(before, nameOf)];
-  const named: { readonly item: unknown; readonly place: number }[] = [];
+  const [indexInOrder, indexBefore] = [indexesIn(order, keyOf), indexesIn(before, keyOf)];
+  const named: { readonly item: unknown; readonly position: number }[] = [];
   const others: unknown[] = [];
   for (const item of items) {
-    const place = indexInOrder(item);
-    if (place < 0) others.push(item);
-    else named.push({ item, place });
+    const position = indexInOrder(item);
+    if (position < 0) others.push(item);
+    else named.push({ item, position });
   }
-  named.sort((a, b) => a.place - b.place);
+  named.sort((a, b) => a.position - b.position);
   const result: unknown[] = [];
   let next = 0;
   for (const { item } of named) {
-    const was = indexBefore(item);
+    const originalIndex = indexBefore(item);
     // First emit the unlisted items that came before this item in the original list.
-    for (; next < others.length && was >= 0; next++) {
+    for (; next < others.length && originalIndex >= 0; next++) {
       const other = indexBefore(others[next]);
-      if (other < 0 || other > was) break;
+      if (other < 0 || other > originalIndex) break;
       result.push(others[next]);
     }
     result.push(item);

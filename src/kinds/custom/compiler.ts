@@ -5,7 +5,7 @@ import type { FieldError } from "../meta/status_error.ts";
  * The schema features that are too large to load in every process: linear-time patterns and CEL rules. The API server
  * injects this (api/schema_compiler.ts loads it with the first schema that uses either). Clients work without it.
  */
-export interface SchemaEngine {
+export interface SchemaCompiler {
   /** Compiles a pattern. Throws if the pattern is invalid. */
   pattern(text: string): Pattern;
   /** Compiles the schema's CEL rules. Returns undefined if it has none. */
@@ -30,10 +30,10 @@ export interface ObjectRules {
 }
 
 /** Whether a schema contains patterns or CEL rules. */
-export function needsEngine(schema: unknown): boolean {
-  if (Array.isArray(schema)) return schema.some(needsEngine);
+export function needsCompiler(schema: unknown): boolean {
+  if (Array.isArray(schema)) return schema.some(needsCompiler);
   if (typeof schema !== "object" || schema === null) return false;
   return Object.entries(schema).some(
-    ([name, value]) => name === "pattern" || name === "x-kubernetes-validations" || needsEngine(value),
+    ([name, value]) => name === "pattern" || name === "x-kubernetes-validations" || needsCompiler(value),
   );
 }
