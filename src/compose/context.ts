@@ -41,7 +41,7 @@ export interface Context {
   readonly labels: Readonly<Record<string, string>>;
   /** Adds a supporting object, such as a Secret. It replaces an earlier object of the same kind and name. */
   readonly add: (object: ComposedObject) => void;
-  /** What each claim, Secret and ConfigMap was named after, by "KIND/NAME". */
+  /** The Compose name that each claim, Secret and ConfigMap was named after, by "KIND/NAME". It detects collisions. */
   readonly origins: Map<string, string>;
   readonly note: (text: string) => void;
   /** For a difference from Compose that nearly every project has. */

@@ -1,7 +1,7 @@
 import { ComposeError } from "./compose_error.ts";
 import { YamlNumber } from "./yaml_scalars.ts";
 
-/** What a reference to a variable yields: its value, a default from the file, or nothing. */
+/** The result of a variable reference: the variable's value, a default from the file, or an empty string. */
 export type Use = "value" | "default" | "blank";
 const byStrength: readonly Use[] = ["blank", "default", "value"];
 

@@ -12,7 +12,7 @@ export const DataIdentity = z.union([
 ]);
 export type DataIdentity = z.infer<typeof DataIdentity>;
 
-/** Where the cluster keeps the data. */
+/** The storage that holds a mount's data in the cluster. */
 export const Backing = z.union([
   z.object({ type: z.literal("claim"), name: z.string(), isExternal: z.optional(z.boolean()) }),
   z.object({ type: z.literal("hostPath"), path: z.string(), node: z.optional(z.string()) }),

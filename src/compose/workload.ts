@@ -170,7 +170,7 @@ function noteRestarts({ note, generalNote }: Context, service: string, spec: Ser
     );
 }
 
-/** What happens when a container of a Deployment or a DaemonSet exits. */
+/** Decides whether a container of a Deployment or a DaemonSet is restarted after it exits. */
 function exitPolicy(context: Context, service: string, spec: ServiceSpec): Pick<ContainerSettings, "staysExited"> {
   const policy =
     spec.deploy?.restart_policy === undefined ? spec.restart : (spec.deploy.restart_policy.condition ?? "any");

@@ -1,9 +1,9 @@
 /** Unquoted YAML numbers, as Compose's YAML library reads them: with YAML 1.1's octals, and with 64-bit integers. */
 
 export class YamlNumber {
-  /** As written in the file. */
+  /** The original text in the file. */
   readonly source: string;
-  /** As Compose passes it to a container. */
+  /** The text that Compose passes to a container. */
   readonly text: string;
 
   constructor(source: string, text: string) {

@@ -42,7 +42,7 @@ export function editable<T>(object: T): Editable<T> {
 
 /** One column of `kubectl get`. */
 export interface Column<T> {
-  /** As kubectl shows it before upper-casing: "Ready", "Cluster-IP". */
+  /** The column header, before kubectl converts it to upper case: "Ready", "Cluster-IP". */
   readonly name: string;
   readonly type: "string" | "integer" | "number" | "boolean" | "date";
   /** "name", or an OpenAPI format. */

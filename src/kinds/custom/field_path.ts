@@ -1,7 +1,7 @@
 import { isRecord } from "../../lib/record.ts";
 import { own, put } from "./json_value.ts";
 
-/** The value at a plain path (".spec.replicas"), undefined where there is none. */
+/** Returns the value at a simple path such as ".spec.replicas", or undefined if it is absent. */
 export function fieldAt(object: unknown, path: string): unknown {
   let value = object;
   for (const name of stepsOf(path)) value = isRecord(value) ? own(value, name) : undefined;

@@ -1,4 +1,4 @@
-/** Where Git sources are stored. The deploy engine reads this too, to find out which source owns an object. */
+/** The Secrets that store Git sources. src/deploy also reads them, to find the source that owns an object. */
 
 export const sourceSecretType = "wherry.io/git-source";
 export const sourceSecrets = { namespace: "kube-system", fieldSelector: `type=${sourceSecretType}` } as const;

@@ -16,7 +16,7 @@ export interface FieldError {
     | "FieldValueTooMany"
     | "FieldValueNotFound"
     | "FieldValueTypeInvalid";
-  /** As in "spec.template.spec.containers[0].name". */
+  /** The field path, such as "spec.template.spec.containers[0].name". */
   readonly field: string;
   /** Without the field: "Required value: ..." */
   readonly message: string;

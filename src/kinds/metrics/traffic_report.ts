@@ -1,7 +1,7 @@
 /** Traffic between workloads in the cluster: each node's report, and the API's aggregate. */
 import { z } from "zod";
 
-/** What one node saw in the last two minutes. */
+/** The traffic that one node observed in the last two minutes. */
 export const NodeTraffic = z.object({
   /** The interval over which bytes and requests were counted. It is 0 for the first sample. */
   seconds: z.number(),

@@ -28,7 +28,7 @@ export const Subject = message(
 );
 export type Subject = Infer<typeof Subject>;
 
-/** What a RoleBinding and a ClusterRoleBinding have in common. */
+/** The fields that RoleBinding and ClusterRoleBinding share. */
 interface Binding {
   roleRef: RoleRef;
   subjects?: Subject[] | undefined;

@@ -110,7 +110,7 @@ export interface BackupsOverview {
 
 export interface BackupContentsSummary {
   readonly namespaces: readonly string[];
-  /** Of the requested namespace, as "PLURAL/NAME". */
+  /** The objects in the requested namespace, as "PLURAL/NAME". */
   readonly objects: readonly string[];
   readonly claims: readonly {
     readonly name: string;

@@ -32,7 +32,7 @@ export type ComposeService = Pick<ImageVolume, "namespace" | "project" | "servic
 
 type Texts = Readonly<Record<string, string>> | null | undefined;
 
-/** What a volume or a claim records, or undefined for any other object. */
+/** Parses the `ImageVolume` annotation of a volume or a claim. Returns undefined if it is absent or invalid. */
 export function imageVolumeOf(object: {
   readonly metadata?: { readonly annotations?: Texts };
 }): ImageVolume | undefined {
