@@ -41,8 +41,8 @@ async function dataPlane([flag, directory]: readonly string[]): Promise<number> 
   }
   const { runProxyProcess } = await import("./proxy/dataplane/process.ts");
   const { realClock } = await import("./env/real/clock.ts");
-  const ending = new AbortController();
-  for (const signal of ["SIGTERM", "SIGINT"] as const) process.on(signal, () => ending.abort());
+  const shutdown = new AbortController();
+  for (const signal of ["SIGTERM", "SIGINT"] as const) process.on(signal, () => shutdown.abort());
   await runProxyProcess({
     directory,
     version,
@@ -51,7 +51,7 @@ async function dataPlane([flag, directory]: readonly string[]): Promise<number> 
     random: (await import("./env/real/random.ts")).realRandom,
     log: await textLog("info"),
     dnsServers: (await import("./env/real/net/dns_servers.ts")).hostDnsServers(realClock),
-    signal: ending.signal,
+    signal: shutdown.signal,
   });
   return 0;
 }
@@ -168,7 +168,7 @@ async function commandLine(): Promise<number> {
     },
     uninstall: {
       survey: async (node) => (await import("./server/process/uninstall.ts")).surveyHost(node),
-      remove: async (node, say) => (await import("./server/process/uninstall.ts")).cleanHost(node, say),
+      remove: async (node, print) => (await import("./server/process/uninstall.ts")).cleanHost(node, print),
     },
   });
 }

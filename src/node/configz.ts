@@ -40,7 +40,7 @@ function reservedText({ cpuMillis, memoryBytes, storageBytes }: Reserved) {
 /** `runtime` is undefined while Docker is unreachable. */
 export function configz(sources: ConfigzSources, runtime: RuntimeVersion | undefined) {
   const { settings, clusterDns } = sources;
-  const { thresholds, images, transitionMs, longestGraceSeconds } = settings.eviction;
+  const { thresholds, images, transitionMs, maxGraceSeconds } = settings.eviction;
   const bySignal = (textOf: (threshold: Threshold) => string | false | undefined) =>
     mapOf(thresholds.map((threshold) => [threshold.signal, textOf(threshold)]));
   const kubeletconfig = {
@@ -77,12 +77,12 @@ export function configz(sources: ConfigzSources, runtime: RuntimeVersion | undef
     imageMaximumGCAge: durationText(images.maxAgeMs),
     imageGCHighThresholdPercent: images.highPercent,
     imageGCLowThresholdPercent: images.lowPercent,
-    evictionHard: bySignal(({ graceMs, least }) => graceMs === 0 && amountText(least)),
-    evictionSoft: bySignal(({ graceMs, least }) => graceMs > 0 && amountText(least)),
+    evictionHard: bySignal(({ graceMs, minAvailable }) => graceMs === 0 && amountText(minAvailable)),
+    evictionSoft: bySignal(({ graceMs, minAvailable }) => graceMs > 0 && amountText(minAvailable)),
     evictionSoftGracePeriod: bySignal(({ graceMs }) => graceMs > 0 && durationText(graceMs)),
     evictionMinimumReclaim: bySignal(({ reclaim }) => reclaim && amountText(reclaim)),
     evictionPressureTransitionPeriod: durationText(transitionMs),
-    evictionMaxPodGracePeriod: longestGraceSeconds || undefined,
+    evictionMaxPodGracePeriod: maxGraceSeconds || undefined,
     allowedUnsafeSysctls: settings.allowedUnsafeSysctls.length === 0 ? undefined : settings.allowedUnsafeSysctls,
     seccompDefault: settings.seccompDefault,
     shutdownGracePeriod: durationText(settings.shutdown.graceSeconds * 1000),

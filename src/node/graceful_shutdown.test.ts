@@ -6,37 +6,37 @@ afterEach(() => node.stop());
 
 const condition = (pod: string) => node.pod(pod)?.status.conditions?.find(({ type }) => type === "DisruptionTarget");
 
-test("a machine that is shut down waits for its pods, the critical ones last, and the API hears of each", async () => {
+test("a host shutdown waits for the pods, terminates critical pods last, and reports each to the API", async () => {
   node = new NodeInTest();
   node.settings = { ...node.settings, shutdown: { graceSeconds: 30, criticalSeconds: 10 } };
   node.start();
   await node.until(() => node.nodeReady() && node.power.isWatched, "a ready node");
-  const deaf = { name: "deaf", image: "busybox", command: ["sim", "deaf"] };
+  const stubborn = { name: "stubborn", image: "busybox", command: ["sim", "deaf"] };
   await node.createPod("web", { containers: [{ name: "web", image: "nginx" }] });
-  await node.createPod("deaf", { containers: [deaf], terminationGracePeriodSeconds: 3600 });
+  await node.createPod("stubborn", { containers: [stubborn], terminationGracePeriodSeconds: 3600 });
   await node.createPod("vital", { containers: [{ name: "vital", image: "nginx" }], priority: 2_000_001_000 });
-  await node.until(() => ["web", "deaf", "vital"].every((name) => node.isReady(name)), "ready pods");
+  await node.until(() => ["web", "stubborn", "vital"].every((name) => node.isReady(name)), "ready pods");
 
-  const beganMs = node.clock.monotonicMs();
+  const startedMs = node.clock.monotonicMs();
   node.power.shutDown();
   await node.until(() => !node.nodeReady(), "a node that is not ready");
   expect(node.node()?.status.conditions?.find(({ type }) => type === "Ready")?.message).toContain(
     "node is shutting down",
   );
   await node.createPod("late", { containers: [{ name: "late", image: "nginx" }] });
-  await node.until(() => node.pod("late")?.status.reason === "NodeShutdown", "a pod that comes too late");
-  await node.until(() => node.pod("web")?.status.phase === "Failed", "the end of an ordinary pod");
+  await node.until(() => node.pod("late")?.status.reason === "NodeShutdown", "the rejection of a late pod");
+  await node.until(() => node.pod("web")?.status.phase === "Failed", "the termination of an ordinary pod");
   expect(node.pod("web")?.status).toMatchObject({
     reason: "Terminated",
     message: "Pod was terminated in response to imminent node shutdown.",
   });
   expect(condition("web")).toMatchObject({ status: "True", reason: "TerminationByKubelet" });
   expect(node.isReady("vital")).toBe(true);
-  await node.until(() => node.pod("vital")?.status.phase === "Failed", "the end of a critical pod");
-  await node.until(() => node.power.isReleased, "a machine that may go");
+  await node.until(() => node.pod("vital")?.status.phase === "Failed", "the termination of a critical pod");
+  await node.until(() => node.power.isReleased, "the release of the inhibitor lock");
   // A pod that ignores SIGTERM gets its group's grace period instead of its own.
-  expect(node.pod("deaf")?.status.reason).toBe("Terminated");
-  expect(node.clock.monotonicMs() - beganMs).toBeLessThan(31_000);
+  expect(node.pod("stubborn")?.status.reason).toBe("Terminated");
+  expect(node.clock.monotonicMs() - startedMs).toBeLessThan(31_000);
 });
 
 test("critical pods still get their share if the host grants less time than was configured", async () => {
@@ -44,17 +44,17 @@ test("critical pods still get their share if the host grants less time than was 
   node.settings = { ...node.settings, shutdown: { graceSeconds: 60, criticalSeconds: 20 } };
   node.power.maxDelaySeconds = 30;
   node.start();
-  const deaf = { name: "deaf", image: "busybox", command: ["sim", "deaf"] };
-  await node.createPod("deaf", { containers: [deaf], terminationGracePeriodSeconds: 3600 });
+  const stubborn = { name: "stubborn", image: "busybox", command: ["sim", "deaf"] };
+  await node.createPod("stubborn", { containers: [stubborn], terminationGracePeriodSeconds: 3600 });
   await node.createPod("vital", { containers: [{ name: "vital", image: "nginx" }], priority: 2_000_001_000 });
-  await node.until(() => node.isReady("deaf") && node.isReady("vital"), "ready pods");
-  const beganMs = node.clock.monotonicMs();
+  await node.until(() => node.isReady("stubborn") && node.isReady("vital"), "ready pods");
+  const startedMs = node.clock.monotonicMs();
   node.power.shutDown();
-  await node.until(() => node.pod("vital")?.status.phase === "Failed", "the end of the critical pod");
-  expect(node.clock.monotonicMs() - beganMs).toBeLessThan(25_000);
+  await node.until(() => node.pod("vital")?.status.phase === "Failed", "the termination of the critical pod");
+  expect(node.clock.monotonicMs() - startedMs).toBeLessThan(25_000);
 });
 
-test("without time for it pods are left alone", async () => {
+test("the shutdown is not delayed if no grace period is configured", async () => {
   node = new NodeInTest();
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");

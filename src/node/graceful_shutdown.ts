@@ -8,7 +8,7 @@ import type { Log } from "../env/log.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { ShutdownInhibitor } from "./host.ts";
-import type { Verdict } from "./pod/status.ts";
+import type { PodFailure } from "./pod/status.ts";
 
 export interface ShutdownSettings {
   /**
@@ -26,7 +26,7 @@ export interface ShutdownOptions {
   readonly clock: Clock;
   readonly log: Log;
   pods(): readonly Observed<Pod>[];
-  finish(uid: string, verdict: Verdict): void;
+  finish(uid: string, failure: PodFailure): void;
   /** Called when `problem` has changed, which affects the node's readiness. */
   changed(): void;
 }
@@ -34,15 +34,15 @@ export interface ShutdownOptions {
 /** The minimum priority of a critical pod (system-cluster-critical and system-node-critical). */
 const criticalPriority = 2_000_000_000;
 const message = "Pod was terminated in response to imminent node shutdown.";
-const lookMs = 200;
+const pollMs = 200;
 /** If the host is still running this long after the pods have terminated, the shutdown was cancelled. */
 const powerOffTimeoutMs = 60_000;
 
-const isOver = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
+const isTerminated = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
 
 export class GracefulShutdown {
   readonly #options: ShutdownOptions;
-  #isEnding = false;
+  #isShuttingDown = false;
 
   constructor(options: ShutdownOptions) {
     this.#options = options;
@@ -50,7 +50,7 @@ export class GracefulShutdown {
 
   /** Why the node accepts no pods, or undefined if the host is not shutting down. */
   get problem(): string | undefined {
-    return this.#isEnding ? "node is shutting down" : undefined;
+    return this.#isShuttingDown ? "node is shutting down" : undefined;
   }
 
   /** Runs until `signal` is aborted. Never rejects. */
@@ -58,14 +58,14 @@ export class GracefulShutdown {
     const { power, settings, clock, log } = this.#options;
     if (settings.graceSeconds === 0) return;
     while (!signal.aborted) {
-      const ending = await power.shutdown(settings.graceSeconds, signal);
-      if (ending === undefined) return;
-      log.info("the host is shutting down; terminating its pods first", { seconds: ending.seconds });
+      const inhibitor = await power.shutdown(settings.graceSeconds, signal);
+      if (inhibitor === undefined) return;
+      log.info("the host is shutting down; terminating its pods first", { seconds: inhibitor.seconds });
       this.#set(true);
       try {
-        await this.#endPods(ending.seconds, signal);
+        await this.#terminatePods(inhibitor.seconds, signal);
       } finally {
-        ending.release();
+        inhibitor.release();
       }
       await sleep(clock, powerOffTimeoutMs, signal);
       if (signal.aborted) return;
@@ -74,13 +74,13 @@ export class GracefulShutdown {
     }
   }
 
-  #set(isEnding: boolean): void {
-    this.#isEnding = isEnding;
+  #set(isShuttingDown: boolean): void {
+    this.#isShuttingDown = isShuttingDown;
     this.#options.changed();
   }
 
   /** If the host grants less time than was configured, both groups of pods lose the same share. */
-  async #endPods(graceSeconds: number, signal: AbortSignal): Promise<void> {
+  async #terminatePods(graceSeconds: number, signal: AbortSignal): Promise<void> {
     const { settings, clock } = this.#options;
     const criticalSeconds = Math.ceil((settings.criticalSeconds * graceSeconds) / settings.graceSeconds);
     const startMs = clock.monotonicMs();
@@ -90,23 +90,24 @@ export class GracefulShutdown {
       { seconds: criticalSeconds, has: isCritical },
     ];
     for (const { seconds, has } of groups) {
-      const living = () => this.#options.pods().filter((pod) => has(pod) && !isOver(pod));
-      for (const { metadata, spec } of living())
+      const remaining = () => this.#options.pods().filter((pod) => has(pod) && !isTerminated(pod));
+      for (const { metadata, spec } of remaining())
         this.#options.finish(metadata.uid, {
           reason: "Terminated",
           message,
           isDisruption: true,
           graceSeconds: Math.min(Number(spec.terminationGracePeriodSeconds ?? 30), seconds),
         });
-      await this.#untilOver(living, clock.monotonicMs() + seconds * 1000, signal);
+      await this.#waitForTermination(remaining, clock.monotonicMs() + seconds * 1000, signal);
     }
     // Pods that used their entire grace period may still need time to report their status.
-    const rest = () => this.#options.pods().filter((pod) => !isOver(pod));
-    await this.#untilOver(rest, startMs + graceSeconds * 1000, signal);
+    const rest = () => this.#options.pods().filter((pod) => !isTerminated(pod));
+    await this.#waitForTermination(rest, startMs + graceSeconds * 1000, signal);
   }
 
-  async #untilOver(living: () => readonly unknown[], untilMs: number, signal: AbortSignal): Promise<void> {
+  async #waitForTermination(remaining: () => readonly unknown[], untilMs: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
-    while (living().length > 0 && clock.monotonicMs() < untilMs && !signal.aborted) await sleep(clock, lookMs, signal);
+    while (remaining().length > 0 && clock.monotonicMs() < untilMs && !signal.aborted)
+      await sleep(clock, pollMs, signal);
   }
 }

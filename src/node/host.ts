@@ -61,7 +61,7 @@ export interface PodFiles {
    * Recursively gives the group ownership and read-write access, which new files inherit. With `onRootMismatch`, does
    * nothing if `path` itself already matches, because a volume may hold millions of files.
    */
-  applyFsGroup(path: string, group: number, lazily: boolean): Promise<void>;
+  applyFsGroup(path: string, group: number, onRootMismatch: boolean): Promise<void>;
   /** Unmounts `path` and removes the mount point, but never any contents. A missing path is not an error. */
   unmount(path: string): Promise<void>;
   /**

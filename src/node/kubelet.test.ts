@@ -3,7 +3,7 @@ import { configMapKind } from "../kinds/core/config_map.ts";
 import { podKind } from "../kinds/core/pod.ts";
 import { secretKind } from "../kinds/core/secret.ts";
 import { simHostInfo } from "../sim/devices/host.ts";
-import { NodeInTest, telling, web } from "./kubelet.test_support.ts";
+import { NodeInTest, scripted, web } from "./kubelet.test_support.ts";
 
 let node: NodeInTest;
 afterEach(() => node.stop());
@@ -16,7 +16,7 @@ async function started(seed = 1): Promise<NodeInTest> {
 }
 
 describe("a pod that is bound to the node", () => {
-  test("runs, is ready, has an address, and what happened is told", async () => {
+  test("runs, becomes ready, gets an IP and has events", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     const before = node.clock.monotonicMs();
@@ -50,7 +50,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.network.attached.get(node.pod("web")?.metadata.uid ?? "")).toBe("10.42.0.2/24");
   });
 
-  test("finds its name, its address and the node's resolver in files", async () => {
+  test("gets an /etc/hosts with its name and IP, and the node's current resolv.conf", async () => {
     await started();
     const uid = await node.createPod("web", {
       containers: [web],
@@ -68,7 +68,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.files.text(`/data/kubelet/pods/${later}/resolv.conf`)).toBe("nameserver 192.0.2.54\n");
   });
 
-  test("is left alone by a kubelet that is started again", async () => {
+  test("is not affected by a kubelet restart", async () => {
     await started();
     await node.createPod("web", { containers: [{ ...web, readinessProbe: { httpGet: { port: 80 } } }] });
     node.http.set("http://10.42.0.2:80/", 200);
@@ -83,38 +83,38 @@ describe("a pod that is bound to the node", () => {
     expect(after).toMatchObject({ status: "True", lastTransitionTime: transition });
   });
 
-  test("whose network an earlier life did not come to wire gets it before its containers start", async () => {
+  test("gets its network before its containers start, even if the kubelet was killed before attaching it", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    const wired = [...node.network.attached];
-    expect(wired.length).toBe(1);
+    const attached = [...node.network.attached];
+    expect(attached.length).toBe(1);
     // Simulate a kubelet that was killed after starting the sandbox and before attaching its network.
     await node.stop();
     node.network.attached.clear();
-    node.engine.kill(node.containerOf("web"));
+    node.docker.kill(node.containerOf("web"));
     node.start();
     await node.until(() => node.containers().includes("web/1 running"), "a second instance");
-    expect([...node.network.attached]).toEqual(wired);
+    expect([...node.network.attached]).toEqual(attached);
   });
 
-  test("whose link is gone when a kubelet begins gets it again, and goes on running", async () => {
+  test("gets a missing veth back after a kubelet restart, and keeps running", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    const wired = [...node.network.attached];
+    const attached = [...node.network.attached];
     // Simulate a deleted bridge.
     await node.stop();
     node.network.attached.clear();
     node.start();
     await node.until(() => node.network.attached.size === 1, "the link");
-    expect([...node.network.attached]).toEqual(wired);
+    expect([...node.network.attached]).toEqual(attached);
     expect(node.containers()).toEqual(["web/0 running"]);
   });
 
-  test("whose container ends is started again at once, then after pauses that grow", async () => {
+  test("has an exited container restarted immediately, then with exponential back-off", async () => {
     await started();
-    await node.createPod("crash", { containers: [telling("sleep", "1000", "exit", "3")] });
+    await node.createPod("crash", { containers: [scripted("sleep", "1000", "exit", "3")] });
     const starts: number[] = [];
     let attempt = -1;
     await node.until(
@@ -129,9 +129,9 @@ describe("a pod that is bound to the node", () => {
       "four restarts",
       300_000,
     );
-    const pauses = starts.slice(1).map((at, index) => Math.round((at - (starts[index] ?? 0)) / 1000));
+    const intervals = starts.slice(1).map((at, index) => Math.round((at - (starts[index] ?? 0)) / 1000));
     // Each run takes a second, and the back-off delays are 0, 10, 20 and 40 seconds.
-    expect(pauses).toEqual([1, 11, 21, 41]);
+    expect(intervals).toEqual([1, 11, 21, 41]);
     const [status] = node.pod("crash")?.status.containerStatuses ?? [];
     expect(status?.lastState?.terminated).toMatchObject({ exitCode: 3, reason: "Error" });
     await node.until(
@@ -148,30 +148,30 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toEqual(["main/3 exited", "main/4 exited"]);
   });
 
-  test("whose container crashes again and again is not told as a new one by a kubelet that is started again", async () => {
+  test("in CrashLoopBackOff is not reported as ContainerCreating after a kubelet restart", async () => {
     await started();
-    await node.createPod("crash", { containers: [telling("sleep", "1000", "exit", "3")] });
+    await node.createPod("crash", { containers: [scripted("sleep", "1000", "exit", "3")] });
     const state = () => node.pod("crash")?.status.containerStatuses?.[0]?.state;
     await node.until(() => state()?.waiting?.reason === "CrashLoopBackOff", "a crash loop");
     await node.stop();
     node.start();
-    const told = new Set<string>();
+    const reasons = new Set<string>();
     await node.until(() => {
-      told.add(state()?.waiting?.reason ?? state()?.terminated?.reason ?? "Running");
+      reasons.add(state()?.waiting?.reason ?? state()?.terminated?.reason ?? "Running");
       return state()?.running !== undefined;
-    }, "another try");
-    expect([...told]).not.toContain("ContainerCreating");
+    }, "the next restart");
+    expect([...reasons]).not.toContain("ContainerCreating");
   });
 
-  test("is never seen ended and ready to start containers, however long its sandbox takes to go", async () => {
+  test("never has a terminal phase with PodReadyToStartContainers true, even if its sandbox is slow to stop", async () => {
     await started();
     node.network.detach = () => new Promise((resolve) => node.clock.schedule(10_000, resolve));
     for (const [name, code, phase] of [
       ["once", "0", "Succeeded"],
       ["fails", "2", "Failed"],
     ] as const) {
-      await node.createPod(name, { restartPolicy: "Never", containers: [telling("exit", code)] });
-      await node.until(() => node.pod(name)?.status.phase === phase, "the end");
+      await node.createPod(name, { restartPolicy: "Never", containers: [scripted("exit", code)] });
+      await node.until(() => node.pod(name)?.status.phase === phase, "the terminal phase");
       expect(node.pod(name)?.status.conditions).toContainEqual(
         expect.objectContaining({ type: "PodReadyToStartContainers", status: "False" }),
       );
@@ -179,10 +179,10 @@ describe("a pod that is bound to the node", () => {
     await node.clock.advance(30_000);
   });
 
-  test("runs once when its policy is Never, and gives its address back", async () => {
+  test("runs once if its restart policy is Never, and releases its IP", async () => {
     await started();
-    await node.createPod("once", { restartPolicy: "Never", containers: [telling("print", "done", "exit", "0")] });
-    await node.createPod("fails", { restartPolicy: "Never", containers: [telling("exit", "2")] });
+    await node.createPod("once", { restartPolicy: "Never", containers: [scripted("print", "done", "exit", "0")] });
+    await node.createPod("fails", { restartPolicy: "Never", containers: [scripted("exit", "2")] });
     await node.until(() => node.pod("once")?.status.phase === "Succeeded", "success");
     await node.until(() => node.pod("fails")?.status.phase === "Failed", "failure");
     await node.clock.advance(5000);
@@ -198,7 +198,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toEqual(["main/0 exited", "main/0 exited"]);
   });
 
-  test("runs its init containers one after the other before the others", async () => {
+  test("runs its init containers in order before the main containers", async () => {
     await started();
     await node.createPod("staged", {
       initContainers: [
@@ -218,7 +218,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.condition("staged", "Initialized")).toBe("True");
   });
 
-  test("fails when an init container fails and nothing may be tried again", async () => {
+  test("fails if an init container fails and the restart policy is Never", async () => {
     await started();
     await node.createPod("staged", {
       restartPolicy: "Never",
@@ -230,19 +230,19 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toEqual(["first/0 exited"]);
   });
 
-  test("keeps a sidecar beside its other containers", async () => {
+  test("has its sidecar restarted without affecting the main container", async () => {
     await started();
     await node.createPod("side", {
       initContainers: [{ name: "helper", image: "busybox", restartPolicy: "Always" }],
       containers: [web],
     });
     await node.until(() => node.isReady("side"), "a ready pod");
-    node.engine.kill(node.containerOf("helper"), 1);
+    node.docker.kill(node.containerOf("helper"), 1);
     await node.until(() => node.containers().includes("helper/1 running"), "the sidecar again");
     expect(node.containers()).toContain("web/0 running");
   });
 
-  test("is over when its sidecars have ended too, which they do after the others and last one first", async () => {
+  test("succeeds only after its sidecars have stopped, which they do last and in reverse order", async () => {
     await started();
     const sidecar = (name: string) => ({
       name,
@@ -257,72 +257,72 @@ describe("a pod that is bound to the node", () => {
       containers: [web],
     });
     await node.until(() => node.isReady("side"), "a ready pod");
-    node.engine.kill(node.containerOf("web"), 0);
-    await node.until(() => node.containers().includes("web/0 exited"), "the end of the main container");
+    node.docker.kill(node.containerOf("web"), 0);
+    await node.until(() => node.containers().includes("web/0 exited"), "the main container's exit");
     await node.clock.advance(1000);
     expect(node.pod("side")?.status.phase).toBe("Running");
-    await node.until(() => node.containers().includes("second/0 exited"), "the end of the second sidecar");
+    await node.until(() => node.containers().includes("second/0 exited"), "the second sidecar's exit");
     expect(node.containers()).toContain("first/0 running");
     const before = node.clock.monotonicMs();
-    await node.until(() => node.pod("side")?.status.phase === "Succeeded", "the end of the pod");
+    await node.until(() => node.pod("side")?.status.phase === "Succeeded", "the phase Succeeded");
     // The second sidecar used up the grace period.
     expect(node.clock.monotonicMs() - before).toBeLessThan(3000);
     expect(node.containers().filter((container) => container.endsWith("running"))).toEqual([]);
   });
 
-  test("is resized while it runs, keeps what it has where the node cannot give more, and is told what the engine refuses", async () => {
+  test("is resized in place, keeps its resources if a resize is infeasible, and reports Docker's errors", async () => {
     await started();
     const sized = (cpu: string, memory: string) => ({ requests: { cpu, memory }, limits: { memory } });
     await node.createPod("web", {
       containers: [{ name: "main", image: "busybox", resources: sized("100m", "64Mi") }],
     });
     await node.until(() => node.isReady("web"), "the pod to be ready");
-    const has = () => [...node.engine.containers.values()].at(-1)?.resources;
-    const told = () => node.pod("web")?.status.containerStatuses?.[0]?.resources;
+    const applied = () => [...node.docker.containers.values()].at(-1)?.resources;
+    const reported = () => node.pod("web")?.status.containerStatuses?.[0]?.resources;
     const condition = (type: string) => node.pod("web")?.status.conditions?.find((each) => each.type === type);
-    expect(has()).toMatchObject({ cpuShares: 102, memoryLimitBytes: 64 * 2 ** 20 });
+    expect(applied()).toMatchObject({ cpuShares: 102, memoryLimitBytes: 64 * 2 ** 20 });
 
     await node.resize("web", sized("500m", "32Mi"));
-    await node.until(() => told()?.requests?.cpu === "500m", "the resize to be told");
-    expect(has()).toMatchObject({ cpuShares: 512, memoryLimitBytes: 32 * 2 ** 20 });
+    await node.until(() => reported()?.requests?.cpu === "500m", "the resize to be reported");
+    expect(applied()).toMatchObject({ cpuShares: 512, memoryLimitBytes: 32 * 2 ** 20 });
     expect(node.containers()).toEqual(["main/0 running"]);
 
     await node.resize("web", sized("1k", "32Mi"));
-    await node.until(() => condition("PodResizePending") !== undefined, "the refusal");
+    await node.until(() => condition("PodResizePending") !== undefined, "the pending resize");
     expect(condition("PodResizePending")).toMatchObject({ status: "True", reason: "Infeasible" });
     expect(condition("PodResizePending")?.message).toContain("cpu, requested: 1000000, capacity: ");
     // The allocated resources survive restarts of the kubelet and of the container.
     await node.stop();
     node.start();
-    node.engine.kill(node.containerOf("main"));
+    node.docker.kill(node.containerOf("main"));
     await node.until(() => node.containers().includes("main/1 running") && node.isReady("web"), "the next instance");
-    expect(has()).toMatchObject({ cpuShares: 512 });
-    expect(told()).toEqual(sized("500m", "32Mi"));
+    expect(applied()).toMatchObject({ cpuShares: 512 });
+    expect(reported()).toEqual(sized("500m", "32Mi"));
 
     await node.resize("web", sized("500m", "1"));
-    await node.until(() => condition("PodResizeInProgress")?.reason === "Error", "the engine's refusal");
+    await node.until(() => condition("PodResizeInProgress")?.reason === "Error", "Docker's error");
     expect(condition("PodResizeInProgress")?.message).toContain("it uses more memory than that");
     expect(condition("PodResizePending")).toBeUndefined();
     await node.resize("web", sized("500m", "64Mi"));
-    await node.until(() => condition("PodResizeInProgress") === undefined, "the end of the resize");
-    expect(has()).toMatchObject({ memoryLimitBytes: 64 * 2 ** 20 });
+    await node.until(() => condition("PodResizeInProgress") === undefined, "the completed resize");
+    expect(applied()).toMatchObject({ memoryLimitBytes: 64 * 2 ** 20 });
   });
 
-  test("waits for a resize that other pods leave no room for, and gets it when they do", async () => {
+  test("has its resize deferred until other pods release resources", async () => {
     await started();
     const { cpus } = simHostInfo;
-    const of = (cpu: number) => ({ requests: { cpu: String(cpu) } });
+    const cpuRequest = (cpu: number) => ({ requests: { cpu: String(cpu) } });
     const create = (name: string, cpu: number, priority = 0) =>
-      node.createPod(name, { containers: [{ name, image: "busybox", resources: of(cpu) }], priority });
+      node.createPod(name, { containers: [{ name, image: "busybox", resources: cpuRequest(cpu) }], priority });
     await create("big", cpus - 2);
     await create("a", 1);
     await create("b", 1, 1000);
     await node.until(() => ["big", "a", "b"].every((name) => node.isReady(name)), "three pods");
     const pending = (name: string) =>
       node.pod(name)?.status.conditions?.find(({ type }) => type === "PodResizePending");
-    const told = (name: string) => node.pod(name)?.status.containerStatuses?.[0]?.resources?.requests?.cpu;
-    await node.resize("a", of(2));
-    await node.resize("b", of(2));
+    const reported = (name: string) => node.pod(name)?.status.containerStatuses?.[0]?.resources?.requests?.cpu;
+    await node.resize("a", cpuRequest(2));
+    await node.resize("b", cpuRequest(2));
     await node.until(() => pending("a") !== undefined && pending("b") !== undefined, "both to wait");
     const amounts = `cpu, requested: 2000, used: ${(cpus - 1) * 1000}, capacity: ${cpus * 1000}`;
     expect(pending("a")).toMatchObject({ reason: "Deferred", message: `Node didn't have enough resource: ${amounts}` });
@@ -330,21 +330,24 @@ describe("a pod that is bound to the node", () => {
     await node.stop();
     node.start();
     await node.clock.advance(5000);
-    expect([told("a"), told("b"), pending("a")?.reason]).toEqual(["1", "1", "Deferred"]);
+    expect([reported("a"), reported("b"), pending("a")?.reason]).toEqual(["1", "1", "Deferred"]);
 
-    await node.resize("big", of(cpus - 3));
-    await node.until(() => told("b") === "2" && pending("b") === undefined, "the more important one's resize");
+    await node.resize("big", cpuRequest(cpus - 3));
+    await node.until(
+      () => reported("b") === "2" && pending("b") === undefined,
+      "the resize of the higher-priority pod",
+    );
     expect(pending("a")?.reason).toBe("Deferred");
     await node.clock.complete(node.client.delete(podKind, { namespace: "default", name: "big" }), 1000);
-    await node.until(() => told("a") === "2" && pending("a") === undefined, "the other one's");
+    await node.until(() => reported("a") === "2" && pending("a") === undefined, "the other pod's resize");
     expect(node.containers()).toContain("a/0 running");
   });
 
-  test("starts a container again that a resize has ended, though it exits with 0 and the policy is OnFailure", async () => {
+  test("restarts a container for a resize, even if it exits with 0 under OnFailure", async () => {
     await started();
     const sized = (memory: string) => ({ requests: { memory } });
     const resizePolicy = [{ resourceName: "memory", restartPolicy: "RestartContainer" }];
-    const main = { ...telling("polite"), resources: sized("64Mi"), resizePolicy };
+    const main = { ...scripted("polite"), resources: sized("64Mi"), resizePolicy };
     await node.createPod("web", { restartPolicy: "OnFailure", containers: [main] });
     await node.until(() => node.isReady("web"), "the pod to be ready");
     await node.resize("web", sized("32Mi"));
@@ -353,8 +356,8 @@ describe("a pod that is bound to the node", () => {
 
     // If the kubelet restarts after reporting the exit, it still starts the next instance.
     await node.resize("web", sized("48Mi"));
-    const waits = () => node.pod("web")?.status.containerStatuses?.[0]?.state?.waiting !== undefined;
-    await node.until(() => node.containers().includes("main/1 exited") && waits(), "the end that is told");
+    const isWaiting = () => node.pod("web")?.status.containerStatuses?.[0]?.state?.waiting !== undefined;
+    await node.until(() => node.containers().includes("main/1 exited") && isWaiting(), "the exit to be reported");
     await node.stop();
     expect(node.containers()).not.toContain("main/2 running");
     node.start();
@@ -379,11 +382,11 @@ describe("a pod that is bound to the node", () => {
     expect(node.events("web").join("\n")).toContain("HTTP probe failed with statuscode: 500");
   });
 
-  test("is told to be unready also while it ends", async () => {
+  test("is still probed for readiness while it terminates", async () => {
     await started();
     const readinessProbe = { httpGet: { path: "/", port: 80 }, periodSeconds: 1, failureThreshold: 1 };
     node.http.set("http://10.42.0.2:80/", 200);
-    await node.createPod("web", { containers: [{ ...telling("deaf"), readinessProbe }] });
+    await node.createPod("web", { containers: [{ ...scripted("deaf"), readinessProbe }] });
     await node.until(() => node.isReady("web"), "a ready pod");
     await node.clock.complete(node.client.delete(podKind, { namespace: "default", name: "web" }), 1000);
     node.http.set("http://10.42.0.2:80/", 500);
@@ -391,28 +394,34 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toEqual(["main/0 running"]);
   });
 
-  test("is asked by gRPC, and what a server says of itself counts", async () => {
+  test("is ready only if its gRPC health check responds with SERVING", async () => {
     await started();
     const probe = { grpc: { port: 5000, service: "db" }, periodSeconds: 1, failureThreshold: 1 };
     await node.createPod("web", { containers: [{ ...web, readinessProbe: probe }] });
-    const words = () => node.events("web").join("\n");
-    await node.until(() => words().includes('failed to connect service at "10.42.0.2:5000"'), "the refusal");
-    const answer = (code: number, ...body: number[]) =>
+    const eventText = () => node.events("web").join("\n");
+    await node.until(
+      () => eventText().includes('failed to connect service at "10.42.0.2:5000"'),
+      "the connection error",
+    );
+    const respond = (code: number, ...body: number[]) =>
       node.dialer.grpc.set("10.42.0.2:5000/grpc.health.v1.Health/Check", {
         code,
         message: "unknown service",
         body: new Uint8Array(body),
       });
-    answer(12);
-    await node.until(() => words().includes("does not implement the grpc health protocol"), "the missing method");
-    answer(0, 8, 2);
-    await node.until(() => words().includes('service unhealthy (responded with "NOT_SERVING")'), "the bad answer");
+    respond(12);
+    await node.until(() => eventText().includes("does not implement the grpc health protocol"), "the missing method");
+    respond(0, 8, 2);
+    await node.until(
+      () => eventText().includes('service unhealthy (responded with "NOT_SERVING")'),
+      "the NOT_SERVING response",
+    );
     expect(node.isReady("web")).toBe(false);
-    answer(0, 8, 1);
+    respond(0, 8, 1);
     await node.until(() => node.isReady("web"), "a ready pod");
   });
 
-  test("is started again when its liveness probe fails", async () => {
+  test("has its container restarted when the liveness probe fails", async () => {
     await started();
     node.dialer.open.add("10.42.0.2:80");
     const probe = { tcpSocket: { port: 80 }, periodSeconds: 2, failureThreshold: 3 };
@@ -432,19 +441,19 @@ describe("a pod that is bound to the node", () => {
     await node.createPod("far", { containers: [{ name: "main", image: "registry.invalid/far:1" }] });
     const waiting = () => node.pod("far")?.status.containerStatuses?.[0]?.state?.waiting;
     await node.until(() => waiting()?.reason === "ErrImagePull", "an error");
-    await node.until(() => waiting()?.reason === "ImagePullBackOff", "a pause");
+    await node.until(() => waiting()?.reason === "ImagePullBackOff", "a back-off");
     expect(waiting()?.message).toStartWith('Back-off pulling image "registry.invalid/far:1"');
     expect(node.pod("far")?.status.phase).toBe("Pending");
     const pod = { namespace: "default", name: "far", uid: node.pod("far")?.metadata.uid ?? "" };
-    const asked = { pod, container: "main", follow: false, previous: false, timestamps: false };
-    await expect(node.kubelet?.link.logs(asked, new AbortController().signal)).rejects.toThrow(
+    const request = { pod, container: "main", follow: false, previous: false, timestamps: false };
+    await expect(node.kubelet?.link.logs(request, new AbortController().signal)).rejects.toThrow(
       'container "main" in pod "far" is waiting to start: trying and failing to pull image',
     );
-    node.engine.addImage("registry.invalid/far:1");
+    node.docker.addImage("registry.invalid/far:1");
     await node.until(() => node.isReady("far"), "a ready pod");
   });
 
-  test("with an image name that is none says so and stays", async () => {
+  test("reports InvalidImageName for an invalid image reference", async () => {
     await started();
     await node.createPod("odd", { containers: [{ name: "main", image: "Not An Image" }] });
     await node.until(
@@ -462,11 +471,11 @@ describe("a pod that is bound to the node", () => {
     const settings = { metadata: { name: "settings", namespace: "default" }, data: { COLOUR: "blue" } };
     await node.clock.complete(node.client.create(configMapKind, settings), 1000);
     await node.until(() => node.isReady("needs"), "a ready pod");
-    const [container] = node.engine.containers.values();
+    const [container] = node.docker.containers.values();
     expect(container?.config.env).toContainEqual({ name: "COLOUR", value: "blue" });
   });
 
-  test("that was started by an earlier version goes on seeing what the API says, in the place where it looks", async () => {
+  test("that an earlier version started still gets volume updates at the old path", async () => {
     await started();
     const settings = { namespace: "default", name: "settings" };
     await node.clock.complete(node.client.create(configMapKind, { metadata: settings, data: { a: "old" } }), 1000);
@@ -482,7 +491,7 @@ describe("a pod that is bound to the node", () => {
     await node.until(() => node.files.text(`${older}/a`) === "new", "the new text", 70_000);
   });
 
-  test("sees in its volumes what the API says by now: labels at once, objects within a minute", async () => {
+  test("gets label changes in its volumes immediately, and object changes within a minute", async () => {
     await started();
     const settings = { namespace: "default", name: "settings" };
     await node.clock.complete(
@@ -523,7 +532,7 @@ describe("a pod that is bound to the node", () => {
     // If the source is deleted, a required volume keeps its files and an optional volume is emptied.
     await change(node.client.delete(configMapKind, settings));
     await change(node.client.delete(secretKind, { namespace: "default", name: "later" }));
-    await node.until(() => file("later/key") === undefined, "the end of the secret", 61_000);
+    await node.until(() => file("later/key") === undefined, "the removal of the Secret's file", 61_000);
     expect(file("needed/shape")).toBe("round");
     expect(node.events("web").at(-1)).toContain('MountVolume.SetUp failed for volume "needed"');
   });

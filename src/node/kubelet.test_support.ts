@@ -30,7 +30,7 @@ export class NodeInTest {
   readonly random: SeededRandom;
   readonly api: FakeApi;
   readonly client: Client;
-  readonly engine: SimDocker;
+  readonly docker: SimDocker;
   readonly network: SimPodNetwork;
   readonly files = new SimPodFiles();
   /** The host's resolv.conf. */
@@ -56,8 +56,8 @@ export class NodeInTest {
     this.random = new SeededRandom(seed);
     this.api = new FakeApi(this.clock, this.random);
     this.client = new Client(this.api);
-    this.engine = new SimDocker({ clock: this.clock, random: this.random, images: ["busybox", "nginx"] });
-    this.kernelFiles = new SimKernelFiles(this.clock, this.engine);
+    this.docker = new SimDocker({ clock: this.clock, random: this.random, images: ["busybox", "nginx"] });
+    this.kernelFiles = new SimKernelFiles(this.clock, this.docker);
     this.network = new SimPodNetwork(this.clock);
   }
 
@@ -87,7 +87,7 @@ export class NodeInTest {
       client: this.client,
       pods,
       networkClient: this.client,
-      runtime: this.engine.forCluster("cluster"),
+      runtime: this.docker.forCluster("cluster"),
       podNetwork: this.network,
       clock: this.clock,
       random: this.random,
@@ -126,7 +126,7 @@ export class NodeInTest {
   /** Stops the kubelet, and leaves its containers running. */
   async stop(): Promise<void> {
     this.#stop.abort();
-    await this.clock.complete(this.#running, 120_000, "the end of the kubelet");
+    await this.clock.complete(this.#running, 120_000, "the kubelet to stop");
   }
 
   async createPod(name: string, spec: Partial<PodSpec> & Pick<PodSpec, "containers">): Promise<string> {
@@ -142,7 +142,7 @@ export class NodeInTest {
   /** Deletes the pod, and resolves when it has been cleaned up. */
   async deletePod(name: string): Promise<void> {
     await this.clock.complete(this.client.delete(podKind, { namespace: "default", name }), 1000);
-    await this.until(() => this.pod(name) === undefined, "the end of the pod");
+    await this.until(() => this.pod(name) === undefined, "the pod's deletion");
     await this.clock.advance(1000);
   }
 
@@ -192,19 +192,19 @@ export class NodeInTest {
       .map(({ type, reason, message }) => `${type} ${reason}: ${message}`);
   }
 
-  until(condition: () => boolean, what: string, limitMs = 60_000): Promise<void> {
-    return this.clock.runUntil(condition, limitMs, what);
+  until(condition: () => boolean, what: string, timeoutMs = 60_000): Promise<void> {
+    return this.clock.runUntil(condition, timeoutMs, what);
   }
 
   /** Lists the containers in Docker as "name/attempt state". */
   containers(): string[] {
-    return [...this.engine.containers.values()]
+    return [...this.docker.containers.values()]
       .map(({ config, state }) => `${config.name}/${config.attempt} ${state}`)
       .sort();
   }
 
   containerOf(name: string): string {
-    const found = [...this.engine.containers.values()].find(
+    const found = [...this.docker.containers.values()].find(
       ({ config, state }) => config.name === name && state === "running",
     );
     if (found === undefined) throw new Error(`no container ${name} runs`);
@@ -212,5 +212,7 @@ export class NodeInTest {
   }
 }
 
+/** A container that runs until it is stopped. */
 export const web = { name: "web", image: "nginx" };
-export const telling = (...words: string[]) => ({ name: "main", image: "busybox", command: ["sim", ...words] });
+/** A container that runs a script of the simulated runtime, such as `"sleep", "1000", "exit", "3"`. */
+export const scripted = (...script: string[]) => ({ name: "main", image: "busybox", command: ["sim", ...script] });

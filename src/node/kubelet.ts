@@ -149,7 +149,7 @@ export interface Kubelet {
 
 const networkRetryMs = 1000;
 /** How long static pods wait at startup for their mirror pods to be listed. */
-const mirrorsMs = 2000;
+const mirrorPodTimeoutMs = 2000;
 
 export function createKubelet(options: KubeletOptions): Kubelet {
   return new NodeKubelet(options);
@@ -178,7 +178,7 @@ class NodeKubelet implements Kubelet {
   #networkProblem: string | undefined = "container runtime network not ready: the pod network is being set up";
   #network: Promise<void> = Promise.resolve();
   /** True once workers may start. The containers must have been listed first, so that none is created twice. */
-  #open = false;
+  #canStartWorkers = false;
   #signal: AbortSignal = AbortSignal.abort();
   readonly #static: StaticPods;
   readonly #shutdown: GracefulShutdown;
@@ -197,10 +197,10 @@ class NodeKubelet implements Kubelet {
       clock,
       log,
       changed: (uid) => {
-        this.#logLinks.follow(uid, this.#observed.of(uid).containers);
+        this.#logLinks.update(uid, this.#observed.of(uid).containers);
         this.#changed(uid);
       },
-      availability: (reachable, why) => this.#availability(reachable, why),
+      availability: (reachable, why) => this.#setRuntimeAvailability(reachable, why),
     });
     let markReady: () => void = () => undefined;
     this.ready = new Promise((resolve) => {
@@ -249,7 +249,7 @@ class NodeKubelet implements Kubelet {
       allocations,
       pressures: () => this.#eviction.conditions,
       pluginResources: () => devices.resources,
-      isEnding: () => this.#shutdown.problem !== undefined,
+      isShuttingDown: () => this.#shutdown.problem !== undefined,
       pods: () => this.#ownPods(),
     };
     const origins = options.imageOrigins ?? new ImageOrigins(options.files, options.dataDir, runtime);
@@ -332,7 +332,7 @@ class NodeKubelet implements Kubelet {
       images: new ImageGc({ runtime, origins, settings: eviction.images, clock, log }),
       meters,
       pods,
-      finish: (uid, verdict) => this.#workers.get(uid)?.finish(verdict),
+      finish: (uid, failure) => this.#workers.get(uid)?.finish(failure),
       changed: () => this.#registration.trigger(),
     });
     this.#shutdown = new GracefulShutdown({
@@ -341,7 +341,7 @@ class NodeKubelet implements Kubelet {
       clock,
       log,
       pods,
-      finish: (uid, verdict) => this.#workers.get(uid)?.finish(verdict),
+      finish: (uid, failure) => this.#workers.get(uid)?.finish(failure),
       changed: () => this.#registration.trigger(),
     });
     this.#static = new StaticPods({
@@ -352,9 +352,9 @@ class NodeKubelet implements Kubelet {
       log,
       nodeName,
       directory: settings.podManifestPath,
-      begin: (pod, reporter) => {
-        const { worker, over } = this.#begin(identityOf(pod), pod, reporter);
-        return { over: over.then(() => worker.done), end: (ending) => worker.update(ending) };
+      startWorker: (pod, reporter) => {
+        const { worker, done } = this.#startWorker(identityOf(pod), pod, reporter);
+        return { done: done.then(() => worker.done), terminate: (terminating) => worker.update(terminating) };
       },
     });
     this.link = new PodLink({
@@ -378,17 +378,17 @@ class NodeKubelet implements Kubelet {
     this.#signal = signal;
     this.#pods.on({
       add: (pod) => {
-        if (isMirrorPod(pod)) return this.#static.seen(pod);
-        this.#context.meters.see(pod);
+        if (isMirrorPod(pod)) return this.#static.mirrorUpdated(pod);
+        this.#context.meters.observePod(pod);
         this.#add(pod);
       },
       update: (pod) => {
-        if (isMirrorPod(pod)) return this.#static.seen(pod);
-        this.#context.meters.see(pod);
+        if (isMirrorPod(pod)) return this.#static.mirrorUpdated(pod);
+        this.#context.meters.observePod(pod);
         this.#workers.get(pod.metadata.uid)?.update(pod);
       },
       delete: (pod) => {
-        if (isMirrorPod(pod)) this.#static.gone(pod);
+        if (isMirrorPod(pod)) this.#static.mirrorDeleted(pod);
         else this.#workers.get(pod.metadata.uid)?.deleted();
       },
     });
@@ -406,13 +406,13 @@ class NodeKubelet implements Kubelet {
       this.#shutdown.run(signal),
       this.#repair.run(signal),
       this.#registration.run(signal),
-      this.#openWhenListed(directory, signal),
-      this.#followNodes(signal),
+      this.#startWorkersWhenListed(directory, signal),
+      this.#runNodeRoutes(signal),
     ]);
     await Promise.all(this.#running);
   }
 
-  async #openWhenListed(directory: Promise<void>, signal: AbortSignal): Promise<void> {
+  async #startWorkersWhenListed(directory: Promise<void>, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       try {
         await this.#observed.refresh();
@@ -426,12 +426,12 @@ class NodeKubelet implements Kubelet {
     await this.#devices.loaded;
     const synced = Promise.race([this.#pods.synced.then(() => true), aborted(signal).then(() => false)]);
     // Static pods restore their status from their mirror pods, but must also start without the API.
-    await Promise.race([synced, sleep(this.#options.clock, mirrorsMs, signal)]);
-    const following = this.#static.run(signal);
-    this.#running.add(following);
+    await Promise.race([synced, sleep(this.#options.clock, mirrorPodTimeoutMs, signal)]);
+    const staticPodsLoop = this.#static.run(signal);
+    this.#running.add(staticPodsLoop);
     if (!(await synced) || signal.aborted) return;
-    while (!this.#static.isKnown && !signal.aborted) await sleep(this.#options.clock, networkRetryMs, signal);
-    this.#open = true;
+    while (!this.#static.hasSynced && !signal.aborted) await sleep(this.#options.clock, networkRetryMs, signal);
+    this.#canStartWorkers = true;
     // Restore all allocations before any worker starts, so that no pod takes resources that another one has.
     const pods = this.#pods.list().filter((pod) => !isMirrorPod(pod));
     for (const pod of pods) this.#context.allocations.hold(pod.metadata.uid, reportedAllocation(pod));
@@ -444,7 +444,7 @@ class NodeKubelet implements Kubelet {
   /** Never rejects. */
   async #createDirectory(): Promise<void> {
     try {
-      await this.#directory.make(this.#options.files);
+      await this.#directory.create(this.#options.files);
     } catch (error) {
       this.#log.warn("cannot set up the kubelet root directory; CSI drivers may not work", {
         error: describeError(error),
@@ -471,7 +471,7 @@ class NodeKubelet implements Kubelet {
   }
 
   #add(pod: Observed<Pod>): void {
-    if (!this.#open) return;
+    if (!this.#canStartWorkers) return;
     const { uid, deletionTimestamp } = pod.metadata;
     const known = this.#workers.get(uid);
     if (known) {
@@ -479,9 +479,9 @@ class NodeKubelet implements Kubelet {
       return;
     }
     const { phase } = pod.status;
-    const over = (phase === "Succeeded" || phase === "Failed") && !deletionTimestamp;
-    this.#begin(identityOf(pod), pod);
-    if (over) this.#log.debug("retaining a terminated pod for its logs", { pod: pod.metadata.name });
+    const done = (phase === "Succeeded" || phase === "Failed") && !deletionTimestamp;
+    this.#startWorker(identityOf(pod), pod);
+    if (done) this.#log.debug("retaining a terminated pod for its logs", { pod: pod.metadata.name });
   }
 
   /** The pods that are assigned to this node. Static pods are listed in place of their mirror pods. */
@@ -489,7 +489,7 @@ class NodeKubelet implements Kubelet {
     return [...this.#pods.list().filter((pod) => !isMirrorPod(pod)), ...this.#static.pods()];
   }
 
-  #begin(identity: PodIdentity, pod: Observed<Pod> | undefined, reporter?: PodStatusReporter) {
+  #startWorker(identity: PodIdentity, pod: Observed<Pod> | undefined, reporter?: PodStatusReporter) {
     const worker = new PodWorker(this.#context, identity, pod, reporter);
     this.#workers.set(identity.uid, worker);
     const running = worker.run(this.#signal).finally(() => {
@@ -501,7 +501,7 @@ class NodeKubelet implements Kubelet {
       this.#running.delete(running);
     });
     this.#running.add(running);
-    return { worker, over: running };
+    return { worker, done: running };
   }
 
   #changed(uid: string): void {
@@ -510,17 +510,17 @@ class NodeKubelet implements Kubelet {
       worker.trigger();
       return;
     }
-    if (!this.#open || this.#signal.aborted) return;
+    if (!this.#canStartWorkers || this.#signal.aborted) return;
     const orphan = this.#observed.pods().find((pod) => pod.uid === uid);
     if (orphan === undefined) return;
     this.#log.info("terminating an orphaned pod that no longer exists in the API", {
       pod: `${orphan.namespace}/${orphan.name}`,
       uid,
     });
-    this.#begin(orphan, undefined);
+    this.#startWorker(orphan, undefined);
   }
 
-  #availability(reachable: boolean, why: string): void {
+  #setRuntimeAvailability(reachable: boolean, why: string): void {
     this.#runtimeProblem = reachable ? undefined : `container runtime is down: ${why}`;
     if (reachable) {
       this.#log.info("the container runtime is reachable");
@@ -533,7 +533,7 @@ class NodeKubelet implements Kubelet {
     this.#registration.trigger();
   }
 
-  #followNodes(signal: AbortSignal): Promise<void> {
+  #runNodeRoutes(signal: AbortSignal): Promise<void> {
     const { nodeIp, podCidr, podNetworkMode: mode, mayRoam } = this.#options;
     const own = { nodeIp, podCidr, ...(mayRoam ? { mayRoam } : {}) };
     return runNodeRoutes({ ...this.#options, log: this.#log, own, mode, prepared: () => this.#network }, signal);

@@ -33,7 +33,7 @@ export async function handleKubeletRequest(
     return Response.json({ kind: "PodList", apiVersion, metadata: {}, items: pods() });
   }
   if (pathname === "/wherry/v1/images") return handleImagesRequest(method, url.searchParams, runtime, origins);
-  const answer = read ? await stats.answer(url) : undefined;
-  if (answer !== undefined) return answer;
+  const response = read ? await stats.handle(url) : undefined;
+  if (response !== undefined) return response;
   return new Response("404 page not found\n", { status: 404, headers: { "content-type": "text/plain" } });
 }

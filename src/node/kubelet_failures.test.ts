@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { nodeKind } from "../kinds/core/node.ts";
-import { NodeInTest, telling, web } from "./kubelet.test_support.ts";
+import { NodeInTest, scripted, web } from "./kubelet.test_support.ts";
 
 let node: NodeInTest;
 afterEach(() => node.stop());
@@ -12,14 +12,14 @@ async function started(seed = 1): Promise<NodeInTest> {
   return node;
 }
 
-describe("a machine that fails", () => {
-  const idOf = (name: string) => [...node.engine.containers].find(([, { config }]) => config.name === name)?.[0] ?? "";
+describe("after a failure on the host, the kubelet", () => {
+  const idOf = (name: string) => [...node.docker.containers].find(([, { config }]) => config.name === name)?.[0] ?? "";
 
-  test("fails a pod that is to run once when its container is removed, and does not run it again", async () => {
+  test("fails a run-once pod whose container was removed, and does not run it again", async () => {
     await started();
-    await node.createPod("once", { containers: [telling("deaf")], restartPolicy: "Never" });
+    await node.createPod("once", { containers: [scripted("deaf")], restartPolicy: "Never" });
     await node.until(() => node.isReady("once"), "a ready pod");
-    node.engine.removeByHand(idOf("main"));
+    node.docker.removeByHand(idOf("main"));
     await node.until(() => node.pod("once")?.status.phase === "Failed", "the failure");
     await node.clock.advance(120_000);
     expect(node.containers()).toEqual([]);
@@ -29,30 +29,30 @@ describe("a machine that fails", () => {
     });
   });
 
-  test("counts a restart on when a container, or the last of it, is removed", async () => {
+  test("preserves the restart count if a running or exited container is removed", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    node.engine.removeByHand(idOf("web"));
+    node.docker.removeByHand(idOf("web"));
     await node.until(() => node.containers().includes("web/1 running"), "a second instance");
-    await node.createPod("loop", { containers: [telling("exit", "3")] });
+    await node.createPod("loop", { containers: [scripted("exit", "3")] });
     const loop = () => node.pod("loop")?.status.containerStatuses?.[0];
     await node.until(() => loop()?.restartCount === 1 && loop()?.state?.waiting !== undefined, "a back-off");
-    for (const [id, { config }] of node.engine.containers) if (config.name === "main") node.engine.removeByHand(id);
+    for (const [id, { config }] of node.docker.containers) if (config.name === "main") node.docker.removeByHand(id);
     await node.clock.advance(1000);
     expect(loop()).toMatchObject({ restartCount: 1, lastState: { terminated: { exitCode: 3 } } });
     await node.until(() => node.containers().some((line) => line.startsWith("main/2")), "the third instance", 30_000);
   });
 
-  test("keeps the end of a pod whose containers were pruned, and runs what had ended well no more", async () => {
+  test("preserves the status of pruned containers, and does not rerun those that succeeded", async () => {
     await started();
     const job = { name: "job", image: "busybox", command: ["sim", "exit", "0"] };
     await node.createPod("done", { containers: [job], restartPolicy: "Never" });
     await node.createPod("half", { containers: [{ ...job, name: "part" }, web], restartPolicy: "OnFailure" });
-    await node.until(() => node.pod("done")?.status.phase === "Succeeded", "the end");
-    await node.until(() => node.containers().includes("part/0 exited"), "the end of a part");
+    await node.until(() => node.pod("done")?.status.phase === "Succeeded", "the phase Succeeded");
+    await node.until(() => node.containers().includes("part/0 exited"), "one container's exit");
     await node.clock.advance(5000);
-    for (const name of ["job", "part"]) node.engine.removeByHand(idOf(name));
+    for (const name of ["job", "part"]) node.docker.removeByHand(idOf(name));
     await node.clock.advance(60_000);
     expect(node.containers()).toEqual(["web/0 running"]);
     for (const [pod, at] of [
@@ -62,32 +62,32 @@ describe("a machine that fails", () => {
       expect(node.pod(pod)?.status.containerStatuses?.[at]?.state?.terminated).toMatchObject({ reason: "Completed" });
   });
 
-  test("ends what runs on without its sandbox, so that nothing runs twice", async () => {
+  test("kills containers whose sandbox was removed, so that nothing runs twice", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    node.engine.removeByHand([...node.engine.sandboxes.keys()][0] ?? "");
+    node.docker.removeByHand([...node.docker.sandboxes.keys()][0] ?? "");
     await node.until(() => node.containers().includes("web/1 running"), "a second instance");
     expect(node.containers()).toEqual(["web/0 exited", "web/1 running"]);
   });
 
-  test("gives a pod whose sandbox died a new one, and a new address", async () => {
+  test("replaces a dead sandbox, and assigns a new IP", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    const [sandbox] = node.engine.sandboxes.keys();
-    node.engine.killSandbox(sandbox ?? "");
+    const [sandbox] = node.docker.sandboxes.keys();
+    node.docker.killSandbox(sandbox ?? "");
     await node.until(() => node.containers().includes("web/1 running"), "a second instance");
     await node.until(() => node.isReady("web") && node.pod("web")?.status.podIP === "10.42.0.3", "a ready pod");
     expect(node.events("web").join("\n")).toContain("Normal SandboxChanged: Pod sandbox changed");
     expect(node.containers()).toEqual(["web/0 exited", "web/1 running"]);
   });
 
-  test("starts every pod again when the engine was restarted", async () => {
+  test("restarts every pod after Docker restarts", async () => {
     await started();
     for (const name of ["a", "b", "c"]) await node.createPod(name, { containers: [web] });
     await node.until(() => ["a", "b", "c"].every((name) => node.isReady(name)), "ready pods");
-    node.engine.restart();
+    node.docker.restart();
     const restarted = (name: string) => node.pod(name)?.status.containerStatuses?.[0]?.restartCount === 1;
     await node.until(
       () => ["a", "b", "c"].every((name) => restarted(name) && node.isReady(name)),
@@ -96,50 +96,50 @@ describe("a machine that fails", () => {
     );
   });
 
-  test("wires pods whose sandboxes could not be started at first, and leaves no such sandbox", async () => {
+  test("attaches the network after failed sandbox starts, and removes the failed sandboxes", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     // Starts fail like this while Docker shuts down.
-    node.engine.fail("start", 1);
-    node.engine.restart();
+    node.docker.fail("start", 1);
+    node.docker.restart();
     const tried = () => node.events("web").filter((line) => line.includes("FailedCreatePodSandBox")).length > 0;
     await node.until(tried, "a sandbox that does not start");
     await node.clock.advance(300_000);
-    expect(node.engine.sandboxes.size).toBeLessThan(4);
-    node.engine.fail("start", 0);
+    expect(node.docker.sandboxes.size).toBeLessThan(4);
+    node.docker.fail("start", 0);
     await node.until(() => node.containers().includes("web/1 running"), "the pod again");
     await node.clock.advance(60_000);
     expect(node.isReady("web")).toBe(true);
-    const running = [...node.engine.sandboxes.values()].filter(({ state }) => state === "running");
+    const running = [...node.docker.sandboxes.values()].filter(({ state }) => state === "running");
     expect(running.map(({ config }) => config.podAddress)).toEqual([...node.network.attached.values()]);
     expect(node.pod("web")?.status.podIP).toBe(running[0]?.config.podAddress?.split("/")[0]);
-    expect([...node.engine.sandboxes.values()].filter(({ state }) => state === "created")).toEqual([]);
+    expect([...node.docker.sandboxes.values()].filter(({ state }) => state === "created")).toEqual([]);
   });
 
-  test("tries a pod whose sandbox cannot be started after pauses that grow, whatever a try stirs up on the engine", async () => {
+  test("retries a failing sandbox with exponential back-off, despite the Docker events that each attempt causes", async () => {
     await started();
     // The containers are created while the sandbox starts.
-    node.engine.fail("start", 1, "StartFailed", 200);
+    node.docker.fail("start", 1, "StartFailed", 200);
     await node.createPod("web", { containers: [web] });
     await node.clock.advance(300_000);
-    const attempts = [...node.engine.sandboxes.values()].map(({ config }) => config.attempt);
+    const attempts = [...node.docker.sandboxes.values()].map(({ config }) => config.attempt);
     expect(Math.max(...attempts)).toBeWithin(8, 20);
     const failures = node.events("web").filter((line) => line.startsWith("Warning"));
     expect(failures.filter((line) => !line.includes("FailedCreatePodSandBox"))).toEqual([]);
-    node.engine.fail("start", 0);
+    node.docker.fail("start", 0);
     await node.until(() => node.isReady("web"), "a ready pod", 40_000);
     expect(node.pod("web")?.status.containerStatuses?.[0]?.restartCount).toBe(0);
   });
 
-  test("tells at once that a pod is unready, also while something else of it fails again and again", async () => {
+  test("reports readiness changes immediately, even while the pod's sync is backing off", async () => {
     await started();
     const readinessProbe = { httpGet: { path: "/", port: 80 }, periodSeconds: 1, failureThreshold: 1 };
     node.http.set("http://10.42.0.2:80/", 200);
-    await node.createPod("web", { containers: [{ ...web, readinessProbe }, telling("sleep", "5000", "exit", "1")] });
+    await node.createPod("web", { containers: [{ ...web, readinessProbe }, scripted("sleep", "5000", "exit", "1")] });
     const isReady = () => node.pod("web")?.status.containerStatuses?.find(({ name }) => name === "web")?.ready;
     await node.until(() => isReady() === true, "a ready container");
-    node.engine.fail("remove", 1, "Unavailable");
+    node.docker.fail("remove", 1, "Unavailable");
     // Let the retry delay grow to its maximum.
     await node.clock.advance(300_000);
     for (const [code, ready] of [
@@ -152,25 +152,28 @@ describe("a machine that fails", () => {
     }
   });
 
-  test("tells the address that a pod has when its sandbox came up at a second try, before the engine listed the first", async () => {
+  test("reports the right IP if a second sandbox starts before the failed first one was listed", async () => {
     await started();
-    node.engine.fail("list", 1);
-    node.engine.fail("start", 1);
+    node.docker.fail("list", 1);
+    node.docker.fail("start", 1);
     await node.createPod("web", { containers: [web] });
-    await node.until(() => node.events("web").some((line) => line.includes("FailedCreatePodSandBox")), "a failed try");
-    node.engine.fail("start", 0);
-    await node.until(() => [...node.engine.sandboxes.values()].some(({ state }) => state === "running"), "a sandbox");
-    node.engine.fail("list", 0);
+    await node.until(
+      () => node.events("web").some((line) => line.includes("FailedCreatePodSandBox")),
+      "a failed attempt",
+    );
+    node.docker.fail("start", 0);
+    await node.until(() => [...node.docker.sandboxes.values()].some(({ state }) => state === "running"), "a sandbox");
+    node.docker.fail("list", 0);
     await node.until(() => node.isReady("web"), "a ready pod");
     await node.clock.advance(60_000);
     expect([...node.network.attached.values()]).toEqual([`${node.pod("web")?.status.podIP}/24`]);
   });
 
-  test("is not ready while the engine is away, says why, and goes on when it is back", async () => {
+  test("reports NotReady with a reason while Docker is unreachable, and recovers afterwards", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    node.engine.becomeUnavailable();
+    node.docker.becomeUnavailable();
     await node.until(() => !node.nodeReady(), "an unready node");
     const condition = node.node()?.status.conditions?.find(({ type }) => type === "Ready");
     expect(condition?.reason).toBe("KubeletNotReady");
@@ -178,19 +181,19 @@ describe("a machine that fails", () => {
     await node.createPod("later", { containers: [web] });
     await node.clock.advance(60_000);
     expect(node.isReady("web")).toBe(true);
-    node.engine.comeBack();
+    node.docker.comeBack();
     await node.until(() => node.nodeReady() && node.isReady("later"), "both");
     expect(node.containers()).toEqual(["web/0 running", "web/0 running"]);
   });
 
-  test("what others take away of the pod network is told once; what cannot be put back is in the Node as long as it is so", async () => {
+  test("logs a repair of the pod network once, and sets NetworkProblem while a repair fails", async () => {
     await started();
-    const told = () => node.warnings.filter((text) => text.includes("pod network"));
+    const warnings = () => node.warnings.filter((text) => text.includes("pod network"));
     for (let round = 0; round < 3; round++) {
       node.network.removed = ["bridge wherry0"];
       await node.clock.advance(5000);
     }
-    expect(told()).toEqual(["restored parts of the pod network that another process removed"]);
+    expect(warnings()).toEqual(["restored parts of the pod network that another process removed"]);
     const problem = () => node.node()?.status.conditions?.find(({ type }) => type === "NetworkProblem");
     expect(problem()).toBeUndefined();
     node.network.trouble = "Cannot set the routes";
@@ -199,23 +202,23 @@ describe("a machine that fails", () => {
     expect(node.nodeReady()).toBe(true);
     await node.until(() => node.events("boat").includes("Warning NetworkProblem: Cannot set the routes"), "an event");
     await node.clock.advance(60_000);
-    expect(told()).toHaveLength(2);
+    expect(warnings()).toHaveLength(2);
     node.network.trouble = undefined;
     await node.until(() => problem() === undefined, "no condition", 10_000);
     node.gate = { ...node.gate, problem: () => "Services do not follow" };
     await node.until(() => problem()?.message === "Services do not follow", "the proxy's problem", 10_000);
   });
 
-  test("tells of its node when it becomes ready or not, and when somebody cordons it", async () => {
+  test("records Node events when readiness changes and when the node is cordoned", async () => {
     await started();
-    const told = ["NodeReady", "NodeNotReady", "NodeNotSchedulable", "NodeSchedulable"].map(
+    const expected = ["NodeReady", "NodeNotReady", "NodeNotSchedulable", "NodeSchedulable"].map(
       (reason) => `Normal ${reason}: Node boat status is now: ${reason}`,
     );
     const until = (count: number) => node.until(() => node.events("boat").length === count, `${count} events`);
     await until(1);
-    node.engine.becomeUnavailable();
+    node.docker.becomeUnavailable();
     await until(2);
-    node.engine.comeBack();
+    node.docker.comeBack();
     // The second NodeReady only increments the count of the first event.
     await node.until(() => node.nodeReady(), "a ready node");
     const cordon = (unschedulable: boolean) =>
@@ -224,30 +227,30 @@ describe("a machine that fails", () => {
     await until(3);
     await node.clock.complete(cordon(false), 1000);
     await until(4);
-    expect(node.events("boat")).toEqual(told);
+    expect(node.events("boat")).toEqual(expected);
   });
 
-  test("with errors, hangs and deaths from a seed comes to rest with each pod once and ready", async () => {
+  test("converges to one ready instance of each pod after random errors, delays and kills", async () => {
     for (let seed = 1; seed <= 12; seed++) {
       await started(seed);
       const names = ["a", "b", "c", "d", "e"];
       for (const name of names) await node.createPod(name, { containers: [{ ...web, name }] });
       for (const verb of ["create", "start", "stop", "remove", "list", "image"] as const)
-        node.engine.fail(verb, 0.2, "Unknown", node.random.fraction() * 500);
+        node.docker.fail(verb, 0.2, "Unknown", node.random.fraction() * 500);
       for (let step = 0; step < 10; step++) {
         await node.clock.advance(node.random.fraction() * 4000);
-        const running = [...node.engine.containers.values()].filter(({ state }) => state === "running");
+        const running = [...node.docker.containers.values()].filter(({ state }) => state === "running");
         const victim = running[Math.floor(node.random.fraction() * running.length)];
-        if (victim) node.engine.kill(victim.id);
-        const sandboxes = [...node.engine.sandboxes.keys()];
+        if (victim) node.docker.kill(victim.id);
+        const sandboxes = [...node.docker.sandboxes.keys()];
         if (node.random.fraction() < 0.3)
-          node.engine.killSandbox(sandboxes[Math.floor(node.random.fraction() * sandboxes.length)] ?? "");
+          node.docker.killSandbox(sandboxes[Math.floor(node.random.fraction() * sandboxes.length)] ?? "");
         if (node.random.fraction() < 0.2) {
           await node.stop();
           node.start();
         }
       }
-      for (const verb of ["create", "start", "stop", "remove", "list", "image"] as const) node.engine.fail(verb, 0);
+      for (const verb of ["create", "start", "stop", "remove", "list", "image"] as const) node.docker.fail(verb, 0);
       await node.until(() => names.every((name) => node.isReady(name)), `ready pods with seed ${seed}`, 900_000);
       await node.clock.advance(60_000);
       const running = node.containers().filter((line) => line.endsWith("running"));

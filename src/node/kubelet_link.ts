@@ -63,7 +63,7 @@ export interface PodExecRequest extends PodAttachRequest {
   readonly command: readonly string[];
 }
 
-const dialLimitMs = 10_000;
+const dialTimeoutMs = 10_000;
 
 function asStatusError(error: unknown): StatusError {
   if (error instanceof StatusError) return error;
@@ -97,7 +97,7 @@ export class PodLink {
 
   #running(pod: PodIdentity, container: string): ObservedContainer {
     const [latest] = this.#instances(pod, container);
-    if (latest === undefined) throw this.#waits(pod, container);
+    if (latest === undefined) throw this.#waitingError(pod, container);
     if (latest.state === "running") return latest;
     throw badRequest(`container "${container}" in pod "${pod.name}" is not running: its state is ${latest.state}`);
   }
@@ -112,7 +112,7 @@ export class PodLink {
     return statuses.find(({ name }) => name === container);
   }
 
-  #waits(pod: PodIdentity, container: string): StatusError {
+  #waitingError(pod: PodIdentity, container: string): StatusError {
     const reason = this.#statusOf(pod, container)?.state?.waiting?.reason ?? "ContainerCreating";
     return badRequest(waitingText(container, pod.name, reason));
   }
@@ -134,7 +134,7 @@ export class PodLink {
     const chosen = previous ? this.#previous(pod, container, instances) : instances[0];
     if (chosen === undefined) {
       if (previous) throw badRequest(`previous terminated container "${container}" in pod "${pod.name}" not found`);
-      throw this.#waits(pod, container);
+      throw this.#waitingError(pod, container);
     }
     const since =
       request.sinceTime !== undefined
@@ -188,20 +188,20 @@ export class PodLink {
     return handleKubeletRequest(method, pathAndQuery, this.#options);
   }
 
-  async portForward(asked: PodIdentity, port: number): Promise<Connection> {
-    const pod = this.#local(asked);
+  async portForward(requested: PodIdentity, port: number): Promise<Connection> {
+    const pod = this.#local(requested);
     const known = this.#options.pod(pod.uid);
     if (known === undefined) throw notFound({ group: "", plural: "pods" }, pod.name);
     const { podIP } = known.status;
     if (!podIP) throw badRequest(`pod "${pod.name}" has no IP address yet: its phase is ${known.status.phase}`);
     const { clock, dialer, observed } = this.#options;
-    const limit = abortAfter(clock, dialLimitMs);
+    const timeout = abortAfter(clock, dialTimeoutMs);
     try {
-      return await dialer.connect(podIP, port, limit.signal).catch((error: unknown) => {
+      return await dialer.connect(podIP, port, timeout.signal).catch((error: unknown) => {
         // The application may listen only on the loopback address, as databases and admin pages often do.
         const sandbox = runningSandbox(observed.of(pod.uid));
-        if (!sandbox?.pid || limit.signal.aborted) throw error;
-        return dialer.connectInside(sandbox.pid, port, limit.signal);
+        if (!sandbox?.pid || timeout.signal.aborted) throw error;
+        return dialer.connectInside(sandbox.pid, port, timeout.signal);
       });
     } catch (error) {
       throw new StatusError(
@@ -212,7 +212,7 @@ export class PodLink {
         error,
       );
     } finally {
-      limit.cancel();
+      timeout.cancel();
     }
   }
 }

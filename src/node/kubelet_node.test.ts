@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { nodeKind } from "../kinds/core/node.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
-import { NodeInTest, telling, web } from "./kubelet.test_support.ts";
+import { NodeInTest, scripted, web } from "./kubelet.test_support.ts";
 
 let node: NodeInTest;
 afterEach(() => node.stop());
@@ -16,21 +16,22 @@ async function started(seed = 1): Promise<NodeInTest> {
 const ready = () => node.kubelet?.ready ?? Promise.reject(new Error("no kubelet was started"));
 
 describe("the node", () => {
-  test("says once that its status cannot be written, however long that lasts, and again the next time", async () => {
+  test("logs one warning for each period in which its status cannot be written", async () => {
     await started();
-    const told = () => node.warnings.filter((text) => text.startsWith("cannot update the node's status")).length;
+    const warningCount = () =>
+      node.warnings.filter((text) => text.startsWith("cannot update the node's status")).length;
     for (const times of [1, 2]) {
       node.api.intercept = () => {
         throw new StatusError(503, "ServiceUnavailable", "There has been no leader for 6 s");
       };
       await node.clock.advance(120_000);
-      expect(told()).toBe(times);
+      expect(warningCount()).toBe(times);
       node.api.intercept = undefined;
       await node.clock.advance(60_000);
     }
   });
 
-  test("has its pods by the one informer that it shares with the proxy", async () => {
+  test("lists its pods through the informer that it shares with the proxy", async () => {
     await started();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
@@ -57,7 +58,7 @@ describe("the node", () => {
     expect(writes.length - leases.length).toBeLessThanOrEqual(3);
   });
 
-  test("is Ready from its first moment, and stays so when the kubelet is started again", async () => {
+  test("is Ready in its first status, and stays Ready across a kubelet restart", async () => {
     const transition = () =>
       node.node()?.status.conditions?.find(({ type, status }) => type === "Ready" && status === "True")
         ?.lastTransitionTime;
@@ -72,7 +73,7 @@ describe("the node", () => {
     expect(transition()).toBe(first);
   });
 
-  test("is said to be ready when its taint is gone, and not much later if nobody removes it", async () => {
+  test("resolves `ready` when its not-ready taint is removed, or after a short timeout", async () => {
     await started();
     const taints = [{ key: "node.kubernetes.io/not-ready", effect: "NoSchedule" }];
     for (const removed of [true, false]) {
@@ -94,19 +95,19 @@ describe("the node", () => {
     }
   });
 
-  test("runs an ephemeral container once, beside the others and for nothing in the pod's life", async () => {
+  test("runs an ephemeral container once, without affecting the pod's lifecycle", async () => {
     await started();
     const uid = await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     const state = () => node.pod("web")?.status.ephemeralContainerStatuses?.[0]?.state;
-    const debug = { ...telling("sleep", "5000", "exit", "3"), name: "debug" };
+    const debug = { ...scripted("sleep", "5000", "exit", "3"), name: "debug" };
     await node.debug("web", { ...debug, targetContainerName: "web" });
     await node.until(() => state()?.running !== undefined, "the ephemeral container");
-    expect(node.engine.containers.get(node.containerOf("debug"))?.config.processesOf).toBe(node.containerOf("web"));
+    expect(node.docker.containers.get(node.containerOf("debug"))?.config.pidNamespaceOf).toBe(node.containerOf("web"));
     const debugId = node.containerOf("debug");
-    await node.until(() => state()?.terminated?.exitCode === 3, "its end");
+    await node.until(() => state()?.terminated?.exitCode === 3, "its exit");
     // A restarted kubelet does not run it again either, even if the container was removed.
-    node.engine.removeByHand(debugId);
+    node.docker.removeByHand(debugId);
     await node.stop();
     node.start();
     await node.clock.advance(60_000);
@@ -119,9 +120,9 @@ describe("the node", () => {
     expect(waiting()?.message).toBe("unable to find target container nobody");
   });
 
-  test("gives logs of this and the last instance, and says why where there are none", async () => {
+  test("serves the logs of the current and previous instance, and explains why there are none", async () => {
     await started();
-    const uid = await node.createPod("web", { containers: [telling("print", "hello", "sleep", "5000", "exit", "1")] });
+    const uid = await node.createPod("web", { containers: [scripted("print", "hello", "sleep", "5000", "exit", "1")] });
     const link = node.kubelet?.link;
     if (!link) throw new Error("no kubelet");
     const request = (more: object) => ({

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { SimPodFiles } from "../sim/devices/host.ts";
 import { KubeletRoot } from "./kubelet_root.ts";
 
-test("what charts mount of /var/lib/kubelet lies in the node's own folder, and drivers hear their names for it", () => {
+test("paths below /var/lib/kubelet map to the node's kubelet root directory, and back for drivers", () => {
   const directory = new KubeletRoot("/data");
   expect(directory.onHost("/var/lib/kubelet")).toBe("/data/kubelet");
   expect(directory.onHost("/var/lib/kubelet/plugins/x.example/")).toBe("/data/kubelet/plugins/x.example/");
@@ -13,20 +13,20 @@ test("what charts mount of /var/lib/kubelet lies in the node's own folder, and d
   expect(() => directory.inContainers("/data/store")).toThrow("is not inside");
 });
 
-test("pods' files of an earlier version are taken along", async () => {
+test("the pod directories of an earlier version are migrated", async () => {
   const files = new SimPodFiles();
   await files.writeFile("/data/kubelet/pods/1/etc-hosts", new Uint8Array([1]), 0o644);
   const directory = new KubeletRoot("/data");
-  await directory.make(files);
+  await directory.create(files);
   expect(await files.list(directory.pods)).toEqual(["1"]);
   expect(files.directories.get(directory.pods)).toBe(0o700);
-  await directory.make(files);
+  await directory.create(files);
   expect(await files.list(directory.pods)).toEqual(["1"]);
 });
 
-test("Secrets have their place in memory also where mounts cannot be handed on", async () => {
+test("the tmpfs for Secrets is mounted even if the root cannot become a shared mount", async () => {
   const files = new SimPodFiles();
   files.shareMounts = () => Promise.reject(new Error("something is mounted in it"));
-  await expect(new KubeletRoot("/data").make(files)).rejects.toThrow("something is mounted in it");
+  await expect(new KubeletRoot("/data").create(files)).rejects.toThrow("something is mounted in it");
   expect([...files.inMemory]).toEqual(["/data/kubelet/memory"]);
 });

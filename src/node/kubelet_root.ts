@@ -5,7 +5,7 @@
  */
 import type { PodFiles } from "./host.ts";
 
-const knownPath = "/var/lib/kubelet";
+const standardPath = "/var/lib/kubelet";
 
 export class KubeletRoot {
   /** The root directory's path on this host. */
@@ -39,7 +39,7 @@ export class KubeletRoot {
    * Creates the root and the subdirectories that drivers expect. It becomes a shared mount, because drivers mount
    * volumes from inside their containers.
    */
-  async make(files: PodFiles): Promise<void> {
+  async create(files: PodFiles): Promise<void> {
     await files.makeDirectory(this.path, 0o755);
     // Migrate the pod directories from their location in earlier versions.
     await files.moveDirectory(`${this.#dataDir}/pods`, this.pods);
@@ -73,12 +73,14 @@ export class KubeletRoot {
   /** Translates a path below /var/lib/kubelet to its location on this host. Other paths are returned unchanged. */
   onHost(path: string): string {
     const clean = path.replace(/\/+/g, "/");
-    return clean === knownPath || clean.startsWith(`${knownPath}/`) ? this.path + clean.slice(knownPath.length) : path;
+    return clean === standardPath || clean.startsWith(`${standardPath}/`)
+      ? this.path + clean.slice(standardPath.length)
+      : path;
   }
 
   /** Translates a host path inside the root to the path that a driver's container sees. */
   inContainers(path: string): string {
     if (!path.startsWith(`${this.path}/`)) throw new Error(`${path} is not inside ${this.path}`);
-    return knownPath + path.slice(this.path.length);
+    return standardPath + path.slice(this.path.length);
   }
 }

@@ -13,7 +13,7 @@ async function* inPieces(bytes: Uint8Array, size: number): AsyncGenerator<Uint8A
 }
 
 describe("Docker's streams", () => {
-  test("are taken apart the same however they are cut", async () => {
+  test("are demultiplexed correctly for any chunk size", async () => {
     const message = fc.record({
       stream: fc.constantFrom(1, 2),
       payload: fc.uint8Array({ minLength: 0, maxLength: 40 }),
@@ -41,7 +41,7 @@ describe("Docker's streams", () => {
     );
   });
 
-  test("of JSON are read a line at a time, also where a character is cut in two", async () => {
+  test("of JSON lines are parsed even if a chunk ends inside a character", async () => {
     const bytes = new TextEncoder().encode('{"a":"ä"}\n\n{"b":2}\n{"c":3}');
     const values: unknown[] = [];
     for await (const value of jsonLines(inPieces(bytes, 1))) values.push(value);
@@ -49,12 +49,12 @@ describe("Docker's streams", () => {
   });
 });
 
-describe("an Engine's failure", () => {
+describe("a Docker error", () => {
   const failure = (statusCode: number | undefined, message: string) =>
     Object.assign(new Error(message), statusCode === undefined ? {} : { statusCode });
   const codeOf = (error: unknown) => (error instanceof RuntimeError ? error.code : "");
 
-  test("is told apart by what the kubelet can do about it", () => {
+  test("is classified by how the kubelet can react to it", () => {
     expect(codeOf(dockerError("x", failure(undefined, "connect ENOENT /var/run/docker.sock")))).toBe("Unavailable");
     expect(codeOf(dockerError("x", failure(404, "(HTTP code 404) no such container - No such container: a ")))).toBe(
       "NotFound",
@@ -68,13 +68,13 @@ describe("an Engine's failure", () => {
     );
   });
 
-  test("to pull says whether the registry has no such image or does not answer", () => {
-    const away = [
+  test("from a pull distinguishes a missing image from an unreachable registry", () => {
+    const unreachable = [
       'Get "https://registry.invalid/v2/": dial tcp: lookup registry.invalid: no such host',
       'Get "https://registry-1.docker.io/v2/": net/http: TLS handshake timeout',
       'Get "https://r/v2/": context deadline exceeded (Client.Timeout exceeded while awaiting headers)',
     ];
-    for (const text of away) expect(pullError("a", text).code).toBe("RegistryUnavailable");
+    for (const text of unreachable) expect(pullError("a", text).code).toBe("RegistryUnavailable");
     const absent = [
       "manifest for nginx:nope not found: manifest unknown: manifest unknown",
       "pull access denied for absent, repository does not exist or may require 'docker login'",
@@ -83,8 +83,8 @@ describe("an Engine's failure", () => {
   });
 });
 
-describe("an image's name", () => {
-  test("is what the reference grammar allows", () => {
+describe("an image reference", () => {
+  test("is valid only if it matches the reference grammar", () => {
     const digest = `sha256:${"a".repeat(64)}`;
     for (const name of [
       "nginx",
@@ -104,7 +104,7 @@ describe("an image's name", () => {
   });
 });
 
-describe("the login for a registry", () => {
+describe("registry credentials", () => {
   const secret = (content: unknown, key = ".dockerconfigjson") => ({
     apiVersion: "v1",
     kind: "Secret",
@@ -114,7 +114,7 @@ describe("the login for a registry", () => {
   const hub = secret({ auths: { "https://index.docker.io/v1/": { auth: Buffer.from("me:a:b").toString("base64") } } });
   const own = secret({ "registry.example.com:5000": { username: "you", password: "c" } }, ".dockercfg");
 
-  test("is the one whose host is the image's", () => {
+  test("are selected by the image's host", () => {
     const secrets = [secret("no JSON"), hub, own];
     expect(credentialsFor("nginx", secrets)).toMatchObject([{ username: "me", password: "a:b" }]);
     expect(credentialsFor("docker.io/library/nginx:1", secrets)).toMatchObject([{ username: "me" }]);
@@ -125,7 +125,7 @@ describe("the login for a registry", () => {
     expect(credentialsFor("nginx", [])).toEqual([]);
   });
 
-  test("may be for a path or for many hosts; of several that fit the closest is tried first", () => {
+  test("can match a path or a wildcard host, and the most specific are tried first", () => {
     const login = (username: string) => ({ username, password: "p" });
     const secrets = [
       secret({
@@ -149,26 +149,26 @@ describe("the login for a registry", () => {
 });
 
 describe("the back-off", () => {
-  test("doubles from ten seconds to five minutes, and is forgotten after ten quiet ones", () => {
+  test("doubles from ten seconds to five minutes, and resets after ten minutes without a failure", () => {
     const backOff = new BackOff();
     let nowMs = 0;
-    const pauses: number[] = [];
+    const delays: number[] = [];
     for (let n = 0; n < 8; n++) {
       const waitMs = backOff.waitMs("a", nowMs, nowMs);
-      pauses.push(waitMs / 1000);
+      delays.push(waitMs / 1000);
       const failedMs = nowMs;
       nowMs += waitMs;
-      backOff.repeated("a", failedMs, nowMs);
+      backOff.recordRetry("a", failedMs, nowMs);
       nowMs += 1000;
     }
-    expect(pauses).toEqual([0, 10, 20, 40, 80, 160, 300, 300]);
+    expect(delays).toEqual([0, 10, 20, 40, 80, 160, 300, 300]);
     expect(backOff.waitMs("a", nowMs + 601_000, nowMs + 601_000)).toBe(0);
     expect(backOff.waitMs("b", 0, 0)).toBe(0);
   });
 });
 
-describe("the sandbox's program", () => {
-  test("is a small static ELF file for both processors, and refuses others", () => {
+describe("the pause binary", () => {
+  test("is a small static ELF file for amd64 and arm64, and other architectures are rejected", () => {
     for (const [architecture, machine] of [
       ["amd64", 62],
       ["arm64", 183],

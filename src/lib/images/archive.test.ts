@@ -27,15 +27,18 @@ test.each(formats)("a complete %s archive is copied with all of its files", asyn
   expect(await scanArchive(chunksOf(bytes))).toEqual(await scanArchive(chunksOf(tarOf(files("amd64")))));
 });
 
-test.each(formats)("Docker gets no image names from a %s archive without a layer or configuration", async (_, make) => {
-  const needed = ["low", "top", configOf("amd64", ["low", "top"])];
-  for (const text of needed) {
-    const files = new Map([...make("amd64")].filter(([, content]) => content !== text).reverse());
-    const { bytes, error } = await copy(tarOf(files));
-    expect(error).toMatchObject({ reason: "incomplete", message: expect.stringContaining("shop:1 is incomplete") });
-    expect(bytes.includes("shop:1")).toBe(false);
-  }
-});
+test.each(formats)(
+  "Docker gets no image names from a %s archive without a layer or configuration",
+  async (_, filesFor) => {
+    const needed = ["low", "top", configOf("amd64", ["low", "top"])];
+    for (const text of needed) {
+      const files = new Map([...filesFor("amd64")].filter(([, content]) => content !== text).reverse());
+      const { bytes, error } = await copy(tarOf(files));
+      expect(error).toMatchObject({ reason: "incomplete", message: expect.stringContaining("shop:1 is incomplete") });
+      expect(bytes.includes("shop:1")).toBe(false);
+    }
+  },
+);
 
 test.each(formats)("a %s archive for another architecture is rejected", async (_, files) => {
   const { bytes, error } = await copy(tarOf(files("arm64")), "x86_64");

@@ -7,14 +7,14 @@ import { nextBackoffMs } from "../../lib/backoff.ts";
  */
 export class BackOff {
   readonly #firstMs: number;
-  readonly #longestMs: number;
+  readonly #maxMs: number;
   readonly #resetMs: number;
   readonly #entries = new Map<string, { delayMs: number; updatedMs: number }>();
 
-  constructor(firstMs = 10_000, longestMs = 300_000, resetMs = 2 * longestMs) {
+  constructor(firstMs = 10_000, maxMs = 300_000, resetMs = 2 * maxMs) {
     this.#resetMs = resetMs;
     this.#firstMs = firstMs;
-    this.#longestMs = longestMs;
+    this.#maxMs = maxMs;
   }
 
   /** The remaining delay before a failure at `failedMs` may be retried; 0 if it may be retried now. */
@@ -30,10 +30,10 @@ export class BackOff {
   }
 
   /** Records a retry, which doubles the next delay. */
-  repeated(key: string, failedMs: number, nowMs: number): void {
+  recordRetry(key: string, failedMs: number, nowMs: number): void {
     const entry = this.#entries.get(key);
     const fresh = entry === undefined || failedMs - entry.updatedMs > this.#resetMs;
-    const delayMs = fresh ? this.#firstMs : nextBackoffMs(entry.delayMs, this.#longestMs);
+    const delayMs = fresh ? this.#firstMs : nextBackoffMs(entry.delayMs, this.#maxMs);
     this.#entries.set(key, { delayMs, updatedMs: nowMs });
   }
 

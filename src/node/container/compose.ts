@@ -52,9 +52,9 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
   const devices = [...(config.devices ?? [])];
   const mounts = config.mounts.flatMap((mount): Mount[] => {
     const { hostPath, containerPath } = mount;
-    const wanted = container.volumeMounts?.find(({ mountPath }) => mountPath === containerPath);
-    const volume = pod.spec.volumes?.find(({ name }) => name === wanted?.name);
-    if (volume === undefined || wanted?.subPath || wanted?.subPathExpr) return [mount];
+    const volumeMount = container.volumeMounts?.find(({ mountPath }) => mountPath === containerPath);
+    const volume = pod.spec.volumes?.find(({ name }) => name === volumeMount?.name);
+    if (volume === undefined || volumeMount?.subPath || volumeMount?.subPathExpr) return [mount];
     const permissions = settings.devices?.[containerPath];
     // Only a hostPath can be a device, so that Pod Security still controls access to devices.
     if (permissions !== undefined && volume.hostPath !== undefined) {
@@ -132,7 +132,7 @@ export function withImageProbes(spec: AnyContainer, { labels }: ObservedContaine
   try {
     const { command, ...timing } = HealthCheck.parse(JSON.parse(text));
     // Probes expand $(NAME), and read "$$" as "$".
-    const literal = command.map((word) => word.replaceAll(/\$(?=[$(])/g, () => "$$"));
+    const literal = command.map((argument) => argument.replaceAll(/\$(?=[$(])/g, () => "$$"));
     return { ...healthProbes(literal, timing, true), ...spec };
   } catch {
     // Containers inherit the labels of their image, which can be anything.

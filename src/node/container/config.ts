@@ -44,16 +44,16 @@ export function qualifiedNameOf(pod: Observed<Pod>, clusterDomain: string): stri
 }
 
 /** Linux's HOST_NAME_MAX. */
-const longestHostname = 64;
+const maxHostnameLength = 64;
 
-function shownHostname(pod: Observed<Pod>, clusterDomain: string): string {
+function kernelHostname(pod: Observed<Pod>, clusterDomain: string): string {
   const { setHostnameAsFQDN, hostnameOverride } = pod.spec;
-  const whole = setHostnameAsFQDN && !hostnameOverride ? qualifiedNameOf(pod, clusterDomain) : undefined;
-  if (whole !== undefined && whole.length > longestHostname)
+  const fqdn = setHostnameAsFQDN && !hostnameOverride ? qualifiedNameOf(pod, clusterDomain) : undefined;
+  if (fqdn !== undefined && fqdn.length > maxHostnameLength)
     throw new ConfigError(
-      `Failed to construct FQDN from pod hostname and cluster domain, FQDN ${whole} is too long (${longestHostname} characters is the max, ${whole.length} characters requested)`,
+      `Failed to construct FQDN from pod hostname and cluster domain, FQDN ${fqdn} is too long (${maxHostnameLength} characters is the max, ${fqdn.length} characters requested)`,
     );
-  return whole ?? hostnameOf(pod);
+  return fqdn ?? hostnameOf(pod);
 }
 
 export function sandboxConfig(
@@ -68,7 +68,7 @@ export function sandboxConfig(
   return {
     pod: identityOf(pod),
     attempt,
-    hostname: shownHostname(pod, clusterDomain),
+    hostname: kernelHostname(pod, clusterDomain),
     network: spec.hostNetwork ? "host" : "pod",
     hostPid: spec.hostPID ?? false,
     hostIpc: spec.hostIPC ?? false,
@@ -180,18 +180,18 @@ export interface ContainerConfigInput {
   readonly runtimeHandler?: string | undefined;
   readonly hasAppArmor: boolean;
   /** The ID of the container whose PID namespace this container joins. */
-  readonly processesOf?: string | undefined;
+  readonly pidNamespaceOf?: string | undefined;
 }
 
 /** Throws ConfigError if the pod's security context cannot be satisfied, for example runAsNonRoot with a root image. */
 export function containerConfig(input: ContainerConfigInput): ContainerConfig {
   const { pod, container } = input;
   const variables = new Map(input.env.map(({ name, value }) => [name, value]));
-  const words = (list: readonly string[] | undefined) => list?.map((word) => expand(word, variables));
-  const command = words(container.command);
-  const args = words(container.args);
+  const expandAll = (list: readonly string[] | undefined) => list?.map((argument) => expand(argument, variables));
+  const command = expandAll(container.command);
+  const args = expandAll(container.args);
   const verifiedUser = nonRootUser(pod, container, input.imageUser);
-  refuseUnenforced(input);
+  rejectUnenforceable(input);
   const { request, user } = resolveUser(input);
   const recursiveReadOnly = input.mounts.filter((mount) => mount.recursiveReadOnly).map((mount) => mount.containerPath);
   return {
@@ -212,7 +212,7 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
     tty: container.tty ?? false,
     resources: resourcesOf(container, pod, input.nodeMemoryBytes),
     security: securityOf(input, { ...verifiedUser, ...request }),
-    ...(input.processesOf === undefined ? {} : { processesOf: input.processesOf }),
+    ...(input.pidNamespaceOf === undefined ? {} : { pidNamespaceOf: input.pidNamespaceOf }),
     labels: {
       [graceLabel]: String(pod.spec.terminationGracePeriodSeconds ?? 30),
       ...resourcesLabel(container),
@@ -225,7 +225,7 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
  * Rejects settings that Docker would ignore. Each container is checked, because ephemeral containers are added after
  * admission.
  */
-function refuseUnenforced({ container, hasAppArmor }: ContainerConfigInput): void {
+function rejectUnenforceable({ container, hasAppArmor }: ContainerConfigInput): void {
   const { appArmorProfile, procMount, windowsOptions } = container.securityContext ?? {};
   if (!hasAppArmor && appArmorProfile !== undefined && appArmorProfile.type !== "Unconfined")
     throw new ConfigError("Cannot enforce AppArmor: AppArmor is not enabled on the host");

@@ -54,7 +54,7 @@ const environment = (container: Partial<Container>, from = sources()) =>
   Object.fromEntries(environmentOf({ name: "main", ...container }, from).map(({ name, value }) => [name, value]));
 
 describe("a container's environment", () => {
-  test("expands references to what was defined before, and nothing else", () => {
+  test("expands references only to variables that were defined earlier", () => {
     const variables = new Map([["A", "1"]]);
     expect(expandStrict("$(A)/$$(B)", variables)).toBe("1/$(B)");
     expect(() => expandStrict("$(A)/$(C)/$(B)", variables)).toThrow("missing value for B, C");
@@ -70,7 +70,7 @@ describe("a container's environment", () => {
     ).toEqual({ FIRST: "$(SECOND)", SECOND: "2", THIRD: "22" });
   });
 
-  test("takes ConfigMaps and Secrets whole or by key, later ones over earlier ones", () => {
+  test("imports all keys or single keys of ConfigMaps and Secrets, and later entries override earlier ones", () => {
     expect(
       environment({
         envFrom: [{ configMapRef: { name: "settings" } }, { prefix: "MY_", secretRef: { name: "keys" } }],
@@ -83,7 +83,7 @@ describe("a container's environment", () => {
     ).toEqual({ COLOUR: "red", SIZE: "9", MY_KEY: "hush", K: "hush" });
   });
 
-  test("says what it does not find", () => {
+  test("reports a missing object or key", () => {
     const key = (name: string, of: string) => () =>
       environment({ env: [{ name: "X", valueFrom: { configMapKeyRef: { name, key: of } } }] });
     expect(key("absent", "x")).toThrow('configmap "absent" not found');
@@ -91,7 +91,7 @@ describe("a container's environment", () => {
     expect(() => environment({ envFrom: [{ secretRef: { name: "absent" } }] })).toThrow('secret "absent" not found');
   });
 
-  test("knows the pod's fields and the container's resources", () => {
+  test("resolves downward API references to pod fields and container resources", () => {
     const field = (fieldPath: string) => ({ name: fieldPath, valueFrom: { fieldRef: { fieldPath } } });
     expect(
       environment({
@@ -117,7 +117,7 @@ describe("a container's environment", () => {
     });
   });
 
-  test("names the Services that the pod is told of", () => {
+  test("has variables for each Service with a cluster IP", () => {
     const services = [service("my-web", "10.43.0.9"), service("headless", "None")];
     const found = environment({}, sources({ services }));
     expect(found).toMatchObject({
@@ -132,13 +132,13 @@ describe("a container's environment", () => {
   });
 });
 
-describe("a volume out of the API", () => {
+describe("a volume with content from the API", () => {
   const text = (files: ReturnType<typeof volumeFiles>) =>
     Object.fromEntries(
       (files ?? []).map(({ path, content, mode }) => [path, `${Buffer.from(content)} ${mode.toString(8)}`]),
     );
 
-  test("holds keys as files, all of them or the ones that are named", () => {
+  test("has a file for every key, or only for the listed items", () => {
     expect(text(volumeFiles({ name: "v", configMap: { name: "settings" } }, sources()))).toEqual({
       COLOUR: "blue 644",
       SIZE: "9 644",
@@ -153,19 +153,19 @@ describe("a volume out of the API", () => {
     });
   });
 
-  test("is readable for the pod's group, whatever its modes say of the owner", () => {
+  test("is readable by the pod's fsGroup, even if its mode allows only the owner", () => {
     const pod = podOf({ securityContext: { fsGroup: 2000 } });
     const volume = { name: "v", secret: { secretName: "keys", defaultMode: 0o400 } };
     expect(text(volumeFiles(volume, sources({ pod })))).toEqual({ KEY: "hush 440" });
   });
 
-  test("holds a token of the pod's ServiceAccount, which is for its only user and its group where it has them", () => {
+  test("restricts the service account token to the pod's fsGroup, or to the user that all containers run as", () => {
     const projected = { sources: [{ serviceAccountToken: { path: "token", audience: "vault" } }] };
     const files = (pod: Observed<Pod>) => text(volumeFiles({ name: "v", projected }, sources({ pod })));
     expect(files(podOf())).toEqual({ token: "token for vault 644" });
     expect(files(podOf({ securityContext: { fsGroup: 2000 } }))).toEqual({ token: "token for vault 640" });
     const owner = (pod: Observed<Pod>) => volumeFiles({ name: "v", projected }, sources({ pod }))?.[0]?.owner;
-    const as = (...users: (number | undefined)[]) =>
+    const podWithUsers = (...users: (number | undefined)[]) =>
       podOf({
         containers: users.map((runAsUser, at) => ({
           name: `c${at}`,
@@ -173,12 +173,15 @@ describe("a volume out of the API", () => {
           ...(runAsUser === undefined ? {} : { securityContext: { runAsUser } }),
         })),
       });
-    expect([files(as(1000, 1000)), owner(as(1000, 1000))]).toEqual([{ token: "token for vault 600" }, 1000]);
-    for (const pod of [as(1000, 1001), as(1000, undefined)])
+    expect([files(podWithUsers(1000, 1000)), owner(podWithUsers(1000, 1000))]).toEqual([
+      { token: "token for vault 600" },
+      1000,
+    ]);
+    for (const pod of [podWithUsers(1000, 1001), podWithUsers(1000, undefined)])
       expect([files(pod), owner(pod)]).toEqual([{ token: "token for vault 644" }, undefined]);
   });
 
-  test("says which object or key is missing", () => {
+  test("reports which object or key is missing", () => {
     expect(() => volumeFiles({ name: "v", configMap: { name: "absent" } }, sources())).toThrow(
       'configmap "absent" not found',
     );
@@ -190,7 +193,7 @@ describe("a volume out of the API", () => {
   });
 });
 
-describe("a pod's names", () => {
+describe("a pod's DNS configuration", () => {
   const settings = { clusterDns: "10.43.0.10", clusterDomain: "cluster.local" };
   const node = "nameserver 192.0.2.53\nsearch example.com.\noptions timeout:2\n";
   const resolver = (spec: Partial<PodSpec> = {}) => resolvConf(podOf(spec), settings, node);
@@ -200,7 +203,7 @@ describe("a pod's names", () => {
     ["domain .", ""],
     ["search old.example\nsearch .\r", ""],
     ["search a.example . b.example. # from DHCP", " a.example b.example"],
-  ])("leave out the root domain of the host's %j", (line, domains) => {
+  ])("omits the root domain from the host's %j", (line, domains) => {
     const searchLine = (spec: Partial<PodSpec>) =>
       /^search(.*)$/m.exec(resolvConf(podOf(spec), settings, `nameserver 192.0.2.53\n${line}\n`).text)?.[1] ?? "";
     expect(searchLine({})).toBe(` default.svc.cluster.local svc.cluster.local cluster.local${domains}`);
@@ -208,61 +211,61 @@ describe("a pod's names", () => {
     expect(searchLine({ dnsPolicy: "None", dnsConfig: { searches: ["."] } })).toBe(" .");
   });
 
-  test("are asked of the cluster's DNS, unless the pod wants the node's, or its own alone", () => {
-    const ofCluster =
+  test("uses the cluster DNS, unless dnsPolicy selects the node's resolver or only dnsConfig", () => {
+    const clusterConf =
       "search default.svc.cluster.local svc.cluster.local cluster.local example.com\nnameserver 10.43.0.10\n";
-    const ofNode = "search example.com\nnameserver 192.0.2.53\noptions timeout:2\n";
-    expect(resolver().text).toBe(`${ofCluster}options ndots:5\n`);
-    expect(resolver({ hostNetwork: true, dnsPolicy: "ClusterFirstWithHostNet" }).text).toStartWith(ofCluster);
-    expect(resolver({ hostNetwork: true }).text).toBe(ofNode);
-    expect(resolver({ dnsPolicy: "Default" }).text).toBe(ofNode);
+    const nodeConf = "search example.com\nnameserver 192.0.2.53\noptions timeout:2\n";
+    expect(resolver().text).toBe(`${clusterConf}options ndots:5\n`);
+    expect(resolver({ hostNetwork: true, dnsPolicy: "ClusterFirstWithHostNet" }).text).toStartWith(clusterConf);
+    expect(resolver({ hostNetwork: true }).text).toBe(nodeConf);
+    expect(resolver({ dnsPolicy: "Default" }).text).toBe(nodeConf);
     const own = { nameservers: ["192.0.2.1"], searches: ["own"], options: [{ name: "ndots", value: "2" }] };
     expect(resolver({ dnsPolicy: "None", dnsConfig: own }).text).toBe(
       "search own\nnameserver 192.0.2.1\noptions ndots:2\n",
     );
     expect(resolver({ dnsConfig: own }).text).toBe(
-      `${ofCluster.replace("example.com", "example.com own")}nameserver 192.0.2.1\noptions ndots:2\n`,
+      `${clusterConf.replace("example.com", "example.com own")}nameserver 192.0.2.1\noptions ndots:2\n`,
     );
   });
 
-  test("are asked of the cluster's DNS where the node's own server listens for the node alone", () => {
+  test("falls back to the cluster DNS if the node's nameserver is on the loopback address", () => {
     const servers = (spec: Partial<PodSpec>) =>
       resolvConf(podOf(spec), settings, "nameserver 127.0.0.1\n").text.replace("nameserver ", "").trim();
     expect(servers({ dnsPolicy: "Default" })).toBe("10.43.0.10");
     expect(servers({ hostNetwork: true })).toBe("127.0.0.1");
   });
 
-  test("are looked for by no more servers and in no more domains than resolvers take, and an event says so", () => {
+  test("is truncated to the resolver's limits for nameservers and search domains, with a warning", () => {
     const four = resolver({ dnsConfig: { nameservers: ["192.0.2.1", "192.0.2.2", "192.0.2.3"] } });
     expect(four.text.match(/nameserver .*/g)).toEqual([
       "nameserver 10.43.0.10",
       "nameserver 192.0.2.1",
       "nameserver 192.0.2.2",
     ]);
-    expect(four.complaints).toEqual([
+    expect(four.warnings).toEqual([
       "Nameserver limits were exceeded, some nameservers have been omitted, the applied nameserver line is: 10.43.0.10 192.0.2.1 192.0.2.2",
     ]);
     const searches = (length: number) => Array.from({ length: 32 }, (_, n) => `${"s".repeat(length)}${n}.example`);
     const many = resolver({ dnsConfig: { searches: searches(1) } });
     expect(many.text.split("\n")[0]?.split(" ")).toHaveLength(1 + 32);
-    expect(many.complaints).toEqual([expect.stringMatching(/^Search Line limits were exceeded, .* s27.example$/)]);
+    expect(many.warnings).toEqual([expect.stringMatching(/^Search Line limits were exceeded, .* s27.example$/)]);
     const long = resolver({ dnsConfig: { searches: searches(60) } });
     expect(long.text.split("\n")[0]?.length).toBeLessThan(2048 + 8);
-    expect(resolver({ dnsConfig: { searches: ["s".repeat(254)] } }).complaints).toHaveLength(1);
-    expect(resolver().complaints).toEqual([]);
+    expect(resolver({ dnsConfig: { searches: ["s".repeat(254)] } }).warnings).toHaveLength(1);
+    expect(resolver().warnings).toEqual([]);
   });
 
-  test("say the whole name where the pod asks for it, if Linux takes it", () => {
+  test("uses the FQDN as the hostname if setHostnameAsFQDN is set, and rejects one that is too long", () => {
     const hostname = (spec: Partial<PodSpec>) => sandboxConfig(podOf(spec), 0, undefined, "cluster.local").hostname;
-    const whole = { subdomain: "boats", setHostnameAsFQDN: true };
-    expect(hostname(whole)).toBe("web.boats.default.svc.cluster.local");
-    expect(hostname({ ...whole, hostnameOverride: "own.example.com" })).toBe("own.example.com");
+    const withFqdn = { subdomain: "boats", setHostnameAsFQDN: true };
+    expect(hostname(withFqdn)).toBe("web.boats.default.svc.cluster.local");
+    expect(hostname({ ...withFqdn, hostnameOverride: "own.example.com" })).toBe("own.example.com");
     expect(hostname({ subdomain: "boats" })).toBe("web");
     expect(hostname({ setHostnameAsFQDN: true })).toBe("web");
-    expect(() => hostname({ ...whole, subdomain: "a".repeat(40) })).toThrow("is too long (64 characters is the max");
+    expect(() => hostname({ ...withFqdn, subdomain: "a".repeat(40) })).toThrow("is too long (64 characters is the max");
   });
 
-  test("are in /etc/hosts with the pod's address", () => {
+  test("lists the pod's names and IP in /etc/hosts", () => {
     const hosts = hostsFile(podOf({ hostname: "a", subdomain: "b" }), "10.42.0.2", "", "cluster.local");
     expect(hosts).toContain("10.42.0.2\ta.b.default.svc.cluster.local\ta\n");
     expect(hostsFile(podOf({ hostNetwork: true }), "192.0.2.7", "127.0.0.1 localhost\n", "cluster.local")).toContain(

@@ -63,8 +63,8 @@ const decodeBase64 = (text: string) => Buffer.from(text, "base64").toString("utf
 
 /** Replaces $(NAME) with its value. $$(NAME) is an escape for $(NAME), and undefined names are left unchanged. */
 export function expand(text: string, variables: ReadonlyMap<string, string>): string {
-  return text.replace(/\$\$|\$\(([^)]*)\)/g, (whole, name: string | undefined) =>
-    name === undefined ? "$" : (variables.get(name) ?? whole),
+  return text.replace(/\$\$|\$\(([^)]*)\)/g, (match, name: string | undefined) =>
+    name === undefined ? "$" : (variables.get(name) ?? match),
   );
 }
 
@@ -198,12 +198,12 @@ export function resourceOf(
 ): string {
   const [kind, name = ""] = resource.split(".");
   const set = kind === "limits" ? container.resources?.limits?.[name] : container.resources?.requests?.[name];
-  const whole: Readonly<Record<string, Quantity>> = {
+  const nodeAllocatable: Readonly<Record<string, Quantity>> = {
     cpu: { nanos: BigInt(allocatable.cpuMillis) * 1_000_000n, format: "DecimalSI" },
     memory: quantityOf(allocatable.memoryBytes),
     "ephemeral-storage": quantityOf(allocatable.storageBytes),
   };
-  const unset = kind === "limits" && !name.startsWith("hugepages-") ? whole[name] : quantityOf(0);
+  const unset = kind === "limits" && !name.startsWith("hugepages-") ? nodeAllocatable[name] : quantityOf(0);
   const quantity = set === undefined ? unset : parseQuantity(set);
   if (quantity === undefined || (kind !== "limits" && kind !== "requests"))
     throw new ConfigError(`unsupported container resource: ${resource}`);

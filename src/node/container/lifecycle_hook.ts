@@ -13,11 +13,11 @@ export async function runHook(
   container: AnyContainer,
   containerId: string,
   podIp: string,
-  limitMs: number,
+  timeoutMs: number,
 ): Promise<{ readonly ok: boolean; readonly message: string }> {
   if (hook.sleep) {
-    await sleep(context.clock, Math.min(Number(hook.sleep.seconds) * 1000, limitMs));
+    await sleep(context.clock, Math.min(Number(hook.sleep.seconds) * 1000, timeoutMs));
     return { ok: true, message: "" };
   }
-  return runHandler(context.probeEffects, hook, { container, containerId, podIp }, limitMs);
+  return runHandler(context.probeEffects, hook, { container, containerId, podIp }, timeoutMs);
 }

@@ -22,38 +22,38 @@ const link = (id: string) => `/var/log/containers/web-1_shop_app-${id}.log`;
 
 /** Resolves symlinks like stat(2): `kindOf` returns undefined for a dangling symlink. */
 class LinkedFiles extends SimPodFiles {
-  readonly engine = new Set<string>();
+  readonly dockerFiles = new Set<string>();
   override async kindOf(path: string): Promise<"file" | "directory" | undefined> {
     const target = this.files.get(path);
     if (target === undefined) return this.directories.has(path) ? "directory" : undefined;
     const next = new TextDecoder().decode(target.content);
-    return next.startsWith("/engine/") ? (this.engine.has(next) ? "file" : undefined) : this.kindOf(next);
+    return next.startsWith("/docker/") ? (this.dockerFiles.has(next) ? "file" : undefined) : this.kindOf(next);
   }
 }
 
-test("each instance of a container has its log where agents look, until the engine has removed it", async () => {
+test("each container instance has log symlinks under /var/log until Docker removes it", async () => {
   const files = new LinkedFiles();
-  const links = new LogLinks(files, async () => "/engine", silentLog);
-  await links.follow("u1", [container("a", 0)]);
+  const links = new LogLinks(files, async () => "/docker", silentLog);
+  await links.update("u1", [container("a", 0)]);
   expect([...files.files.keys()]).toEqual([`${pod}/app/0.log`, link("a")]);
   expect(new TextDecoder().decode(files.files.get(`${pod}/app/0.log`)?.content)).toBe(
-    "/engine/containers/a/a-json.log",
+    "/docker/containers/a/a-json.log",
   );
-  await links.follow("u1", [container("a", 0), { ...container("b", 1), state: "created" }]);
+  await links.update("u1", [container("a", 0), { ...container("b", 1), state: "created" }]);
   expect(files.files.size).toBe(2);
-  await links.follow("u1", [container("b", 1)]);
+  await links.update("u1", [container("b", 1)]);
   expect([...files.files.keys()]).toEqual([`${pod}/app/1.log`, link("b")]);
-  await links.follow("u1", []);
+  await links.update("u1", []);
   expect(files.files.size).toBe(0);
   expect(files.directories.has(pod)).toBe(false);
 });
 
-test("links that lead nowhere are taken away, others stay", async () => {
+test("only dangling symlinks are removed", async () => {
   const files = new LinkedFiles();
-  const links = new LogLinks(files, async () => "/engine", silentLog);
-  await links.follow("u1", [container("a", 0)]);
-  await links.follow("u2", [{ ...container("b", 0), pod: { namespace: "shop", name: "web-2", uid: "u2" } }]);
-  files.engine.add("/engine/containers/a/a-json.log");
+  const links = new LogLinks(files, async () => "/docker", silentLog);
+  await links.update("u1", [container("a", 0)]);
+  await links.update("u2", [{ ...container("b", 0), pod: { namespace: "shop", name: "web-2", uid: "u2" } }]);
+  files.dockerFiles.add("/docker/containers/a/a-json.log");
   await removeBrokenLogLinks(files);
   expect([...files.files.keys()]).toEqual([`${pod}/app/0.log`, link("a")]);
   expect(await files.list("/var/log/pods")).toEqual(["shop_web-1_u1"]);

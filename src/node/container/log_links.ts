@@ -31,7 +31,7 @@ export class LogLinks {
   readonly #log: Log;
   readonly #dockerRootDir: () => Promise<string | undefined>;
   /** The symlinks that were created, by pod UID. */
-  readonly #made = new Map<string, ReadonlyMap<string, string>>();
+  readonly #created = new Map<string, ReadonlyMap<string, string>>();
   #last: Promise<void> = Promise.resolve();
 
   constructor(files: LinkFiles, dockerRootDir: () => Promise<string | undefined>, log: Log) {
@@ -41,25 +41,25 @@ export class LogLinks {
   }
 
   /** Updates the pod's symlinks. Calls run in order. Never rejects, because a failure must not block the pod. */
-  follow(podUid: string, containers: readonly ObservedContainer[]): Promise<void> {
+  update(podUid: string, containers: readonly ObservedContainer[]): Promise<void> {
     this.#last = this.#last
-      .then(() => this.#settle(podUid, containers))
+      .then(() => this.#sync(podUid, containers))
       .catch((error: unknown) =>
         this.#log.warn("cannot create the symlinks to a pod's logs", { podUid, error: describeError(error) }),
       );
     return this.#last;
   }
 
-  async #settle(podUid: string, containers: readonly ObservedContainer[]): Promise<void> {
+  async #sync(podUid: string, containers: readonly ObservedContainer[]): Promise<void> {
     const dockerRootDir = await this.#dockerRootDir();
     if (dockerRootDir === undefined) return;
-    const before = this.#made.get(podUid) ?? new Map<string, string>();
+    const before = this.#created.get(podUid) ?? new Map<string, string>();
     const wanted = logLinks(containers, dockerRootDir);
     for (const [path, target] of wanted) if (before.get(path) !== target) await this.#files.link(path, target);
     for (const path of before.keys()) if (!wanted.has(path)) await this.#files.removeTree(path);
-    if (wanted.size > 0) this.#made.set(podUid, wanted);
+    if (wanted.size > 0) this.#created.set(podUid, wanted);
     else {
-      this.#made.delete(podUid);
+      this.#created.delete(podUid);
       const [any] = before.keys();
       if (any?.startsWith(`${podsDir}/`)) await this.#files.removeTree(any.split("/").slice(0, 5).join("/"));
     }

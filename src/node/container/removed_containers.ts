@@ -24,27 +24,27 @@ export function withRemovedContainers(pod: Observed<Pod>, observed: PodObservati
   const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = pod.status;
   const statuses = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
   const present = new Set(observed.containers.map(({ name }) => name));
-  const vanished = statuses.flatMap((status) => {
+  const removed = statuses.flatMap((status) => {
     if (present.has(status.name)) return [];
-    const one = vanishedOf(pod, status, observed);
+    const one = removedInstance(pod, status, observed);
     return one ? [one] : [];
   });
-  return vanished.length === 0 ? observed : { ...observed, containers: [...observed.containers, ...vanished] };
+  return removed.length === 0 ? observed : { ...observed, containers: [...observed.containers, ...removed] };
 }
 
-function vanishedOf(
+function removedInstance(
   pod: Observed<Pod>,
   status: DeepReadonly<ContainerStatus>,
   observed: PodObservation,
 ): ObservedContainer | undefined {
   const { running, waiting } = status.state ?? {};
   // A container that is waiting to restart has its last exit in `lastState`.
-  const ended = status.state?.terminated ?? (waiting ? status.lastState?.terminated : undefined);
-  const id = ended?.containerID ?? status.containerID;
-  if (!id?.startsWith(prefix) || (!running && !ended)) return undefined;
-  const startedAtMs = timeMs(running?.startedAt ?? ended?.startedAt) ?? 0;
-  const lost = ended === undefined || ended.reason === lostReason;
-  const error = lost ? lostMessage : ended.reason === "ContainerCannotRun" ? (ended.message ?? "") : "";
+  const terminated = status.state?.terminated ?? (waiting ? status.lastState?.terminated : undefined);
+  const id = terminated?.containerID ?? status.containerID;
+  if (!id?.startsWith(prefix) || (!running && !terminated)) return undefined;
+  const startedAtMs = timeMs(running?.startedAt ?? terminated?.startedAt) ?? 0;
+  const lost = terminated === undefined || terminated.reason === lostReason;
+  const error = lost ? lostMessage : terminated.reason === "ContainerCannotRun" ? (terminated.message ?? "") : "";
   const sandbox = runningSandbox(observed);
   return {
     id: id.slice(prefix.length),
@@ -56,13 +56,13 @@ function vanishedOf(
     state: "exited",
     image: status.image,
     imageId: status.imageID.startsWith(prefix) ? status.imageID.slice(prefix.length) : status.imageID,
-    exitCode: ended?.exitCode ?? lostExitCode,
-    oomKilled: ended?.reason === "OOMKilled",
+    exitCode: terminated?.exitCode ?? lostExitCode,
+    oomKilled: terminated?.reason === "OOMKilled",
     ...(lost ? { lost } : {}),
     ...(error ? { error } : {}),
     createdAtMs: startedAtMs,
     startedAtMs,
-    finishedAtMs: timeMs(ended?.finishedAt) ?? startedAtMs,
+    finishedAtMs: timeMs(terminated?.finishedAt) ?? startedAtMs,
     labels: {},
   };
 }

@@ -11,50 +11,50 @@ import { type ObservedContainer, RuntimeError } from "./runtime.ts";
  * The delay before a rejected resize is retried. The container's memory usage may have fallen below the new limit by
  * then.
  */
-const pauseMs = 10_000;
+const retryMs = 10_000;
 
 export class ContainerResizes {
   readonly #podContext: PodContext;
   /**
    * The resources of resized containers, by container ID. After a kubelet restart, they are read from the pod's status.
    */
-  readonly #given = new Map<string, Resources>();
-  #refusal: string | undefined;
+  readonly #applied = new Map<string, Resources>();
+  #errorMessage: string | undefined;
 
   constructor(podContext: PodContext) {
     this.#podContext = podContext;
     const { containerStatuses = [], initContainerStatuses = [] } = podContext.pod?.status ?? {};
     for (const { containerID, resources } of [...containerStatuses, ...initContainerStatuses])
-      if (containerID && resources) this.#given.set(containerID.replace("docker://", ""), resources);
+      if (containerID && resources) this.#applied.set(containerID.replace("docker://", ""), resources);
   }
 
-  given(container: ObservedContainer): Resources {
-    return this.#given.get(container.id) ?? createdWith(container);
+  applied(container: ObservedContainer): Resources {
+    return this.#applied.get(container.id) ?? createdWith(container);
   }
 
   /** Docker's error message, if it rejected the last resize. */
-  get refusal(): string | undefined {
-    return this.#refusal;
+  get errorMessage(): string | undefined {
+    return this.#errorMessage;
   }
 
   forget(containerId: string): void {
-    this.#given.delete(containerId);
+    this.#applied.delete(containerId);
   }
 
   /** Resolves to the retry delay in milliseconds if Docker rejected a resize. */
   async apply(pod: Observed<Pod>, resizes: readonly ContainerResize[]): Promise<number | undefined> {
     const { runtime, hostInfo } = this.#podContext.context;
-    let refusal: string | undefined;
+    let errorMessage: string | undefined;
     for (const { id, container } of resizes)
       try {
         await runtime.updateContainer(id, resourcesOf(container, pod, hostInfo.memoryBytes));
-        this.#given.set(id, container.resources ?? {});
+        this.#applied.set(id, container.resources ?? {});
       } catch (error) {
         if (!(error instanceof RuntimeError) || error.code === "Unavailable") throw error;
-        refusal = error.message;
+        errorMessage = error.message;
       }
     // Set only after the attempt, so that the pod's status does not flap with each retry.
-    this.#refusal = refusal;
-    return refusal === undefined ? undefined : pauseMs;
+    this.#errorMessage = errorMessage;
+    return errorMessage === undefined ? undefined : retryMs;
   }
 }

@@ -63,7 +63,7 @@ export interface ContainerRuntime {
   imageAccounts(imageId: string): Promise<ImageAccounts>;
   /** Writes the files of an image that is present into an empty directory, and syncs them to disk. */
   unpackImage(imageId: string, directory: string, signal: AbortSignal): Promise<void>;
-  pullImage(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void>;
+  pullImage(image: string, signal?: AbortSignal, credentials?: RegistryCredentials): Promise<void>;
   /** Exports the tagged image as an archive for `loadImage`. Reading the archive fails if it is incomplete. */
   saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
   /** Rejects with InvalidArgument, and changes no tag, if the archive is incomplete or for another architecture. */
@@ -176,7 +176,7 @@ export interface ContainerConfig {
   readonly resources: ContainerResources;
   readonly security: ContainerSecurity;
   /** The ID of the container whose PID namespace this container joins. */
-  readonly processesOf?: string;
+  readonly pidNamespaceOf?: string;
   /** State that a restarted kubelet needs, such as the grace period and the applied settings. */
   readonly labels: Readonly<Record<string, string>>;
 }

@@ -21,7 +21,7 @@ export interface Programs {
   /** Ignores SIGTERM, and runs until it receives SIGKILL. */
   readonly ignoresSigterm: readonly string[];
   /** Writes `out` to standard output and `err` to standard error, then exits with `code`. */
-  tell(out: string, err: string, code: number): readonly string[];
+  printAndExit(out: string, err: string, code: number): readonly string[];
   /** Copies standard input to standard output until EOF. */
   readonly copy: readonly string[];
   /** A command that does not exist. */
@@ -31,7 +31,7 @@ export interface Programs {
 export interface RuntimeUnderTest {
   readonly runtime: ContainerRuntime;
   /** A runtime for a different cluster on the same Docker daemon. */
-  readonly stranger: ContainerRuntime;
+  readonly otherCluster: ContainerRuntime;
   readonly programs: Programs;
   /** Returns a pod UID that is unique in this test run. */
   newUid(): string;
@@ -56,19 +56,19 @@ async function codeOf(promise: Promise<unknown>): Promise<RuntimeErrorCode | "no
   }
 }
 
-export function containerRuntimeContract(name: string, make: () => Promise<RuntimeUnderTest>): void {
-  describe(`${name} keeps the contract of a container runtime`, () => {
-    let under: RuntimeUnderTest;
+export function containerRuntimeContract(name: string, create: () => Promise<RuntimeUnderTest>): void {
+  describe(`${name} satisfies the ContainerRuntime contract`, () => {
+    let subject: RuntimeUnderTest;
     let pod: { namespace: string; name: string; uid: string };
 
     beforeEach(async () => {
-      under = await make();
-      pod = { namespace: "default", name: "web", uid: under.newUid() };
+      subject = await create();
+      pod = { namespace: "default", name: "web", uid: subject.newUid() };
     });
     afterEach(async () => {
-      const { sandboxes, containers } = await under.runtime.list();
-      await Promise.all(containers.map(({ id }) => under.runtime.removeContainer(id)));
-      await Promise.all(sandboxes.map(({ id }) => under.runtime.removePodSandbox(id)));
+      const { sandboxes, containers } = await subject.runtime.list();
+      await Promise.all(containers.map(({ id }) => subject.runtime.removeContainer(id)));
+      await Promise.all(sandboxes.map(({ id }) => subject.runtime.removePodSandbox(id)));
     });
 
     const sandboxConfig = (changes: Partial<SandboxConfig> = {}): SandboxConfig => ({
@@ -88,8 +88,8 @@ export function containerRuntimeContract(name: string, make: () => Promise<Runti
       pod,
       name: "main",
       attempt: 0,
-      image: under.programs.image,
-      command: under.programs.forever,
+      image: subject.programs.image,
+      command: subject.programs.forever,
       env: [{ name: "GREETING", value: "ahoy" }],
       mounts: [],
       stdin: false,
@@ -111,33 +111,33 @@ export function containerRuntimeContract(name: string, make: () => Promise<Runti
     });
 
     async function startPod(changes: Partial<ContainerConfig> = {}): Promise<{ sandboxId: string; id: string }> {
-      const sandboxId = await under.runtime.createPodSandbox(sandboxConfig());
+      const sandboxId = await subject.runtime.createPodSandbox(sandboxConfig());
       const [, id] = await Promise.all([
-        under.runtime.startPodSandbox(sandboxId),
-        under.runtime.createContainer(sandboxId, containerConfig(changes)),
+        subject.runtime.startPodSandbox(sandboxId),
+        subject.runtime.createContainer(sandboxId, containerConfig(changes)),
       ]);
-      await under.runtime.startContainer(id);
+      await subject.runtime.startContainer(id);
       return { sandboxId, id };
     }
 
     test("finds the file system of the images, and a running container's writable layer", async () => {
       const { id } = await startPod();
-      await under.runtime.list();
-      expect(await under.runtime.imageDirectory()).toStartWith("/");
-      expect(await under.runtime.writableLayer(id)).toEqual({ directory: expect.stringMatching(/^\//) });
+      await subject.runtime.list();
+      expect(await subject.runtime.imageDirectory()).toStartWith("/");
+      expect(await subject.runtime.writableLayer(id)).toEqual({ directory: expect.stringMatching(/^\//) });
     });
 
     /** Lists the containers after each runtime event until the container satisfies the predicate. */
-    async function containerThat(
+    async function waitForContainer(
       id: string,
-      wanted: (container: ObservedContainer) => boolean,
+      matches: (container: ObservedContainer) => boolean,
     ): Promise<ObservedContainer> {
       const listening = new AbortController();
       try {
-        for await (const _ of under.runtime.events(listening.signal)) {
-          const { containers } = await under.runtime.list();
+        for await (const _ of subject.runtime.events(listening.signal)) {
+          const { containers } = await subject.runtime.list();
           const found = containers.find((container) => container.id === id);
-          if (found && wanted(found)) return found;
+          if (found && matches(found)) return found;
         }
       } finally {
         listening.abort();
@@ -145,109 +145,109 @@ export function containerRuntimeContract(name: string, make: () => Promise<Runti
       throw new Error("the events ended");
     }
 
-    test("a list of some pods has their containers and no others", async () => {
-      const sandboxId = await under.runtime.createPodSandbox(sandboxConfig());
-      const id = await under.runtime.createContainer(sandboxId, containerConfig());
-      const other = { ...pod, name: "other", uid: under.newUid() };
-      const otherId = await under.runtime.createPodSandbox(sandboxConfig({ pod: other }));
+    test("a list filtered by pod UID has only the containers of those pods", async () => {
+      const sandboxId = await subject.runtime.createPodSandbox(sandboxConfig());
+      const id = await subject.runtime.createContainer(sandboxId, containerConfig());
+      const other = { ...pod, name: "other", uid: subject.newUid() };
+      const otherId = await subject.runtime.createPodSandbox(sandboxConfig({ pod: other }));
       const ids = async (...podUids: string[]) => {
-        const { sandboxes, containers } = await under.runtime.list(podUids);
+        const { sandboxes, containers } = await subject.runtime.list(podUids);
         return [...sandboxes, ...containers].map((one) => one.id).sort();
       };
       expect(await ids(pod.uid)).toEqual([sandboxId, id].sort());
       expect(await ids(other.uid, pod.uid)).toEqual([sandboxId, id, otherId].sort());
-      expect(await ids(under.newUid())).toEqual([]);
+      expect(await ids(subject.newUid())).toEqual([]);
     });
 
-    test("a ping is answered", async () => {
-      expect(await under.runtime.ping()).toBeUndefined();
+    test("ping resolves", async () => {
+      expect(await subject.runtime.ping()).toBeUndefined();
     });
 
     test("a pod runs: its containers are created while its sandbox starts", async () => {
       const { sandboxId, id } = await startPod();
-      const { sandboxes, containers } = await under.runtime.list();
+      const { sandboxes, containers } = await subject.runtime.list();
       const [sandbox] = sandboxes;
       expect(sandbox).toMatchObject({ id: sandboxId, pod, attempt: 0, state: "running", podAddress: "10.42.0.7/24" });
       expect(sandbox?.pid).toBeGreaterThan(1);
       expect(sandbox?.labels["example.com/kept"]).toBe("yes");
       const [container] = containers;
       expect(container).toMatchObject({ id, sandboxId, pod, name: "main", attempt: 0, state: "running" });
-      expect(container?.image).toBe(under.programs.image);
+      expect(container?.image).toBe(subject.programs.image);
       expect(container?.imageId).toMatch(/^sha256:/);
       expect(container?.labels["example.com/hash"]).toBe("1");
       expect(container?.startedAtMs).toBeGreaterThanOrEqual(container?.createdAtMs ?? Number.POSITIVE_INFINITY);
     });
 
-    test("create gives the existing one of the same name, running or not", async () => {
+    test("create returns the existing container with the same name, running or not", async () => {
       const { sandboxId, id } = await startPod();
-      expect(await under.runtime.createPodSandbox(sandboxConfig())).toBe(sandboxId);
-      expect(await under.runtime.createContainer(sandboxId, containerConfig())).toBe(id);
-      const next = await under.runtime.createContainer(sandboxId, containerConfig({ attempt: 1 }));
+      expect(await subject.runtime.createPodSandbox(sandboxConfig())).toBe(sandboxId);
+      expect(await subject.runtime.createContainer(sandboxId, containerConfig())).toBe(id);
+      const next = await subject.runtime.createContainer(sandboxId, containerConfig({ attempt: 1 }));
       expect(next).not.toBe(id);
     });
 
-    test("create replaces one of the same name with another address, or in another sandbox", async () => {
-      const before = await under.runtime.createPodSandbox(sandboxConfig());
-      const joined = await under.runtime.createContainer(before, containerConfig());
-      const after = await under.runtime.createPodSandbox(sandboxConfig({ podAddress: "10.42.0.8/24" }));
+    test("create replaces a container with the same name if its IP or sandbox differs", async () => {
+      const before = await subject.runtime.createPodSandbox(sandboxConfig());
+      const joined = await subject.runtime.createContainer(before, containerConfig());
+      const after = await subject.runtime.createPodSandbox(sandboxConfig({ podAddress: "10.42.0.8/24" }));
       expect(after).not.toBe(before);
-      const moved = await under.runtime.createContainer(after, containerConfig());
+      const moved = await subject.runtime.createContainer(after, containerConfig());
       expect(moved).not.toBe(joined);
-      const { sandboxes, containers } = await under.runtime.list();
+      const { sandboxes, containers } = await subject.runtime.list();
       expect(sandboxes).toMatchObject([{ id: after, podAddress: "10.42.0.8/24" }]);
       expect(containers).toMatchObject([{ id: moved, sandboxId: after }]);
     });
 
-    test("a container that ends keeps its exit code and its output, by stream", async () => {
-      const { id } = await startPod({ command: under.programs.tell("to out", "to err", 3) });
-      const ended = await containerThat(id, (container) => container.state === "exited");
-      expect(ended).toMatchObject({ exitCode: 3, oomKilled: false });
-      expect(ended.finishedAtMs).toBeGreaterThanOrEqual(ended.startedAtMs ?? Number.POSITIVE_INFINITY);
+    test("an exited container retains its exit code, stdout and stderr", async () => {
+      const { id } = await startPod({ command: subject.programs.printAndExit("to out", "to err", 3) });
+      const exited = await waitForContainer(id, (container) => container.state === "exited");
+      expect(exited).toMatchObject({ exitCode: 3, oomKilled: false });
+      expect(exited.finishedAtMs).toBeGreaterThanOrEqual(exited.startedAtMs ?? Number.POSITIVE_INFINITY);
       const options = { follow: false, timestamps: false, stdout: true, stderr: true };
-      const chunks = await collect(await under.runtime.logs(id, options, new AbortController().signal));
+      const chunks = await collect(await subject.runtime.logs(id, options, new AbortController().signal));
       expect(decode(chunks, "stdout")).toBe("to out\n");
       expect(decode(chunks, "stderr")).toBe("to err\n");
       const onlyErr = await collect(
-        await under.runtime.logs(id, { ...options, stdout: false }, new AbortController().signal),
+        await subject.runtime.logs(id, { ...options, stdout: false }, new AbortController().signal),
       );
       expect(decode(onlyErr, "stdout")).toBe("");
       expect(decode(onlyErr, "stderr")).toBe("to err\n");
     });
 
-    test("followed logs end when the container does, and when the reader lets go", async () => {
+    test("a followed log stream ends when the container exits or the reader aborts", async () => {
       const options = { follow: true, timestamps: false, stdout: true, stderr: true };
       const { sandboxId, id } = await startPod();
-      const ends = collect(await under.runtime.logs(id, options, new AbortController().signal));
-      const letGo = new AbortController();
-      const cut = collect(await under.runtime.logs(id, options, letGo.signal));
-      letGo.abort();
+      const ends = collect(await subject.runtime.logs(id, options, new AbortController().signal));
+      const reader = new AbortController();
+      const cut = collect(await subject.runtime.logs(id, options, reader.signal));
+      reader.abort();
       expect(await cut).toEqual([]);
-      await under.runtime.stopContainer(id, 5);
+      await subject.runtime.stopContainer(id, 5);
       expect(await ends).toEqual([]);
-      await under.runtime.stopPodSandbox(sandboxId);
+      await subject.runtime.stopPodSandbox(sandboxId);
     });
 
-    test("stop asks first, kills after the grace period, and what has stopped stays so", async () => {
+    test("stop sends SIGTERM, then SIGKILL after the grace period, and is idempotent", async () => {
       const { id } = await startPod();
-      await under.runtime.stopContainer(id, 30);
-      await under.runtime.stopContainer(id, 30);
-      const polite = await containerThat(id, (container) => container.state === "exited");
-      expect(polite.exitCode).not.toBe(137);
-      const deaf = await under.runtime.createContainer(
-        polite.sandboxId,
-        containerConfig({ name: "deaf", command: under.programs.ignoresSigterm }),
+      await subject.runtime.stopContainer(id, 30);
+      await subject.runtime.stopContainer(id, 30);
+      const terminated = await waitForContainer(id, (container) => container.state === "exited");
+      expect(terminated.exitCode).not.toBe(137);
+      const stubborn = await subject.runtime.createContainer(
+        terminated.sandboxId,
+        containerConfig({ name: "deaf", command: subject.programs.ignoresSigterm }),
       );
-      await under.runtime.startContainer(deaf);
-      await under.runtime.stopContainer(deaf, 1);
-      const killed = await containerThat(deaf, (container) => container.state === "exited");
+      await subject.runtime.startContainer(stubborn);
+      await subject.runtime.stopContainer(stubborn, 1);
+      const killed = await waitForContainer(stubborn, (container) => container.state === "exited");
       expect(killed.exitCode).toBe(137);
     });
 
-    test("a running container gets other resources and runs on, but no less memory than it uses", async () => {
+    test("a running container is resized in place, but not below its memory usage", async () => {
       const { id } = await startPod({ resources: { cpuShares: 2, oomScoreAdjust: 1000 } });
-      const [before] = (await under.runtime.list()).containers;
+      const [before] = (await subject.runtime.list()).containers;
       const resize = (containerId: string, memoryLimitBytes: number) =>
-        under.runtime.updateContainer(containerId, {
+        subject.runtime.updateContainer(containerId, {
           cpuShares: 512,
           cpuQuotaMicros: 50_000,
           memoryLimitBytes,
@@ -256,77 +256,80 @@ export function containerRuntimeContract(name: string, make: () => Promise<Runti
       await resize(id, 64 * 2 ** 20);
       await resize(id, 32 * 2 ** 20);
       expect(await codeOf(resize(id, 1))).toBe("InvalidArgument");
-      expect((await under.runtime.list()).containers).toEqual(before ? [before] : []);
-      await under.runtime.removeContainer(id);
+      expect((await subject.runtime.list()).containers).toEqual(before ? [before] : []);
+      await subject.runtime.removeContainer(id);
       expect(await codeOf(resize(id, 64 * 2 ** 20))).toBe("NotFound");
     });
 
-    test("stopping the sandbox kills what is in it; removing is idempotent", async () => {
-      const { sandboxId, id } = await startPod({ command: under.programs.ignoresSigterm });
-      await under.runtime.stopPodSandbox(sandboxId);
-      await under.runtime.stopPodSandbox(sandboxId);
-      const { sandboxes, containers } = await under.runtime.list();
+    test("stopping a sandbox kills its containers, and removal is idempotent", async () => {
+      const { sandboxId, id } = await startPod({ command: subject.programs.ignoresSigterm });
+      await subject.runtime.stopPodSandbox(sandboxId);
+      await subject.runtime.stopPodSandbox(sandboxId);
+      const { sandboxes, containers } = await subject.runtime.list();
       expect(sandboxes.map(({ state }) => state)).toEqual(["exited"]);
       expect(containers.map(({ state }) => state)).toEqual(["exited"]);
-      await under.runtime.removeContainer(id);
-      await under.runtime.removeContainer(id);
-      await under.runtime.removePodSandbox(sandboxId);
-      await under.runtime.removePodSandbox(sandboxId);
-      expect(await under.runtime.list()).toEqual({ sandboxes: [], containers: [] });
-      expect(await codeOf(under.runtime.startContainer(id))).toBe("NotFound");
+      await subject.runtime.removeContainer(id);
+      await subject.runtime.removeContainer(id);
+      await subject.runtime.removePodSandbox(sandboxId);
+      await subject.runtime.removePodSandbox(sandboxId);
+      expect(await subject.runtime.list()).toEqual({ sandboxes: [], containers: [] });
+      expect(await codeOf(subject.runtime.startContainer(id))).toBe("NotFound");
     });
 
-    test("a sandbox that never ran is created until it is removed, also after a stop", async () => {
-      const sandboxId = await under.runtime.createPodSandbox(sandboxConfig());
-      await under.runtime.stopPodSandbox(sandboxId);
-      expect((await under.runtime.list()).sandboxes).toMatchObject([{ id: sandboxId, state: "created" }]);
-      await under.runtime.removePodSandbox(sandboxId);
-      expect((await under.runtime.list()).sandboxes).toEqual([]);
+    test("a sandbox that never ran stays in the state created, even after a stop", async () => {
+      const sandboxId = await subject.runtime.createPodSandbox(sandboxConfig());
+      await subject.runtime.stopPodSandbox(sandboxId);
+      expect((await subject.runtime.list()).sandboxes).toMatchObject([{ id: sandboxId, state: "created" }]);
+      await subject.runtime.removePodSandbox(sandboxId);
+      expect((await subject.runtime.list()).sandboxes).toEqual([]);
     });
 
-    test("an absent image, and a program that cannot be started, are told apart", async () => {
-      const sandboxId = await under.runtime.createPodSandbox(sandboxConfig());
-      await under.runtime.startPodSandbox(sandboxId);
+    test("a missing image and a missing command have different error codes", async () => {
+      const sandboxId = await subject.runtime.createPodSandbox(sandboxConfig());
+      await subject.runtime.startPodSandbox(sandboxId);
       const noImage = containerConfig({ image: "registry.invalid/absent:1" });
-      expect(await codeOf(under.runtime.createContainer(sandboxId, noImage))).toBe("ImageNotFound");
-      expect(await under.runtime.imageStatus("registry.invalid/absent:1")).toBeUndefined();
-      expect((await under.runtime.imageStatus(under.programs.image))?.id).toMatch(/^sha256:/);
-      const id = await under.runtime.createContainer(sandboxId, containerConfig({ command: under.programs.absent }));
-      expect(await codeOf(under.runtime.startContainer(id))).toBe("StartFailed");
-      const { containers } = await under.runtime.list();
+      expect(await codeOf(subject.runtime.createContainer(sandboxId, noImage))).toBe("ImageNotFound");
+      expect(await subject.runtime.imageStatus("registry.invalid/absent:1")).toBeUndefined();
+      expect((await subject.runtime.imageStatus(subject.programs.image))?.id).toMatch(/^sha256:/);
+      const id = await subject.runtime.createContainer(
+        sandboxId,
+        containerConfig({ command: subject.programs.absent }),
+      );
+      expect(await codeOf(subject.runtime.startContainer(id))).toBe("StartFailed");
+      const { containers } = await subject.runtime.list();
       expect(containers[0]).toMatchObject({ id, state: "exited" });
       expect(containers[0]?.error).not.toBe("");
       expect(containers[0]?.exitCode).not.toBe(0);
     });
 
-    test("an image that a container needs stays, and one that is gone is no error", async () => {
+    test("an image in use is not removed, and removing a missing image is not an error", async () => {
       await startPod();
-      const image = await under.runtime.imageStatus(under.programs.image);
-      expect(await under.runtime.removeImage(image?.id ?? "")).toBe(false);
-      expect(await under.runtime.imageStatus(under.programs.image)).toEqual(image);
-      expect(await under.runtime.removeImage(`sha256:${"0".repeat(64)}`)).toBe(true);
+      const image = await subject.runtime.imageStatus(subject.programs.image);
+      expect(await subject.runtime.removeImage(image?.id ?? "")).toBe(false);
+      expect(await subject.runtime.imageStatus(subject.programs.image)).toEqual(image);
+      expect(await subject.runtime.removeImage(`sha256:${"0".repeat(64)}`)).toBe(true);
     });
 
-    test("exec gives output, exit code, and end of file to the process", async () => {
+    test("exec returns output and the exit code, forwards EOF on stdin, and times out", async () => {
       const { id } = await startPod();
-      const told = await under.runtime.exec(id, {
-        command: under.programs.tell("here", "there", 7),
+      const printed = await subject.runtime.exec(id, {
+        command: subject.programs.printAndExit("here", "there", 7),
         stdin: false,
         tty: false,
       });
-      const chunks = await collect(told.output);
+      const chunks = await collect(printed.output);
       expect(decode(chunks, "stdout")).toBe("here\n");
       expect(decode(chunks, "stderr")).toBe("there\n");
-      expect(await told.exitCode).toBe(7);
+      expect(await printed.exitCode).toBe(7);
 
-      const copied = await under.runtime.exec(id, { command: under.programs.copy, stdin: true, tty: false });
+      const copied = await subject.runtime.exec(id, { command: subject.programs.copy, stdin: true, tty: false });
       await copied.writeStdin(new TextEncoder().encode("through"));
       copied.endStdin();
       expect(decode(await collect(copied.output), "stdout")).toBe("through");
       expect(await copied.exitCode).toBe(0);
 
-      const late = await under.runtime.exec(id, {
-        command: under.programs.ignoresSigterm,
+      const late = await subject.runtime.exec(id, {
+        command: subject.programs.ignoresSigterm,
         stdin: false,
         tty: false,
         timeoutMs: 200,
@@ -336,34 +339,34 @@ export function containerRuntimeContract(name: string, make: () => Promise<Runti
       expect(await outcome).toBe("Timeout");
     });
 
-    test("attach sees what a running container writes, also when it has nothing more to say itself", async () => {
-      const { id } = await startPod({ command: under.programs.copy, stdin: true });
-      const stream = await under.runtime.attach(id, { stdin: true, tty: false });
+    test("attach still receives a container's output after the client closes stdin", async () => {
+      const { id } = await startPod({ command: subject.programs.copy, stdin: true });
+      const stream = await subject.runtime.attach(id, { stdin: true, tty: false });
       await stream.writeStdin(new TextEncoder().encode("aboard"));
       stream.endStdin();
       const output = stream.output[Symbol.asyncIterator]();
-      const heard = async () =>
+      const readStdout = async () =>
         decode([(await output.next()).value ?? { stream: "stdout", bytes: new Uint8Array() }], "stdout");
-      expect(await heard()).toBe("aboard");
-      const other = await under.runtime.attach(id, { stdin: true, tty: false });
+      expect(await readStdout()).toBe("aboard");
+      const other = await subject.runtime.attach(id, { stdin: true, tty: false });
       await other.writeStdin(new TextEncoder().encode("again"));
-      expect(await heard()).toBe("again");
+      expect(await readStdout()).toBe("again");
       stream.close();
       other.close();
-      const { containers } = await under.runtime.list();
+      const { containers } = await subject.runtime.list();
       expect(containers[0]?.state).toBe("running");
     });
 
-    test("attach refuses a container that has ended, whose output would not end", async () => {
-      const { id } = await startPod({ command: under.programs.tell("here", "there", 0) });
-      await containerThat(id, (container) => container.state === "exited");
-      expect(await codeOf(under.runtime.attach(id, { stdin: true, tty: false }))).toBe("InvalidArgument");
+    test("attach rejects an exited container, because its stream would never end", async () => {
+      const { id } = await startPod({ command: subject.programs.printAndExit("here", "there", 0) });
+      await waitForContainer(id, (container) => container.state === "exited");
+      expect(await codeOf(subject.runtime.attach(id, { stdin: true, tty: false }))).toBe("InvalidArgument");
     });
 
-    test("another cluster on the same engine sees nothing of ours", async () => {
+    test("another cluster on the same Docker daemon does not list this cluster's containers", async () => {
       const { sandboxId } = await startPod();
-      expect(await under.stranger.list()).toEqual({ sandboxes: [], containers: [] });
-      expect((await under.runtime.list()).sandboxes.map(({ id }) => id)).toEqual([sandboxId]);
+      expect(await subject.otherCluster.list()).toEqual({ sandboxes: [], containers: [] });
+      expect((await subject.runtime.list()).sandboxes.map(({ id }) => id)).toEqual([sandboxId]);
     });
   });
 }

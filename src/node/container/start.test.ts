@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { NodeInTest, telling, web } from "../kubelet.test_support.ts";
+import { NodeInTest, scripted, web } from "../kubelet.test_support.ts";
 
 let node: NodeInTest;
 beforeEach(async () => {
@@ -34,7 +34,7 @@ async function createSources(): Promise<void> {
 /** The environment and the files of a container, as soon as it has been created. */
 async function seenBy(attempt: number) {
   const find = () =>
-    [...node.engine.containers.values()].find(({ config }) => config.name === "web" && config.attempt === attempt);
+    [...node.docker.containers.values()].find(({ config }) => config.name === "web" && config.attempt === attempt);
   await node.until(() => find() !== undefined, "the container");
   const { env = [], mounts = [] } = find()?.config ?? {};
   const files = mounts.slice(0, volumes.length).map(({ hostPath }) => node.files.text(`${hostPath}/key`));
@@ -47,12 +47,12 @@ test("a restarted container sees current Secrets and ConfigMaps", async () => {
   await node.createPod("p", { containers: [reader], volumes });
   await node.until(() => node.isReady("p"), "a ready pod");
   await createSources();
-  node.engine.kill(node.containerOf("web"));
+  node.docker.kill(node.containerOf("web"));
   expect(await seenBy(1)).toEqual(current);
 });
 
 test("a container sees what its init container created", async () => {
-  const spec: PodSpec = { initContainers: [telling("sleep", "300", "exit", "0")], containers: [reader], volumes };
+  const spec: PodSpec = { initContainers: [scripted("sleep", "300", "exit", "0")], containers: [reader], volumes };
   await node.createPod("p", spec);
   await node.until(() => node.containers().includes("main/0 running"), "the init container");
   await createSources();
@@ -65,6 +65,6 @@ test("a container restarts with the last files of a Secret that was deleted", as
   await node.createPod("p", { containers: [{ ...web, volumeMounts: reader.volumeMounts }], volumes: required });
   await node.until(() => node.isReady("p"), "a ready pod");
   await node.clock.complete(node.client.delete(secretKind, metadata), 1000);
-  node.engine.kill(node.containerOf("web"));
+  node.docker.kill(node.containerOf("web"));
   expect(await seenBy(1)).toEqual(["new", "new", undefined]);
 });

@@ -48,7 +48,7 @@ export class ContainerStarts {
     return this.#waiting.get(container);
   }
 
-  waitsNoMore(container: string): void {
+  clearWaiting(container: string): void {
     this.#waiting.delete(container);
   }
 
@@ -63,7 +63,7 @@ export class ContainerStarts {
     sandboxId: string,
     podIp: string,
     sandbox: Promise<void>,
-  ): Promise<PreparedContainer | { readonly againMs: number } | undefined> {
+  ): Promise<PreparedContainer | { readonly retryMs: number } | undefined> {
     const { name } = start.container;
     try {
       return await this.#create(pod, start, sandboxId, podIp, sandbox);
@@ -71,7 +71,7 @@ export class ContainerStarts {
       await sandbox;
       if (error instanceof VolumeError) {
         this.#podContext.event("Warning", error.reason, error.message);
-        return { againMs: configRetryMs };
+        return { retryMs: configRetryMs };
       }
       if (error instanceof ConfigError) {
         this.#podContext.event("Warning", "Failed", `Error: ${error.message}`, name);
@@ -87,9 +87,9 @@ export class ContainerStarts {
     }
   }
 
-  #waitFor(container: string, waiting: Waiting, againMs: number | undefined): { readonly againMs: number } | undefined {
+  #waitFor(container: string, waiting: Waiting, retryMs: number | undefined): { readonly retryMs: number } | undefined {
     this.#waiting.set(container, waiting);
-    return againMs === undefined ? undefined : { againMs };
+    return retryMs === undefined ? undefined : { retryMs };
   }
 
   async #create(
@@ -98,21 +98,21 @@ export class ContainerStarts {
     sandboxId: string,
     podIp: string,
     sandbox: Promise<void>,
-  ): Promise<PreparedContainer | { readonly againMs: number } | undefined> {
+  ): Promise<PreparedContainer | { readonly retryMs: number } | undefined> {
     const { container, attempt } = start;
     const { context, identity, starting } = this.#podContext;
     const { client, puller, runtime, clock, hostInfo, profileRoot, settings } = context;
     const { name } = container;
     const event = (type: "Normal" | "Warning", reason: string, message: string) =>
       this.#podContext.event(type, reason, message, name);
-    const beganMs = clock.monotonicMs();
+    const startedMs = clock.monotonicMs();
     // An unresponsive storage server may block the pod's start, but must not block its termination.
-    const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.givenUp]);
+    const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.cancelled]);
     const [outcome, { volumeStorage: storage, sources: prepared, readAtMs }] = await Promise.all([
       puller.ensure(identity.uid, container, event, starting, (image) => readPullCredentials(client, pod, image)),
       volumes,
     ]);
-    if (!("image" in outcome)) return this.#waitFor(name, outcome.waiting, outcome.againMs);
+    if (!("image" in outcome)) return this.#waitFor(name, outcome.waiting, outcome.retryMs);
     if (pod.metadata.labels?.[imagePullLabel] !== undefined)
       return this.#waitFor(name, { reason: imagePulledReason, message: "this pod only pulls images" }, undefined);
     // The container is still started, because the host may emulate the architecture through binfmt_misc.
@@ -123,7 +123,7 @@ export class ContainerStarts {
     const volumeStorage = new Map(storage);
     for (const volume of imageVolumesOf(pod, container)) {
       const path = await this.#imageVolume(pod, volume, event);
-      if (typeof path !== "string") return this.#waitFor(name, path.waiting, path.againMs);
+      if (typeof path !== "string") return this.#waitFor(name, path.waiting, path.retryMs);
       volumeStorage.set(volume.name, { path, readOnly: true });
     }
     const devices = await context.devices.prepare(pod, container);
@@ -137,7 +137,7 @@ export class ContainerStarts {
     const canRecurse = handlers.find((one) => one.name === (runtimeHandler ?? ""))?.recursiveReadOnly ?? false;
     // Every container starts with the current ConfigMaps and Secrets, even after a restart, an init container or a
     // pull.
-    const isCurrent = readAtMs >= beganMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
+    const isCurrent = readAtMs >= startedMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
     if (!isCurrent) await this.#directory.checkHolds(pod);
     const sources = isCurrent ? prepared : await this.#directory.reload(pod, podIp);
     const env = environmentOf(container, sources, await readFileKeys(context.files, container, volumeStorage));
@@ -160,7 +160,7 @@ export class ContainerStarts {
       accounts,
       runtimeHandler,
       hasAppArmor: hostInfo.hasAppArmor,
-      processesOf: this.#target(start),
+      pidNamespaceOf: this.#target(start),
     });
     const empty = new Set<string>();
     for (const { name: volume, mountPath } of container.volumeMounts ?? []) {
@@ -169,7 +169,7 @@ export class ContainerStarts {
     }
     const isEmpty = (volume: string) => empty.has(volume);
     const config = withComposeSettings(plain, { pod, container, image: outcome.image, isEmpty });
-    if (start.afterEndMs !== undefined) this.#backOff.repeated(name, start.afterEndMs, clock.now());
+    if (start.previousExitMs !== undefined) this.#backOff.recordRetry(name, start.previousExitMs, clock.now());
     const id = await this.#podContext.queueStart(() =>
       runtime.createContainer(sandboxId, withDevices(config, devices)),
     );
@@ -184,8 +184,8 @@ export class ContainerStarts {
     const known = await context.unpackedImages.find(identity.uid, name);
     if (known !== undefined) return known;
     const wanted = { name, image: source?.reference, imagePullPolicy: source?.pullPolicy };
-    const logins = (image: string) => readPullCredentials(context.client, pod, image);
-    const outcome = await context.puller.ensure(identity.uid, wanted, event, starting, logins);
+    const credentials = (image: string) => readPullCredentials(context.client, pod, image);
+    const outcome = await context.puller.ensure(identity.uid, wanted, event, starting, credentials);
     return "image" in outcome ? context.unpackedImages.setUp(identity.uid, name, outcome.image.id, starting) : outcome;
   }
 

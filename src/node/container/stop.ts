@@ -10,7 +10,7 @@ import { runHook } from "./lifecycle_hook.ts";
 /** The minimum time between SIGTERM and SIGKILL after a preStop hook, even if the hook used up the grace period. */
 const afterHookMs = 2000;
 /** The minimum grace period of a sidecar, even if the containers that stopped before it used up the pod's. */
-const leastSeconds = 2;
+const minGraceSeconds = 2;
 
 export async function stopContainer(
   podContext: PodContext,
@@ -49,8 +49,8 @@ export async function stopContainers(
     await Promise.all(
       group.map(({ id, name, labels }) => {
         podContext.event("Normal", "Killing", `Stopping container ${name}`, name);
-        const whole = Number(graceSeconds ?? labels[graceLabel] ?? 30);
-        const left = Math.max(whole - (clock.monotonicMs() - startedMs) / 1000, Math.min(whole, leastSeconds));
+        const total = Number(graceSeconds ?? labels[graceLabel] ?? 30);
+        const left = Math.max(total - (clock.monotonicMs() - startedMs) / 1000, Math.min(total, minGraceSeconds));
         return stopContainer(podContext, pod, pod && containerSpec(pod, name), id, left);
       }),
     );

@@ -5,9 +5,9 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { containerSpec, type PodContext } from "../pod/worker_context.ts";
 
-const longestMessage = 4096;
-const longestOfLogs = 2048;
-const logLimitMs = 10_000;
+const maxMessageBytes = 4096;
+const maxLogTailLength = 2048;
+const logTimeoutMs = 10_000;
 
 /** `root` is the pod's directory. */
 export function terminationFile(root: string, container: string, attempt: number): string {
@@ -36,7 +36,7 @@ export class TerminationMessages {
     for (const { id, name, attempt, state, exitCode } of this.#podContext.observation().containers) {
       if (state !== "exited" || this.#messages.has(id)) continue;
       const spec = containerSpec(pod, name);
-      const bytes = await context.files.readFile(terminationFile(root, name, attempt), longestMessage);
+      const bytes = await context.files.readFile(terminationFile(root, name, attempt), maxMessageBytes);
       let text = bytes ? new TextDecoder().decode(bytes) : "";
       if (text === "" && spec?.terminationMessagePolicy === "FallbackToLogsOnError" && exitCode !== 0)
         text = await this.#lastLogLines(id);
@@ -50,14 +50,14 @@ export class TerminationMessages {
     const decoder = new TextDecoder();
     let text = "";
     // A corrupt log file can make Docker's response hang, which must not block the pod.
-    const limit = abortAfter(clock, logLimitMs);
+    const timeout = abortAfter(clock, logTimeoutMs);
     try {
-      for await (const { bytes } of await runtime.logs(containerId, options, limit.signal))
-        text = (text + decoder.decode(bytes, { stream: true })).slice(-longestOfLogs);
+      for await (const { bytes } of await runtime.logs(containerId, options, timeout.signal))
+        text = (text + decoder.decode(bytes, { stream: true })).slice(-maxLogTailLength);
     } catch (error) {
       this.#podContext.log.debug("cannot read the logs of a terminated container", { error: describeError(error) });
     } finally {
-      limit.cancel();
+      timeout.cancel();
     }
     return text;
   }

@@ -8,14 +8,14 @@ afterEach(() => node.stop());
 
 async function start(imageUser: string, securityContext: PodSecurityContext, isReadable = true): Promise<void> {
   node = new NodeInTest();
-  node.engine.addImage("nginx", false, imageUser);
-  node.engine.accounts = {
+  node.docker.addImage("nginx", false, imageUser);
+  node.docker.accounts = {
     passwd: "# users\nroot:x:0:0::/:/bin/sh\r\nalice:x:1000:100::/home:/bin/sh\n",
     group: "users:x:100:\nstaff:x:50:\nextra:x:500:bob,alice\r\nother:x:600:malice\n",
   };
-  const runtime = node.engine.forCluster("cluster");
+  const runtime = node.docker.forCluster("cluster");
   if (!isReadable) runtime.imageAccounts = () => Promise.reject(new RuntimeError("Unknown", "denied"));
-  node.engine.forCluster = () => runtime;
+  node.docker.forCluster = () => runtime;
   node.start();
   await node.createPod("p", { securityContext, containers: [web] });
 }
@@ -40,7 +40,7 @@ test.each([
     await start(imageUser, securityContext);
     await node.until(() => node.isReady("p"), "a ready pod");
     const { runAsUser, runAsGroup, supplementalGroups } =
-      [...node.engine.containers.values()][0]?.config.security ?? {};
+      [...node.docker.containers.values()][0]?.config.security ?? {};
     expect<unknown>([runAsUser, runAsGroup, supplementalGroups]).toEqual(request);
     const user = node.pod("p")?.status.containerStatuses?.[0]?.user?.linux;
     expect<unknown>([user?.uid, user?.gid, user?.supplementalGroups]).toEqual(reported);

@@ -29,14 +29,14 @@ export interface AttachableVolume {
 }
 
 /** After this time, a pod event reports that the volume is not attached. The value matches the Kubernetes kubelet's. */
-const limitMs = 123_000;
-const firstPauseMs = 50;
-const longestPauseMs = 1000;
+const attachTimeoutMs = 123_000;
+const firstDelayMs = 50;
+const maxDelayMs = 1000;
 
 export class Attachments {
   readonly #options: AttachmentsOptions;
   #names: Promise<Set<string>> | undefined;
-  #telling: Promise<void> = Promise.resolve();
+  #reporting: Promise<void> = Promise.resolve();
 
   constructor(options: AttachmentsOptions) {
     this.#options = options;
@@ -51,30 +51,30 @@ export class Attachments {
     const { client, clock, nodeName } = this.#options;
     const attachedName = attachedVolumeName(driver, handle);
     (await this.#known()).add(attachedName);
-    await this.tell();
-    const giveUpMs = clock.monotonicMs() + limitMs;
-    for (let pauseMs = firstPauseMs; ; pauseMs = nextBackoffMs(pauseMs, longestPauseMs)) {
+    await this.report();
+    const deadlineMs = clock.monotonicMs() + attachTimeoutMs;
+    for (let delayMs = firstDelayMs; ; delayMs = nextBackoffMs(delayMs, maxDelayMs)) {
       const { status } = await client.get(nodeKind, { name: nodeName });
       if (status.volumesAttached?.some((volume) => volume.name === attachedName)) {
         const attachment = await this.#attachment(attachmentName(driver, handle, nodeName));
         if (attachment?.status.attached && attachment.metadata.deletionTimestamp === undefined)
           return attachment.status.attachmentMetadata ?? {};
       }
-      if (signal.aborted || clock.monotonicMs() > giveUpMs) throw new UnattachedError(name);
-      await sleep(clock, pauseMs, signal);
+      if (signal.aborted || clock.monotonicMs() > deadlineMs) throw new UnattachedError(name);
+      await sleep(clock, delayMs, signal);
     }
   }
 
   /** Removes the volume from `status.volumesInUse`. Rejects if the Node cannot be updated. */
   async release({ driver, handle }: AttachableVolume): Promise<void> {
     (await this.#known()).delete(attachedVolumeName(driver, handle));
-    await this.tell();
+    await this.report();
   }
 
   /** Writes the volumes in use to the Node's status, if they differ. */
-  tell(): Promise<void> {
+  report(): Promise<void> {
     const { client, nodeName } = this.#options;
-    const told = this.#telling.then(async () => {
+    const reported = this.#reporting.then(async () => {
       const volumesInUse = [...(await this.#known())].sort();
       const { status } = await client.get(nodeKind, { name: nodeName });
       if (sameValue(status.volumesInUse ?? [], volumesInUse)) return;
@@ -83,8 +83,8 @@ export class Attachments {
         subresource: "status",
       });
     });
-    this.#telling = told.catch(() => undefined);
-    return told;
+    this.#reporting = reported.catch(() => undefined);
+    return reported;
   }
 
   #known(): Promise<Set<string>> {

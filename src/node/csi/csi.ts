@@ -36,14 +36,17 @@ export interface Csi {
 
 export function createCsi(options: CsiOptions): Csi {
   const { files, directory } = options;
-  const notes = new VolumeDataFiles(files);
+  const dataFiles = new VolumeDataFiles(files);
   const inUse = async () => {
-    const all = await notes.listAll(directory.pods);
-    return all.flatMap(({ note }) =>
-      note.isAttachable ? [attachedVolumeName(note.driverName, note.volumeHandle)] : [],
+    const all = await dataFiles.listAll(directory.pods);
+    return all.flatMap(({ data }) =>
+      data.isAttachable ? [attachedVolumeName(data.driverName, data.volumeHandle)] : [],
     );
   };
   const attachments = new Attachments({ ...options, inUse });
-  const drivers = new CsiDrivers({ ...options, looked: () => attachments.tell() });
-  return { storage: new CsiStorage({ ...options, notes, drivers, attachments }), run: (signal) => drivers.run(signal) };
+  const drivers = new CsiDrivers({ ...options, afterSync: () => attachments.report() });
+  return {
+    storage: new CsiStorage({ ...options, dataFiles, drivers, attachments }),
+    run: (signal) => drivers.run(signal),
+  };
 }

@@ -36,7 +36,7 @@ export class TestDriver {
   /** The duration of every call. */
   delayMs = 0;
   /** The registration statuses that the kubelet sent to the registrar. */
-  readonly told: { readonly pluginRegistered: boolean; readonly error: string }[] = [];
+  readonly notifications: { readonly pluginRegistered: boolean; readonly error: string }[] = [];
   supportedVersions: readonly string[] = ["1.0.0"];
   readonly #options: DriverOptions;
 
@@ -62,7 +62,7 @@ export class TestDriver {
       {
         kind: "unary",
         handle: () =>
-          pluginRegistration.getInfo.answer.encode({
+          pluginRegistration.getInfo.response.encode({
             type: "CSIPlugin",
             name: this.name,
             endpoint: this.socket,
@@ -75,8 +75,8 @@ export class TestDriver {
       {
         kind: "unary",
         handle: (request) => {
-          this.told.push(pluginRegistration.notify.request.decode(request));
-          return pluginRegistration.notify.answer.encode({});
+          this.notifications.push(pluginRegistration.notify.request.decode(request));
+          return pluginRegistration.notify.response.encode({});
         },
       },
     ],
@@ -84,22 +84,26 @@ export class TestDriver {
 
   #nodeService(): GrpcMethods {
     const methods = new Map<string, UnaryMethod>();
-    const on = <Request extends object, Answer>(
+    const on = <Request extends object, Result>(
       method: Name,
-      { path, request, answer }: { path: string; request: Message<Request, never>; answer: Message<unknown, Answer> },
-      handle: (request: Request) => Promise<Answer> | Answer,
+      {
+        path,
+        request,
+        response,
+      }: { path: string; request: Message<Request, never>; response: Message<unknown, Result> },
+      handle: (request: Request) => Promise<Result> | Result,
     ) =>
       methods.set(path, {
         kind: "unary",
         handle: async (bytes) => {
-          const asked = request.decode(bytes);
+          const decoded = request.decode(bytes);
           if (method !== "getInfo" && method !== "getCapabilities")
-            this.calls.push({ method, request: Object.fromEntries(Object.entries(asked)) });
+            this.calls.push({ method, request: Object.fromEntries(Object.entries(decoded)) });
           if (this.delayMs > 0) await sleep(this.#options.clock, this.delayMs);
           const failure = this.failing.get(method);
           if (failure !== undefined)
             throw new GrpcError(failure === "notFound" ? grpcCodes.notFound : grpcCodes.internal, failure);
-          return answer.encode(await handle(asked));
+          return response.encode(await handle(decoded));
         },
       });
     on("getInfo", csiNode.getInfo, () => {
@@ -163,18 +167,18 @@ export class DriverOnNode extends TestDriver {
   }
 
   /** Starts the driver and its registrar sidecar. */
-  begin(): void {
+  start(): void {
     this.#node.plugins.serve(this.#directory.onHost(this.socket), this.driver);
     this.#node.plugins.serve(this.#registration, this.registrar);
   }
 
   /** Kills the driver. The sidecar keeps running, and the socket files remain. */
-  die(): void {
+  kill(): void {
     this.#node.plugins.kill(this.#directory.onHost(this.socket));
   }
 
   /** Stops the driver and its sidecar, and removes their sockets. */
-  end(): void {
+  stop(): void {
     this.#node.plugins.remove(this.#registration);
     this.#node.plugins.remove(this.#directory.onHost(this.socket));
   }

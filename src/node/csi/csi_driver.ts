@@ -6,7 +6,7 @@ import { csiNode, fromEntries, nodeCapabilities, type StringMap, usageUnits } fr
 import { type Call, callPlugin } from "./plugin_call.ts";
 
 /** The Kubernetes kubelet's timeout. It is long because staging may create a file system. */
-const callMs = 120_000;
+const callTimeoutMs = 120_000;
 /** Short, because a client is waiting for the node's stats summary. */
 const statsTimeoutMs = 1000;
 
@@ -40,7 +40,7 @@ export class CsiDriver {
     return { nodeId, maxVolumes: maxVolumesPerNode, topology: fromEntries(accessibleTopology?.segments ?? []) };
   }
 
-  async can(capability: keyof typeof nodeCapabilities): Promise<boolean> {
+  async supports(capability: keyof typeof nodeCapabilities): Promise<boolean> {
     this.#capabilities ??= this.#call(csiNode.getCapabilities, {}).then(
       ({ capabilities }) => new Set(capabilities.map(({ rpc }) => rpc?.type ?? 0)),
     );
@@ -89,7 +89,7 @@ export class CsiDriver {
     };
   }
 
-  #call<I, A>(call: Call<I, A>, request: I, timeoutMs = callMs): Promise<A> {
+  #call<I, A>(call: Call<I, A>, request: I, timeoutMs = callTimeoutMs): Promise<A> {
     return callPlugin(this.#channel, call, request, timeoutMs);
   }
 }

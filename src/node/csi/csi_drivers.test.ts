@@ -14,93 +14,96 @@ async function start(): Promise<void> {
 }
 
 const drivers = () => node.api.stored(csiNodeKind)[0]?.spec.drivers;
-const about = () => node.node()?.metadata;
+const nodeMetadata = () => node.node()?.metadata;
 const driver = (options: Omit<DriverOptions, "mounts" | "clock"> = {}) => new DriverOnNode(node, options);
 
-test("a node without drivers has its CSINode, and gets it back", async () => {
+test("a node without drivers has a CSINode, which is re-created if it is deleted", async () => {
   await start();
   await node.until(() => drivers() !== undefined, "the CSINode");
   expect(drivers()).toEqual([]);
   expect(node.api.stored(csiNodeKind)[0]?.metadata).toMatchObject({
     name: "boat",
-    ownerReferences: [{ apiVersion: "v1", kind: "Node", name: "boat", uid: about()?.uid }],
+    ownerReferences: [{ apiVersion: "v1", kind: "Node", name: "boat", uid: nodeMetadata()?.uid }],
   });
   await node.clock.complete(node.client.delete(csiNodeKind, { name: "boat" }), 1000);
   await node.until(() => drivers() !== undefined, "the CSINode again");
 });
 
-test("a driver registers itself, and goes with its socket", async () => {
+test("a driver registers, and is deregistered when its socket is removed", async () => {
   await start();
   const topology = { "topology.example.com/quay": "east" };
   const boats = driver({ nodeId: "berth-7", maxVolumes: 12, topology });
-  boats.begin();
-  await node.until(() => boats.told.length > 0, "an answer to the registrar");
-  expect(boats.told).toEqual([{ pluginRegistered: true, error: "" }]);
+  boats.start();
+  await node.until(() => boats.notifications.length > 0, "the registration status");
+  expect(boats.notifications).toEqual([{ pluginRegistered: true, error: "" }]);
   const entry = { name: boats.name, nodeID: "berth-7", topologyKeys: ["topology.example.com/quay"] };
   expect(drivers()).toEqual([{ ...entry, allocatable: { count: 12 } }]);
-  expect(about()?.labels).toMatchObject(topology);
-  expect(about()?.annotations?.["csi.volume.kubernetes.io/nodeid"]).toBe('{"boats.example.com":"berth-7"}');
+  expect(nodeMetadata()?.labels).toMatchObject(topology);
+  expect(nodeMetadata()?.annotations?.["csi.volume.kubernetes.io/nodeid"]).toBe('{"boats.example.com":"berth-7"}');
 
   const other = driver({ name: "other.example.com" });
-  other.begin();
+  other.start();
   await node.until(() => drivers()?.length === 2, "two drivers");
-  boats.end();
+  boats.stop();
   await node.until(() => drivers()?.length === 1, "one driver");
   expect(drivers()).toEqual([{ name: "other.example.com", nodeID: "boat-1" }]);
   await node.until(
-    () => about()?.annotations?.["csi.volume.kubernetes.io/nodeid"] === '{"other.example.com":"boat-1"}',
+    () => nodeMetadata()?.annotations?.["csi.volume.kubernetes.io/nodeid"] === '{"other.example.com":"boat-1"}',
     "the annotation",
   );
-  expect(about()?.labels).toMatchObject(topology);
+  expect(nodeMetadata()?.labels).toMatchObject(topology);
 });
 
-test("a driver that comes back as another one to the node is known by its new words", async () => {
+test("CSINode is updated if a driver registers again with different node info", async () => {
   await start();
-  driver({ nodeId: "a", maxVolumes: 1 }).begin();
+  driver({ nodeId: "a", maxVolumes: 1 }).start();
   await node.until(() => drivers()?.[0]?.nodeID === "a", "the driver");
-  driver({ nodeId: "b", maxVolumes: 2 }).begin();
-  await node.until(() => drivers()?.[0]?.nodeID === "b", "the driver anew");
+  driver({ nodeId: "b", maxVolumes: 2 }).start();
+  await node.until(() => drivers()?.[0]?.nodeID === "b", "the new registration");
   expect(drivers()).toEqual([{ name: "boats.example.com", nodeID: "b", allocatable: { count: 2 } }]);
 });
 
-test("drivers are found again after a restart, and stay in CSINode meanwhile", async () => {
+test("drivers stay in CSINode during a kubelet restart, and register again afterwards", async () => {
   await start();
   const boats = driver();
-  boats.begin();
-  await node.until(() => boats.told.length === 1, "the driver");
+  boats.start();
+  await node.until(() => boats.notifications.length === 1, "the driver");
   await node.stop();
   expect(drivers()).toHaveLength(1);
   node.start();
-  await node.until(() => boats.told.length === 2, "the driver again");
+  await node.until(() => boats.notifications.length === 2, "the driver again");
   expect(drivers()).toHaveLength(1);
 });
 
-test("who cannot be registered is told why, and asked again", async () => {
+test("a failed registration is reported to the registrar, and retried", async () => {
   await start();
   const boats = driver();
   boats.supportedVersions = ["2.0.0"];
-  boats.begin();
-  await node.until(() => boats.told.length > 0, "an answer to the registrar");
-  expect(boats.told[0]?.pluginRegistered).toBe(false);
-  expect(boats.told[0]?.error).toContain('none of the versions specified ["2.0.0"] are supported');
+  boats.start();
+  await node.until(() => boats.notifications.length > 0, "the registration status");
+  expect(boats.notifications[0]?.pluginRegistered).toBe(false);
+  expect(boats.notifications[0]?.error).toContain('none of the versions specified ["2.0.0"] are supported');
   boats.supportedVersions = ["v1.9"];
   boats.failing.set("getInfo", "the harbour is closed");
-  await node.until(() => boats.told.at(-1)?.error.includes("harbour") === true, "another answer");
-  expect(boats.told.at(-1)?.error).toBe("rpc error: code = Internal desc = the harbour is closed");
+  await node.until(
+    () => boats.notifications.at(-1)?.error.includes("harbour") === true,
+    "the next registration status",
+  );
+  expect(boats.notifications.at(-1)?.error).toBe("rpc error: code = Internal desc = the harbour is closed");
   expect(drivers()).toEqual([]);
   boats.failing.clear();
   await node.until(() => drivers()?.length === 1, "the driver");
 });
 
-test("a node that is elsewhere by its label is not taken over by a driver", async () => {
+test("a driver is rejected if its topology conflicts with the node's labels", async () => {
   await start();
   const labels = { "topology.example.com/quay": "west" };
   const patch = node.client.patch(nodeKind, { name: "boat" }, "application/merge-patch+json", { metadata: { labels } });
   await node.clock.complete(patch, 1000);
   const boats = driver({ topology: { "topology.example.com/quay": "east" } });
-  boats.begin();
-  await node.until(() => boats.told.length > 0, "an answer to the registrar");
-  expect(boats.told[0]?.error).toBe(
+  boats.start();
+  await node.until(() => boats.notifications.length > 0, "the registration status");
+  expect(boats.notifications[0]?.error).toBe(
     'detected topology value collision: driver reported "topology.example.com/quay":"east" but existing label is "topology.example.com/quay":"west"',
   );
 });

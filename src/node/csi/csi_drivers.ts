@@ -29,15 +29,15 @@ export interface CsiDriversOptions {
     | { register(resource: string, socket: string, versions: readonly string[]): Promise<void> }
     | undefined;
   /** Called at the end of each sync, when the Node exists, to publish further state. */
-  looked(): Promise<void>;
+  afterSync(): Promise<void>;
 }
 
-const lookMs = 10_000;
+const syncIntervalMs = 10_000;
 const firstRetryMs = 500;
 const retryMs = 2000;
-const longestRetryMs = 60_000;
+const maxRetryMs = 60_000;
 /** The timeout is short because a registrar responds from memory. */
-const registrarMs = 10_000;
+const registrarTimeoutMs = 10_000;
 
 /** The registration state of one socket in the registry directory. */
 interface Registration {
@@ -83,18 +83,18 @@ export class CsiDrivers {
       const wake = () => woken.abort();
       this.#wake = wake;
       signal.addEventListener("abort", wake, { once: true });
-      let pauseMs = lookMs;
+      let delayMs = syncIntervalMs;
       try {
-        pauseMs = await this.#look();
+        delayMs = await this.#sync();
         isFailing = false;
       } catch (error) {
         // Warn only once, because a loss of quorum may last for hours. NotFound is expected before the Node exists.
         const level = isFailing || isNotFound(error) ? "debug" : "warn";
         this.#log[level]("cannot sync CSI driver registrations; retrying", { error: describeError(error) });
-        pauseMs = isFailing ? retryMs : firstRetryMs;
+        delayMs = isFailing ? retryMs : firstRetryMs;
         isFailing = true;
       }
-      await sleep(clock, pauseMs, woken.signal);
+      await sleep(clock, delayMs, woken.signal);
       signal.removeEventListener("abort", wake);
     }
     stopWatching();
@@ -102,7 +102,7 @@ export class CsiDrivers {
   }
 
   /** Resolves to the delay until the next sync. */
-  async #look(): Promise<number> {
+  async #sync(): Promise<number> {
     const { plugins, directory, clock } = this.#options;
     const found = new Map((await plugins.sockets(directory.registry)).map((socket) => [socket.path, socket]));
     for (const [path, { socket, driver, isInProgress }] of this.#registrations) {
@@ -110,7 +110,7 @@ export class CsiDrivers {
       this.#registrations.delete(path);
       if (driver !== undefined) this.#forget(driver, !found.has(path));
     }
-    let pauseMs = lookMs;
+    let delayMs = syncIntervalMs;
     for (const socket of found.values()) {
       const known = this.#registrations.get(socket.path);
       const registration = known ?? {
@@ -124,7 +124,7 @@ export class CsiDrivers {
       this.#registrations.set(socket.path, registration);
       if (registration.driver !== undefined || registration.isDevicePlugin || registration.isInProgress) continue;
       const waitMs = registration.notBeforeMs - clock.monotonicMs();
-      if (waitMs > 0) pauseMs = Math.min(pauseMs, waitMs);
+      if (waitMs > 0) delayMs = Math.min(delayMs, waitMs);
       else void this.#register(registration);
     }
     // The CSINode may have been deleted with its Node since the last sync.
@@ -132,8 +132,8 @@ export class CsiDrivers {
     for (const { driver, info } of this.#registrations.values())
       if (driver !== undefined && info !== undefined && !listed.has(driver.name))
         await this.#write(() => this.#record.add(driver.name, info));
-    await this.#options.looked();
-    return pauseMs;
+    await this.#options.afterSync();
+    return delayMs;
   }
 
   #forget(driver: CsiDriver, isGone: boolean): void {
@@ -156,19 +156,18 @@ export class CsiDrivers {
     registration.isInProgress = true;
     const registrar = plugins.connect(path);
     try {
-      const driver = await this.#meet(registration, registrar).catch(async (error: unknown) => {
+      const driver = await this.#handshake(registration, registrar).catch(async (error: unknown) => {
         // The registrar exits when it receives an error, and is then restarted.
-        const told = { pluginRegistered: false, error: describeError(error) };
-        await callPlugin(registrar, pluginRegistration.notify, told, registrarMs).catch(() => undefined);
+        const status = { pluginRegistered: false, error: describeError(error) };
+        await callPlugin(registrar, pluginRegistration.notify, status, registrarTimeoutMs).catch(() => undefined);
         throw error;
       });
       registration.driver = driver;
-      await callPlugin(registrar, pluginRegistration.notify, { pluginRegistered: true }, registrarMs);
+      await callPlugin(registrar, pluginRegistration.notify, { pluginRegistered: true }, registrarTimeoutMs);
       if (driver !== undefined) this.#log.info("CSI driver registered", { driver: driver.name });
       registration.failures = 0;
     } catch (error) {
-      registration.notBeforeMs =
-        clock.monotonicMs() + backoffDelayMs(registration.failures, firstRetryMs, longestRetryMs);
+      registration.notBeforeMs = clock.monotonicMs() + backoffDelayMs(registration.failures, firstRetryMs, maxRetryMs);
       // Warn only once, because a dead sidecar leaves its socket behind.
       const level = registration.failures++ === 0 ? "warn" : "debug";
       this.#log[level]("cannot register a plugin; retrying", {
@@ -183,13 +182,13 @@ export class CsiDrivers {
   }
 
   /** Connects to the registrar's driver and publishes it in the API. Returns undefined for a device plugin. */
-  async #meet(registration: Registration, registrar: GrpcChannel): Promise<CsiDriver | undefined> {
+  async #handshake(registration: Registration, registrar: GrpcChannel): Promise<CsiDriver | undefined> {
     const { plugins, directory, devices } = this.#options;
     const { type, name, endpoint, supportedVersions } = await callPlugin(
       registrar,
       pluginRegistration.getInfo,
       {},
-      registrarMs,
+      registrarTimeoutMs,
     );
     const socket = endpoint === "" ? registration.socket.path : directory.onHost(endpoint);
     if (type === "DevicePlugin" && devices !== undefined) {

@@ -70,7 +70,7 @@ export const csiNode = {
   getInfo: {
     path: "/csi.v1.Node/NodeGetInfo",
     request: empty,
-    answer: message("NodeGetInfoResponse", {
+    response: message("NodeGetInfoResponse", {
       nodeId: string(1),
       maxVolumesPerNode: int64(2),
       accessibleTopology: nested(3, Topology),
@@ -79,7 +79,7 @@ export const csiNode = {
   getCapabilities: {
     path: "/csi.v1.Node/NodeGetCapabilities",
     request: empty,
-    answer: message("NodeGetCapabilitiesResponse", { capabilities: repeated(1, Capability) }),
+    response: message("NodeGetCapabilitiesResponse", { capabilities: repeated(1, Capability) }),
   },
   stageVolume: {
     path: "/csi.v1.Node/NodeStageVolume",
@@ -91,12 +91,12 @@ export const csiNode = {
       secrets: stringMap(5),
       volumeContext: stringMap(6),
     }),
-    answer: empty,
+    response: empty,
   },
   unstageVolume: {
     path: "/csi.v1.Node/NodeUnstageVolume",
     request: message("NodeUnstageVolumeRequest", { volumeId: string(1), stagingTargetPath: string(2) }),
-    answer: empty,
+    response: empty,
   },
   publishVolume: {
     path: "/csi.v1.Node/NodePublishVolume",
@@ -110,12 +110,12 @@ export const csiNode = {
       secrets: stringMap(7),
       volumeContext: stringMap(8),
     }),
-    answer: empty,
+    response: empty,
   },
   unpublishVolume: {
     path: "/csi.v1.Node/NodeUnpublishVolume",
     request: message("NodeUnpublishVolumeRequest", { volumeId: string(1), targetPath: string(2) }),
-    answer: empty,
+    response: empty,
   },
   getVolumeStats: {
     path: "/csi.v1.Node/NodeGetVolumeStats",
@@ -124,7 +124,7 @@ export const csiNode = {
       volumePath: string(2),
       stagingTargetPath: string(3),
     }),
-    answer: message("NodeGetVolumeStatsResponse", {
+    response: message("NodeGetVolumeStatsResponse", {
       usage: repeated(1, Usage),
       volumeCondition: nested(2, Condition),
     }),
@@ -139,7 +139,7 @@ export const csiNode = {
       volumeCapability: nested(5, VolumeCapability),
       secrets: stringMap(6),
     }),
-    answer: message("NodeExpandVolumeResponse", { capacityBytes: int64(1) }),
+    response: message("NodeExpandVolumeResponse", { capacityBytes: int64(1) }),
   },
 } as const;
 
@@ -147,7 +147,7 @@ export const pluginRegistration = {
   getInfo: {
     path: "/pluginregistration.Registration/GetInfo",
     request: empty,
-    answer: message("PluginInfo", {
+    response: message("PluginInfo", {
       type: string(1),
       name: string(2),
       endpoint: string(3),
@@ -157,6 +157,6 @@ export const pluginRegistration = {
   notify: {
     path: "/pluginregistration.Registration/NotifyRegistrationStatus",
     request: message("RegistrationStatus", { pluginRegistered: bool(1), error: string(2) }),
-    answer: empty,
+    response: empty,
   },
 } as const;

@@ -10,7 +10,7 @@ import type { NodeInfo } from "./csi_driver.ts";
 const nodeIdAnnotation = "csi.volume.kubernetes.io/nodeid";
 /** The largest int32. */
 const maxVolumes = 2 ** 31 - 1;
-const tries = 8;
+const maxAttempts = 8;
 
 export class CsiNodeRecord {
   readonly #client: Client;
@@ -75,7 +75,7 @@ export class CsiNodeRecord {
   }
 
   async #changeDrivers(change: (drivers: readonly CSINodeDriver[]) => readonly CSINodeDriver[]): Promise<void> {
-    await this.#untilWritten(async () => {
+    await this.#retryOnConflict(async () => {
       const found = editable(await this.ensure());
       const before = found.spec.drivers ?? [];
       const after = change(before);
@@ -96,14 +96,14 @@ export class CsiNodeRecord {
       labels: Readonly<Record<string, string>>,
     ) => { readonly ids: Readonly<Record<string, string>>; readonly labels: Readonly<Record<string, string>> },
   ): Promise<void> {
-    await this.#untilWritten(async () => {
+    await this.#retryOnConflict(async () => {
       const node = await this.#client.get(nodeKind, { name: this.#nodeName });
       const { annotations = {}, labels = {}, resourceVersion } = node.metadata;
       const before = annotations[nodeIdAnnotation];
       const wanted = change(readIds(before), labels);
       const after = Object.keys(wanted.ids).length === 0 ? undefined : JSON.stringify(wanted.ids);
-      const isTold = Object.entries(wanted.labels).every(([key, value]) => labels[key] === value);
-      if (isTold && after === before) return;
+      const hasLabels = Object.entries(wanted.labels).every(([key, value]) => labels[key] === value);
+      if (hasLabels && after === before) return;
       const metadata = {
         resourceVersion,
         labels: wanted.labels,
@@ -113,8 +113,8 @@ export class CsiNodeRecord {
     });
   }
 
-  async #untilWritten(write: () => Promise<void>): Promise<void> {
-    for (let left = tries; ; left--)
+  async #retryOnConflict(write: () => Promise<void>): Promise<void> {
+    for (let left = maxAttempts; ; left--)
       try {
         await write();
         return;

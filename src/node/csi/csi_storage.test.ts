@@ -16,7 +16,7 @@ import { DriverOnNode, type DriverOptions } from "./csi_driver.test_support.ts";
 let node: NodeInTest;
 afterEach(() => node.stop());
 
-const quickly = <T>(promise: Promise<T>) => node.clock.complete(promise, 1000);
+const complete = <T>(promise: Promise<T>) => node.clock.complete(promise, 1000);
 
 /** Starts a node, creates the CSIDriver object and registers the driver. */
 async function start(
@@ -27,9 +27,9 @@ async function start(
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
   const driver = new DriverOnNode(node, options);
-  await quickly(node.client.create(csiDriverKind, { metadata: { name: driver.name }, spec }));
-  driver.begin();
-  await node.until(() => driver.told.length > 0, "the driver");
+  await complete(node.client.create(csiDriverKind, { metadata: { name: driver.name }, spec }));
+  driver.start();
+  await node.until(() => driver.notifications.length > 0, "the driver");
   return driver;
 }
 
@@ -40,11 +40,11 @@ async function bind(name: string, source: Partial<VolumeSpec["csi"]> = {}, more:
   const csi = { driver: "boats.example.com", volumeHandle: `handle-${name}`, ...source };
   const claimName = { namespace: "default", name };
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } }, volumeName: name };
-  const claim = await quickly(node.client.create(persistentVolumeClaimKind, { metadata: claimName, spec }));
+  const claim = await complete(node.client.create(persistentVolumeClaimKind, { metadata: claimName, spec }));
   const claimRef = { ...claimName, uid: claim.metadata.uid };
   const volume = { accessModes: ["ReadWriteOnce"], ...more, csi, claimRef };
-  await quickly(node.client.create(persistentVolumeKind, { metadata: { name }, spec: volume }));
-  await quickly(
+  await complete(node.client.create(persistentVolumeKind, { metadata: { name }, spec: volume }));
+  await complete(
     node.client.updateStatus(persistentVolumeClaimKind, { ...editable(claim), status: { phase: "Bound" } }),
   );
 }
@@ -56,11 +56,11 @@ async function createPod(name: string, volume: Volume, spec: Partial<PodSpec> = 
   return node.createPod(name, { containers, volumes: [volume], ...spec });
 }
 
-const says = (pod: string, text: string) =>
+const waitForEvent = (pod: string, text: string) =>
   node.until(() => node.events(pod).some((event) => event.includes(text)), text);
 const methods = (driver: DriverOnNode) => driver.calls.map(({ method }) => method);
 
-test("a volume is staged once for the node, published for each pod, and given back when the last one ends", async () => {
+test("a volume is staged once per node, published for each pod, and unstaged after the last pod is deleted", async () => {
   const driver = await start();
   await bind("data", { fsType: "ext4", volumeAttributes: { deck: "lower" } }, { mountOptions: ["noatime"] });
   const uid = await createPod("one", claimed("data"));
@@ -85,7 +85,7 @@ test("a volume is staged once for the node, published for each pod, and given ba
   expect(staged?.request).toEqual(common);
   const target = `/var/lib/kubelet/pods/${uid}/volumes/kubernetes.io~csi/data/mount`;
   expect(published?.request).toEqual({ ...common, targetPath: target, readonly: false });
-  const main = [...node.engine.containers.values()].find(({ config }) => config.name === "main");
+  const main = [...node.docker.containers.values()].find(({ config }) => config.name === "main");
   expect(main?.config.mounts.find(({ containerPath }) => containerPath === "/v")?.hostPath).toBe(
     `/data/kubelet/pods/${uid}/volumes/kubernetes.io~csi/data/mount`,
   );
@@ -101,15 +101,15 @@ test("a volume is staged once for the node, published for each pod, and given ba
   expect(await node.files.list("/data/kubelet/pods")).toEqual([]);
 });
 
-test("a driver hears of pod, secrets and tokens what it asks for, and how the volume is to be used", async () => {
+test("a driver receives the access mode, and the pod info, secrets and tokens that it requests", async () => {
   const tokenRequests = [{ audience: "harbour", expirationSeconds: 900 }];
   const driver = await start(
     { attachRequired: false, podInfoOnMount: true, tokenRequests },
     { capabilities: ["stageUnstageVolume", "singleNodeMultiWriter", "volumeMountGroup"] },
   );
   for (const name of ["staging", "publishing"]) {
-    const data = { word: Buffer.from(name).toString("base64") };
-    await quickly(node.client.create(secretKind, { metadata: { namespace: "default", name }, data }));
+    const data = { password: Buffer.from(name).toString("base64") };
+    await complete(node.client.create(secretKind, { metadata: { namespace: "default", name }, data }));
   }
   const secret = (name: string) => ({ namespace: "default", name });
   await bind(
@@ -121,15 +121,19 @@ test("a driver hears of pod, secrets and tokens what it asks for, and how the vo
   const uid = await createPod("one", volume, { serviceAccountName: "sailor", securityContext: { fsGroup: 70 } });
   await node.until(() => node.isReady("one"), "a ready pod");
   const [staged, published] = driver.calls.map(({ request }) => request);
-  expect(staged?.secrets).toEqual([{ key: "word", value: "staging" }]);
+  expect(staged?.secrets).toEqual([{ key: "password", value: "staging" }]);
   expect(staged?.volumeCapability).toMatchObject({ mount: { volumeMountGroup: "70" }, accessMode: { mode: 6 } });
-  expect(published).toMatchObject({ secrets: [{ key: "word", value: "publishing" }], readonly: true });
+  expect(published).toMatchObject({ secrets: [{ key: "password", value: "publishing" }], readonly: true });
   const context = published?.volumeContext;
-  const about = (name: string): unknown =>
+  const contextValue = (name: string): unknown =>
     Array.isArray(context) && context.find(({ key }) => key === `csi.storage.k8s.io/${name}`)?.value;
-  expect([about("pod.name"), about("pod.namespace"), about("pod.uid")]).toEqual(["one", "default", uid]);
-  expect([about("serviceAccount.name"), about("ephemeral")]).toEqual(["sailor", "false"]);
-  expect(JSON.parse(String(about("serviceAccount.tokens")))).toEqual({
+  expect([contextValue("pod.name"), contextValue("pod.namespace"), contextValue("pod.uid")]).toEqual([
+    "one",
+    "default",
+    uid,
+  ]);
+  expect([contextValue("serviceAccount.name"), contextValue("ephemeral")]).toEqual(["sailor", "false"]);
+  expect(JSON.parse(String(contextValue("serviceAccount.tokens")))).toEqual({
     harbour: { token: "token-of-sailor", expirationTimestamp: expect.any(String) },
   });
   // The driver applies the fsGroup itself.
@@ -142,16 +146,16 @@ test.each([
   ["ReadWriteOnceWithFSType", "ext4", ["ReadWriteMany"], false],
   ["File", "", ["ReadWriteMany"], true],
   ["None", "ext4", ["ReadWriteOnce"], false],
-])("by the policy %s files of type '%s' with %p are given to the fsGroup: %p", async (policy, type, modes, given) => {
+])("fsGroupPolicy %s, fsType '%s' and modes %p apply the fsGroup: %p", async (policy, type, modes, isApplied) => {
   await start({ attachRequired: false, fsGroupPolicy: policy }, { capabilities: [] });
   await bind("data", { fsType: type }, { accessModes: modes });
   const uid = await createPod("one", claimed("data"), { securityContext: { fsGroup: 70 } });
   await node.until(() => node.isReady("one"), "a ready pod");
   const path = `/data/kubelet/pods/${uid}/volumes/kubernetes.io~csi/data/mount`;
-  expect([...node.files.groups]).toEqual(given ? [[path, 70]] : []);
+  expect([...node.files.groups]).toEqual(isApplied ? [[path, 70]] : []);
 });
 
-test("a volume that a pod names itself lives as long as the pod, where the driver offers that", async () => {
+test("an inline volume is published and unpublished with its pod, without staging", async () => {
   const driver = await start({ volumeLifecycleModes: ["Ephemeral"], podInfoOnMount: true });
   const csi = { driver: driver.name, volumeAttributes: { size: "1" }, readOnly: true };
   const uid = await createPod("one", { name: "scratch", csi });
@@ -167,62 +171,68 @@ test("a volume that a pod names itself lives as long as the pod, where the drive
   expect(methods(driver)).toEqual(["publishVolume", "unpublishVolume"]);
 });
 
-test("a pod says that the driver of its volume is not there, and ends at once when it is deleted", async () => {
+test("a pod reports that its volume's driver is missing, and can still be deleted immediately", async () => {
   const driver = await start({ attachRequired: false, volumeLifecycleModes: ["Persistent"] });
-  driver.end();
-  await node.until(() => node.api.stored(csiNodeKind)[0]?.spec.drivers?.length === 0, "the driver's end");
+  driver.stop();
+  await node.until(() => node.api.stored(csiNodeKind)[0]?.spec.drivers?.length === 0, "the driver's deregistration");
   await bind("data");
   await createPod("one", claimed("data"));
   const problem = "driver name boats.example.com not found in the list of registered CSI drivers";
   const mounting = "kubernetes.io/csi: attacher.MountDevice failed to create newCsiDriverClient";
-  await says("one", `Warning FailedMount: MountVolume.MountDevice failed for volume "data" : ${mounting}: ${problem}`);
+  await waitForEvent(
+    "one",
+    `Warning FailedMount: MountVolume.MountDevice failed for volume "data" : ${mounting}: ${problem}`,
+  );
   await createPod("two", { name: "scratch", csi: { driver: driver.name } });
   const client = "kubernetes.io/csi: mounter.SetUpAt failed to get CSI client";
-  await says("two", `Warning FailedMount: MountVolume.SetUp failed for volume "scratch" : ${client}: ${problem}`);
+  await waitForEvent(
+    "two",
+    `Warning FailedMount: MountVolume.SetUp failed for volume "scratch" : ${client}: ${problem}`,
+  );
   await node.deletePod("one");
-  driver.begin();
+  driver.start();
   const mode =
     'failed to check volume lifecycle mode: volume mode "Ephemeral" not supported by driver boats.example.com';
-  await says("two", `SetUpAt ${mode} (only supports ["Persistent"])`);
+  await waitForEvent("two", `SetUpAt ${mode} (only supports ["Persistent"])`);
 });
 
-test("a driver's failure is told in its own words, and tried again; a slow one is waited for", async () => {
+test("a driver's error is reported verbatim and retried, and a slow driver does not time out", async () => {
   const driver = await start();
   driver.failing.set("stageVolume", "the hold is full");
   await bind("data");
   await createPod("one", claimed("data"));
   const problem = "rpc error: code = Internal desc = the hold is full";
-  await says("one", `Warning FailedMount: MountVolume.MountDevice failed for volume "data" : ${problem}`);
+  await waitForEvent("one", `Warning FailedMount: MountVolume.MountDevice failed for volume "data" : ${problem}`);
   driver.failing.clear();
   driver.failing.set("publishVolume", "no rope");
-  await says("one", 'MountVolume.SetUp failed for volume "data" : rpc error: code = Internal desc = no rope');
+  await waitForEvent("one", 'MountVolume.SetUp failed for volume "data" : rpc error: code = Internal desc = no rope');
   driver.failing.clear();
   driver.delayMs = 20_000;
   await node.until(() => node.isReady("one"), "a ready pod", 120_000);
 });
 
-test("after a restart volumes are given back that an earlier life mounted, once their driver is there again", async () => {
+test("volumes that were mounted before a kubelet restart are released once their driver is back", async () => {
   const driver = await start();
   await bind("data");
   const uid = await createPod("one", claimed("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
   await node.stop();
-  driver.end();
+  driver.stop();
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
-  await quickly(node.client.delete(podKind, { namespace: "default", name: "one" }));
+  await complete(node.client.delete(podKind, { namespace: "default", name: "one" }));
   await node.clock.advance(60_000);
   // The pod must remain, because its volume is still mounted and no other node may use it yet.
   expect(node.pod("one")).toBeDefined();
   expect(node.files.mounts.size).toBe(2);
-  driver.begin();
-  await node.until(() => node.pod("one") === undefined, "the end of the pod", 120_000);
+  driver.start();
+  await node.until(() => node.pod("one") === undefined, "the pod's deletion", 120_000);
   expect(node.files.mounts.size).toBe(0);
   await node.clock.advance(1000);
   expect(await node.files.list("/data/kubelet/pods")).not.toContain(uid);
 });
 
-test("a volume that was deleted under its pod does not keep the pod's files from going", async () => {
+test("a pod's directory is removed even if the driver no longer has its volume", async () => {
   const driver = await start();
   await bind("data");
   await createPod("one", claimed("data"));
@@ -233,16 +243,16 @@ test("a volume that was deleted under its pod does not keep the pod's files from
   expect(node.files.mounts.size).toBe(0);
 });
 
-test("a volume that has grown is brought to its size on the node, while its pod runs", async () => {
+test("an expanded volume is resized on the node while its pod runs", async () => {
   const driver = await start({ attachRequired: false }, { capabilities: ["stageUnstageVolume", "expandVolume"] });
   await bind("data", {}, { capacity: { storage: "1Gi" } });
   await createPod("one", claimed("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
-  const volume = editable(await quickly(node.client.get(persistentVolumeKind, { name: "data" })));
+  const volume = editable(await complete(node.client.get(persistentVolumeKind, { name: "data" })));
   const capacity = { storage: "2Gi" };
-  await quickly(node.client.update(persistentVolumeKind, { ...volume, spec: { ...volume.spec, capacity } }));
+  await complete(node.client.update(persistentVolumeKind, { ...volume, spec: { ...volume.spec, capacity } }));
   const claimName = { namespace: "default", name: "data" };
-  const claim = editable(await quickly(node.client.get(persistentVolumeClaimKind, claimName)));
+  const claim = editable(await complete(node.client.get(persistentVolumeClaimKind, claimName)));
   const status = {
     phase: "Bound",
     capacity: { storage: "1Gi" },
@@ -250,12 +260,12 @@ test("a volume that has grown is brought to its size on the node, while its pod 
     allocatedResourceStatuses: { storage: "NodeResizePending" },
   };
   driver.failing.set("expandVolume", "it leaks");
-  await quickly(node.client.updateStatus(persistentVolumeClaimKind, { ...claim, status }));
+  await complete(node.client.updateStatus(persistentVolumeClaimKind, { ...claim, status }));
   const failed = 'Warning VolumeResizeFailed: MountVolume.NodeExpandVolume failed for volume "data" : ';
   await node.until(() => node.events("one").some((event) => event.startsWith(failed)), "the failure", 120_000);
   driver.failing.clear();
-  const told = 'Normal FileSystemResizeSuccessful: MountVolume.NodeExpandVolume succeeded for volume "data" boat';
-  await node.until(() => node.events("one").includes(told), "the new size", 120_000);
+  const succeeded = 'Normal FileSystemResizeSuccessful: MountVolume.NodeExpandVolume succeeded for volume "data" boat';
+  await node.until(() => node.events("one").includes(succeeded), "the new size", 120_000);
   expect(driver.calls.at(-1)?.request).toMatchObject({ capacityRange: { requiredBytes: 2 ** 31 } });
   const grown = node.api.stored(persistentVolumeClaimKind)[0]?.status;
   expect(grown).toEqual({ phase: "Bound", capacity });
@@ -264,7 +274,7 @@ test("a volume that has grown is brought to its size on the node, while its pod 
   expect(driver.countOf("expandVolume")).toBe(calls);
 });
 
-test("a driver that wants it is asked again and again for a volume that is mounted, with new tokens", async () => {
+test("a mounted volume is republished periodically if the driver sets requiresRepublish", async () => {
   const driver = await start({
     attachRequired: false,
     requiresRepublish: true,
@@ -277,7 +287,7 @@ test("a driver that wants it is asked again and again for a volume that is mount
   expect(driver.countOf("stageVolume")).toBe(1);
 });
 
-test("a volume of mode Block is a device of the container", async () => {
+test("a Block volume appears as a device in the container", async () => {
   const driver = await start();
   await bind("disk", {}, { volumeMode: "Block" });
   const containers = [{ name: "main", image: "nginx", volumeDevices: [{ name: "v", devicePath: "/dev/xvda" }] }];
@@ -288,19 +298,19 @@ test("a volume of mode Block is a device of the container", async () => {
     { stagingTargetPath: `/var/lib${base}/staging/disk`, volumeCapability: { block: {}, mount: undefined } },
     { targetPath: `/var/lib${base}/publish/disk/${uid}`, volumeCapability: { block: {}, mount: undefined } },
   ]);
-  const main = [...node.engine.containers.values()].find(({ config }) => config.name === "main");
+  const main = [...node.docker.containers.values()].find(({ config }) => config.name === "main");
   expect(main?.config.devices).toEqual([{ hostPath: `/data${base}/publish/disk/${uid}`, containerPath: "/dev/xvda" }]);
   await node.deletePod("one");
   expect(methods(driver)).toEqual(["stageVolume", "publishVolume", "unpublishVolume", "unstageVolume"]);
 });
 
-test("how full a volume is its driver says, where it can", async () => {
+test("the stats summary has the volume usage that the driver reports", async () => {
   await start({ attachRequired: false }, { capabilities: ["getVolumeStats"] });
   await bind("data");
   await createPod("one", claimed("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
-  const answer = await quickly((async () => node.kubelet?.link.serve("GET", "/stats/summary"))());
-  const summary = JSON.parse(await new Response(answer?.body).text());
+  const response = await complete((async () => node.kubelet?.link.serve("GET", "/stats/summary"))());
+  const summary = JSON.parse(await new Response(response?.body).text());
   const [volume] = summary.pods[0].volume.filter(({ pvcRef }: { pvcRef?: object }) => pvcRef !== undefined);
   expect(volume).toMatchObject({ capacityBytes: 100, usedBytes: 40, availableBytes: 60, pvcRef: { name: "data" } });
 });

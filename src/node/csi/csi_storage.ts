@@ -33,24 +33,24 @@ import { KeyedMutex } from "./keyed_mutex.ts";
 import { DriverError } from "./plugin_call.ts";
 import { podContext, readSecret } from "./pod_context.ts";
 import type { VolumeData, VolumeDataFiles } from "./volume_data.ts";
-import { dueExpansion, type ExpansionOptions, finishExpansion } from "./volume_expansion.ts";
+import { type ExpansionOptions, finishExpansion, pendingExpansion } from "./volume_expansion.ts";
 
 export interface CsiStorageOptions extends ExpansionOptions {
   readonly files: PodFiles;
   readonly directory: KubeletRoot;
   readonly drivers: Pick<CsiDrivers, "find">;
   readonly attachments: Pick<Attachments, "wait" | "release">;
-  readonly notes: VolumeDataFiles;
+  readonly dataFiles: VolumeDataFiles;
 }
 
 type DriverSpec = DeepReadonly<CSIDriver["spec"]> | undefined;
 
 /** The inputs for mounting one volume in one pod. */
-interface Work {
-  readonly wanted: VolumeRequest;
+interface MountContext {
+  readonly request: VolumeRequest;
   readonly volume: CsiVolume;
   /** The spec of the CSIDriver object, or undefined if there is none. */
-  readonly about: DriverSpec;
+  readonly driverSpec: DriverSpec;
   /** The driver's response to ControllerPublishVolume. */
   readonly publishContext: StringMap;
 }
@@ -73,72 +73,77 @@ export class CsiStorage implements StoragePlugin {
     this.#options = options;
   }
 
-  setUp(wanted: VolumeRequest): Promise<string> {
-    const volume = csiVolumeOf(wanted);
-    return this.#locks.take(attachedVolumeName(volume.driver, volume.handle), () => this.#setUp(wanted, volume));
+  setUp(request: VolumeRequest): Promise<string> {
+    const volume = csiVolumeOf(request);
+    return this.#locks.run(attachedVolumeName(volume.driver, volume.handle), () => this.#setUp(request, volume));
   }
 
   async tearDown(pod: PodLocation): Promise<void> {
-    for (const note of await this.#options.notes.list(pod.root))
-      await this.#locks.take(attachedVolumeName(note.driverName, note.volumeHandle), () => this.#release(pod, note));
+    for (const data of await this.#options.dataFiles.list(pod.root))
+      await this.#locks.run(attachedVolumeName(data.driverName, data.volumeHandle), () => this.#release(pod, data));
   }
 
-  async #setUp(wanted: VolumeRequest, volume: CsiVolume): Promise<string> {
-    const { files, directory, nodeName, notes } = this.#options;
-    const { root, pod } = wanted;
+  async #setUp(request: VolumeRequest, volume: CsiVolume): Promise<string> {
+    const { files, directory, nodeName, dataFiles } = this.#options;
+    const { root, pod } = request;
     const target = targetPath(directory, volume, { uid: pod.metadata.uid, root });
     this.#volumes.set(target, volume);
     // The volume is already mounted if a container restarts. That must work while the driver is down.
     if (await files.isMounted(target)) return target;
-    const about = await this.#about(volume.driver);
-    let note: VolumeData = {
+    const driverSpec = await this.#driverSpec(volume.driver);
+    let data: VolumeData = {
       driverName: volume.driver,
       volumeHandle: volume.handle,
       specVolID: volume.name,
       volumeLifecycleMode: volume.isInline ? "Ephemeral" : "Persistent",
       nodeName,
       ...(volume.isInline ? {} : { attachmentID: attachmentName(volume.driver, volume.handle, nodeName) }),
-      isAttachable: isAttachable(volume, about),
+      isAttachable: isAttachable(volume, driverSpec),
     };
-    await notes.write(root, note);
-    const publishContext = await this.#attached(wanted, volume, about);
-    const work = { wanted, volume, about, publishContext };
+    await dataFiles.write(root, data);
+    const publishContext = await this.#attached(request, volume, driverSpec);
+    const mounting = { request, volume, driverSpec, publishContext };
 
     const driver = this.#driverFor(volume);
-    const staging = await as("MountVolume.MountDevice failed", volume, async () => {
-      if (volume.isInline || !(await driver.can("stageUnstageVolume"))) return "";
+    const staging = await runStep("MountVolume.MountDevice failed", volume, async () => {
+      if (volume.isInline || !(await driver.supports("stageUnstageVolume"))) return "";
       const path = stagingPath(directory, volume);
-      note = { ...note, stagingPath: path };
-      await notes.write(root, note);
-      if (!(await files.isMounted(path))) await this.#stage(driver, work, path);
+      data = { ...data, stagingPath: path };
+      await dataFiles.write(root, data);
+      if (!(await files.isMounted(path))) await this.#stage(driver, mounting, path);
       return path;
     });
-    await as("MountVolume.SetUp failed", volume, async () => {
-      await notes.write(root, { ...note, targetPath: target });
-      await this.#publish(driver, work, staging, target);
-      await this.#own(driver, work, target);
+    await runStep("MountVolume.SetUp failed", volume, async () => {
+      await dataFiles.write(root, { ...data, targetPath: target });
+      await this.#publish(driver, mounting, staging, target);
+      await this.#applyFsGroup(driver, mounting, target);
     });
-    await this.#grow(driver, work, staging, target);
+    await this.#expand(driver, mounting, staging, target);
     return target;
   }
 
   /**
    * Finishes a pending expansion, and republishes the volume if the driver requires it, for example to get new tokens.
    */
-  refresh(wanted: VolumeRequest): Promise<void> {
-    const volume = csiVolumeOf(wanted);
-    return this.#locks.take(attachedVolumeName(volume.driver, volume.handle), async () => {
-      const about = await this.#about(volume.driver);
-      if (about?.requiresRepublish !== true && dueExpansion(wanted) === undefined) return;
+  refresh(request: VolumeRequest): Promise<void> {
+    const volume = csiVolumeOf(request);
+    return this.#locks.run(attachedVolumeName(volume.driver, volume.handle), async () => {
+      const driverSpec = await this.#driverSpec(volume.driver);
+      if (driverSpec?.requiresRepublish !== true && pendingExpansion(request) === undefined) return;
       const { directory, files } = this.#options;
-      const target = targetPath(directory, volume, { uid: wanted.pod.metadata.uid, root: wanted.root });
+      const target = targetPath(directory, volume, { uid: request.pod.metadata.uid, root: request.root });
       const driver = this.#driverFor(volume);
       const staging =
-        !volume.isInline && (await driver.can("stageUnstageVolume")) ? stagingPath(directory, volume) : "";
-      const work = { wanted, volume, about, publishContext: await this.#attached(wanted, volume, about) };
-      if (about?.requiresRepublish && (await files.isMounted(target)))
-        await as("MountVolume.SetUp failed", volume, () => this.#publish(driver, work, staging, target));
-      await this.#grow(driver, work, staging, target);
+        !volume.isInline && (await driver.supports("stageUnstageVolume")) ? stagingPath(directory, volume) : "";
+      const mounting = {
+        request,
+        volume,
+        driverSpec,
+        publishContext: await this.#attached(request, volume, driverSpec),
+      };
+      if (driverSpec?.requiresRepublish && (await files.isMounted(target)))
+        await runStep("MountVolume.SetUp failed", volume, () => this.#publish(driver, mounting, staging, target));
+      await this.#expand(driver, mounting, staging, target);
     });
   }
 
@@ -148,8 +153,8 @@ export class CsiStorage implements StoragePlugin {
     if (volume === undefined || driver === undefined) return undefined;
     const { directory } = this.#options;
     try {
-      if (!(await driver.can("getVolumeStats"))) return undefined;
-      const isStaged = !volume.isInline && (await driver.can("stageUnstageVolume"));
+      if (!(await driver.supports("getVolumeStats"))) return undefined;
+      const isStaged = !volume.isInline && (await driver.supports("stageUnstageVolume"));
       const staging = isStaged ? directory.inContainers(stagingPath(directory, volume)) : "";
       return await driver.stats(volume.handle, directory.inContainers(path), staging);
     } catch {
@@ -157,26 +162,26 @@ export class CsiStorage implements StoragePlugin {
     }
   }
 
-  async #grow(driver: CsiDriver, { wanted, volume }: Work, staging: string, target: string): Promise<void> {
+  async #expand(driver: CsiDriver, { request, volume }: MountContext, staging: string, target: string): Promise<void> {
     const { client, directory } = this.#options;
-    const requiredBytes = dueExpansion(wanted);
-    if (requiredBytes === undefined || !(await driver.can("expandVolume"))) return;
-    await finishExpansion(this.#options, wanted, async () =>
+    const requiredBytes = pendingExpansion(request);
+    if (requiredBytes === undefined || !(await driver.supports("expandVolume"))) return;
+    await finishExpansion(this.#options, request, async () =>
       driver.expand({
         volumeId: volume.handle,
         volumePath: directory.inContainers(target),
         stagingTargetPath: staging === "" ? "" : directory.inContainers(staging),
         capacityRange: { requiredBytes },
-        volumeCapability: await capability(driver, volume, wanted.pod),
+        volumeCapability: await capability(driver, volume, request.pod),
         secrets: toEntries(await readSecret(client, volume.expandSecret)),
       }),
     );
   }
 
   /** Waits until the volume is attached, and resolves to its publish context. */
-  async #attached(wanted: VolumeRequest, volume: CsiVolume, about: DriverSpec): Promise<StringMap> {
-    if (!isAttachable(volume, about)) return {};
-    return this.#options.attachments.wait(volume, wanted.volume.name, wanted.signal);
+  async #attached(request: VolumeRequest, volume: CsiVolume, driverSpec: DriverSpec): Promise<StringMap> {
+    if (!isAttachable(volume, driverSpec)) return {};
+    return this.#options.attachments.wait(volume, request.volume.name, request.signal);
   }
 
   /** Throws the Kubernetes kubelet's error message if the driver is not registered. */
@@ -190,7 +195,7 @@ export class CsiStorage implements StoragePlugin {
     throw new VolumeError(name, text, undefined, "MountVolume.MountDevice failed");
   }
 
-  async #about(driver: string): Promise<DriverSpec> {
+  async #driverSpec(driver: string): Promise<DriverSpec> {
     try {
       return (await this.#options.client.get(csiDriverKind, { name: driver })).spec;
     } catch (error) {
@@ -199,56 +204,56 @@ export class CsiStorage implements StoragePlugin {
     }
   }
 
-  async #stage(driver: CsiDriver, { wanted, volume, publishContext }: Work, path: string): Promise<void> {
+  async #stage(driver: CsiDriver, { request, volume, publishContext }: MountContext, path: string): Promise<void> {
     const { client, files, directory } = this.#options;
     await files.makeDirectory(path, directoryMode);
     await driver.stage({
       volumeId: volume.handle,
       publishContext: toEntries(publishContext),
       stagingTargetPath: directory.inContainers(path),
-      volumeCapability: await capability(driver, volume, wanted.pod),
+      volumeCapability: await capability(driver, volume, request.pod),
       secrets: toEntries(await readSecret(client, volume.stageSecret)),
       volumeContext: toEntries(volume.attributes),
     });
   }
 
-  async #publish(driver: CsiDriver, work: Work, staging: string, target: string): Promise<void> {
+  async #publish(driver: CsiDriver, mounting: MountContext, staging: string, target: string): Promise<void> {
     const { client, files, directory } = this.#options;
-    const { wanted, volume, about, publishContext } = work;
+    const { request, volume, driverSpec, publishContext } = mounting;
     // The driver creates the target itself: a directory, or a file for a block device.
     await files.makeDirectory(target.slice(0, target.lastIndexOf("/")), directoryMode);
-    const { context, secrets } = await podContext(client, wanted.pod, volume, about);
+    const { context, secrets } = await podContext(client, request.pod, volume, driverSpec);
     await driver.publish({
       volumeId: volume.handle,
       publishContext: toEntries(publishContext),
       stagingTargetPath: staging === "" ? "" : directory.inContainers(staging),
       targetPath: directory.inContainers(target),
-      volumeCapability: await capability(driver, volume, wanted.pod),
-      readonly: wanted.readOnly,
+      volumeCapability: await capability(driver, volume, request.pod),
+      readonly: request.readOnly,
       secrets: toEntries({ ...(await readSecret(client, volume.publishSecret)), ...secrets }),
       volumeContext: toEntries({ ...volume.attributes, ...context }),
     });
   }
 
   /** Applies the pod's fsGroup to the volume's files, unless the driver does so or its policy forbids it. */
-  async #own(driver: CsiDriver, { wanted, volume, about }: Work, target: string): Promise<void> {
-    const group = fsGroupOf(wanted.pod);
+  async #applyFsGroup(driver: CsiDriver, { request, volume, driverSpec }: MountContext, target: string): Promise<void> {
+    const group = fsGroupOf(request.pod);
     if (
       group === undefined ||
-      wanted.readOnly ||
+      request.readOnly ||
       volume.isBlock ||
-      !kubeletAppliesFsGroup(volume, about?.fsGroupPolicy)
+      !kubeletAppliesFsGroup(volume, driverSpec?.fsGroupPolicy)
     )
       return;
-    if (await driver.can("volumeMountGroup")) return;
-    const isLazy = wanted.pod.spec.securityContext?.fsGroupChangePolicy === "OnRootMismatch";
+    if (await driver.supports("volumeMountGroup")) return;
+    const isLazy = request.pod.spec.securityContext?.fsGroupChangePolicy === "OnRootMismatch";
     await this.#options.files.applyFsGroup(target, group, isLazy);
   }
 
-  async #release(pod: PodLocation, note: VolumeData): Promise<void> {
-    const { files, directory, attachments, notes } = this.#options;
-    const { driverName, volumeHandle: handle, stagingPath: staging, targetPath: target } = note;
-    const others = await this.#others(pod, note);
+  async #release(pod: PodLocation, data: VolumeData): Promise<void> {
+    const { files, directory, attachments, dataFiles } = this.#options;
+    const { driverName, volumeHandle: handle, stagingPath: staging, targetPath: target } = data;
+    const others = await this.#others(pod, data);
     const isLast = staging !== undefined && !others.some((other) => other.stagingPath === staging);
     const mounted = await Promise.all(
       [target, isLast ? staging : undefined].map((path) => path && files.isMounted(path)),
@@ -257,22 +262,22 @@ export class CsiStorage implements StoragePlugin {
     // A missing driver blocks the pod only while something is mounted. After a reboot, nothing is.
     if (driver === undefined && mounted.includes(true))
       throw new Error(
-        `UnmountVolume.TearDown failed for volume "${note.specVolID}": driver name ${driverName} not found in the list of registered CSI drivers`,
+        `UnmountVolume.TearDown failed for volume "${data.specVolID}": driver name ${driverName} not found in the list of registered CSI drivers`,
       );
     if (target !== undefined) {
       this.#volumes.delete(target);
-      await unlessGone(driver?.unpublish(handle, directory.inContainers(target)));
+      await ignoreNotFound(driver?.unpublish(handle, directory.inContainers(target)));
       await files.unmount(target);
       if (target.startsWith(directory.plugins)) await this.#removeEmpty(target);
     }
     if (isLast) {
-      await unlessGone(driver?.unstage(handle, directory.inContainers(staging)));
+      await ignoreNotFound(driver?.unstage(handle, directory.inContainers(staging)));
       await files.unmount(staging);
       await this.#removeEmpty(staging);
     }
-    if (note.isAttachable && !others.some(({ isAttachable }) => isAttachable))
+    if (data.isAttachable && !others.some(({ isAttachable }) => isAttachable))
       await attachments.release({ driver: driverName, handle });
-    await notes.remove(pod.root, note);
+    await dataFiles.remove(pod.root, data);
   }
 
   /** Removes the parent directory of `path`, unless other pods still have entries in it. */
@@ -282,27 +287,27 @@ export class CsiStorage implements StoragePlugin {
 
   /** The data files of other pods on this node that use the same volume. */
   async #others(pod: PodLocation, { driverName, volumeHandle }: VolumeData): Promise<VolumeData[]> {
-    const all = await this.#options.notes.listAll(this.#options.directory.pods);
-    return all.flatMap(({ root, note }) =>
-      root !== pod.root && note.driverName === driverName && note.volumeHandle === volumeHandle ? [note] : [],
+    const all = await this.#options.dataFiles.listAll(this.#options.directory.pods);
+    return all.flatMap(({ root, data }) =>
+      root !== pod.root && data.driverName === driverName && data.volumeHandle === volumeHandle ? [data] : [],
     );
   }
 }
 
-function isAttachable({ isInline }: CsiVolume, about: DriverSpec): boolean {
-  return !isInline && about?.attachRequired !== false;
+function isAttachable({ isInline }: CsiVolume, driverSpec: DriverSpec): boolean {
+  return !isInline && driverSpec?.attachRequired !== false;
 }
 
-async function as<T>(step: string, { name }: CsiVolume, work: () => Promise<T>): Promise<T> {
+async function runStep<T>(step: string, { name }: CsiVolume, run: () => Promise<T>): Promise<T> {
   try {
-    return await work();
+    return await run();
   } catch (error) {
     throw new VolumeError(name, error instanceof Error ? error.message : String(error), error, step);
   }
 }
 
 /** Treats NotFound from the driver as success. The kubelet then unmounts whatever is still mounted. */
-async function unlessGone(call: Promise<void> | undefined): Promise<void> {
+async function ignoreNotFound(call: Promise<void> | undefined): Promise<void> {
   try {
     await call;
   } catch (error) {
@@ -311,11 +316,11 @@ async function unlessGone(call: Promise<void> | undefined): Promise<void> {
 }
 
 async function capability(driver: CsiDriver, volume: CsiVolume, pod: Observed<Pod>) {
-  const mode = driverAccessMode(volume.accessMode, await driver.can("singleNodeMultiWriter"));
+  const mode = driverAccessMode(volume.accessMode, await driver.supports("singleNodeMultiWriter"));
   const accessMode = { mode: csiAccessModes[mode] };
   if (volume.isBlock) return { block: {}, accessMode };
   const group = fsGroupOf(pod);
-  const isTheirs = group !== undefined && (await driver.can("volumeMountGroup"));
-  const volumeMountGroup = isTheirs ? String(group) : "";
+  const isDelegated = group !== undefined && (await driver.supports("volumeMountGroup"));
+  const volumeMountGroup = isDelegated ? String(group) : "";
   return { mount: { fsType: volume.fsType, mountFlags: volume.mountOptions, volumeMountGroup }, accessMode };
 }

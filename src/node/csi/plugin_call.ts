@@ -2,10 +2,10 @@
 import { type GrpcChannel, type GrpcCode, GrpcError, grpcCodes } from "../../protocols/grpc/grpc.ts";
 import type { Message } from "../../protocols/protobuf/schema.ts";
 
-export interface Call<Input, Answer> {
+export interface Call<Input, Output> {
   readonly path: string;
   readonly request: Message<unknown, Input>;
-  readonly answer: Message<Answer, never>;
+  readonly response: Message<Output, never>;
 }
 
 /** The names of the status codes in grpc-go. */
@@ -32,14 +32,14 @@ export class DriverError extends Error {
 }
 
 /** Rejects with DriverError. */
-export async function callPlugin<Input, Answer>(
+export async function callPlugin<Input, Output>(
   channel: GrpcChannel,
-  { path, request, answer }: Call<Input, Answer>,
+  { path, request, response }: Call<Input, Output>,
   input: Input,
   timeoutMs: number,
-): Promise<Answer> {
+): Promise<Output> {
   try {
-    return answer.decode(await channel.unary(path, request.encode(input), { timeoutMs }));
+    return response.decode(await channel.unary(path, request.encode(input), { timeoutMs }));
   } catch (error) {
     if (!(error instanceof GrpcError)) throw error;
     if (error.code !== grpcCodes.deadlineExceeded) throw new DriverError(error);

@@ -25,18 +25,18 @@ export async function podContext(
   client: Client,
   pod: Observed<Pod>,
   { driver, isInline }: CsiVolume,
-  about: DeepReadonly<CSIDriverSpec> | undefined,
+  spec: DeepReadonly<CSIDriverSpec> | undefined,
 ): Promise<{ readonly context: StringMap; readonly secrets: StringMap }> {
   const mode = isInline ? "Ephemeral" : "Persistent";
-  if (isInline && about?.volumeLifecycleModes?.includes(mode) !== true) {
-    const why = about ? `only supports ${JSON.stringify(about.volumeLifecycleModes ?? [])}` : "no CSIDriver object";
+  if (isInline && spec?.volumeLifecycleModes?.includes(mode) !== true) {
+    const why = spec ? `only supports ${JSON.stringify(spec.volumeLifecycleModes ?? [])}` : "no CSIDriver object";
     const problem = `volume mode "${mode}" not supported by driver ${driver} (${why})`;
     throw new Error(`kubernetes.io/csi: mounter.SetUpAt failed to check volume lifecycle mode: ${problem}`);
   }
-  const tokens = about?.tokenRequests?.length ? { [tokensKey]: await tokensOf(client, pod, about.tokenRequests) } : {};
-  const inSecrets = about?.serviceAccountTokenInSecrets === true;
+  const tokens = spec?.tokenRequests?.length ? { [tokensKey]: await tokensOf(client, pod, spec.tokenRequests) } : {};
+  const inSecrets = spec?.serviceAccountTokenInSecrets === true;
   const { name, namespace = "", uid } = pod.metadata;
-  const info: StringMap = about?.podInfoOnMount
+  const info: StringMap = spec?.podInfoOnMount
     ? {
         "csi.storage.k8s.io/pod.name": name,
         "csi.storage.k8s.io/pod.namespace": namespace,

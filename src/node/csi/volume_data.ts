@@ -6,7 +6,7 @@
 import { z } from "zod";
 import type { PodFiles } from "../host.ts";
 
-const noteSchema = z.looseObject({
+const volumeDataSchema = z.looseObject({
   driverName: z.string(),
   volumeHandle: z.string(),
   specVolID: z.string(),
@@ -20,7 +20,7 @@ const noteSchema = z.looseObject({
   stagingPath: z.string().optional(),
   targetPath: z.string().optional(),
 });
-export type VolumeData = z.infer<typeof noteSchema>;
+export type VolumeData = z.infer<typeof volumeDataSchema>;
 
 const maxBytes = 64 << 10;
 const directoryOf = (root: string) => `${root}/volumes/kubernetes.io~csi`;
@@ -34,14 +34,14 @@ export class VolumeDataFiles {
     this.#files = files;
   }
 
-  async write(root: string, note: VolumeData): Promise<void> {
-    const content = encoder.encode(JSON.stringify(note));
-    await this.#files.writeFile(`${directoryOf(root)}/${note.specVolID}/vol_data.json`, content, 0o600);
+  async write(root: string, data: VolumeData): Promise<void> {
+    const content = encoder.encode(JSON.stringify(data));
+    await this.#files.writeFile(`${directoryOf(root)}/${data.specVolID}/vol_data.json`, content, 0o600);
   }
 
   /** Lists one pod's volumes. Rejects if a file cannot be read, because its volume could then not be released. */
   async list(root: string): Promise<VolumeData[]> {
-    const notes: VolumeData[] = [];
+    const volumes: VolumeData[] = [];
     for (const name of await this.#files.list(directoryOf(root))) {
       const path = `${directoryOf(root)}/${name}/vol_data.json`;
       const content = await this.#files.readFile(path, maxBytes);
@@ -49,18 +49,18 @@ export class VolumeDataFiles {
       // a power failure.
       if (content === undefined || content.length === 0) continue;
       try {
-        notes.push(noteSchema.parse(JSON.parse(decoder.decode(content))));
+        volumes.push(volumeDataSchema.parse(JSON.parse(decoder.decode(content))));
       } catch (cause) {
         throw new Error(`Cannot read ${path}`, { cause });
       }
     }
-    return notes;
+    return volumes;
   }
 
   /** Lists the volumes of all pods whose directories are in `pods`. */
-  async listAll(pods: string): Promise<{ readonly root: string; readonly note: VolumeData }[]> {
+  async listAll(pods: string): Promise<{ readonly root: string; readonly data: VolumeData }[]> {
     const roots = (await this.#files.list(pods)).map((uid) => `${pods}/${uid}`);
-    const found = await Promise.all(roots.map(async (root) => (await this.list(root)).map((note) => ({ root, note }))));
+    const found = await Promise.all(roots.map(async (root) => (await this.list(root)).map((data) => ({ root, data }))));
     return found.flat();
   }
 

@@ -19,15 +19,15 @@ export interface ExpansionOptions {
 const resizing: readonly string[] = ["FileSystemResizePending", "Resizing", "NodeResizeError", "ControllerResizeError"];
 
 /** The size in bytes to which the node must expand the volume, or undefined if no expansion is pending. */
-export function dueExpansion({ persistent }: VolumeRequest): number | undefined {
+export function pendingExpansion({ persistent }: VolumeRequest): number | undefined {
   if (persistent === undefined) return undefined;
   const { status } = persistent.claim;
-  const isAsked =
+  const isRequested =
     status.allocatedResourceStatuses?.storage?.startsWith("NodeResize") ||
     status.conditions?.some((condition) => condition.type === "FileSystemResizePending" && condition.status === "True");
   const wanted = persistent.volume.spec.capacity?.storage;
   const present = status.capacity?.storage ?? "0";
-  if (!isAsked || wanted === undefined || compareQuantities(parseQuantity(wanted), parseQuantity(present)) <= 0)
+  if (!isRequested || wanted === undefined || compareQuantities(parseQuantity(wanted), parseQuantity(present)) <= 0)
     return undefined;
   return integerValue(parseQuantity(wanted));
 }

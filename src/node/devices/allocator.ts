@@ -25,7 +25,7 @@ export interface AllocatorOptions {
   isStarting(): boolean;
 }
 
-const callMs = 30_000;
+const callTimeoutMs = 30_000;
 
 export class Allocator {
   readonly #options: AllocatorOptions;
@@ -42,7 +42,7 @@ export class Allocator {
       one.podUid === podUid && one.container === container && one.resource === resource;
     const existing = this.#options.checkpoint.state.assignments.find(isSame);
     if (existing !== undefined && this.#isValid(existing)) return existing;
-    return this.#mutex.take(resource, async () => {
+    return this.#mutex.run(resource, async () => {
       const assignment = await this.#allocate(pod, container, resource, count);
       await this.#options.checkpoint
         .add((state) => ({ ...state, assignments: [...state.assignments.filter((one) => !isSame(one)), assignment] }))
@@ -58,7 +58,7 @@ export class Allocator {
     const plugin = this.#options.plugins.find(resource);
     if (!(plugin?.preStartRequired ?? preStartRequired)) return;
     if (plugin?.state !== "connected") throw new Error(`the device plugin for ${resource} is not running`);
-    await callPlugin(plugin.channel, devicePlugin.preStart, { deviceIds }, callMs).catch((cause: unknown) => {
+    await callPlugin(plugin.channel, devicePlugin.preStart, { deviceIds }, callTimeoutMs).catch((cause: unknown) => {
       throw new Error("device plugin PreStartContainer rpc failed with err", { cause });
     });
   }
@@ -82,7 +82,7 @@ export class Allocator {
       plugin.channel,
       devicePlugin.allocate,
       { containers: [{ deviceIds }] },
-      callMs,
+      callTimeoutMs,
     );
     const [response] = containers;
     if (response === undefined) throw new Error("no containers return in allocation response");
@@ -123,10 +123,13 @@ export class Allocator {
 async function preferredBy(plugin: DevicePlugin, { own, free }: Candidates, size: number): Promise<readonly string[]> {
   if (!plugin.hasPreferences || own.length >= size) return [];
   const request = { containers: [{ available: [...own, ...free], mustInclude: own, size }] };
-  const { containers } = await callPlugin(plugin.channel, devicePlugin.getPreferredAllocation, request, callMs).catch(
-    (cause: unknown) => {
-      throw new Error("device plugin GetPreferredAllocation rpc failed with err", { cause });
-    },
-  );
+  const { containers } = await callPlugin(
+    plugin.channel,
+    devicePlugin.getPreferredAllocation,
+    request,
+    callTimeoutMs,
+  ).catch((cause: unknown) => {
+    throw new Error("device plugin GetPreferredAllocation rpc failed with err", { cause });
+  });
   return containers[0]?.deviceIds ?? [];
 }

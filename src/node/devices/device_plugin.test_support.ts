@@ -19,7 +19,7 @@ export class TestPlugin {
   list(health: Readonly<Record<string, string>>): void {
     this.#health = health;
     const devices = Object.entries(health).map(([id, state]) => ({ id, health: state }));
-    for (const stream of this.#streams) stream.send(devicePlugin.listAndWatch.answer.encode({ devices }));
+    for (const stream of this.#streams) stream.send(devicePlugin.listAndWatch.response.encode({ devices }));
   }
 
   async register(kubelet: GrpcChannel, changes: { version?: string; endpoint?: string; resourceName?: string } = {}) {
@@ -37,7 +37,7 @@ export class TestPlugin {
     };
     const prefer = (bytes: Uint8Array) => {
       const { available = [], size = 0 } = getPreferredAllocation.request.decode(bytes).containers[0] ?? {};
-      return getPreferredAllocation.answer.encode({ containers: [{ deviceIds: available.slice(-size) }] });
+      return getPreferredAllocation.response.encode({ containers: [{ deviceIds: available.slice(-size) }] });
     };
     const allocated = async (bytes: Uint8Array) => {
       const ids = allocate.request.decode(bytes).containers[0]?.deviceIds ?? [];
@@ -49,7 +49,7 @@ export class TestPlugin {
         devices: ids.map((id) => ({ hostPath: "/dev/zero", containerPath: `/dev/widget-${id}`, permissions: "r" })),
         cdiDevices: this.cdiDevices.map((name) => ({ name })),
       };
-      return allocate.answer.encode({ containers: [response] });
+      return allocate.response.encode({ containers: [response] });
     };
     const prepare = (bytes: Uint8Array) => {
       this.calls.push(`PreStartContainer ${preStart.request.decode(bytes).deviceIds}`);
@@ -57,12 +57,12 @@ export class TestPlugin {
     };
     const info = { type: "DevicePlugin", name: widget, supportedVersions: ["v1beta1"] };
     return new Map<string, UnaryMethod | StreamMethod>([
-      [getOptions.path, unary(() => getOptions.answer.encode(this.options))],
+      [getOptions.path, unary(() => getOptions.response.encode(this.options))],
       [listAndWatch.path, { kind: "stream", open: watch }],
       [getPreferredAllocation.path, unary(prefer)],
       [allocate.path, unary(allocated)],
       [preStart.path, unary(prepare)],
-      [getInfo.path, unary(() => getInfo.answer.encode(info))],
+      [getInfo.path, unary(() => getInfo.response.encode(info))],
       [notify.path, unary(() => new Uint8Array())],
     ]);
   }

@@ -1,7 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { callPlugin } from "../csi/plugin_call.ts";
-import { NodeInTest, telling, web } from "../kubelet.test_support.ts";
+import { NodeInTest, scripted, web } from "../kubelet.test_support.ts";
 import { TestPlugin, widget } from "./device_plugin.test_support.ts";
 import { podResources } from "./messages.ts";
 
@@ -17,7 +17,7 @@ const widgets = (count: number) => ({
 class Rig extends NodeInTest {
   readonly plugin = new TestPlugin();
 
-  async begin(): Promise<this> {
+  async startNode(): Promise<this> {
     this.start();
     await this.until(() => this.nodeReady(), "a ready node");
     return this;
@@ -30,9 +30,9 @@ class Rig extends NodeInTest {
   }
 
   /** Waits until the Node reports this capacity and allocatable count, such as "2/1". */
-  offers(counts: string, limitMs?: number): Promise<void> {
+  waitForCounts(counts: string, timeoutMs?: number): Promise<void> {
     const now = () => `${this.node()?.status.capacity?.[widget]}/${this.node()?.status.allocatable?.[widget]}`;
-    return this.until(() => now() === counts, `${counts} widgets`, limitMs);
+    return this.until(() => now() === counts, `${counts} widgets`, timeoutMs);
   }
 
   async run(name: string, count: number): Promise<void> {
@@ -43,27 +43,27 @@ class Rig extends NodeInTest {
   /** The devices of a running container. */
   devicesOf(container: string): string | undefined {
     const { config } =
-      [...this.engine.containers.values()].find((it) => it.config.name === container && it.state === "running") ?? {};
+      [...this.docker.containers.values()].find((it) => it.config.name === container && it.state === "running") ?? {};
     return config?.env.find(({ name }) => name === "WIDGETS")?.value;
   }
 
   /** Kills the container, and waits for the next instance. */
   async restart(name: string, meanwhile = async () => {}): Promise<void> {
-    this.engine.kill(this.containerOf(name), 1);
+    this.docker.kill(this.containerOf(name), 1);
     await meanwhile();
     await this.until(() => this.devicesOf(name) !== undefined, "a restart", 400_000);
   }
 }
 
 async function withPlugin(options = {}): Promise<Rig> {
-  const rig = await new Rig().begin();
+  const rig = await new Rig().startNode();
   Object.assign(rig.plugin.options, options);
   await rig.register();
-  await rig.offers("2/2");
+  await rig.waitForCounts("2/2");
   return rig;
 }
 
-test("each pod gets its own device, and a pod too many is rejected until one is free", async () => {
+test("each pod gets its own device, and further pods are rejected until a device is free", async () => {
   const rig = await withPlugin();
   for (const name of ["one", "two", "three"]) await rig.run(name, 1);
   expect([rig.devicesOf("one"), rig.devicesOf("two")]).toEqual(["a", "b"]);
@@ -80,7 +80,7 @@ test("each pod gets its own device, and a pod too many is rejected until one is 
 test("containers reuse the devices of init containers, but not those of sidecars", async () => {
   const rig = await withPlugin();
   const initContainers = [
-    { ...telling("exit", "0"), name: "init", ...widgets(2) },
+    { ...scripted("exit", "0"), name: "init", ...widgets(2) },
     { ...web, name: "side", restartPolicy: "Always", ...widgets(1) },
   ];
   await rig.createPod("p", { initContainers, containers: [{ ...web, ...widgets(1) }] });
@@ -106,12 +106,12 @@ test("the plugin's preference is honoured, and PreStartContainer is called befor
 test("an unhealthy device is not assigned, and one that is unplugged is replaced at the next restart", async () => {
   const rig = await withPlugin();
   rig.plugin.list({ a: "Unhealthy", b: "Healthy" });
-  await rig.offers("2/1");
+  await rig.waitForCounts("2/1");
   await rig.run("one", 1);
   expect(rig.devicesOf("one")).toBe("b");
   expect(rig.events("boat").join()).toContain("reports unhealthy devices: a");
   rig.plugin.list({ c: "Healthy" });
-  await rig.offers("1/1");
+  await rig.waitForCounts("1/1");
   await rig.restart("one");
   expect(rig.devicesOf("one")).toBe("c");
   await rig.stop();
@@ -121,14 +121,14 @@ test("if the plugin dies, an event reports it, its devices are withdrawn, and co
   const rig = await withPlugin();
   await rig.run("one", 1);
   rig.plugins.kill(socket);
-  await rig.offers("2/0");
+  await rig.waitForCounts("2/0");
   await rig.restart("one");
   expect(rig.events("boat").join()).toContain(`DevicePluginDisconnected: The device plugin for ${widget}`);
-  await rig.offers("0/0", 400_000);
+  await rig.waitForCounts("0/0", 400_000);
   await rig.run("two", 1);
   expect(rig.pod("two")?.status.message).toContain("no healthy devices present");
   await rig.register();
-  await rig.offers("2/2");
+  await rig.waitForCounts("2/2");
   await rig.stop();
 });
 
@@ -187,7 +187,7 @@ test("a pod waits while its assignment cannot be written", async () => {
 test("invalid registrations are rejected, and a corrupt checkpoint is reported", async () => {
   const rig = new Rig();
   await rig.files.writeDurably(checkpoint, Buffer.from("{"));
-  await rig.begin();
+  await rig.startNode();
   expect(rig.warnings.join()).toContain("cannot read the device assignments");
   const errorOf = (changes: object) => rig.register(changes).then(() => "accepted", String);
   expect(await errorOf({ version: "v1alpha" })).toContain('API version "v1alpha" is not supported');
@@ -199,16 +199,16 @@ test("invalid registrations are rejected, and a corrupt checkpoint is reported",
 });
 
 test("the plugin watcher finds a device plugin", async () => {
-  const rig = await new Rig().begin();
+  const rig = await new Rig().startNode();
   rig.plugins.serve("/data/kubelet/plugins_registry/widget.sock", rig.plugin.methods);
-  await rig.offers("2/2");
+  await rig.waitForCounts("2/2");
   await rig.run("one", 2);
   expect(rig.devicesOf("one")).toBe("a,b");
   await rig.stop();
 });
 
 test("an administrator's extended resource becomes allocatable, is enforced, and causes no further writes", async () => {
-  const rig = await new Rig().begin();
+  const rig = await new Rig().startNode();
   const advertise = (amount: string | null) => {
     const patch = { status: { capacity: { [widget]: amount } } };
     const options = { subresource: "status" };
@@ -218,13 +218,13 @@ test("an administrator's extended resource becomes allocatable, is enforced, and
     );
   };
   await advertise("3");
-  await rig.offers("3/3");
+  await rig.waitForCounts("3/3");
   const version = rig.node()?.metadata.resourceVersion;
   await rig.clock.advance(60_000);
   expect(rig.node()?.metadata.resourceVersion).toBe(version);
   for (const name of ["one", "two"]) await rig.run(name, 2);
   expect([rig.isReady("one"), rig.pod("two")?.status.reason]).toEqual([true, `OutOf${widget}`]);
   await advertise(null);
-  await rig.offers("undefined/undefined");
+  await rig.waitForCounts("undefined/undefined");
   await rig.stop();
 });

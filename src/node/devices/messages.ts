@@ -11,7 +11,7 @@ const DeviceIds = message("DeviceIds", { deviceIds: list(string(1)) });
 export const register = {
   path: "/v1beta1.Registration/Register",
   request: message("RegisterRequest", { version: string(1), endpoint: string(2), resourceName: string(3) }),
-  answer: empty,
+  response: empty,
 } as const;
 
 const ContainerAllocation = message("ContainerAllocateResponse", {
@@ -35,26 +35,26 @@ export const devicePlugin = {
   getOptions: {
     path: "/v1beta1.DevicePlugin/GetDevicePluginOptions",
     request: empty,
-    answer: message("DevicePluginOptions", { preStartRequired: bool(1), hasPreferences: bool(2) }),
+    response: message("DevicePluginOptions", { preStartRequired: bool(1), hasPreferences: bool(2) }),
   },
   listAndWatch: {
     path: "/v1beta1.DevicePlugin/ListAndWatch",
     request: empty,
-    answer: message("ListAndWatchResponse", {
+    response: message("ListAndWatchResponse", {
       devices: repeated(1, message("Device", { id: string(1), health: string(2), topology: nested(3, Topology) })),
     }),
   },
   getPreferredAllocation: {
     path: "/v1beta1.DevicePlugin/GetPreferredAllocation",
     request: message("PreferredAllocationRequest", { containers: repeated(1, Preference) }),
-    answer: message("PreferredAllocationResponse", { containers: repeated(1, DeviceIds) }),
+    response: message("PreferredAllocationResponse", { containers: repeated(1, DeviceIds) }),
   },
   allocate: {
     path: "/v1beta1.DevicePlugin/Allocate",
     request: message("AllocateRequest", { containers: repeated(1, DeviceIds) }),
-    answer: message("AllocateResponse", { containers: repeated(1, ContainerAllocation) }),
+    response: message("AllocateResponse", { containers: repeated(1, ContainerAllocation) }),
   },
-  preStart: { path: "/v1beta1.DevicePlugin/PreStartContainer", request: DeviceIds, answer: empty },
+  preStart: { path: "/v1beta1.DevicePlugin/PreStartContainer", request: DeviceIds, response: empty },
 } as const;
 
 const ContainerDevices = message("ContainerDevices", {
@@ -72,16 +72,16 @@ export const podResources = {
   list: {
     path: "/v1.PodResourcesLister/List",
     request: empty,
-    answer: message("ListPodResourcesResponse", { pods: repeated(1, PodResources) }),
+    response: message("ListPodResourcesResponse", { pods: repeated(1, PodResources) }),
   },
   getAllocatable: {
     path: "/v1.PodResourcesLister/GetAllocatableResources",
     request: empty,
-    answer: message("AllocatableResourcesResponse", { devices: repeated(1, ContainerDevices) }),
+    response: message("AllocatableResourcesResponse", { devices: repeated(1, ContainerDevices) }),
   },
   get: {
     path: "/v1.PodResourcesLister/Get",
     request: message("GetPodResourcesRequest", { name: string(1), namespace: string(2) }),
-    answer: message("GetPodResourcesResponse", { pod: nested(1, PodResources) }),
+    response: message("GetPodResourcesResponse", { pod: nested(1, PodResources) }),
   },
 } as const;

@@ -163,7 +163,7 @@ export class NodeDevices {
       } catch (error) {
         throw new GrpcError(grpcCodes.unknown, describeError(error));
       }
-      return register.answer.encode({});
+      return register.response.encode({});
     };
     return new Map([[register.path, { kind: "unary", handle }]]);
   }

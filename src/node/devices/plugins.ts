@@ -34,7 +34,7 @@ export interface DevicePluginsOptions {
 }
 
 /** A plugin may register shortly before it listens. */
-const connectMs = 10_000;
+const connectTimeoutMs = 10_000;
 const connectRetryMs = 200;
 const reconnectMs = 5000;
 /** For this long, the devices of a disconnected plugin count towards the node's capacity. */
@@ -91,7 +91,7 @@ export class DevicePlugins {
       previous?.stop.abort();
       const plugin: DevicePlugin = { ...options, channel, stop, state: "registered", devices: previous?.devices ?? [] };
       this.#byResource.set(resource, plugin);
-      void this.#follow(resource, plugin);
+      void this.#watchWithRetries(resource, plugin);
     } catch (error) {
       channel.close();
       throw error;
@@ -100,10 +100,10 @@ export class DevicePlugins {
 
   async #optionsOf(channel: GrpcChannel) {
     const { clock } = this.#options;
-    const deadlineMs = clock.monotonicMs() + connectMs;
+    const deadlineMs = clock.monotonicMs() + connectTimeoutMs;
     for (;;) {
       try {
-        return await callPlugin(channel, devicePlugin.getOptions, {}, connectMs);
+        return await callPlugin(channel, devicePlugin.getOptions, {}, connectTimeoutMs);
       } catch (error) {
         const isStarting = error instanceof DriverError && error.code === grpcCodes.unavailable;
         if (!isStarting || this.#isClosed || clock.monotonicMs() >= deadlineMs) throw error;
@@ -113,7 +113,7 @@ export class DevicePlugins {
   }
 
   /** Never rejects. */
-  async #follow(resource: string, plugin: DevicePlugin): Promise<void> {
+  async #watchWithRetries(resource: string, plugin: DevicePlugin): Promise<void> {
     const { clock, changed, report } = this.#options;
     const { signal } = plugin.stop;
     let disconnectedAtMs = 0;
@@ -139,12 +139,12 @@ export class DevicePlugins {
 
   /** Resolves with the cause when the stream has ended. */
   #watch(resource: string, plugin: DevicePlugin): Promise<string> {
-    const { path, request, answer } = devicePlugin.listAndWatch;
+    const { path, request, response } = devicePlugin.listAndWatch;
     return new Promise((resolve) => {
       const stream = plugin.channel.stream(path, {
         message: (bytes) => {
           try {
-            const listed = answer.decode(bytes).devices.map(({ id, health, topology }): [string, Device] => {
+            const listed = response.decode(bytes).devices.map(({ id, health, topology }): [string, Device] => {
               const numaNodes = topology?.nodes.map((node) => node.id) ?? [];
               return [id, { id, isHealthy: health === "Healthy", numaNodes }];
             });

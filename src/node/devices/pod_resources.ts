@@ -37,17 +37,17 @@ export function podResourcesMethods({ checkpoint, plugins, activePods }: PodReso
   const allocatable = () => {
     const idsOf = (resource: string) => healthyDevices(plugins.find(resource)).map(({ id }) => id);
     const devices = checkpoint.state.resources.flatMap((resource) => entries(resource, idsOf(resource)));
-    return getAllocatable.answer.encode({ devices });
+    return getAllocatable.response.encode({ devices });
   };
-  const one = (bytes: Uint8Array) => {
+  const getPod = (bytes: Uint8Array) => {
     const { name, namespace } = get.request.decode(bytes);
     const pod = activePods().find(({ metadata }) => metadata.name === name && metadata.namespace === namespace);
     if (pod === undefined) throw new GrpcError(grpcCodes.unknown, `pod ${name} in namespace ${namespace} not found`);
-    return get.answer.encode({ pod: describe(pod) });
+    return get.response.encode({ pod: describe(pod) });
   };
   return new Map<string, UnaryMethod>([
-    [list.path, { kind: "unary", handle: () => list.answer.encode({ pods: activePods().map(describe) }) }],
+    [list.path, { kind: "unary", handle: () => list.response.encode({ pods: activePods().map(describe) }) }],
     [getAllocatable.path, { kind: "unary", handle: allocatable }],
-    [get.path, { kind: "unary", handle: one }],
+    [get.path, { kind: "unary", handle: getPod }],
   ]);
 }

@@ -41,7 +41,7 @@ export const isRateLimited = (text: string) => /toomanyrequests|too many request
 
 /** Classifies a failed pull by its text: the image does not exist, or the registry is unreachable. */
 export function pullError(image: string, text: string, cause?: unknown): RuntimeError {
-  const away =
+  const isUnreachable =
     /dial tcp|no such host|i\/o timeout|connection refused|connection reset|network is unreachable|no route to host/i.test(
       text,
     ) ||
@@ -49,7 +49,7 @@ export function pullError(image: string, text: string, cause?: unknown): Runtime
       text,
     );
   const code =
-    away || isRateLimited(text)
+    isUnreachable || isRateLimited(text)
       ? "RegistryUnavailable"
       : /invalid reference format/i.test(text)
         ? "InvalidArgument"

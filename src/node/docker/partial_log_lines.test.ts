@@ -17,12 +17,12 @@ async function read(text: string, pieceLength: number): Promise<string> {
 }
 
 test.each([1 << 20, 16_415, 1000, 31, 7, 1])(
-  "a long line has one timestamp, in whatever pieces of %i bytes it comes",
+  "a long line has one timestamp when it arrives in chunks of %i bytes",
   async (length) => {
-    const kept =
+    const stored =
       `${stamp(1)}short\n${stamp(2)}${piece}${stamp(3)}${piece}${stamp(4)}end\n` +
       `${stamp(5)}${piece}${stamp(6)}\n${stamp(7)}\n${stamp(8)}no end of line`;
-    expect(await read(kept, length)).toBe(
+    expect(await read(stored, length)).toBe(
       `${stamp(1)}short\n${stamp(2)}${piece}${piece}end\n${stamp(5)}${piece}\n${stamp(7)}\n${stamp(8)}no end of line`,
     );
   },

@@ -10,15 +10,15 @@ interface Line {
   /** Bytes left of the timestamp that is being read. */
   stampLeft: number;
   /** True if this piece continues a line, so its timestamp is dropped. */
-  isInner: boolean;
+  isContinuation: boolean;
   /** The number of bytes of the piece that have been read. */
   length: number;
 }
 
 /** Docker stores a long line in parts, each with a timestamp. This leaves one timestamp for each line. */
 export async function* withOneTimestampPerLine(chunks: AsyncIterable<LogChunk>): AsyncGenerator<LogChunk> {
-  const begun = (isInner: boolean): Line => ({ stampLeft: stampBytes, isInner, length: 0 });
-  const lines = { stdout: begun(false), stderr: begun(false) };
+  const newPiece = (isContinuation: boolean): Line => ({ stampLeft: stampBytes, isContinuation, length: 0 });
+  const lines = { stdout: newPiece(false), stderr: newPiece(false) };
   for await (const { stream, bytes } of chunks) {
     let line = lines[stream];
     let from = 0;
@@ -27,18 +27,18 @@ export async function* withOneTimestampPerLine(chunks: AsyncIterable<LogChunk>):
         const taken = Math.min(line.stampLeft, bytes.length - at);
         line.stampLeft -= taken;
         at += taken;
-        if (line.isInner) from = at;
+        if (line.isContinuation) from = at;
         continue;
       }
       const end = bytes.indexOf(newline, at);
       const stop = Math.min(end < 0 ? bytes.length : end + 1, at + pieceBytes - line.length);
       line.length += stop - at;
       at = stop;
-      const isWhole = bytes[at - 1] === newline;
-      if (!isWhole && line.length < pieceBytes) continue;
-      line = begun(!isWhole);
+      const isComplete = bytes[at - 1] === newline;
+      if (!isComplete && line.length < pieceBytes) continue;
+      line = newPiece(!isComplete);
       lines[stream] = line;
-      if (isWhole) continue;
+      if (isComplete) continue;
       yield { stream, bytes: bytes.subarray(from, at) };
       from = at;
     }

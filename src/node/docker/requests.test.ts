@@ -36,7 +36,7 @@ const host = (missingCapabilities: readonly string[]) => {
   return containerBody("s", namespaces, config, "c", limits, "unconfined").HostConfig;
 };
 
-test("a privileged container has all that root has, also where the machine's root does not have everything", () => {
+test("a privileged container gets all available capabilities, even if the host lacks some", () => {
   expect(host([])).toMatchObject({ Privileged: true, CgroupnsMode: "host" });
   expect(host(["SYS_RESOURCE"])).toMatchObject({ CgroupnsMode: "host" });
   const lacking = host(["SYS_RESOURCE"]);
@@ -45,13 +45,13 @@ test("a privileged container has all that root has, also where the machine's roo
   expect(lacking).not.toHaveProperty("Privileged");
 });
 
-test("what a machine's root lacks is read from the kernel's words", () => {
+test("missing capabilities are parsed from /proc/PID/status", () => {
   expect(capabilitiesMissing("Name:\tbun\nCapEff:\t000001ffffffffff\n")).toEqual([]);
   expect(capabilitiesMissing("CapEff:\t0000003ffeffffff\n")).toEqual(["SYS_RESOURCE"]);
   expect(capabilitiesMissing("CapEff:\t0000003ffffffffe\n")).toEqual(["CHOWN"]);
 });
 
-test("terminals are not among the machine's devices that a container gets", async () => {
+test("the host devices of a privileged container exclude terminals", async () => {
   const devices = await hostDevices();
   expect(devices).toContain("/dev/null");
   expect(devices.filter((path) => path.startsWith("/dev/pts"))).toEqual([]);
@@ -83,7 +83,7 @@ test("a registry's rate limit is a temporary failure", () => {
 
 test("a request to Docker 23 or later does not name the capabilities that the host lacks", () => {
   const limits = { lowestOomScore: 0, missingCapabilities: ["SYS_RESOURCE"], hasIpv6: true };
-  const body = containerBody("s", namespaces, config, "c", { ...limits, knowsMissingCapabilities: true }, undefined);
+  const body = containerBody("s", namespaces, config, "c", { ...limits, detectsMissingCapabilities: true }, undefined);
   expect(body.HostConfig).toMatchObject({ CapAdd: ["ALL"], CapDrop: [] });
 });
 

@@ -33,7 +33,7 @@ export interface DockerLimits {
   /** The capabilities that even root lacks on this host, such as "SYS_RESOURCE". */
   readonly missingCapabilities: readonly string[];
   /** Docker 23 and later leave the missing capabilities out of "ALL", and reject a request that names them. */
-  readonly knowsMissingCapabilities?: boolean;
+  readonly detectsMissingCapabilities?: boolean;
   /** The host devices to pass to a privileged container if a capability is missing. */
   readonly devices?: readonly string[];
   /** True if the kernel supports IPv6, so its sysctls exist. */
@@ -44,7 +44,7 @@ export interface DockerLimits {
  * Pods have only IPv4 addresses, and must not get a route from a router advertisement. `default` applies to the veth
  * that is added later. IPv6 stays enabled on loopback for applications that listen on ::1.
  */
-const ipv6AtHome = { "net.ipv6.conf.default.disable_ipv6": "1", "net.ipv6.conf.lo.disable_ipv6": "0" };
+const ipv6OnLoopbackOnly = { "net.ipv6.conf.default.disable_ipv6": "1", "net.ipv6.conf.lo.disable_ipv6": "0" };
 
 /** `cgroupParent` is the pod's cgroup, if it has one. */
 export function sandboxBody(
@@ -82,7 +82,7 @@ export function sandboxBody(
       OomScoreAdj: Math.max(-998, limits.lowestOomScore),
       CpuShares: 2,
       ...(cgroupParent === undefined ? {} : { CgroupParent: cgroupParent }),
-      Sysctls: { ...(config.network === "pod" && limits.hasIpv6 ? ipv6AtHome : {}), ...config.sysctls },
+      Sysctls: { ...(config.network === "pod" && limits.hasIpv6 ? ipv6OnLoopbackOnly : {}), ...config.sysctls },
     },
   };
 }
@@ -156,7 +156,7 @@ function privileges(limits: DockerLimits, { devices = [], security }: ContainerC
   if (limits.missingCapabilities.length === 0) return { Privileged: true };
   return {
     CapAdd: ["ALL"],
-    CapDrop: limits.knowsMissingCapabilities ? [] : limits.missingCapabilities,
+    CapDrop: limits.detectsMissingCapabilities ? [] : limits.missingCapabilities,
     Devices: [...(limits.devices ?? []).map((path) => ({ hostPath: path, containerPath: path })), ...devices].map(
       deviceBody,
     ),
@@ -183,7 +183,7 @@ export function containerBody(
 ): Record<string, unknown> {
   const { resources, security } = config;
   const joined = `container:${sandboxId}`;
-  const processes = config.processesOf === undefined ? "" : `container:${config.processesOf}`;
+  const processes = config.pidNamespaceOf === undefined ? "" : `container:${config.pidNamespaceOf}`;
   const user =
     security.runAsUser === undefined
       ? undefined

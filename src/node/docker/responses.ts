@@ -161,22 +161,22 @@ export function observedContainer(inspected: Inspected): ObservedContainer {
   // Docker leaves a container that failed to start in "created", with an exit code and an error. The kubelet treats it
   // as exited.
   const failedToStart = state.Status === "created" && state.Error !== "";
-  const ended = failedToStart || stateOf(state.Status) === "exited";
+  const hasExited = failedToStart || stateOf(state.Status) === "exited";
   const startedAtMs = timeMs(state.StartedAt);
   // containerd records the exit, but Docker records the start afterwards, so a short run can appear to finish before it
   // started.
   const endMs = timeMs(state.FinishedAt) ?? startedAtMs ?? createdAtMs;
-  const finishedAtMs = ended ? Math.max(endMs, startedAtMs ?? endMs) : undefined;
+  const finishedAtMs = hasExited ? Math.max(endMs, startedAtMs ?? endMs) : undefined;
   return {
     id: inspected.Id,
     sandboxId: own[labels.sandbox] ?? "",
     pod: podOf(own),
     name: own[labels.containerName] ?? "",
     attempt: Number(own[labels.attempt] ?? 0),
-    state: ended ? "exited" : stateOf(state.Status),
+    state: hasExited ? "exited" : stateOf(state.Status),
     image: own[labels.image] ?? inspected.Config.Image,
     imageId: inspected.Image,
-    ...(ended ? { exitCode: state.ExitCode, oomKilled: state.OOMKilled } : {}),
+    ...(hasExited ? { exitCode: state.ExitCode, oomKilled: state.OOMKilled } : {}),
     ...(state.Error === "" ? {} : { error: state.Error }),
     createdAtMs,
     ...(startedAtMs === undefined ? {} : { startedAtMs }),
@@ -214,12 +214,12 @@ export function observedImage(inspected: z.infer<typeof InspectedImage>, reports
 
 function healthCheckOf(config: z.infer<typeof InspectedImage>["Config"]): Pick<ObservedImage, "healthCheck"> {
   const { Test, Interval, Timeout, StartInterval, Retries } = config?.Healthcheck ?? {};
-  const [kind, ...words] = Test ?? [];
+  const [kind, ...args] = Test ?? [];
   if (kind !== "CMD" && kind !== "CMD-SHELL") return {};
   const seconds = (nanos: number | null | undefined) => (nanos ? Math.max(1, Math.round(nanos / 1e9)) : undefined);
   return {
     healthCheck: {
-      command: kind === "CMD" ? words : [...(config?.Shell ?? ["/bin/sh", "-c"]), ...words],
+      command: kind === "CMD" ? args : [...(config?.Shell ?? ["/bin/sh", "-c"]), ...args],
       periodSeconds: seconds(Interval),
       timeoutSeconds: seconds(Timeout),
       startIntervalSeconds: seconds(StartInterval),

@@ -31,12 +31,12 @@ async function startedWith(settings: Partial<NodeSettings>, ...pods: readonly Po
 
 const nodeCondition = (type: string) => node.node()?.status.conditions?.find((each) => each.type === type);
 
-test("short of memory the Node says so, one pod ends for the others, and the condition goes after five minutes", async () => {
+test("low memory sets MemoryPressure and evicts one pod, and the condition clears after five minutes", async () => {
   await started(["greedy", "10Mi"], ["modest", "1Gi"]);
   node.kernelFiles.use("greedy", { cores: 0, memoryBytes: 500 * 2 ** 20 });
   node.kernelFiles.use("modest", { cores: 0, memoryBytes: 900 * 2 ** 20 });
   freeMemory(50);
-  await node.until(() => node.pod("greedy")?.status.phase === "Failed", "the end of the greedy pod");
+  await node.until(() => node.pod("greedy")?.status.phase === "Failed", "the eviction of the greedy pod");
   // The evicted pod's memory is free again.
   freeMemory(550);
   const status = node.pod("greedy")?.status;
@@ -52,44 +52,44 @@ test("short of memory the Node says so, one pod ends for the others, and the con
   expect(nodeCondition("MemoryPressure")?.reason).toBe("KubeletHasInsufficientMemory");
 
   await node.createPod("late", { containers: [{ name: "main", image: "nginx" }] });
-  await node.until(() => node.pod("late")?.status.phase === "Failed", "the refusal of a pod that asks for nothing");
+  await node.until(() => node.pod("late")?.status.phase === "Failed", "the rejection of a BestEffort pod");
   expect(node.pod("late")?.status.message).toBe("Pod was rejected: The node had condition: [MemoryPressure]. ");
 
   await node.clock.advance(310_000);
-  await node.until(() => nodeCondition("MemoryPressure")?.status === "False", "the end of the condition");
+  await node.until(() => nodeCondition("MemoryPressure")?.status === "False", "the condition to clear");
   expect(node.isReady("modest")).toBe(true);
 });
 
-test("a disk that is full loses what has ended and images that pods brought first, never those of others", async () => {
+test("a full disk is reclaimed from exited containers and pulled images first, and other images stay", async () => {
   await started(["web"]);
   await node.createPod("done", {
     containers: [{ name: "main", image: "busybox", command: ["sim", "exit", "3"] }],
     restartPolicy: "Never",
   });
-  await node.until(() => node.pod("done")?.status.phase === "Failed", "the end of a pod that runs once");
+  await node.until(() => node.pod("done")?.status.phase === "Failed", "the failure of the run-once pod");
   await node.clock.advance(5000);
-  const told = node.pod("done")?.status;
-  node.engine.addRegistryImage("tool:1");
+  const statusBefore = node.pod("done")?.status;
+  node.docker.addRegistryImage("tool:1");
   await node.createPod("tool", { containers: [{ name: "main", image: "tool:1" }] });
   await node.until(() => node.isReady("tool"), "the pod whose image is pulled");
   await node.deletePod("tool");
-  await node.until(() => node.pod("tool") === undefined, "its end");
-  const tags = () => node.engine.images().flatMap((image) => image.tags);
+  await node.until(() => node.pod("tool") === undefined, "its deletion");
+  const tags = () => node.docker.images().flatMap((image) => image.tags);
   expect(tags()).toContain("tool:1");
   // The disk is full for as long as the image exists.
   const stats = node.diskStats.stats;
   const full = { ...stats, availableBytes: stats.sizeBytes / 100 };
   node.diskStats.fileSystem = async () => (tags().includes("tool:1") ? full : stats);
-  await node.until(() => !tags().includes("tool:1"), "the image's end");
+  await node.until(() => !tags().includes("tool:1"), "the image's removal");
   expect(node.containers().some((container) => container.endsWith("exited"))).toBe(false);
   await node.clock.advance(60_000);
-  expect(node.pod("done")?.status).toEqual(told);
+  expect(node.pod("done")?.status).toEqual(statusBefore);
   expect(node.isReady("web")).toBe(true);
   expect(tags()).toEqual(expect.arrayContaining(["busybox:latest", "nginx:latest"]));
   await node.until(() => nodeCondition("DiskPressure")?.status === "True", "the condition");
 });
 
-test("a pod that writes more than its volume may hold ends, whatever the disk has left", async () => {
+test("a pod is evicted if its emptyDir exceeds its sizeLimit, even if the disk has free space", async () => {
   await started();
   const uid = await node.createPod("writer", {
     containers: [{ name: "main", image: "nginx", volumeMounts: [{ name: "cache", mountPath: "/cache" }] }],
@@ -99,7 +99,7 @@ test("a pod that writes more than its volume may hold ends, whatever the disk ha
   await node.clock.advance(60_000);
   expect(node.isReady("writer")).toBe(true);
   node.diskStats.bytes.set(`/data/kubelet/pods/${uid}/volumes/kubernetes.io~empty-dir/cache`, 6 * 2 ** 20);
-  await node.until(() => node.pod("writer")?.status.phase === "Failed", "the end of the pod");
+  await node.until(() => node.pod("writer")?.status.phase === "Failed", "the eviction");
   expect(node.pod("writer")?.status).toMatchObject({
     reason: "Evicted",
     message: 'Usage of EmptyDir volume "cache" exceeds the limit "5Mi". ',
@@ -133,7 +133,7 @@ test("a pod is evicted if its writable layer exceeds its limit", async () => {
 
 test("a limit that cannot be enforced is reported on the pod, which keeps running", async () => {
   await started();
-  node.diskStats.taken = async () => new Map();
+  node.diskStats.usedBytes = async () => new Map();
   await node.createPod("writer", limitedPod);
   const warnings = () => node.events("writer").filter((event) => event.startsWith("Warning DiskUsageUnknown"));
   await node.until(() => warnings().length > 0, "the warning");

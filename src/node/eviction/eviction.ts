@@ -18,7 +18,7 @@ import type { KernelFiles } from "../metrics/kernel_files.ts";
 import type { KubeletMeters } from "../metrics/kubelet_meters.ts";
 import type { PodDisk, PodDisks } from "../metrics/pod_disk_usage.ts";
 import type { RuntimeCache } from "../pod/runtime_cache.ts";
-import type { Verdict } from "../pod/status.ts";
+import type { PodFailure } from "../pod/status.ts";
 import type { ImageGc } from "./image_gc.ts";
 import { assess, noPressure, type PressureCondition, type PressureState, resourceOf } from "./pressure.ts";
 import { type Candidate, evictionMessage, isCritical, ranked } from "./ranking.ts";
@@ -48,20 +48,20 @@ export interface EvictionOptions {
   readonly emptyTrash?: ((threshold: Threshold) => Promise<void>) | undefined;
   pods(): readonly Observed<Pod>[];
   /** Terminates the pod permanently. */
-  finish(uid: string, verdict: Verdict): void;
+  finish(uid: string, failure: PodFailure): void;
   /** Called when the pressure conditions have changed. */
   changed(): void;
 }
 
-const paceMs = 10_000;
+const intervalMs = 10_000;
 /** The shorter interval that applies while memory is close to a threshold. */
-const hurriedPaceMs = 1000;
-const imagePaceMs = 300_000;
+const lowMemoryIntervalMs = 1000;
+const imageGcIntervalMs = 300_000;
 const repeatWarningMs = 1_800_000;
-const cleanupLimitMs = 30_000;
-const promptGraceSeconds = 1;
+const cleanupTimeoutMs = 30_000;
+const immediateGraceSeconds = 1;
 /** The maximum age of the disk usage data that eviction decisions use. */
-const diskAgeMs = 15_000;
+const maxDiskUsageAgeMs = 15_000;
 
 export class Eviction {
   readonly #options: EvictionOptions;
@@ -88,19 +88,19 @@ export class Eviction {
   async #watch(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#options;
     while (!signal.aborted) {
-      let pauseMs = paceMs;
+      let delayMs = intervalMs;
       try {
         const observations = await this.#observe();
-        const ended = await this.#look(observations);
-        if (this.#isNearlyShort(observations) && !this.#hasNoCandidate) pauseMs = hurriedPaceMs;
-        if (ended.length > 0) {
-          await this.#cleanedUp(ended, signal);
-          pauseMs = 0;
+        const evicted = await this.#sync(observations);
+        if (this.#isMemoryLow(observations) && !this.#hasNoCandidate) delayMs = lowMemoryIntervalMs;
+        if (evicted.length > 0) {
+          await this.#waitForCleanup(evicted, signal);
+          delayMs = 0;
         }
       } catch (error) {
         log.warn("cannot measure the node's available resources", { error: describeError(error) });
       }
-      await (pauseMs === paceMs ? nextAlignedTick : sleep)(clock, pauseMs, signal);
+      await (delayMs === intervalMs ? nextAlignedTick : sleep)(clock, delayMs, signal);
     }
   }
 
@@ -117,8 +117,8 @@ export class Eviction {
       ...(used === undefined
         ? {}
         : { "memory.available": { available: hostInfo.memoryBytes - used, capacity: hostInfo.memoryBytes } }),
-      ...(Number.isFinite(processes.most)
-        ? { "pid.available": { available: processes.most - processes.present, capacity: processes.most } }
+      ...(Number.isFinite(processes.max)
+        ? { "pid.available": { available: processes.max - processes.current, capacity: processes.max } }
         : {}),
       ...(node && {
         "nodefs.available": { available: node.availableBytes, capacity: node.sizeBytes },
@@ -168,38 +168,39 @@ export class Eviction {
     events.report(subject, "Warning", reason, message);
   }
 
-  #isNearlyShort({ "memory.available": memory }: Observations): boolean {
+  #isMemoryLow({ "memory.available": memory }: Observations): boolean {
     if (memory === undefined) return false;
     return this.#options.settings.thresholds.some(
-      ({ signal, least }) => signal === "memory.available" && memory.available < 3 * amountOf(least, memory.capacity),
+      ({ signal, minAvailable }) =>
+        signal === "memory.available" && memory.available < 3 * amountOf(minAvailable, memory.capacity),
     );
   }
 
   /** Updates the conditions and reclaims resources. Resolves to the UIDs of the pods that were evicted. */
-  async #look(observations: Observations): Promise<string[]> {
+  async #sync(observations: Observations): Promise<string[]> {
     const { settings, clock, changed } = this.#options;
-    const judge = (observed: Observations) =>
+    const evaluate = (observed: Observations) =>
       assess(settings.thresholds, observed, this.#state, clock.monotonicMs(), settings.transitionMs);
-    const { state, conditions, starved } = judge(observations);
+    const { state, conditions, starved } = evaluate(observations);
     this.#state = state;
     const before = this.#conditions;
     this.#conditions = conditions;
     if (before.join() !== conditions.join()) changed();
 
-    const overLimits = await this.#endThoseOverLimits();
+    const overLimits = await this.#evictOverStorageLimits();
     if (overLimits.length > 0 || starved === undefined) return overLimits;
     const { threshold } = starved;
     const resource = resourceOf(threshold.signal);
     const { events, log } = this.#options;
     events.report(this.#node, "Warning", "EvictionThresholdMet", `Attempting to reclaim ${resource}`);
     if (resource === "ephemeral-storage" || resource === "inodes") {
-      await this.#removeEnded();
+      await this.#removeTerminatedContainers();
       await this.#options.images.removeUnused();
-      const still = judge(await this.#observe()).starved;
+      const still = evaluate(await this.#observe()).starved;
       if (still === undefined) return [];
       await this.#options.emptyTrash?.(still.threshold);
       // If another threshold is met now, the next pass reclaims for that one first.
-      if (judge(await this.#observe()).starved?.threshold !== still.threshold) return [];
+      if (evaluate(await this.#observe()).starved?.threshold !== still.threshold) return [];
     }
     const candidates = ranked(await this.#candidates(), resource);
     const [first] = candidates;
@@ -210,25 +211,25 @@ export class Eviction {
     }
     this.#hasNoCandidate = false;
     const message = evictionMessage(first, threshold, starved.observation);
-    const graceSeconds = threshold.graceMs === 0 ? promptGraceSeconds : settings.longestGraceSeconds;
+    const graceSeconds = threshold.graceMs === 0 ? immediateGraceSeconds : settings.maxGraceSeconds;
     this.#evict(first.pod, threshold.signal, { message, isDisruption: true, graceSeconds });
     return [first.pod.metadata.uid];
   }
 
   /** Removes the exited containers of terminated pods, with their logs. */
-  async #removeEnded(): Promise<void> {
+  async #removeTerminatedContainers(): Promise<void> {
     const { pods, observed, runtime } = this.#options;
-    const over = pods().filter(({ status }) => status.phase === "Succeeded" || status.phase === "Failed");
-    const left = over.flatMap(({ metadata }) => observed.of(metadata.uid).containers);
+    const terminated = pods().filter(({ status }) => status.phase === "Succeeded" || status.phase === "Failed");
+    const left = terminated.flatMap(({ metadata }) => observed.of(metadata.uid).containers);
     for (const { id, state } of left) if (state === "exited") await runtime.removeContainer(id);
     if (left.length > 0) await observed.refresh();
   }
 
-  async #endThoseOverLimits(): Promise<string[]> {
+  async #evictOverStorageLimits(): Promise<string[]> {
     const { podDisks } = this.#options;
     const limited = this.#running().filter((pod) => hasStorageLimit(pod) && !isCritical(pod));
     if (limited.length === 0) return [];
-    const usage = await podDisks.usage(diskAgeMs);
+    const usage = await podDisks.usage(maxDiskUsageAgeMs);
     return limited.flatMap((pod) => {
       const disk = usage.get(pod.metadata.uid);
       if (disk !== undefined && disk.problems.length > 0) {
@@ -237,32 +238,32 @@ export class Eviction {
       }
       const excess = disk && storageExcess(pod, disk);
       if (excess === undefined) return [];
-      this.#evict(pod, excess.signal, { message: excess.message, graceSeconds: promptGraceSeconds });
+      this.#evict(pod, excess.signal, { message: excess.message, graceSeconds: immediateGraceSeconds });
       return [pod.metadata.uid];
     });
   }
 
-  #evict(pod: Observed<Pod>, signal: string, verdict: Omit<Verdict, "reason">): void {
+  #evict(pod: Observed<Pod>, signal: string, failure: Omit<PodFailure, "reason">): void {
     const { events, meters, finish, log } = this.#options;
     const { namespace, name, uid } = pod.metadata;
-    log.warn("evicting a pod", { pod: `${namespace}/${name}`, why: verdict.message.trim() });
-    events.report(pod, "Warning", "Evicted", verdict.message);
+    log.warn("evicting a pod", { pod: `${namespace}/${name}`, why: failure.message.trim() });
+    events.report(pod, "Warning", "Evicted", failure.message);
     meters.evictions.add({ eviction_signal: signal });
-    finish(uid, { reason: "Evicted", ...verdict });
+    finish(uid, { reason: "Evicted", ...failure });
   }
 
   #running(): Observed<Pod>[] {
     const { pods, observed } = this.#options;
     return pods().filter(({ metadata, status }) => {
-      const isOver =
+      const isTerminated =
         status.phase === "Succeeded" || status.phase === "Failed" || metadata.deletionTimestamp !== undefined;
-      return !isOver && observed.of(metadata.uid).containers.some(({ state }) => state === "running");
+      return !isTerminated && observed.of(metadata.uid).containers.some(({ state }) => state === "running");
     });
   }
 
   async #candidates(): Promise<Candidate[]> {
     const { observed, cgroups, podDisks } = this.#options;
-    const usage = await podDisks.usage(diskAgeMs);
+    const usage = await podDisks.usage(maxDiskUsageAgeMs);
     return this.#running().map((pod) => {
       const { uid } = pod.metadata;
       const containers = observed.of(uid).containers.filter(({ state }) => state === "running");
@@ -272,7 +273,7 @@ export class Eviction {
       return {
         pod,
         memory: new Map(used),
-        disk: ofContainers(disk),
+        disk: containerDiskUsage(disk),
         volumeBytes: [...(disk?.volumes.values() ?? [])].reduce((sum, bytes) => sum + bytes, 0),
         processes: processes.reduce((sum, count) => sum + count, 0),
       };
@@ -280,11 +281,11 @@ export class Eviction {
   }
 
   /** Waits until the evicted pods have stopped, because only then can the freed resources be measured. */
-  async #cleanedUp(uids: readonly string[], signal: AbortSignal): Promise<void> {
+  async #waitForCleanup(uids: readonly string[], signal: AbortSignal): Promise<void> {
     const { clock, observed } = this.#options;
-    const endsAtMs = clock.monotonicMs() + cleanupLimitMs;
+    const deadlineMs = clock.monotonicMs() + cleanupTimeoutMs;
     const runs = () => uids.some((uid) => observed.of(uid).containers.some(({ state }) => state === "running"));
-    while (runs() && clock.monotonicMs() < endsAtMs && !signal.aborted) await sleep(clock, 1000, signal);
+    while (runs() && clock.monotonicMs() < deadlineMs && !signal.aborted) await sleep(clock, 1000, signal);
   }
 
   async #collectImages(signal: AbortSignal): Promise<void> {
@@ -300,7 +301,7 @@ export class Eviction {
       } catch (error) {
         log.debug("image garbage collection failed", { error: describeError(error) });
       }
-      await sleep(clock, imagePaceMs, signal);
+      await sleep(clock, imageGcIntervalMs, signal);
     }
   }
 
@@ -311,7 +312,7 @@ export class Eviction {
   }
 }
 
-function ofContainers(disk: PodDisk | undefined): Map<string, number> {
+function containerDiskUsage(disk: PodDisk | undefined): Map<string, number> {
   const all = new Map(disk?.layers);
   for (const [name, bytes] of disk?.logs ?? []) all.set(name, (all.get(name) ?? 0) + bytes);
   return all;

@@ -73,8 +73,8 @@ export class ImageGc {
   async collect(disk: FileSystemStats | undefined): Promise<{ readonly wanted: number; readonly freed: number }> {
     const { settings, clock } = this.#options;
     const wanted = disk === undefined ? 0 : bytesToFree(settings, disk);
-    const going = imagesToRemove(await this.#unused(), settings, wanted, clock.monotonicMs());
-    return { wanted, freed: await this.#remove(going) };
+    const selected = imagesToRemove(await this.#unused(), settings, wanted, clock.monotonicMs());
+    return { wanted, freed: await this.#remove(selected) };
   }
 
   /** Removes all unused images regardless of age, to avoid evicting pods. Resolves to the bytes freed. */

@@ -15,12 +15,12 @@ const disk = (usedPercent: number) => {
 };
 const image = (id: string, seenAtMs: number, usedAtMs: number) => ({ id, sizeBytes: 100, seenAtMs, usedAtMs });
 
-test("a disk above the high mark is to be brought down to the low one", () => {
+test("usage above the high threshold is reduced to the low threshold", () => {
   expect(bytesToFree(settings, disk(84))).toBe(0);
   expect(bytesToFree(settings, disk(90))).toBe(100);
 });
 
-test("the longest unused goes first, a new one stays, and more than is needed goes only for its age", () => {
+test("the least recently used images are removed first, new ones stay, and those past the maximum age are always removed", () => {
   const images = [image("new", 950_000, 0), image("late", 0, 500_000), image("early", 0, 100_000)];
   const ids = (freeBytes: number, maxAgeMs = 0) =>
     imagesToRemove(images, { minAgeMs: 120_000, maxAgeMs }, freeBytes, 1_000_000).map(({ id }) => id);
@@ -33,24 +33,24 @@ test("the longest unused goes first, a new one stays, and more than is needed go
 test("only images that a pull added, and that have no other tag, are collected, also after a restart", async () => {
   const clock = new VirtualClock();
   const files = new SimPodFiles();
-  const engine = new SimDocker({ clock, random: new SeededRandom(1), images: ["built:1"] });
-  const runtime = engine.forCluster("cluster");
+  const docker = new SimDocker({ clock, random: new SeededRandom(1), images: ["built:1"] });
+  const runtime = docker.forCluster("cluster");
   const origins = new ImageOrigins(files, "/data", runtime);
   for (const name of ["present:1", "tool:1", "moved:1", "shop:1", "db:1"]) {
-    engine.addImage(name, true);
+    docker.addImage(name, true);
     const pull = { isPublic: true, digest: undefined, isAdded: name !== "present:1" };
-    await origins.record(name, { id: engine.image(name)?.id ?? "" }, pull);
+    await origins.record(name, { id: docker.image(name)?.id ?? "" }, pull);
   }
-  engine.moveTag("moved:1");
-  engine.tagImage("db:1", "db:known-good");
-  engine.tagImage("shop:1", "shop-known-good:1");
-  engine.moveTag("shop:1");
+  docker.moveTag("moved:1");
+  docker.tagImage("db:1", "db:known-good");
+  docker.tagImage("shop:1", "shop-known-good:1");
+  docker.moveTag("shop:1");
   const restarted = new ImageOrigins(files, "/data", runtime);
   const gc = new ImageGc({ runtime, origins: restarted, settings, clock, log });
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(2_000_000);
-  const left = engine.images().map(({ tags }) => tags.join());
+  const left = docker.images().map(({ tags }) => tags.join());
   expect(left.sort()).toEqual(["built:1", "db:1,db:known-good", "moved:1", "present:1", "shop-known-good:1", "shop:1"]);
   // A user may load a collected image again because its registry has lost it.
-  engine.addImage("tool:1");
+  docker.addImage("tool:1");
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(0);
 });

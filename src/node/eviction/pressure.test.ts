@@ -12,8 +12,8 @@ const memory = (available: number): Observations => ({
   "memory.available": { available: available * mebibyte, capacity: 1000 * mebibyte },
 });
 
-describe("a shortage", () => {
-  test("at a hard threshold is seen to at once, and its condition outlives it by the transition period", () => {
+describe("node pressure", () => {
+  test("at a hard threshold is acted on immediately, and its condition lasts for the transition period", () => {
     const thresholds = parseThresholds({ ...none, hard: "memory.available<100Mi" });
     const short = assess(thresholds, memory(99), noPressure, 0, 300_000);
     expect(short.conditions).toEqual(["MemoryPressure"]);
@@ -24,7 +24,7 @@ describe("a shortage", () => {
     expect(assess(thresholds, memory(100), over.state, 300_001, 300_000).conditions).toEqual([]);
   });
 
-  test("at a soft threshold must last, and is over when enough is free above it", () => {
+  test("at a soft threshold must last for the grace period, and ends after the minimum reclaim", () => {
     const soft = { soft: "memory.available<20%", softGracePeriod: "memory.available=1m30s" };
     const thresholds = parseThresholds({ ...none, ...soft, minimumReclaim: "memory.available=100Mi" });
     const first = assess(thresholds, memory(150), noPressure, 0, 0);
@@ -39,7 +39,7 @@ describe("a shortage", () => {
     expect(assess(thresholds, memory(300), nearly.state, 110_000, 0).starved).toBeUndefined();
   });
 
-  test("of memory goes before one of the disk", () => {
+  test("on memory is handled before pressure on the disk", () => {
     const thresholds = parseThresholds({ ...none, hard: "nodefs.available<10%,memory.available<100Mi" });
     const both = { ...memory(1), "nodefs.available": { available: 0, capacity: 100 } };
     const { conditions, starved } = assess(thresholds, both, noPressure, 0, 0);
@@ -47,11 +47,11 @@ describe("a shortage", () => {
     expect(starved?.threshold.signal).toBe("memory.available");
   });
 
-  test("is described by flags, whose mistakes are told in the kubelet's words", () => {
-    const wrong = (flags: Partial<typeof none>) => () => parseThresholds({ ...none, ...flags });
-    expect(wrong({ hard: "memory<1Gi" })).toThrow("unsupported eviction signal memory");
-    expect(wrong({ hard: "memory.available<-1" })).toThrow("must be positive");
-    expect(wrong({ soft: "memory.available<1Gi" })).toThrow(
+  test("thresholds with invalid syntax are rejected with the kubelet's messages", () => {
+    const parseWith = (flags: Partial<typeof none>) => () => parseThresholds({ ...none, ...flags });
+    expect(parseWith({ hard: "memory<1Gi" })).toThrow("unsupported eviction signal memory");
+    expect(parseWith({ hard: "memory.available<-1" })).toThrow("must be positive");
+    expect(parseWith({ soft: "memory.available<1Gi" })).toThrow(
       "grace period must be specified for the soft eviction threshold memory.available",
     );
   });
@@ -77,7 +77,7 @@ function candidate(name: string, usedMebibytes: number, requested?: string, prio
 }
 const namesOf = (candidates: readonly Candidate[]) => candidates.map(({ pod }) => pod.metadata.name);
 
-test("who uses more than it asked for goes first, then the least important, then the furthest above its request", () => {
+test("pods are ranked by whether they exceed their request, then by priority, then by the size of the excess", () => {
   const candidates = [
     candidate("modest", 500, "600Mi"),
     candidate("vital", 300, "100Mi", 1000),
@@ -91,9 +91,9 @@ test("who uses more than it asked for goes first, then the least important, then
   expect(namesOf(ranked(forks, "pids"))).toEqual(["many", "one"]);
 });
 
-test("an evicted pod is told what was short, and which of its containers took more than they asked for", () => {
+test("the eviction message names the resource, and the containers that exceeded their request", () => {
   const [threshold] = parseThresholds({ ...none, hard: "memory.available<10%" });
-  if (threshold === undefined) throw new Error("there is one");
+  if (threshold === undefined) throw new Error("no threshold was parsed");
   const observation = { available: 50 * mebibyte, capacity: 1000 * mebibyte };
   expect(evictionMessage(candidate("greedy", 300, "100Mi"), threshold, observation)).toBe(
     "The node was low on resource: memory. Threshold quantity: 100Mi, available: 50Mi. " +
@@ -102,7 +102,7 @@ test("an evicted pod is told what was short, and which of its containers took mo
   expect(evictionMessage(candidate("modest", 1, "100Mi"), threshold, observation)).toEndWith("available: 50Mi. ");
 });
 
-test("writing more than a volume, the pod or a container may take is told in this order", () => {
+test("storage limits are checked in the order volume, pod, container", () => {
   const { pod } = candidate("writer", 0);
   const [container = { name: "main" }] = pod.spec.containers;
   const limits = { "ephemeral-storage": "10Mi" };

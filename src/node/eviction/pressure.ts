@@ -39,9 +39,13 @@ export interface Assessment {
   readonly starved: { readonly threshold: Threshold; readonly observation: Observation } | undefined;
 }
 
-export function isMet({ least, reclaim }: Threshold, { available, capacity }: Observation, isDue = false): boolean {
+export function isMet(
+  { minAvailable, reclaim }: Threshold,
+  { available, capacity }: Observation,
+  isDue = false,
+): boolean {
   const above = isDue && reclaim !== undefined ? amountOf(reclaim, capacity) : 0;
-  return available < amountOf(least, capacity) + above;
+  return available < amountOf(minAvailable, capacity) + above;
 }
 
 export function assess(

@@ -59,19 +59,19 @@ const binary = (bytes: number) => formatQuantity(quantityOf(Math.floor(bytes), "
 
 export function evictionMessage(
   { pod, memory, disk }: Candidate,
-  { signal, least }: Threshold,
+  { signal, minAvailable }: Threshold,
   { available, capacity }: Observation,
 ): string {
   const resource = resourceOf(signal);
-  const quantity = binary(amountOf(least, capacity));
+  const quantity = binary(amountOf(minAvailable, capacity));
   const start = `The node was low on resource: ${resource}. Threshold quantity: ${quantity}, available: ${binary(available)}. `;
   const used = resource === "memory" ? memory : resource === "ephemeral-storage" ? disk : new Map<string, number>();
   const containers = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])];
   const texts = containers.flatMap(({ name, resources }) => {
     const bytes = used.get(name);
     const request = resources?.requests?.[resource] ?? "0";
-    const asked = tryParseQuantity(request);
-    if (bytes === undefined || bytes <= (asked === undefined ? 0 : integerValue(asked))) return [];
+    const requested = tryParseQuantity(request);
+    if (bytes === undefined || bytes <= (requested === undefined ? 0 : integerValue(requested))) return [];
     return [
       `Container ${name} was using ${binary(bytes)}, request is ${request}, has larger consumption of ${resource}. `,
     ];

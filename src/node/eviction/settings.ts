@@ -7,7 +7,7 @@ export interface EvictionSettings {
   /** How long a pressure condition stays set after it was last true. */
   readonly transitionMs: number;
   /** The maximum grace period of a pod that is evicted at a soft threshold. */
-  readonly longestGraceSeconds: number;
+  readonly maxGraceSeconds: number;
   readonly images: ImageSettings;
 }
 
@@ -22,7 +22,7 @@ export const defaultThresholdFlags: ThresholdFlags = {
 export const defaultEvictionSettings: EvictionSettings = {
   thresholds: parseThresholds(defaultThresholdFlags),
   transitionMs: 300_000,
-  longestGraceSeconds: 0,
+  maxGraceSeconds: 0,
   images: { highPercent: 85, lowPercent: 80, minAgeMs: 120_000, maxAgeMs: 0 },
 };
 

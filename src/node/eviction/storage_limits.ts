@@ -28,9 +28,9 @@ export function storageExcess({ spec }: Observed<Pod>, disk: PodDisk): Excess | 
     const message = `Usage of EmptyDir volume "${name}" exceeds the limit "${formatQuantity(limit)}". `;
     return { signal: "emptydirfs.limit", message };
   }
-  const whole = podResourcesWithOverhead(spec, "limits").get("ephemeral-storage");
-  if (whole !== undefined && sum(disk.layers, disk.logs, disk.volumes) > integerValue(whole)) {
-    const message = `Pod ephemeral local storage usage exceeds the total limit of containers ${formatQuantity(whole)}. `;
+  const podLimit = podResourcesWithOverhead(spec, "limits").get("ephemeral-storage");
+  if (podLimit !== undefined && sum(disk.layers, disk.logs, disk.volumes) > integerValue(podLimit)) {
+    const message = `Pod ephemeral local storage usage exceeds the total limit of containers ${formatQuantity(podLimit)}. `;
     return { signal: "ephemeralpodfs.limit", message };
   }
   for (const { name, resources } of spec.containers) {

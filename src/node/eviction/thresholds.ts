@@ -19,7 +19,7 @@ export type Amount = { readonly percent: number } | { readonly quantity: number 
 export interface Threshold {
   readonly signal: Signal;
   /** The threshold is met if less than this is available. */
-  readonly least: Amount;
+  readonly minAvailable: Amount;
   /** How long the threshold may be met before pods are evicted; 0 for a hard threshold. */
   readonly graceMs: number;
   /** The minimum reclaim: how much must be free above the threshold before eviction stops. */
@@ -57,7 +57,7 @@ export function parseThresholds(flags: ThresholdFlags): Threshold[] {
       const reclaim = reclaims.get(signal);
       return {
         signal,
-        least: parseAmount(`eviction threshold ${signal}`, value),
+        minAvailable: parseAmount(`eviction threshold ${signal}`, value),
         graceMs: graceOf(signal),
         ...(reclaim === undefined ? {} : { reclaim: parseAmount(`eviction minimum reclaim ${signal}`, reclaim) }),
       };
@@ -73,11 +73,11 @@ export function parseThresholds(flags: ThresholdFlags): Threshold[] {
   return [...read(flags.hard, () => 0), ...read(flags.soft, graceOf)];
 }
 
-function pairsOf(text: string, between: "<" | "="): Map<Signal, string> {
+function pairsOf(text: string, separator: "<" | "="): Map<Signal, string> {
   const pairs = new Map<Signal, string>();
   for (const part of text.split(",").filter((each) => each.trim() !== "")) {
-    const at = part.indexOf(between);
-    if (at < 0) throw new Error(`invalid eviction threshold ${JSON.stringify(part)}: must be SIGNAL${between}VALUE`);
+    const at = part.indexOf(separator);
+    if (at < 0) throw new Error(`invalid eviction threshold ${JSON.stringify(part)}: must be SIGNAL${separator}VALUE`);
     const name = part.slice(0, at).trim();
     const signal = signals.find((known) => known === name);
     if (signal === undefined) throw new Error(`unsupported eviction signal ${name}`);

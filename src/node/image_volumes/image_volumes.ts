@@ -68,7 +68,7 @@ export class ImageVolumes {
   /** By pod UID. */
   readonly #rejections = new Map<string, { readonly error: RuntimeError; readonly untilMs: number }>();
   readonly #firstPass = Promise.withResolvers<void>();
-  #isSurveyed = false;
+  #isScanned = false;
 
   constructor(options: ImageVolumesOptions) {
     const { client, clock, log, nodeName } = options;
@@ -104,7 +104,7 @@ export class ImageVolumes {
       },
       removeContainer: async (id) => {
         await this.#firstPass.promise;
-        if (!this.#isSurveyed)
+        if (!this.#isScanned)
           throw new RuntimeError("Unavailable", "Cannot remove a container before its volumes are known");
         if (this.#adopted.has(id)) await this.#options.docker.removeContainerOnly(id);
         await runtime.removeContainer(id);
@@ -130,8 +130,8 @@ export class ImageVolumes {
     while (!signal.aborted) {
       const errors: unknown[] = [];
       try {
-        if (!this.#isSurveyed) pending = await this.#survey(candidates);
-        this.#isSurveyed = true;
+        if (!this.#isScanned) pending = await this.#scan(candidates);
+        this.#isScanned = true;
       } catch (error) {
         errors.push(error);
       }
@@ -152,7 +152,7 @@ export class ImageVolumes {
    * Finds the volumes of the pods' newest containers. Protects every container that mounts one of them, or a recorded
    * one: an anonymous volume would be removed with the container that it was created for, which may be an older one.
    */
-  async #survey(pods: readonly Observed<Pod>[]): Promise<Existing[]> {
+  async #scan(pods: readonly Observed<Pod>[]): Promise<Existing[]> {
     const { client, docker, nodeName } = this.#options;
     const found: Existing[] = [];
     for (const pod of pods) {

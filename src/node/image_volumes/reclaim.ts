@@ -19,12 +19,15 @@ export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: 
   /**
    * Docker volumes that remain to be removed after their PersistentVolume was deleted, by the PersistentVolume's name.
    */
-  const doomed = new Map<string, { readonly volume: Observed<PersistentVolume>; readonly dockerVolume: string }>();
+  const pendingRemoval = new Map<
+    string,
+    { readonly volume: Observed<PersistentVolume>; readonly dockerVolume: string }
+  >();
 
   const reconcile = async (name: string) => {
     const volume = volumes.byKey(name);
     const record = volume && imageVolumeOf(volume);
-    if (volume !== undefined && record?.node === nodeName && !doomed.has(name)) {
+    if (volume !== undefined && record?.node === nodeName && !pendingRemoval.has(name)) {
       const { metadata, spec, status } = volume;
       const isReleased = status.phase === "Released" && Boolean(spec.claimRef?.uid);
       if (!isReleased || spec.persistentVolumeReclaimPolicy !== "Delete") return undefined;
@@ -32,14 +35,14 @@ export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: 
       // Delete the object first, and only if it is unchanged, because a restore may be rebinding it.
       const { uid, resourceVersion } = metadata;
       await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
-      doomed.set(name, { volume, dockerVolume: record.dockerVolume });
+      pendingRemoval.set(name, { volume, dockerVolume: record.dockerVolume });
     }
-    const deleted = doomed.get(name);
+    const deleted = pendingRemoval.get(name);
     if (deleted === undefined) return undefined;
     const { dockerVolume } = deleted;
     await options.discard(deleted.volume);
     await docker.remove(dockerVolume);
-    doomed.delete(name);
+    pendingRemoval.delete(name);
     log.info("deleted an image volume whose claim is gone", { volume: name, dockerVolume });
     return undefined;
   };

@@ -9,7 +9,7 @@ import type { PeerOffer } from "./peers.ts";
 import { ImagePuller } from "./puller.ts";
 
 const clock = new VirtualClock();
-const login: RegistryCredentials = { username: "me", password: "mine", serverAddress: "docker.io" };
+const credentials: RegistryCredentials = { username: "me", password: "mine", serverAddress: "docker.io" };
 type Change = (offer: PeerOffer) => PeerOffer;
 
 /** A simulated Docker with a puller and an exchange. It fetches from `others`, and `change` can modify their offers. */
@@ -19,14 +19,14 @@ function node(
   change?: Change,
   architecture = "amd64",
 ) {
-  const engine = new SimDocker({ clock, random: new SeededRandom(1) });
-  const runtime = engine.forCluster("c");
+  const docker = new SimDocker({ clock, random: new SeededRandom(1) });
+  const runtime = docker.forCluster("c");
   const disk = new Map<string, Uint8Array>();
   const files = {
     readFile: async (path: string) => disk.get(path),
     writeFile: async (path: string, content: Uint8Array) => void disk.set(path, content),
   };
-  const [events, given]: [string[], string[]] = [[], []];
+  const [events, served]: [string[], string[]] = [[], []];
   const offers = async (image: string) =>
     (await Promise.all(others.map((other) => other.offers(image)))).flat().map(change ?? ((offer) => offer));
   let origins = new ImageOrigins(files, "data", runtime);
@@ -41,10 +41,10 @@ function node(
       async () => logins,
     );
   return {
-    ...{ engine, events, given, ensure },
-    wasAdded: (image: string) => origins.wasAdded(engine.image(image)?.id ?? ""),
-    policy: (image: string) => origins.policy(engine.image(image) ?? { id: "", tags: [] }, image),
-    has: async (...words: Parameters<typeof ensure>) => "image" in (await clock.complete(ensure(...words), 600_000)),
+    ...{ docker, events, served, ensure },
+    wasAdded: (image: string) => origins.wasAdded(docker.image(image)?.id ?? ""),
+    policy: (image: string) => origins.policy(docker.image(image) ?? { id: "", tags: [] }, image),
+    has: async (...args: Parameters<typeof ensure>) => "image" in (await clock.complete(ensure(...args), 600_000)),
     restart() {
       origins = new ImageOrigins(files, "data", runtime);
       exchange = started();
@@ -53,7 +53,7 @@ function node(
       const offer = await exchange.offer(image);
       if (offer === undefined) return [];
       const archive = async (signal: AbortSignal) => {
-        given.push(image);
+        served.push(image);
         return (await exchange.archive(image, offer.id, signal)) ?? Promise.reject(new Error("gone"));
       };
       return [{ ...offer, node: name, archive }];
@@ -61,16 +61,16 @@ function node(
   };
 }
 
-test("what was built on one node, or pulled there without a login, comes from there, once for all pods", async () => {
+test("an image that was built or pulled without credentials is fetched from its node, once for all pods", async () => {
   const first = node("n1");
-  first.engine.addImage("built:1");
-  first.engine.addRegistryImage("open:1");
+  first.docker.addImage("built:1");
+  first.docker.addRegistryImage("open:1");
   await first.has("open:1");
   first.restart();
   const second = node("n2", [first]);
   const all = ["built:1", "built:1", "open:1"].map((image) => second.ensure(image));
   for (const outcome of await clock.complete(Promise.all(all), 600_000)) expect(outcome).toHaveProperty("image");
-  expect(first.given.sort()).toEqual(["built:1", "open:1"]);
+  expect(first.served.sort()).toEqual(["built:1", "open:1"]);
   expect(second.events).toContainEqual(expect.stringMatching(/^Successfully pulled image "open:1" from the node n1 /));
   // Only an image that can be pulled again may be garbage-collected.
   expect([await second.wasAdded("open:1"), await second.wasAdded("built:1")]).toEqual([true, false]);
@@ -79,18 +79,18 @@ test("what was built on one node, or pulled there without a login, comes from th
   expect(await second.policy("open:1")).toMatchObject({ isPullable: true, digest });
 });
 
-test("what needed a login, or was pulled by hand, is not given", async () => {
+test("an image that needed credentials or was pulled manually is not served", async () => {
   const first = node("n1");
-  first.engine.addRegistryImage("private:1");
-  expect(await first.has("private:1", "IfNotPresent", [login])).toBe(true);
-  first.engine.addImage("by-hand:1", true);
+  first.docker.addRegistryImage("private:1");
+  expect(await first.has("private:1", "IfNotPresent", [credentials])).toBe(true);
+  first.docker.addImage("by-hand:1", true);
   const second = node("n2", [first]);
-  expect([await second.has("private:1"), await second.has("by-hand:1"), first.given]).toEqual([false, false, []]);
+  expect([await second.has("private:1"), await second.has("by-hand:1"), first.served]).toEqual([false, false, []]);
 });
 
-test("Always asks the registry, also for an image that another node gave, and after a restart; Never asks nobody", async () => {
+test("Always uses the registry even for a transferred image and after a restart, and Never fetches nothing", async () => {
   const first = node("n1");
-  first.engine.addRegistryImage("open:1");
+  first.docker.addRegistryImage("open:1");
   await first.has("open:1");
   const second = node("n2", [first]);
   // The second node's registry does not have the image.
@@ -102,12 +102,12 @@ test("Always asks the registry, also for an image that another node gave, and af
 
 test("one image with a different ID in each node's store is fetched", async () => {
   const others = [node("n1"), node("n2")];
-  for (const { engine } of others) engine.addImage("shop:1");
+  for (const { docker } of others) docker.addImage("shop:1");
   const third = node("n3", others, (offer) => ({ ...offer, id: offer.node, content: "same" }));
   expect(await third.has("shop:1")).toBe(true);
 });
 
-const spoiled: Readonly<Record<string, Change>> = {
+const brokenOffers: Readonly<Record<string, Change>> = {
   "have different images with that name": (offer) => ({ ...offer, id: offer.node }),
   "failed: broken": (offer) => ({ ...offer, archive: () => Promise.reject(new Error("broken")) }),
   "failed: silent": (offer) => ({
@@ -116,14 +116,14 @@ const spoiled: Readonly<Record<string, Change>> = {
       new Promise((_, reject) => signal.addEventListener("abort", () => reject(new Error("silent")))),
   }),
 };
-for (const [why, change] of Object.entries(spoiled))
+for (const [why, change] of Object.entries(brokenOffers))
   test(`falls back to the registry: ${why}`, async () => {
     const others = [node("n1"), node("n2")];
-    for (const { engine } of others) engine.addImage("shop:1");
+    for (const { docker } of others) docker.addImage("shop:1");
     const third = node("n3", others, change);
-    third.engine.addRegistryImage("shop:1");
+    third.docker.addRegistryImage("shop:1");
     expect(await third.has("shop:1")).toBe(true);
-    expect(third.engine.image("shop:1")?.sources).toEqual(["shop"]);
+    expect(third.docker.image("shop:1")?.sources).toEqual(["shop"]);
     expect(third.events).toContainEqual(expect.stringContaining(why));
   });
 
@@ -137,21 +137,21 @@ test.each([
   ["386", "amd64", true],
 ])("an image for %p is sent to an %s node: %p", async (architecture, own, isSent) => {
   const first = node("n1");
-  first.engine.addImage("built:1");
+  first.docker.addImage("built:1");
   const second = node("n2", [first], (offer) => ({ ...offer, architecture }), own);
   expect(await second.has("built:1")).toBe(isSent);
-  expect(first.given).toEqual(isSent ? ["built:1"] : []);
+  expect(first.served).toEqual(isSent ? ["built:1"] : []);
   expect(second.events.some((event) => event.includes(`Build it with --platform linux/${own}`))).toBe(!isSent);
 });
 
 test("in a mixed cluster, an image comes from a node of the same architecture, or else from the registry", async () => {
   const [amd64, arm64] = [node("n1"), node("n2", [], undefined, "arm64")];
-  for (const { engine } of [amd64, arm64]) engine.addImage("built:1");
-  arm64.engine.moveTag("built:1");
+  for (const { docker } of [amd64, arm64]) docker.addImage("built:1");
+  arm64.docker.moveTag("built:1");
   const third = node("n3", [amd64, arm64], undefined, "arm64");
-  for (const { engine } of [amd64, third]) engine.addRegistryImage("open:1");
+  for (const { docker } of [amd64, third]) docker.addRegistryImage("open:1");
   await amd64.has("open:1");
   expect([await third.has("built:1"), await third.has("open:1")]).toEqual([true, true]);
-  expect([amd64.given, arm64.given]).toEqual([[], ["built:1"]]);
+  expect([amd64.served, arm64.served]).toEqual([[], ["built:1"]]);
   expect(third.events.filter((event) => event.includes("instead of another node"))).toEqual([]);
 });

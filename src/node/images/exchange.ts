@@ -23,10 +23,10 @@ export interface FetchedImage {
 }
 
 /** The idle timeout of a transfer. It is long because Docker packs the entire image before it sends the first byte. */
-const silenceMs = 120_000;
+const idleTimeoutMs = 120_000;
 
 /** Normalises "nginx" to "docker.io/library/nginx:latest". Undefined if the reference is invalid or has a digest. */
-export function wholeName(image: string): string | undefined {
+export function normalizedTag(image: string): string | undefined {
   if (image.includes("@") || imageNameProblem(image) !== undefined) return undefined;
   return normalizedName(image);
 }
@@ -36,7 +36,7 @@ const platformOf = ({ architecture = "amd64" }: ImageOffer): Platform => ({ os: 
 export class ImageExchange {
   readonly #options: ExchangeOptions;
   /** The transfers in flight by image name, so that pods that need the same image share one. */
-  readonly #coming = new Map<string, Promise<FetchedImage | undefined>>();
+  readonly #inFlight = new Map<string, Promise<FetchedImage | undefined>>();
 
   constructor(options: ExchangeOptions) {
     this.#options = options;
@@ -44,10 +44,10 @@ export class ImageExchange {
 
   /** Returns undefined if this node does not have the image or must not share it. */
   async offer(image: string): Promise<(ImageOffer & { readonly tag: string }) | undefined> {
-    const name = wholeName(image);
+    const name = normalizedTag(image);
     if (name === undefined) return undefined;
     const found = await this.#options.runtime.imageStatus(image);
-    const tag = found?.tags.find((one) => wholeName(one) === name);
+    const tag = found?.tags.find((one) => normalizedTag(one) === name);
     if (found === undefined || tag === undefined) return undefined;
     const { isShareable, isPublic, digest } = await this.#options.origins.fullPolicy(found, name);
     if (!isShareable) return undefined;
@@ -65,20 +65,20 @@ export class ImageExchange {
    * Fetches the image from another node. Resolves to undefined if no node served it. `failed` receives the reason if a
    * node had the image but it could not be used.
    */
-  async take(image: string, signal: AbortSignal, failed: (why: string) => void): Promise<FetchedImage | undefined> {
-    const name = wholeName(image);
+  async fetch(image: string, signal: AbortSignal, failed: (why: string) => void): Promise<FetchedImage | undefined> {
+    const name = normalizedTag(image);
     if (name === undefined) return undefined;
-    for (let other = this.#coming.get(name); other !== undefined; other = this.#coming.get(name)) {
+    for (let other = this.#inFlight.get(name); other !== undefined; other = this.#inFlight.get(name)) {
       // If the other transfer fails, try again: it may have been aborted because its pod was deleted.
-      const taken = await other;
-      if (taken !== undefined) return taken;
+      const fetched = await other;
+      if (fetched !== undefined) return fetched;
     }
-    const coming = this.#takeFromAny(image, name, signal, failed).finally(() => this.#coming.delete(name));
-    this.#coming.set(name, coming);
-    return coming;
+    const transfer = this.#fetchFromAny(image, name, signal, failed).finally(() => this.#inFlight.delete(name));
+    this.#inFlight.set(name, transfer);
+    return transfer;
   }
 
-  async #takeFromAny(image: string, name: string, signal: AbortSignal, failed: (why: string) => void) {
+  async #fetchFromAny(image: string, name: string, signal: AbortSignal, failed: (why: string) => void) {
     const { peers, architecture } = this.#options;
     const all = await peers.offers(image);
     const offers = all.filter((offer) => canRun(architecture, platformOf(offer)));
@@ -97,7 +97,7 @@ export class ImageExchange {
     for (const offer of offers) {
       if (signal.aborted) break;
       try {
-        return { image: await this.#takeFrom({ ...offer, isPublic, digest }, image, name, signal), node: offer.node };
+        return { image: await this.#fetchFrom({ ...offer, isPublic, digest }, image, name, signal), node: offer.node };
       } catch (error) {
         failed(`the transfer from the node ${offer.node} failed: ${describeError(error)}`);
       }
@@ -105,33 +105,33 @@ export class ImageExchange {
     return undefined;
   }
 
-  async #takeFrom(offer: PeerOffer, image: string, name: string, signal: AbortSignal): Promise<ObservedImage> {
+  async #fetchFrom(offer: PeerOffer, image: string, name: string, signal: AbortSignal): Promise<ObservedImage> {
     const { runtime, origins, clock } = this.#options;
     const before = await runtime.listImages();
     const { isPublic, digest } = offer;
     // After a crash during the load, the image must not be mistaken for a local one.
     if (isPublic) await origins.record(name, offer, { isPublic, digest, isAdded: false });
     const stop = new AbortController();
-    const end = () => stop.abort();
-    let silence = clock.schedule(silenceMs, end);
-    signal.addEventListener("abort", end);
+    const abort = () => stop.abort();
+    let idleTimer = clock.schedule(idleTimeoutMs, abort);
+    signal.addEventListener("abort", abort);
     async function* watched(): AsyncGenerator<Uint8Array> {
       for await (const chunk of archive) {
-        silence.cancel();
-        silence = clock.schedule(silenceMs, end);
+        idleTimer.cancel();
+        idleTimer = clock.schedule(idleTimeoutMs, abort);
         yield chunk;
       }
       // Docker now unpacks the image, which can take longer than the idle timeout.
-      silence.cancel();
+      idleTimer.cancel();
     }
     let archive: AsyncIterable<Uint8Array>;
     try {
       archive = await offer.archive(stop.signal);
       await runtime.loadImage(watched(), stop.signal);
     } finally {
-      silence.cancel();
-      signal.removeEventListener("abort", end);
-      end();
+      idleTimer.cancel();
+      signal.removeEventListener("abort", abort);
+      abort();
     }
     const loaded = await runtime.imageStatus(image);
     if (loaded === undefined) throw new Error("its archive contains no image with that name");

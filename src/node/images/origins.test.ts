@@ -39,7 +39,7 @@ test.each(["registry.example", "registry.example:5000"])(
   },
 );
 
-test("a pull proves only its own name, and only while the name has that content", async () => {
+test("a recorded pull applies only to its own name, and only while the name has the same content", async () => {
   const origins = open();
   await origins.record("shop:1", { id: "sha256:1", content: "c" }, pull(true));
   const all = "isPullable isRemovable followsRegistry isShareable isPublic";
@@ -75,13 +75,13 @@ test("the lists of earlier releases are migrated, and they can still read the re
   expect(stored).toMatchObject({ version: 1, images: ["sha256:1", "sha256:2", "sha256:3"] });
 });
 
-test("a damaged record proves nothing", async () => {
+test("an image is not treated as pullable if the record is corrupt", async () => {
   const files = new SimPodFiles();
   await files.writeFile("/data/pulled-images.json", Buffer.from('{"version":1,"ima'), 0o600);
   expect(await allowed(open(files), image(["shop:1"]))).toBe("");
 });
 
-test("the containerd store's digests are no evidence of a registry", () => {
+test("the containerd store's digests do not prove that an image came from a registry", () => {
   const sources = (more: object) =>
     sourcesOf(ImageInspection.parse({ Id: "sha256:1", RepoDigests: ["shop@sha256:1"], ...more }), false);
   expect(sources({})).toBeUndefined();

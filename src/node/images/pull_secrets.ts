@@ -48,12 +48,12 @@ function partMatches(pattern: string, part: string): boolean {
 }
 
 /** For example, the key "*.example.com/team" matches "eu.example.com/team/web", but not "a.b.example.com/team". */
-function isFor(key: string, repository: string): boolean {
-  const [wanted, asked] = [locationOf(key), locationOf(repository)];
-  const [patterns, parts] = [wanted.host.split("."), asked.host.split(".")];
+function keyMatches(key: string, repository: string): boolean {
+  const [scope, target] = [locationOf(key), locationOf(repository)];
+  const [patterns, parts] = [scope.host.split("."), target.host.split(".")];
   return (
-    wanted.port === asked.port &&
-    asked.path.startsWith(wanted.path) &&
+    scope.port === target.port &&
+    target.path.startsWith(scope.path) &&
     patterns.length === parts.length &&
     patterns.every((pattern, at) => partMatches(pattern, parts[at] ?? ""))
   );
@@ -68,7 +68,7 @@ function parse(text: string): unknown {
   }
 }
 
-function loginOf(key: string, entry: z.infer<typeof Entry>): RegistryCredentials | undefined {
+function credentialsOf(key: string, entry: z.infer<typeof Entry>): RegistryCredentials | undefined {
   const decoded = Buffer.from(entry.auth ?? "", "base64").toString("utf8");
   const colon = decoded.indexOf(":");
   const username = entry.username ?? (colon < 0 ? "" : decoded.slice(0, colon));
@@ -91,7 +91,7 @@ export function credentialsFor(image: string, secrets: readonly Observed<Secret>
     return config.success ? Object.entries(config.data.auths) : [];
   });
   return found
-    .filter(([key]) => isFor(key, repository))
+    .filter(([key]) => keyMatches(key, repository))
     .sort(([a], [b]) => descending(bare(a), bare(b)))
-    .flatMap(([key, entry]) => loginOf(key, entry) ?? []);
+    .flatMap(([key, entry]) => credentialsOf(key, entry) ?? []);
 }

@@ -21,9 +21,9 @@ export type ImageEvent = (type: "Normal" | "Warning", reason: string, message: s
 export type ImageOutcome =
   | { readonly image: ObservedImage }
   /** Retry after `retryMs`. If that is absent, only a change to the pod can help. */
-  | { readonly waiting: Waiting; readonly againMs?: number };
+  | { readonly waiting: Waiting; readonly retryMs?: number };
 
-const soonMs = 2000;
+const errorRetryMs = 2000;
 
 export class ImagePuller {
   readonly #runtime: ContainerRuntime;
@@ -48,7 +48,7 @@ export class ImagePuller {
     event: ImageEvent,
     signal: AbortSignal,
     /** Called only if a pull is needed. The credentials are tried in order. */
-    logins: (image: string) => Promise<readonly RegistryCredentials[]>,
+    credentials: (image: string) => Promise<readonly RegistryCredentials[]>,
   ): Promise<ImageOutcome> {
     const image = container.image ?? "";
     const problem = imageNameProblem(image);
@@ -68,7 +68,7 @@ export class ImagePuller {
       const message = `Container image "${image}" is not present with pull policy of Never`;
       event("Warning", "ErrImageNeverPull", message);
       event("Warning", "Failed", "Error: ErrImageNeverPull");
-      return { waiting: { reason: "ErrImageNeverPull", message }, againMs: 10_000 };
+      return { waiting: { reason: "ErrImageNeverPull", message }, retryMs: 10_000 };
     }
     const key = `${podUid} ${image}`;
     const nowMs = this.#clock.monotonicMs();
@@ -78,11 +78,11 @@ export class ImagePuller {
       event("Warning", "Failed", "Error: ImagePullBackOff");
       const why = this.#lastError.get(key) ?? "";
       const message = `Back-off pulling image "${image}"${why === "" ? "" : `: ErrImagePull: ${why}`}`;
-      return { waiting: { reason: "ImagePullBackOff", message }, againMs: waitMs };
+      return { waiting: { reason: "ImagePullBackOff", message }, retryMs: waitMs };
     }
     event("Normal", "Pulling", `Pulling image "${image}"`);
-    const taken = policy === "Always" ? undefined : await this.#take(key, image, event, signal);
-    return taken ?? this.#pull(key, image, present, event, signal, logins);
+    const fetched = policy === "Always" ? undefined : await this.#fetchFromPeer(key, image, event, signal);
+    return fetched ?? this.#pull(key, image, present, event, signal, credentials);
   }
 
   /** REPOSITORY@DIGEST of an image that `ensure` returned for this name, if it came from a registry. */
@@ -91,13 +91,18 @@ export class ImagePuller {
   }
 
   /** Fetches the image from another node. Resolves to undefined if no node serves it. */
-  async #take(key: string, image: string, event: ImageEvent, signal: AbortSignal): Promise<ImageOutcome | undefined> {
+  async #fetchFromPeer(
+    key: string,
+    image: string,
+    event: ImageEvent,
+    signal: AbortSignal,
+  ): Promise<ImageOutcome | undefined> {
     const startedMs = this.#clock.monotonicMs();
     const failed = (why: string) =>
       event("Warning", "NotFromNodes", `Pulling image "${image}" from the registry instead of another node: ${why}`);
-    const taken = await this.#exchange.take(image, signal, failed);
-    if (taken === undefined) return undefined;
-    return this.#pulled(key, `"${image}" from the node ${taken.node}`, taken.image, startedMs, event);
+    const fetched = await this.#exchange.fetch(image, signal, failed);
+    if (fetched === undefined) return undefined;
+    return this.#pulled(key, `"${image}" from the node ${fetched.node}`, fetched.image, startedMs, event);
   }
 
   #pulled(key: string, what: string, image: ObservedImage, startedMs: number, event: ImageEvent): ImageOutcome {
@@ -114,13 +119,13 @@ export class ImagePuller {
     present: ObservedImage | undefined,
     event: ImageEvent,
     signal: AbortSignal,
-    logins: (image: string) => Promise<readonly RegistryCredentials[]>,
+    credentials: (image: string) => Promise<readonly RegistryCredentials[]>,
   ): Promise<ImageOutcome> {
     const startedMs = this.#clock.monotonicMs();
     try {
-      const known = await logins(image);
+      const known = await credentials(image);
       const before = await this.#runtime.listImages();
-      await this.#pullByAny(image, signal, known);
+      await this.#pullWithCredentials(image, signal, known);
       const pulled = await this.#runtime.imageStatus(image);
       if (pulled === undefined)
         throw new RuntimeError("ImageNotFound", `the image "${image}" was removed right after it was pulled`);
@@ -150,21 +155,25 @@ export class ImagePuller {
       }
       event("Warning", "Failed", "Error: ErrImagePull");
       const nowMs = this.#clock.monotonicMs();
-      this.#backOff.repeated(key, this.#failedAtMs.get(key) ?? nowMs, nowMs);
+      this.#backOff.recordRetry(key, this.#failedAtMs.get(key) ?? nowMs, nowMs);
       this.#failedAtMs.set(key, nowMs);
       this.#lastError.set(key, why);
-      return { waiting: { reason: "ErrImagePull", message: why }, againMs: soonMs };
+      return { waiting: { reason: "ErrImagePull", message: why }, retryMs: errorRetryMs };
     }
   }
 
   /**
    * Tries each set of credentials until one works, or pulls anonymously if there are none. Rejects with the last error.
    */
-  async #pullByAny(image: string, signal: AbortSignal, logins: readonly RegistryCredentials[]): Promise<void> {
-    const tries = logins.length === 0 ? [undefined] : logins;
-    for (const [at, login] of tries.entries()) {
+  async #pullWithCredentials(
+    image: string,
+    signal: AbortSignal,
+    credentials: readonly RegistryCredentials[],
+  ): Promise<void> {
+    const tries = credentials.length === 0 ? [undefined] : credentials;
+    for (const [at, attempt] of tries.entries()) {
       try {
-        return await this.#runtime.pullImage(image, signal, login);
+        return await this.#runtime.pullImage(image, signal, attempt);
       } catch (error) {
         const code = error instanceof RuntimeError ? error.code : "Unknown";
         // Rate limits are per account, so other credentials may succeed.

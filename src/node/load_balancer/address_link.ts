@@ -14,7 +14,7 @@ export interface AddressLink {
    * Returns the ARP traffic seen since the last call, then sends a new probe for each IP in `probe`. If `neighbours` is
    * given, they and the routers are probed too: a reply from them shows that this host is still on the network.
    */
-  poll(ask: readonly string[], neighbours?: readonly string[]): Promise<ArpObservations>;
+  poll(probe: readonly string[], neighbours?: readonly string[]): Promise<ArpObservations>;
   /** Stops listening for ARP. The IPs stay configured. */
   close(): void;
 }
@@ -35,5 +35,5 @@ export interface ArpObservations {
    * The IPs for which a probe was sent. An IP is missing if it is on none of this host's networks, or if ARP cannot be
    * received.
    */
-  readonly asked: ReadonlySet<string>;
+  readonly probed: ReadonlySet<string>;
 }

@@ -10,25 +10,25 @@ import { type AnnouncerState, mayHold, runAddressAnnouncer } from "./announcer.t
 
 const address = "192.0.2.100";
 
-test("who may hold an address that others could have", () => {
-  const calm: AnnouncerState = {
+test("mayHold decides from the role, the quorum and ARP responses", () => {
+  const healthy: AnnouncerState = {
     role: "holder",
     isHolding: true,
     isConnected: true,
     isOnNetwork: true,
     silentMs: 5000,
   };
-  const may = (change: Partial<AnnouncerState>) => mayHold({ ...calm, ...change });
-  expect(may({ isHolding: false, silentMs: 0 })).toBe(true);
+  const mayHoldWith = (change: Partial<AnnouncerState>) => mayHold({ ...healthy, ...change });
+  expect(mayHoldWith({ isHolding: false, silentMs: 0 })).toBe(true);
   // Without a quorum, the holder keeps an IP that no other host responds for, provided that it is still on the network.
-  expect(may({ isConnected: false })).toBe(true);
-  expect(may({ isConnected: false, silentMs: 0 })).toBe(false);
-  expect(may({ isConnected: false, isOnNetwork: false })).toBe(false);
+  expect(mayHoldWith({ isConnected: false })).toBe(true);
+  expect(mayHoldWith({ isConnected: false, silentMs: 0 })).toBe(false);
+  expect(mayHoldWith({ isConnected: false, isOnNetwork: false })).toBe(false);
   // The standby takes an IP after 800 ms without a response, and releases it if another host responds.
   const standby = { role: "standby", isHolding: false } as const;
-  expect([600, 800].map((silentMs) => may({ ...standby, silentMs }))).toEqual([false, true]);
-  expect(may({ role: "standby", silentMs: 0 })).toBe(false);
-  expect(may({ ...standby, isConnected: false, isOnNetwork: false })).toBe(false);
+  expect([600, 800].map((silentMs) => mayHoldWith({ ...standby, silentMs }))).toEqual([false, true]);
+  expect(mayHoldWith({ role: "standby", silentMs: 0 })).toBe(false);
+  expect(mayHoldWith({ ...standby, isConnected: false, isOnNetwork: false })).toBe(false);
 });
 
 /**
@@ -38,16 +38,16 @@ test("who may hold an address that others could have", () => {
 function fleet(sim: Simulation, names: readonly string[]) {
   const { clock, log } = sim;
   const client = new Client(new FakeApi(clock, sim.random.fork()));
-  const away = new Set<string>();
-  const machines = names.map((name, at) => {
+  const unplugged = new Set<string>();
+  const hosts = names.map((name, at) => {
     const stop = new AbortController();
     const addresses = new SimAddresses(() =>
-      away.has(name) ? [] : machines.filter((other) => other.name !== name && !away.has(other.name)),
+      unplugged.has(name) ? [] : hosts.filter((other) => other.name !== name && !unplugged.has(other.name)),
     );
     return { name, address: `192.0.2.${11 + at}`, addresses, stop };
   });
   const connected = new Set(names);
-  for (const { name, addresses: link, stop } of machines)
+  for (const { name, addresses: link, stop } of hosts)
     runAddressAnnouncer(
       {
         client,
@@ -56,51 +56,52 @@ function fleet(sim: Simulation, names: readonly string[]) {
         random: sim.random.fork(),
         log,
         nodeName: name,
-        askCluster: () => (connected.has(name) ? Promise.resolve() : new Promise(() => undefined)),
-        neighbours: () => machines.map((one) => one.address),
+        checkQuorum: () => (connected.has(name) ? Promise.resolve() : new Promise(() => undefined)),
+        neighbours: () => hosts.map((one) => one.address),
       },
       AbortSignal.any([stop.signal, sim.signal]),
     );
-  const post = async (wanted: Omit<AddressLease, "address">) => {
+  const writeLease = async (wanted: Omit<AddressLease, "address">) => {
     const { items } = await client.list(leaseKind, { labelSelector: addressLabel });
     const lease: Lease = items[0] === undefined ? {} : editable(items[0]);
     setAddressLease(lease, { address, ...wanted });
     await (items[0] === undefined ? client.create(leaseKind, lease) : client.update(leaseKind, lease));
   };
   const holders = () =>
-    machines
+    hosts
       .filter(({ addresses }) => addresses.held.includes(address))
       .map(({ name }) => name)
       .join();
-  const become = (wanted: string, limitMs: number) => clock.runUntil(() => holders() === wanted, limitMs, wanted);
-  return { away, connected, machines, post, holders, become };
+  const waitForHolders = (wanted: string, timeoutMs: number) =>
+    clock.runUntil(() => holders() === wanted, timeoutMs, wanted);
+  return { unplugged, connected, hosts, writeLease, holders, waitForHolders };
 }
 
-test("the holder's end is noticed by its stand-by within a second, whatever the leader does", () =>
+test("the standby takes over about a second after the holder fails, even without a Raft leader", () =>
   simulate(1, async (sim) => {
-    const { away, connected, post, holders, become } = fleet(sim, ["a", "b", "c"]);
-    await post({ holder: "a", standby: "b" });
-    await become("a", 500);
+    const { unplugged, connected, writeLease, holders, waitForHolders } = fleet(sim, ["a", "b", "c"]);
+    await writeLease({ holder: "a", standby: "b" });
+    await waitForHolders("a", 500);
     await sim.clock.advance(10_000);
     expect(holders()).toBe("a");
     // Unplug the holder. It was also the Raft leader, so the other nodes lose the quorum for a while.
     for (const name of ["a", "b", "c"]) connected.delete(name);
-    away.add("a");
-    await sim.clock.runUntil(() => holders().includes("b"), 1100, "the stand-by");
-    await become("b", 900);
+    unplugged.add("a");
+    await sim.clock.runUntil(() => holders().includes("b"), 1100, "the standby");
+    await waitForHolders("b", 900);
     for (const name of ["b", "c"]) connected.add(name);
-    await post({ holder: "b", standby: "c" });
-    away.delete("a");
+    await writeLease({ holder: "b", standby: "c" });
+    unplugged.delete("a");
     connected.add("a");
     await sim.clock.advance(10_000);
     expect(holders()).toBe("b");
   }));
 
-test("a cluster without a leader changes nothing as long as its machines are there", () =>
+test("the holder does not change without a Raft leader while all hosts are reachable", () =>
   simulate(2, async (sim) => {
-    const { connected, post, holders, become } = fleet(sim, ["a", "b", "c"]);
-    await post({ holder: "a", standby: "b" });
-    await become("a", 500);
+    const { connected, writeLease, holders, waitForHolders } = fleet(sim, ["a", "b", "c"]);
+    await writeLease({ holder: "a", standby: "b" });
+    await waitForHolders("a", 500);
     connected.clear();
     for (let round = 0; round < 50; round++) {
       await sim.clock.advance(100);
@@ -108,34 +109,34 @@ test("a cluster without a leader changes nothing as long as its machines are the
     }
   }));
 
-test("of two servers each takes over from the other, without a majority", () =>
+test("with two servers, the standby takes over without a quorum", () =>
   simulate(3, async (sim) => {
-    const { away, connected, post, become } = fleet(sim, ["a", "b", "outside"]);
-    await post({ holder: "a", standby: "b" });
-    await become("a", 500);
+    const { unplugged, connected, writeLease, waitForHolders } = fleet(sim, ["a", "b", "outside"]);
+    await writeLease({ holder: "a", standby: "b" });
+    await waitForHolders("a", 500);
     connected.clear();
-    away.add("a");
-    await become("b", 2500);
+    unplugged.add("a");
+    await waitForHolders("b", 2500);
     // The quorum returns with the first node, so the last Lease applies again.
-    away.delete("a");
+    unplugged.delete("a");
     connected.add("a").add("b");
-    await become("a", 1500);
+    await waitForHolders("a", 1500);
   }));
 
-test("a planned change leaves no gap, and a clean end gives up at once what another may have", () =>
+test("a planned handover leaves no gap, and a clean shutdown releases only IPs that have a standby", () =>
   simulate(4, async (sim) => {
-    const { machines, post, become } = fleet(sim, ["a", "b"]);
-    await post({ holder: "a", standby: "b" });
-    await become("a", 500);
-    await post({ holder: "b", standby: "a" });
-    await become("b", 100);
-    machines[1]?.stop.abort();
-    await become("", 100);
-    await become("a", 1200);
+    const { hosts, writeLease, waitForHolders } = fleet(sim, ["a", "b"]);
+    await writeLease({ holder: "a", standby: "b" });
+    await waitForHolders("a", 500);
+    await writeLease({ holder: "b", standby: "a" });
+    await waitForHolders("b", 100);
+    hosts[1]?.stop.abort();
+    await waitForHolders("", 100);
+    await waitForHolders("a", 1200);
     // An IP without a standby outlives the process, as pods do.
-    await post({ holder: "a" });
+    await writeLease({ holder: "a" });
     await sim.clock.advance(1000);
-    machines[0]?.stop.abort();
+    hosts[0]?.stop.abort();
     await sim.clock.advance(1000);
-    await become("a", 0);
+    await waitForHolders("a", 0);
   }));

@@ -21,7 +21,7 @@ export interface AddressAnnouncerOptions {
   readonly log: Log;
   readonly nodeName: string;
   /** Resolves when a quorum of servers has confirmed this one's membership. It may hang or reject. */
-  readonly askCluster: () => Promise<unknown>;
+  readonly checkQuorum: () => Promise<unknown>;
   /** The IPs of the other servers. An ARP reply from any of them shows that this host is still on the network. */
   readonly neighbours: () => readonly string[];
 }
@@ -34,9 +34,9 @@ const tickMs = 200;
  */
 const silentMs = { holder: 600, standby: 800 };
 /** Each quorum check costs a round of messages between the servers. */
-const askClusterEveryMs = 800;
+const quorumCheckIntervalMs = 800;
 /** After this long without a quorum, the neighbours are probed to check this host's own connectivity. */
-const doubtMs = 1200;
+const probeNeighboursAfterMs = 1200;
 /**
  * The node counts as cut off from the cluster after this long without a quorum, and from the network after this long
  * without any ARP reply.
@@ -63,11 +63,11 @@ export interface AnnouncerState {
  * ARP decides: a node that is on the network may take an IP that no other host responds for, and must release it if one
  * does.
  */
-export function mayHold(standing: AnnouncerState): boolean {
-  const { role, isHolding, isConnected, isOnNetwork } = standing;
+export function mayHold(state: AnnouncerState): boolean {
+  const { role, isHolding, isConnected, isOnNetwork } = state;
   if (role === "holder" && isConnected) return true;
-  if (standing.silentMs === 0 || !(isConnected || isOnNetwork)) return false;
-  return isHolding || standing.silentMs >= silentMs[role];
+  if (state.silentMs === 0 || !(isConnected || isOnNetwork)) return false;
+  return isHolding || state.silentMs >= silentMs[role];
 }
 
 /**
@@ -85,21 +85,21 @@ export async function runAddressAnnouncer(options: AddressAnnouncerOptions, sign
   const running = leases.run(signal);
   await Promise.race([leases.synced, running]);
   const watch = new AddressWatch(options);
-  let posts: readonly AddressLease[] = [];
+  let assigned: readonly AddressLease[] = [];
   while (!signal.aborted) {
     const woken = new Promise<void>((resolve) => {
       wake = resolve;
     });
-    posts = leases
+    assigned = leases
       .list()
       .flatMap((lease) => addressLeaseOf(lease) ?? [])
       .filter(({ holder, standby }) => holder === nodeName || standby === nodeName);
-    await watch.look(posts);
+    await watch.sync(assigned);
     // Without a standby there is no other node to monitor, so wait for a Lease to change.
-    const isAlone = posts.every(({ standby }) => standby === undefined);
+    const isAlone = assigned.every(({ standby }) => standby === undefined);
     await Promise.race([woken, ...(isAlone && watch.isSettled ? [] : [sleep(clock, tickMs, signal)])]);
   }
-  await watch.hold(posts.filter(({ standby }) => standby === undefined));
+  await watch.hold(assigned.filter(({ standby }) => standby === undefined));
   link.close();
   await running;
 }
@@ -107,15 +107,15 @@ export async function runAddressAnnouncer(options: AddressAnnouncerOptions, sign
 class AddressWatch {
   readonly #options: AddressAnnouncerOptions;
   /** By IP: when another host last responded for it, or when it was first probed. */
-  readonly #answeredMs = new Map<string, number>();
+  readonly #lastReplyMs = new Map<string, number>();
   /** By IP that this host holds: the number of ticks since it took the IP. */
   readonly #held = new Map<string, number>();
   #isShared = false;
   #clusterMs = Number.NEGATIVE_INFINITY;
   #networkMs = Number.NEGATIVE_INFINITY;
-  #askedMs = Number.NEGATIVE_INFINITY;
+  #quorumCheckMs = Number.NEGATIVE_INFINITY;
   #applied: string | undefined;
-  #complaint = "";
+  #lastError = "";
 
   constructor(options: AddressAnnouncerOptions) {
     this.#options = options;
@@ -123,29 +123,29 @@ class AddressWatch {
 
   /** True unless the last attempt to configure the IPs failed. */
   get isSettled(): boolean {
-    return this.#complaint === "";
+    return this.#lastError === "";
   }
 
-  async look(posts: readonly AddressLease[]): Promise<void> {
+  async sync(assigned: readonly AddressLease[]): Promise<void> {
     const { clock, nodeName, link } = this.#options;
-    const shared = posts.filter(({ standby }) => standby !== undefined);
+    const shared = assigned.filter(({ standby }) => standby !== undefined);
     // No quorum checks ran before the first shared IP. Receiving its Lease shows that the cluster is reachable.
     if (shared.length > 0 && !this.#isShared) this.#clusterMs = clock.monotonicMs();
     this.#isShared = shared.length > 0;
-    if (this.#isShared) this.#askCluster();
+    if (this.#isShared) this.#checkQuorum();
     const isConnected = clock.monotonicMs() - this.#clusterMs < cutOffMs.cluster;
-    const nowMs = await this.#listen(shared, isConnected);
+    const nowMs = await this.#pollArp(shared, isConnected);
     const isOnNetwork = nowMs - this.#networkMs < cutOffMs.network;
-    const wanted = posts.filter(({ address, holder, standby }) => {
+    const wanted = assigned.filter(({ address, holder, standby }) => {
       if (standby === undefined) return true;
       const role = holder === nodeName ? "holder" : "standby";
-      const silentMs = nowMs - (this.#answeredMs.get(address) ?? nowMs);
+      const silentMs = nowMs - (this.#lastReplyMs.get(address) ?? nowMs);
       return mayHold({ role, isHolding: this.#held.has(address), isConnected, isOnNetwork, silentMs });
     });
     await this.hold(wanted);
-    for (const [address, looks] of this.#held) {
-      if (announceAgainAt.has(looks)) link.announce(address);
-      this.#held.set(address, looks + 1);
+    for (const [address, ticks] of this.#held) {
+      if (announceAgainAt.has(ticks)) link.announce(address);
+      this.#held.set(address, ticks + 1);
     }
   }
 
@@ -153,23 +153,23 @@ class AddressWatch {
    * Records the ARP replies, and probes again for the IPs that this node may have to take or release. Resolves to the
    * current time.
    */
-  async #listen(shared: readonly AddressLease[], isConnected: boolean): Promise<number> {
+  async #pollArp(shared: readonly AddressLease[], isConnected: boolean): Promise<number> {
     const { clock, link, neighbours, nodeName } = this.#options;
     const known = new Set(shared.map(({ address }) => address));
-    for (const address of this.#answeredMs.keys()) if (!known.has(address)) this.#answeredMs.delete(address);
+    for (const address of this.#lastReplyMs.keys()) if (!known.has(address)) this.#lastReplyMs.delete(address);
     if (shared.length === 0) return clock.monotonicMs();
-    const doubtful = shared.filter(({ holder }) => !isConnected || holder !== nodeName).map(({ address }) => address);
-    const isInDoubt = clock.monotonicMs() - this.#clusterMs >= doubtMs;
-    const heard = await link.poll(doubtful, isInDoubt ? neighbours() : undefined);
+    const probed = shared.filter(({ holder }) => !isConnected || holder !== nodeName).map(({ address }) => address);
+    const probesNeighbours = clock.monotonicMs() - this.#clusterMs >= probeNeighboursAfterMs;
+    const observed = await link.poll(probed, probesNeighbours ? neighbours() : undefined);
     const nowMs = clock.monotonicMs();
-    if (heard.addresses.size > 0) this.#networkMs = nowMs;
+    if (observed.addresses.size > 0) this.#networkMs = nowMs;
     for (const address of known) {
-      const isAnswered = heard.addresses.has(address);
+      const hasReply = observed.addresses.has(address);
       // An IP that cannot be probed never counts as silent.
-      if (isAnswered || !heard.asked.has(address) || !this.#answeredMs.has(address))
-        this.#answeredMs.set(address, nowMs);
+      if (hasReply || !observed.probed.has(address) || !this.#lastReplyMs.has(address))
+        this.#lastReplyMs.set(address, nowMs);
       // Another host still responds for an IP that this node holds, so restart the gratuitous ARP.
-      if (isAnswered && this.#held.has(address)) this.#held.set(address, 0);
+      if (hasReply && this.#held.has(address)) this.#held.set(address, 0);
     }
     return nowMs;
   }
@@ -178,32 +178,32 @@ class AddressWatch {
    * Starts a quorum check if one is due. A hanging check is repeated at most once a second, because a new one may
    * succeed.
    */
-  #askCluster(): void {
-    const { clock, askCluster } = this.#options;
+  #checkQuorum(): void {
+    const { clock, checkQuorum } = this.#options;
     const nowMs = clock.monotonicMs();
-    const isAnswered = this.#clusterMs >= this.#askedMs;
-    if (nowMs - this.#askedMs < (isAnswered ? askClusterEveryMs : retryMs)) return;
-    this.#askedMs = nowMs;
-    const answered = () => {
+    const hasReply = this.#clusterMs >= this.#quorumCheckMs;
+    if (nowMs - this.#quorumCheckMs < (hasReply ? quorumCheckIntervalMs : retryMs)) return;
+    this.#quorumCheckMs = nowMs;
+    const confirmed = () => {
       // A success proves the quorum only for the time at which the check began.
       this.#clusterMs = Math.max(this.#clusterMs, nowMs);
     };
-    askCluster().then(answered, () => undefined);
+    checkQuorum().then(confirmed, () => undefined);
   }
 
-  async hold(posts: readonly AddressLease[]): Promise<void> {
+  async hold(assigned: readonly AddressLease[]): Promise<void> {
     const { link, log } = this.#options;
-    const wanted = posts.map(({ address, standby }) => ({ address, isShared: standby !== undefined }));
+    const wanted = assigned.map(({ address, standby }) => ({ address, isShared: standby !== undefined }));
     const text = JSON.stringify(wanted);
     if (text === this.#applied) return;
     try {
       await link.hold(wanted);
       this.#applied = text;
-      this.#complaint = "";
+      this.#lastError = "";
     } catch (error) {
       const why = describeError(error);
-      if (why !== this.#complaint) log.warn("cannot configure load balancer IPs; retrying", { error: why });
-      this.#complaint = why;
+      if (why !== this.#lastError) log.warn("cannot configure load balancer IPs; retrying", { error: why });
+      this.#lastError = why;
       return;
     }
     const addresses = wanted.map(({ address }) => address);

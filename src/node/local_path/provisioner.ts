@@ -47,8 +47,8 @@ type Claim = Observed<PersistentVolumeClaim>;
 type Volume = Observed<PersistentVolume>;
 
 /** The queue key for reporting free space. No claim or volume has an empty name. */
-const space = "";
-const spaceMs = 3_600_000;
+const capacityKey = "";
+const capacityIntervalMs = 3_600_000;
 /** The delay is short because a terminated pod is cleaned up quickly. */
 const inUseRetryMs = 500;
 /** The StorageClass parameter for the base directory, as in k3s's local-path provisioner. */
@@ -70,7 +70,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
   // The queue holds claims as "namespace/name" and volumes as "name".
   const queue = new WorkQueue(clock);
   const enqueueClaim = (claim: Claim) => {
-    if (isAskedFor(claim, nodeName) || claim.spec.volumeName) queue.add(keyOf(claim));
+    if (needsProvisioning(claim, nodeName) || claim.spec.volumeName) queue.add(keyOf(claim));
   };
   const enqueueVolume = (volume: Volume) => {
     if (localPathLocation(volume)?.nodeName !== nodeName && deletableHostPath(volume) === undefined) return;
@@ -82,14 +82,14 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
   volumes.on({ add: enqueueVolume, update: enqueueVolume });
   classes.on({
     add: (storageClass) => {
-      if (isOurs(storageClass)) queue.add(space);
+      if (isOurs(storageClass)) queue.add(capacityKey);
       for (const claim of claims.list()) enqueueClaim(claim);
     },
   });
 
   const baseOf = ({ parameters }: Observed<StorageClass>) => parameters?.[directoryParameter] ?? baseDirectory;
 
-  const isThere = (name: string) =>
+  const volumeExists = (name: string) =>
     client.get(persistentVolumeKind, { name }).then(
       () => true,
       (error: unknown) => {
@@ -102,17 +102,18 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     // Read the claim from the API, so that a stale cache does not provision a volume for a deleted claim.
     const claim = await client.get(persistentVolumeClaimKind, seen.metadata);
     const storageClass = classes.get(undefined, classOf(claim));
-    if (storageClass === undefined || claim.metadata.uid !== seen.metadata.uid || !isAskedFor(claim, nodeName)) return;
+    if (storageClass === undefined || claim.metadata.uid !== seen.metadata.uid || !needsProvisioning(claim, nodeName))
+      return;
     const fail = (why: string) => {
       const message = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${why}`;
       events.report(claim, "Warning", "ProvisioningFailed", message);
     };
     const volume = localPathVolume(claim, storageClass, nodeName, baseOf(storageClass));
     // The volume may exist already without being in the cache.
-    if (await isThere(volume.metadata.name)) return;
-    const refusal = refusalOf(claim, storageClass);
-    if (refusal !== undefined) {
-      fail(refusal);
+    if (await volumeExists(volume.metadata.name)) return;
+    const problem = unsupportedReason(claim, storageClass);
+    if (problem !== undefined) {
+      fail(problem);
       return;
     }
     events.report(
@@ -123,7 +124,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     );
     const path = volume.spec?.local?.path ?? "";
     try {
-      await directories.make(path);
+      await directories.create(path);
       await directories.limit(path, integerValue(parseQuantity(volume.spec?.capacity?.storage ?? "0")));
     } catch (error) {
       fail(describeError(error));
@@ -137,20 +138,20 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       await client.create(persistentVolumeKind, volume);
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
-      const made = await client.get(persistentVolumeKind, volume.metadata);
-      if (localPathLocation(made)?.path !== path || localPathLocation(made)?.nodeName !== nodeName)
+      const existing = await client.get(persistentVolumeKind, volume.metadata);
+      if (localPathLocation(existing)?.path !== path || localPathLocation(existing)?.nodeName !== nodeName)
         await directories.removeEmpty(path);
     }
-    queue.add(space);
+    queue.add(capacityKey);
     events.report(claim, "Normal", "ProvisioningSucceeded", `Successfully provisioned volume ${volume.metadata.name}`);
   };
 
   /** Expands a volume. A directory needs no resize, so only its quota and the reported capacity are updated. */
   const expand = async (claim: Claim) => {
     const volume = volumes.get(undefined, claim.spec.volumeName ?? "");
-    const place = volume && localPathLocation(volume);
+    const location = volume && localPathLocation(volume);
     if (
-      place?.nodeName !== nodeName ||
+      location?.nodeName !== nodeName ||
       claim.status.phase !== "Bound" ||
       volume?.spec.claimRef?.uid !== claim.metadata.uid
     )
@@ -161,7 +162,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     if (isLarger(volume.spec.capacity?.storage)) {
       events.report(claim, "Normal", "Resizing", `External resizer is resizing volume ${volume.metadata.name}`);
       try {
-        await directories.limit(place.path, integerValue(parseQuantity(wanted)));
+        await directories.limit(location.path, integerValue(parseQuantity(wanted)));
       } catch (error) {
         const message = `resize volume "${volume.metadata.name}" by resizer "${localPathProvisioner}" failed: ${describeError(error)}`;
         events.report(claim, "Warning", "VolumeResizeFailed", message);
@@ -186,27 +187,27 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     const volume = await client.get(persistentVolumeKind, { name });
     if (volume.metadata.uid !== seen.metadata.uid || !isReleased(volume)) return undefined;
     const { uid, resourceVersion } = volume.metadata;
-    const passing = deletableHostPath(volume);
-    if (passing !== undefined) {
-      await directories.remove(passing);
+    const temporaryPath = deletableHostPath(volume);
+    if (temporaryPath !== undefined) {
+      await directories.remove(temporaryPath);
       await client.delete(persistentVolumeKind, { name }, { preconditions: { uid } });
       return undefined;
     }
-    const place = localPathLocation(volume);
-    if (place === undefined) return undefined;
+    const location = localPathLocation(volume);
+    if (location === undefined) return undefined;
     if (volume.spec.persistentVolumeReclaimPolicy === "Delete") {
       // The preconditions fail if the volume has just changed, for example its reclaim policy. The finalizer holds the
       // object until the directory is gone.
       if (volume.metadata.deletionTimestamp === undefined)
         await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
       try {
-        await options.discard(place.path, volume);
+        await options.discard(location.path, volume);
       } catch (error) {
         events.report(volume, "Warning", "VolumeFailedDelete", describeError(error));
         throw error;
       }
-      queue.add(space);
-      log.info("deleted a released volume because its reclaim policy is Delete", { volume: name, path: place.path });
+      queue.add(capacityKey);
+      log.info("deleted a released volume because its reclaim policy is Delete", { volume: name, path: location.path });
     } else if (volume.metadata.deletionTimestamp === undefined) return undefined;
     const latest = editable(await client.get(persistentVolumeKind, { name }));
     latest.metadata.finalizers = latest.metadata.finalizers?.filter((each) => each !== localPathFinalizer);
@@ -219,18 +220,18 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       const freeBytes = await directories.freeBytes(baseOf(storageClass));
       await reportStorageCapacity(client, { className: storageClass.metadata.name, nodeName, freeBytes });
     }
-    return { requeueAfterMs: spaceMs };
+    return { requeueAfterMs: capacityIntervalMs };
   };
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
-    if (key === space) return reportSpace();
+    if (key === capacityKey) return reportSpace();
     if (!key.includes("/")) {
       const volume = volumes.byKey(key);
       return volume && reclaim(volume);
     }
     const claim = claims.byKey(key);
     if (claim === undefined) return undefined;
-    await (isAskedFor(claim, nodeName) ? provision(claim) : expand(claim));
+    await (needsProvisioning(claim, nodeName) ? provision(claim) : expand(claim));
     return undefined;
   };
 
@@ -238,7 +239,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
    * Removes directories whose claim was deleted before its volume was created. They are empty, because no pod has
    * mounted them.
    */
-  const clearLeftovers = async () => {
+  const removeOrphans = async () => {
     for (const base of new Set([baseDirectory, ...classes.list().filter(isOurs).map(baseOf)]))
       for (const directory of await directories.list(base)) {
         const [volumeName = ""] = directory.split("_");
@@ -253,7 +254,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
   const synced = informers
     .synced()
     .then(() =>
-      clearLeftovers().catch((error: unknown) =>
+      removeOrphans().catch((error: unknown) =>
         log.warn("cannot scan for orphaned volume directories", { error: describeError(error) }),
       ),
     );
@@ -262,7 +263,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
 }
 
 /** Whether the claim is waiting for a volume on this node. */
-function isAskedFor({ metadata, spec }: Claim, nodeName: string): boolean {
+function needsProvisioning({ metadata, spec }: Claim, nodeName: string): boolean {
   const { [volumeAnnotations.provisioner]: provisioner, [volumeAnnotations.selectedNode]: node } =
     metadata.annotations ?? {};
   return (
@@ -283,16 +284,16 @@ function isReleased({ metadata, status }: Volume): boolean {
   return status.phase === "Released" || (metadata.deletionTimestamp !== undefined && status.phase !== "Bound");
 }
 
-function refusalOf({ spec }: Claim, { parameters = {} }: Observed<StorageClass>): string | undefined {
+function unsupportedReason({ spec }: Claim, { parameters = {} }: Observed<StorageClass>): string | undefined {
   const modes = spec.accessModes ?? [];
   if (modes.some((mode) => mode !== "ReadWriteOnce" && mode !== "ReadWriteOncePod"))
     return `its volumes are directories on one node: use access mode ReadWriteOnce or ReadWriteOncePod, not ${modes.join(", ")}`;
   if (spec.volumeMode === "Block") return "its volumes are directories: use volumeMode Filesystem, not Block";
   if (spec.selector !== undefined) return "claim Selector is not supported";
   if (spec.dataSourceRef !== undefined) return `a ${spec.dataSourceRef.kind} is not supported as a data source`;
-  const stranger = Object.keys(parameters).find((name) => name !== directoryParameter);
-  if (stranger !== undefined)
-    return `the class has an unknown parameter "${stranger}"; the only supported parameter is ${directoryParameter}`;
+  const unknownParameter = Object.keys(parameters).find((name) => name !== directoryParameter);
+  if (unknownParameter !== undefined)
+    return `the class has an unknown parameter "${unknownParameter}"; the only supported parameter is ${directoryParameter}`;
   const directory = parameters[directoryParameter];
   if (directory !== undefined && (!directory.startsWith("/") || directory.split("/").includes("..")))
     return `the class's parameter ${directoryParameter} is "${directory}": it must be an absolute path`;

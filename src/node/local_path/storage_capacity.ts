@@ -6,7 +6,7 @@ import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity
 
 const namespace = "kube-system";
 /** Changes of up to this fraction are not published, to avoid constant writes. */
-const newsShare = 0.1;
+const minRelativeChange = 0.1;
 const mebibyte = 2 ** 20;
 
 /** Publishes the free space for a storage class on this node in the API, as CSI provisioners do. */
@@ -23,7 +23,7 @@ export async function reportStorageCapacity(
   try {
     const found = await client.get(csiStorageCapacityKind, { namespace, name });
     const before = integerValue(parseQuantity(found.capacity ?? "0"));
-    if (Math.abs(freeBytes - before) <= before * newsShare) return;
+    if (Math.abs(freeBytes - before) <= before * minRelativeChange) return;
     await client.update(csiStorageCapacityKind, { ...editable(found), capacity });
   } catch (error) {
     if (!isNotFound(error)) throw error;

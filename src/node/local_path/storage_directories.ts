@@ -7,7 +7,7 @@ export interface StorageDirectories {
    * Durably creates the directory with mode 0777, and any missing parents with mode 0700. Existing directories are left
    * unchanged.
    */
-  make(path: string): Promise<void>;
+  create(path: string): Promise<void>;
   /**
    * Removes the directory recursively. A missing directory is not an error. Rejects, and removes nothing, while
    * something is mounted at or below it.

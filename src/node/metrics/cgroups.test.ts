@@ -18,7 +18,7 @@ const version1 = {
 };
 
 /** Writes `files` to a temporary directory, and passes `check` a Cgroups that reads them in place of /sys/fs/cgroup. */
-async function cgroupsOf(files: Readonly<Record<string, string>>, look: (cgroups: Cgroups) => void) {
+async function cgroupsOf(files: Readonly<Record<string, string>>, check: (cgroups: Cgroups) => void) {
   const root = await mkdtemp(join(tmpdir(), "cgroups-"));
   try {
     for (const [path, text] of Object.entries(files)) {
@@ -30,7 +30,7 @@ async function cgroupsOf(files: Readonly<Record<string, string>>, look: (cgroups
       read: (path: string) => realKernelFiles.read(root + path),
       directories: (path: string) => realKernelFiles.directories(root + path),
     };
-    look(
+    check(
       new Cgroups(rooted, () => {
         time += 60_000;
         return time;
@@ -41,15 +41,15 @@ async function cgroupsOf(files: Readonly<Record<string, string>>, look: (cgroups
   }
 }
 
-describe("processor and memory of a container are found", () => {
+describe("a container's CPU and memory usage is found", () => {
   const layouts = {
-    "by the driver cgroupfs": `docker/${id}`,
-    "by the driver systemd": `system.slice/docker-${id}.scope`,
-    "below a parent that somebody chose": `kubepods.slice/kubepods-burstable.slice/docker-${id}.scope`,
-    "where the engine runs in a container itself": `docker/${id.replace(/1/g, "2")}/docker/${id}`,
+    "with the cgroupfs driver": `docker/${id}`,
+    "with the systemd driver": `system.slice/docker-${id}.scope`,
+    "below a custom parent cgroup": `kubepods.slice/kubepods-burstable.slice/docker-${id}.scope`,
+    "if Docker itself runs in a container": `docker/${id.replace(/1/g, "2")}/docker/${id}`,
   };
   for (const [how, layout] of Object.entries(layouts)) {
-    test(`${how}, in cgroups of version 2`, () => {
+    test(`${how}, in cgroups v2`, () => {
       const own = Object.entries({ "cgroup.procs": "1\n", ...version2 });
       const files = Object.fromEntries(own.map(([name, text]) => [`${layout}/${name}`, text]));
       return cgroupsOf({ "cgroup.controllers": "cpu memory\n", ...files }, (cgroups) => {
@@ -57,7 +57,7 @@ describe("processor and memory of a container are found", () => {
       });
     });
 
-    test(`${how}, in cgroups of version 1`, () => {
+    test(`${how}, in cgroups v1`, () => {
       const own = Object.entries({ "memory/PATH/cgroup.procs": "1\n", ...version1 });
       const files = Object.fromEntries(own.map(([name, text]) => [name.replace("PATH", layout), text]));
       return cgroupsOf(files, (cgroups) => {
@@ -67,7 +67,7 @@ describe("processor and memory of a container are found", () => {
   }
 });
 
-test("a container that has ended uses nothing, and is no fault", () =>
+test("an exited container has no usage, and causes no error", () =>
   cgroupsOf({ "cgroup.controllers": "cpu memory\n" }, (cgroups) => {
     expect(cgroups.cpuAndMemory(id)).toBeUndefined();
     expect(cgroups.cpuUsageMicros(id)).toBeUndefined();

@@ -6,13 +6,13 @@ import type { KernelFiles } from "./kernel_files.ts";
 
 const root = "/sys/fs/cgroup";
 /** The depth limit of a scan. It allows for Docker running inside a container, which nests the cgroups. */
-const deepest = 8;
+const maxDepth = 8;
 const containerId = /[0-9a-f]{64}/;
 /**
  * The minimum time between scans. A missing cgroup usually belongs to an exited container, so another scan would not
  * find it either.
  */
-const walkAgainMs = 5000;
+const rescanMs = 5000;
 
 /**
  * The pattern of a container's cgroup path: the text before and after the ID, as in "/system.slice/docker-ID.scope".
@@ -95,7 +95,7 @@ export class Cgroups {
   }
 
   /** Drops the cached paths of all containers except these. */
-  keep(ids: ReadonlySet<string>): void {
+  retain(ids: ReadonlySet<string>): void {
     for (const id of this.#paths.keys()) if (!ids.has(id)) this.#paths.delete(id);
   }
 
@@ -107,7 +107,7 @@ export class Cgroups {
   /** The container's cgroup path, such as "/docker/ID". Undefined if the container is not running. */
   pathOf(id: string): string | undefined {
     let path = this.#paths.get(id) ?? this.#found(id);
-    if (path === undefined && this.#monotonicMs() - this.#walkedAt >= walkAgainMs) {
+    if (path === undefined && this.#monotonicMs() - this.#walkedAt >= rescanMs) {
       this.#walkedAt = this.#monotonicMs();
       // Each pod cgroup is a layout, so those of deleted pods must not accumulate.
       this.#layouts = [...defaultLayouts];
@@ -134,7 +134,7 @@ export class Cgroups {
         if (!this.#layouts.some((layout) => layout.before === before && layout.after === after))
           this.#layouts.push({ before, after });
       }
-      if (depth < deepest) this.#walk(`${path}/${name}`, depth + 1);
+      if (depth < maxDepth) this.#walk(`${path}/${name}`, depth + 1);
     }
   }
 }

@@ -16,22 +16,22 @@ import {
 } from "./host_stats.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 
-type Samples = (of: ContainerStats) => readonly (readonly [extra: Labels, value: number])[];
+type Samples = (stats: ContainerStats) => readonly (readonly [extra: Labels, value: number])[];
 type Row = readonly [name: string, type: Family["type"], help: string, samples: Samples];
 
 const one =
-  (value: (of: ContainerStats) => number): Samples =>
-  (of) => [[{}, value(of)]];
+  (value: (stats: ContainerStats) => number): Samples =>
+  (stats) => [[{}, value(stats)]];
 const total =
-  (value: (of: ContainerStats) => number): Samples =>
-  (of) => [[{ cpu: "total" }, value(of)]];
+  (value: (stats: ContainerStats) => number): Samples =>
+  (stats) => [[{ cpu: "total" }, value(stats)]];
 /** Omits the sample for a container without a CPU limit, which has no CFS periods. */
 const limited =
-  (value: (of: ContainerStats) => number): Samples =>
-  (of) =>
-    of.periods === 0 ? [] : [[{}, value(of)]];
+  (value: (stats: ContainerStats) => number): Samples =>
+  (stats) =>
+    stats.periods === 0 ? [] : [[{}, value(stats)]];
 const eachDisk =
-  (value: (of: ContainerStats["disks"][number]) => number): Samples =>
+  (value: (stats: ContainerStats["disks"][number]) => number): Samples =>
   ({ disks }) =>
     disks.map((disk) => [{ device: disk.device }, value(disk)]);
 
@@ -103,7 +103,7 @@ const rows: readonly Row[] = [
     "container_memory_max_usage_bytes",
     "gauge",
     "Maximum memory usage recorded in bytes",
-    one(({ memory }) => memory.highest),
+    one(({ memory }) => memory.peak),
   ],
   [
     "container_memory_total_active_file_bytes",
@@ -199,23 +199,23 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
       return [{ labels, stats: { ...stats, disks }, startedAtMs }];
     });
 
-  const ofHost = new Map<string, Sample>();
-  const machine = (name: string, value: number | undefined, extra: Labels = {}) => {
-    if (value !== undefined) ofHost.set(name, { labels: { ...hostLabels, ...extra }, value });
+  const hostSamples = new Map<string, Sample>();
+  const addHostSample = (name: string, value: number | undefined, extra: Labels = {}) => {
+    if (value !== undefined) hostSamples.set(name, { labels: { ...hostLabels, ...extra }, value });
   };
   const memory = hostMemory(files);
   const cpuMicros = hostCpuMicros(files);
-  if (cpuMicros !== undefined) machine("container_cpu_usage_seconds_total", cpuMicros / 1e6, { cpu: "total" });
-  machine("container_memory_working_set_bytes", hostWorkingSetBytes(files));
-  machine("container_memory_usage_bytes", (memory.MemTotal ?? 0) - (memory.MemFree ?? 0));
-  machine("container_memory_rss", memory.AnonPages);
-  machine("container_memory_cache", memory.Cached);
+  if (cpuMicros !== undefined) addHostSample("container_cpu_usage_seconds_total", cpuMicros / 1e6, { cpu: "total" });
+  addHostSample("container_memory_working_set_bytes", hostWorkingSetBytes(files));
+  addHostSample("container_memory_usage_bytes", (memory.MemTotal ?? 0) - (memory.MemFree ?? 0));
+  addHostSample("container_memory_rss", memory.AnonPages);
+  addHostSample("container_memory_cache", memory.Cached);
 
   for (const [name, type, help, samplesOf] of rows) {
     const samples = running.flatMap(({ labels, stats }) =>
       samplesOf(stats).map(([extra, value]) => ({ labels: { ...labels, ...extra }, value })),
     );
-    const own = ofHost.get(name);
+    const own = hostSamples.get(name);
     yield { name, type, help, samples: own === undefined ? samples : [own, ...samples] };
   }
   yield {
@@ -307,11 +307,11 @@ function* networkMetrics({ files, cgroups, observed }: MetricsSources): Generato
 
 function* machineMetrics({ hostInfo }: MetricsSources): Generator<Family> {
   const labels = { boot_id: hostInfo.bootId, machine_id: hostInfo.machineId, system_uuid: hostInfo.systemUuid };
-  const gauge = (name: string, help: string, value: number, of: Labels = labels): Family => ({
+  const gauge = (name: string, help: string, value: number, sampleLabels: Labels = labels): Family => ({
     name,
     type: "gauge",
     help,
-    samples: [{ labels: of, value }],
+    samples: [{ labels: sampleLabels, value }],
   });
   yield gauge("machine_cpu_cores", "Number of logical CPU cores.", hostInfo.cpus);
   yield gauge("machine_memory_bytes", "Amount of memory installed on the machine.", hostInfo.memoryBytes);

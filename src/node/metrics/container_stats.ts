@@ -26,7 +26,7 @@ export interface ContainerStats {
     readonly mapped: number;
     readonly swap: number;
     readonly kernel: number;
-    readonly highest: number;
+    readonly peak: number;
     readonly activeFile: number;
     readonly inactiveFile: number;
     readonly pageFaults: number;
@@ -72,7 +72,7 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
         mapped: memory.file_mapped ?? 0,
         swap: number("", "memory.swap.current"),
         kernel: memory.kernel ?? 0,
-        highest: number("", "memory.peak"),
+        peak: number("", "memory.peak"),
         activeFile: memory.active_file ?? 0,
         inactiveFile: memory.inactive_file ?? 0,
         pageFaults: memory.pgfault ?? 0,
@@ -100,7 +100,7 @@ export function containerStats(cgroups: Cgroups, id: string): ContainerStats | u
       mapped: memory.total_mapped_file ?? 0,
       swap: memory.total_swap ?? 0,
       kernel: number("memory", "memory.kmem.usage_in_bytes"),
-      highest: number("memory", "memory.max_usage_in_bytes"),
+      peak: number("memory", "memory.max_usage_in_bytes"),
       activeFile: memory.total_active_file ?? 0,
       inactiveFile: memory.total_inactive_file ?? 0,
       pageFaults: memory.total_pgfault ?? 0,

@@ -16,5 +16,5 @@ export interface DiskStats {
    */
   fileSystem(path: string): Promise<FileSystemStats | undefined>;
   /** The disk usage of each path in bytes, like `du -x`. Missing paths are omitted. */
-  taken(paths: readonly string[]): Promise<ReadonlyMap<string, number>>;
+  usedBytes(paths: readonly string[]): Promise<ReadonlyMap<string, number>>;
 }

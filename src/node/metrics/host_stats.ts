@@ -2,14 +2,14 @@
 import type { KernelFiles } from "./kernel_files.ts";
 
 /** /proc reports CPU time in USER_HZ ticks of 10 ms, regardless of the kernel's tick rate. */
-const microsATick = 10_000;
+const microsPerTick = 10_000;
 
 /** The total busy time of all CPUs. Undefined if /proc/stat cannot be read. */
 export function hostCpuMicros(files: KernelFiles): number | undefined {
   const [line = ""] = (files.read("/proc/stat") ?? "").split("\n", 1);
   if (!line.startsWith("cpu ")) return undefined;
   const [, user = 0, nice = 0, system = 0, , , irq = 0, softIrq = 0] = line.split(/ +/).map(Number);
-  return (user + nice + system + irq + softIrq) * microsATick;
+  return (user + nice + system + irq + softIrq) * microsPerTick;
 }
 
 /** The boot time in milliseconds since the epoch. */
@@ -68,9 +68,9 @@ export function hostBlockDevices(files: KernelFiles): ReadonlyMap<string, string
 }
 
 /** The number of processes on the host, and the kernel's limit. */
-export function hostProcesses(files: KernelFiles): { readonly present: number; readonly most: number } {
+export function hostProcesses(files: KernelFiles): { readonly current: number; readonly max: number } {
   const [, , , running = ""] = (files.read("/proc/loadavg") ?? "").split(" ");
   const threadsMax = Number(files.read("/proc/sys/kernel/threads-max")) || Number.POSITIVE_INFINITY;
   const pidMax = Number(files.read("/proc/sys/kernel/pid_max")) || Number.POSITIVE_INFINITY;
-  return { present: Number(running.split("/")[1] ?? 0), most: Math.min(threadsMax, pidMax) };
+  return { current: Number(running.split("/")[1] ?? 0), max: Math.min(threadsMax, pidMax) };
 }

@@ -12,7 +12,7 @@ const startBuckets = [
 
 export class KubeletMeters {
   readonly runtime = new RuntimeMeters();
-  readonly passes = new Histogram(
+  readonly syncs = new Histogram(
     "kubelet_pod_worker_duration_seconds",
     "Duration in seconds to sync a single pod. Broken down by operation type: create, update, or sync",
   );
@@ -35,7 +35,7 @@ export class KubeletMeters {
   }
 
   /** Records a pod update, to measure the time from Pending to Running. */
-  see({ metadata, status }: Observed<Pod>): void {
+  observePod({ metadata, status }: Observed<Pod>): void {
     const { uid } = metadata;
     const seenAt = this.#seen.get(uid);
     if (status.phase === "Pending") {
@@ -52,7 +52,7 @@ export class KubeletMeters {
     this.probes.forget(({ pod_uid }) => pod_uid === uid);
   }
 
-  probed({ namespace, name, uid }: PodIdentity, container: string, probe: string, passed: boolean): void {
+  recordProbe({ namespace, name, uid }: PodIdentity, container: string, probe: string, passed: boolean): void {
     const result = passed ? "successful" : "failed";
     this.probes.add({ container, namespace, pod: name, pod_uid: uid, probe_type: probe, result });
   }

@@ -17,7 +17,7 @@ export interface KubeletMetricsSources extends MetricsSources {
   requestMetrics(): readonly Family[] | Promise<readonly Family[]>;
 }
 
-const volumeRows: readonly (readonly [name: string, help: string, value: (of: FileSystemStats) => number])[] = [
+const volumeRows: readonly (readonly [name: string, help: string, value: (stats: FileSystemStats) => number])[] = [
   ["capacity_bytes", "Capacity in bytes of the volume", ({ sizeBytes }) => sizeBytes],
   ["available_bytes", "Number of available bytes in the volume", ({ availableBytes }) => availableBytes],
   ["used_bytes", "Number of used bytes in the volume", ({ sizeBytes, freeBytes }) => sizeBytes - freeBytes],
@@ -56,7 +56,7 @@ export async function kubeletMetrics(sources: KubeletMetricsSources): Promise<re
     meters.runtime.durations.family(),
     meters.runtime.relists.family(),
     meters.runtime.relistIntervals.family(),
-    meters.passes.family(),
+    meters.syncs.family(),
     meters.starts.family(),
     meters.evictions.family(),
     storage.operations.family(),

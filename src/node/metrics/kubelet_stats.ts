@@ -61,8 +61,8 @@ export class KubeletStats {
       files: kernelFiles,
       cgroups: usage.cgroups,
       usage: () => usage.report(),
-      past: (minutes) => usage.past(minutes),
-      course: (...what) => usage.course(...what),
+      history: (minutes) => usage.history(minutes),
+      timeSeries: (...args) => usage.timeSeries(...args),
       podDisks: this.podDisks,
       dockerRootDir,
       imageDirectory: () => runtime.imageDirectory().catch(() => undefined),
@@ -75,7 +75,7 @@ export class KubeletStats {
   }
 
   /** Handles a metrics request. Resolves to undefined if the path is not a metrics route. */
-  answer(url: URL): Promise<Response | undefined> {
+  handle(url: URL): Promise<Response | undefined> {
     return handleMetricsRequest(this.#sources, url);
   }
 }

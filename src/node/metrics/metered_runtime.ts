@@ -67,11 +67,11 @@ export function meteredRuntime(runtime: ContainerRuntime, clock: Clock, meters: 
       if (typeof value !== "function") return value;
       const operation = operations[String(name)];
       if (operation === undefined) return value.bind(target);
-      return async (...words: unknown[]) => {
+      return async (...args: unknown[]) => {
         const startedAt = clock.monotonicMs();
         meters.calls.add({ operation_type: operation });
         try {
-          return await value.apply(target, words);
+          return await value.apply(target, args);
         } catch (error) {
           meters.errors.add({ operation_type: operation });
           throw error;

@@ -24,8 +24,8 @@ export class MeteredStorage extends PodStorage {
   readonly #clock: Clock;
   readonly #claims = new Map<string, MountedClaim>();
 
-  constructor(clock: Clock, ...of: ConstructorParameters<typeof PodStorage>) {
-    super(...of);
+  constructor(clock: Clock, ...args: ConstructorParameters<typeof PodStorage>) {
+    super(...args);
     this.#clock = clock;
   }
 

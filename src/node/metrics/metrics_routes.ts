@@ -16,8 +16,8 @@ import { resourceMetrics } from "./resource_metrics.ts";
 import { type SummarySources, summary } from "./summary.ts";
 
 export interface MetricsRoutesSources extends KubeletMetricsSources, SummarySources {
-  past(minutes: number): UsageHistoryReport;
-  course(minutes: number, steps: number, namespace: string | undefined): UsageTimeSeries;
+  history(minutes: number): UsageHistoryReport;
+  timeSeries(minutes: number, steps: number, namespace: string | undefined): UsageTimeSeries;
   /** Statistics of the connections between pods. Absent if they are not collected. */
   readonly traffic?: (() => Promise<NodeTraffic>) | undefined;
 }
@@ -28,12 +28,12 @@ export async function handleMetricsRequest(sources: MetricsRoutesSources, url: U
     case usageReportPath:
       return Response.json(sources.usage());
     case usageHistoryPath:
-      return Response.json(sources.past(Number(url.searchParams.get("minutes")) || 60));
+      return Response.json(sources.history(Number(url.searchParams.get("minutes")) || 60));
     case usageTimeSeriesPath: {
-      const number = (name: string, otherwise: number) => Math.floor(Number(url.searchParams.get(name))) || otherwise;
+      const number = (name: string, fallback: number) => Math.floor(Number(url.searchParams.get(name))) || fallback;
       const namespace = url.searchParams.get("namespace") ?? undefined;
       return Response.json(
-        sources.course(Math.max(1, number("minutes", 1440)), Math.max(1, number("steps", 96)), namespace),
+        sources.timeSeries(Math.max(1, number("minutes", 1440)), Math.max(1, number("steps", 96)), namespace),
       );
     }
     case nodeTrafficPath:

@@ -28,7 +28,7 @@ export class MinuteSamples {
   }
 
   /** Records a sample. `minute` must not be earlier than the last recorded one. */
-  note(minute: number, { cpuMillis, memoryBytes }: MinuteSample): void {
+  record(minute: number, { cpuMillis, memoryBytes }: MinuteSample): void {
     // Mark the minutes without a sample.
     for (; this.#end < minute; this.#end++) this.#put(this.#end, absent, 0);
     this.#put(minute, Math.min(Math.round(cpuMillis), absent - 1), Math.round(memoryBytes / 1024));

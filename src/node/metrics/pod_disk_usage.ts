@@ -60,9 +60,9 @@ export class PodDisks {
   }
 
   /** The disk usage by pod UID. A cached result is returned if it is at most `maxAgeMs` old. */
-  usage(oldestMs: number): Promise<ReadonlyMap<string, PodDisk>> {
+  usage(maxAgeMs: number): Promise<ReadonlyMap<string, PodDisk>> {
     const nowMs = this.#options.clock.monotonicMs();
-    if (this.#last === undefined || nowMs - this.#last.atMs > oldestMs)
+    if (this.#last === undefined || nowMs - this.#last.atMs > maxAgeMs)
       this.#last = { atMs: nowMs, found: this.#measure() };
     return this.#last.found;
   }
@@ -70,7 +70,7 @@ export class PodDisks {
   async #measure(): Promise<ReadonlyMap<string, PodDisk>> {
     const items = [...(await this.#containerItems()), ...this.#volumeItems()];
     const directories = items.flatMap(({ source }) => ("directory" in source ? [source.directory] : []));
-    const taken = await this.#options.disks.taken(directories);
+    const sizes = await this.#options.disks.usedBytes(directories);
     const found = new Map<string, Record<Part, Map<string, number>> & { problems: string[] }>();
     for (const { uid, part, name, mustExist, source } of items) {
       const disk = found.get(uid) ?? {
@@ -80,7 +80,7 @@ export class PodDisks {
         problems: [] as string[],
       };
       found.set(uid, disk);
-      const bytes = "directory" in source ? taken.get(source.directory) : "bytes" in source ? source.bytes : undefined;
+      const bytes = "directory" in source ? sizes.get(source.directory) : "bytes" in source ? source.bytes : undefined;
       // A restarted container also has the files of its last instance.
       if (bytes !== undefined) disk[part].set(name, (disk[part].get(name) ?? 0) + bytes);
       else if (mustExist) {

@@ -3,7 +3,7 @@ import type { Family } from "../../lib/prometheus_text.ts";
 import { hostStartedAtMs } from "./host_stats.ts";
 import type { KernelFiles } from "./kernel_files.ts";
 
-const ticksASecond = 100;
+const ticksPerSecond = 100;
 
 export function* processMetrics(files: KernelFiles): Generator<Family> {
   const text = files.read("/proc/self/stat");
@@ -17,21 +17,31 @@ export function* processMetrics(files: KernelFiles): Generator<Family> {
   const [startedTicks = 0, virtualBytes = 0] = [fields[19], fields[20]];
   // /proc/self/stat counts pages, whose size varies on arm64.
   const residentKib = /^VmRSS:\s+(\d+) kB$/m.exec(files.read("/proc/self/status") ?? "")?.[1];
-  const one = (name: string, type: Family["type"], help: string, value: number): Family => ({
+  const family = (name: string, type: Family["type"], help: string, value: number): Family => ({
     name,
     type,
     help,
     samples: [{ value }],
   });
-  const startedAt = hostStartedAtMs(files) / 1000 + startedTicks / ticksASecond;
-  yield one(
+  const startedAt = hostStartedAtMs(files) / 1000 + startedTicks / ticksPerSecond;
+  yield family(
     "process_cpu_seconds_total",
     "counter",
     "Total user and system CPU time spent in seconds.",
-    (user + system) / ticksASecond,
+    (user + system) / ticksPerSecond,
   );
   if (residentKib !== undefined)
-    yield one("process_resident_memory_bytes", "gauge", "Resident memory size in bytes.", Number(residentKib) * 1024);
-  yield one("process_virtual_memory_bytes", "gauge", "Virtual memory size in bytes.", virtualBytes);
-  yield one("process_start_time_seconds", "gauge", "Start time of the process since unix epoch in seconds.", startedAt);
+    yield family(
+      "process_resident_memory_bytes",
+      "gauge",
+      "Resident memory size in bytes.",
+      Number(residentKib) * 1024,
+    );
+  yield family("process_virtual_memory_bytes", "gauge", "Virtual memory size in bytes.", virtualBytes);
+  yield family(
+    "process_start_time_seconds",
+    "gauge",
+    "Start time of the process since unix epoch in seconds.",
+    startedAt,
+  );
 }

@@ -15,7 +15,7 @@ export function* resourceMetrics({ files, cgroups, observed, clock }: MetricsSou
       return used === undefined ? [] : [{ labels, ...used, startedAtMs, atMs: clock.now() }];
     });
   const atMs = clock.now();
-  const own = (value: number | undefined): Sample[] => (value === undefined ? [] : [{ value, atMs }]);
+  const nodeSamples = (value: number | undefined): Sample[] => (value === undefined ? [] : [{ value, atMs }]);
   const pods = new Map<
     string,
     { cpuMicros: number; workingSetBytes: number; labels: { namespace: string; pod: string } }
@@ -50,13 +50,13 @@ export function* resourceMetrics({ files, cgroups, observed, clock }: MetricsSou
     name: "node_cpu_usage_seconds_total",
     type: "counter",
     help: "[STABLE] Cumulative cpu time consumed by the node in core-seconds",
-    samples: own(cpuMicros === undefined ? undefined : cpuMicros / 1e6),
+    samples: nodeSamples(cpuMicros === undefined ? undefined : cpuMicros / 1e6),
   };
   yield {
     name: "node_memory_working_set_bytes",
     type: "gauge",
     help: "[STABLE] Current working set of the node in bytes",
-    samples: own(hostWorkingSetBytes(files)),
+    samples: nodeSamples(hostWorkingSetBytes(files)),
   };
   yield {
     name: "pod_cpu_usage_seconds_total",

@@ -29,10 +29,10 @@ export interface SummarySources extends MetricsSources {
 }
 
 /** The Kubernetes kubelet measures disk usage at the same interval. */
-const diskAgeMs = 60_000;
+const maxDiskUsageAgeMs = 60_000;
 
 /** With `onlyCpuAndMemory`, the more expensive disk and network statistics are omitted. */
-export async function summary(sources: SummarySources, onlyUsage: boolean): Promise<object> {
+export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean): Promise<object> {
   const { files, cgroups, observed, clock, nodeName, disks, podDisks, storage, dataDir, dockerRootDir, hostInfo } =
     sources;
   const time = rfc3339(clock.now());
@@ -47,13 +47,13 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
   const cpuMicros = hostCpuMicros(files) ?? 0;
   const workingSetBytes = hostWorkingSetBytes(files) ?? 0;
   const fileSystemOf = (path: string | undefined) => (path === undefined ? undefined : disks.fileSystem(path));
-  const [own, logFs, imageFs, taken] = onlyUsage
+  const [nodeFs, logFs, imageFs, diskUsage] = onlyCpuAndMemory
     ? []
     : await Promise.all([
         disks.fileSystem(dataDir),
         dockerRootDir().then(fileSystemOf),
         sources.imageDirectory().then(fileSystemOf),
-        podDisks.usage(diskAgeMs),
+        podDisks.usage(maxDiskUsageAgeMs),
       ]);
   const fs = (stats: FileSystemStats | undefined, usedBytes?: number) =>
     stats && {
@@ -75,7 +75,7 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
       const { sandboxes, containers } = observed.of(uid);
       const sandbox = sandboxes.find(({ state }) => state === "running");
       if (sandbox === undefined) return [];
-      const disk = taken?.get(uid);
+      const disk = diskUsage?.get(uid);
       const found = containers.flatMap((container) => {
         const stats = container.state === "running" ? containerStats(cgroups, container.id) : undefined;
         if (stats === undefined) return [];
@@ -102,18 +102,18 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
           },
         ];
       });
-      const claims = onlyUsage ? [] : storage.claims().filter(({ podUid }) => podUid === uid);
+      const claims = onlyCpuAndMemory ? [] : storage.claims().filter(({ podUid }) => podUid === uid);
       const volume = [
-        ...[...(disk?.volumes ?? [])].map(([volumeName, bytes]) => ({ ...fs(own, bytes), name: volumeName })),
+        ...[...(disk?.volumes ?? [])].map(([volumeName, bytes]) => ({ ...fs(nodeFs, bytes), name: volumeName })),
         ...(await Promise.all(
-          claims.map(async ({ path, volume: volumeName, namespace: of, claim }) => ({
+          claims.map(async ({ path, volume: volumeName, namespace: claimNamespace, claim }) => ({
             ...fs((await storage.stats(path)) ?? (await disks.fileSystem(path))),
             name: volumeName,
-            pvcRef: { name: claim, namespace: of },
+            pvcRef: { name: claim, namespace: claimNamespace },
           })),
         )),
       ];
-      const sum = (value: (of: (typeof found)[number]) => number) =>
+      const sum = (value: (container: (typeof found)[number]) => number) =>
         found.reduce((total, one) => total + value(one), 0);
       const link = links.get(vethOf(uid));
       return [
@@ -132,11 +132,11 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
             workingSetBytes: sum((one) => one.memory.workingSetBytes),
             rssBytes: sum((one) => one.memory.rssBytes),
           },
-          ...(link && !onlyUsage
+          ...(link && !onlyCpuAndMemory
             ? { network: { time, ...linkStats("eth0", { received: link.sent, sent: link.received }) } }
             : {}),
           ...(volume.length > 0 ? { volume } : {}),
-          ...(disk?.problems.length === 0 && own ? { "ephemeral-storage": fs(own, sumOf(disk)) } : {}),
+          ...(disk?.problems.length === 0 && nodeFs ? { "ephemeral-storage": fs(nodeFs, sumOf(disk)) } : {}),
         },
       ];
     }),
@@ -156,7 +156,7 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
         workingSetBytes,
         rssBytes: memory.AnonPages ?? 0,
       },
-      ...(onlyUsage
+      ...(onlyCpuAndMemory
         ? {}
         : {
             ...(first
@@ -168,9 +168,9 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
                   },
                 }
               : {}),
-            fs: fs(own),
+            fs: fs(nodeFs),
             runtime: { imageFs: fs(imageFs), containerFs: fs(imageFs) },
-            rlimit: { time, maxpid: processes.most, curproc: processes.present },
+            rlimit: { time, maxpid: processes.max, curproc: processes.current },
           }),
     },
     pods: pods.flat(),

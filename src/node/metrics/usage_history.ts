@@ -21,12 +21,12 @@ export class UsageHistory {
   readonly #containers = new Map<string, MinuteSamples>();
 
   /** Records one minute's samples. `minute` is a counter that increases by one every minute. */
-  note(minute: number, node: MinuteSample | undefined, containers: readonly ContainerMinute[]): void {
-    if (node !== undefined) this.#node.note(minute, node);
+  record(minute: number, node: MinuteSample | undefined, containers: readonly ContainerMinute[]): void {
+    if (node !== undefined) this.#node.record(minute, node);
     for (const container of containers) {
       const key = `${container.namespace}/${container.pod}/${container.container}`;
       const minutes = this.#containers.get(key) ?? new MinuteSamples(minute);
-      minutes.note(minute, container);
+      minutes.record(minute, container);
       this.#containers.delete(key);
       this.#containers.set(key, minutes);
     }
@@ -45,7 +45,7 @@ export class UsageHistory {
    * A time series of the last `count` minutes in `steps` steps of whole minutes, for the node and the pods of one
    * namespace.
    */
-  course(minute: number, count: number, steps: number, namespace: string | undefined): UsageTimeSeries {
+  timeSeries(minute: number, count: number, steps: number, namespace: string | undefined): UsageTimeSeries {
     const parts = Math.max(1, Math.min(steps, count, maxMinutes));
     const stepMinutes = Math.ceil(Math.min(count, maxMinutes) / parts);
     const from = minute - stepMinutes * parts;
@@ -55,11 +55,11 @@ export class UsageHistory {
       if (podNamespace !== namespace || minutes.end <= from) continue;
       pods.set(pod, [...(pods.get(pod) ?? []), minutes]);
     }
-    const course = (all: readonly MinuteSamples[]) => seriesOf(all, minute, stepMinutes * parts, parts);
+    const toSeries = (all: readonly MinuteSamples[]) => seriesOf(all, minute, stepMinutes * parts, parts);
     return {
       stepMinutes,
-      node: course([this.#node]),
-      pods: [...pods].map(([name, containers]) => ({ name, ...course(containers) })),
+      node: toSeries([this.#node]),
+      pods: [...pods].map(([name, containers]) => ({ name, ...toSeries(containers) })),
     };
   }
 
@@ -74,22 +74,22 @@ export class UsageHistory {
       containers.push({ name, minutes });
       pods.set(`${namespace}/${pod}`, containers);
     }
-    const node = pastOf([this.#node], from, minute);
+    const node = summarize([this.#node], from, minute);
     return {
       ...(node === undefined ? {} : { node }),
       pods: [...pods].flatMap(([key, containers]) => {
         const [namespace = "", name = ""] = key.split("/");
-        const past = pastOf(
+        const usage = summarize(
           containers.map(({ minutes }) => minutes),
           from,
           minute,
         );
-        if (past === undefined) return [];
+        if (usage === undefined) return [];
         const each = containers.flatMap(({ name: container, minutes }) => {
-          const own = pastOf([minutes], from, minute);
+          const own = summarize([minutes], from, minute);
           return own === undefined ? [] : [{ name: container, ...own }];
         });
-        return [{ namespace, name, ...past, containers: each }];
+        return [{ namespace, name, ...usage, containers: each }];
       }),
     };
   }
@@ -99,7 +99,7 @@ export class UsageHistory {
 function seriesOf(all: readonly MinuteSamples[], to: number, count: number, steps: number): UsageSeries {
   const size = count / steps;
   const parts = Array.from({ length: steps }, (_, step) =>
-    pastOf(all, to - count + 1 + step * size, to - count + (step + 1) * size),
+    summarize(all, to - count + 1 + step * size, to - count + (step + 1) * size),
   );
   return {
     cpuMillis: parts.map((part) => part && Math.round(part.cpuMillis.average)).map((value) => value ?? null),
@@ -110,7 +110,7 @@ function seriesOf(all: readonly MinuteSamples[], to: number, count: number, step
 /**
  * The average and peak of the summed samples from minute `from` to `to`, inclusive. Undefined if there are no samples.
  */
-function pastOf(all: readonly MinuteSamples[], from: number, to: number): PastUsage | undefined {
+function summarize(all: readonly MinuteSamples[], from: number, to: number): PastUsage | undefined {
   const [cpu, memory] = [
     { sum: 0, highest: 0 },
     { sum: 0, highest: 0 },

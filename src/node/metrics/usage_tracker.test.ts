@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { UsageHistoryReport } from "../../kinds/metrics/usage_report.ts";
 import { NodeInTest } from "../kubelet.test_support.ts";
 
-const ofWeb = ({ name }: { readonly name: string }) => name === "web";
+const isWeb = ({ name }: { readonly name: string }) => name === "web";
 
 async function nodeWithPod() {
   const node = new NodeInTest();
@@ -17,7 +17,7 @@ async function nodeWithPod() {
   return { node, usage };
 }
 
-test("a pod's use is known two seconds after its start, and follows its load within the next question", async () => {
+test("a pod's usage is available two seconds after its start, and follows changes in load", async () => {
   const { node, usage } = await nodeWithPod();
   node.kernelFiles.use("web", { cores: 0.5, memoryBytes: 64 << 20 });
   await node.clock.advance(2000);
@@ -36,7 +36,7 @@ test("a pod's use is known two seconds after its start, and follows its load wit
   await node.stop();
 });
 
-test("who asks each second gets rates over ten seconds at least", async () => {
+test("rates cover at least ten seconds, even if they are requested every second", async () => {
   const { node, usage } = await nodeWithPod();
   await node.clock.advance(60_000);
   for (let second = 0; second < 30; second++) {
@@ -48,20 +48,20 @@ test("who asks each second gets rates over ten seconds at least", async () => {
   await node.stop();
 });
 
-test("the past begins with the first minute's true figure, and outlives the pod", async () => {
+test("the history is accurate from the first minute, and outlives the pod", async () => {
   const { node } = await nodeWithPod();
   node.kernelFiles.use("web", { cores: 0.5, memoryBytes: 64 << 20 });
   await node.clock.advance(5 * 60_000);
   await node.deletePod("web");
   await node.clock.advance(60_000);
-  const past = async (minutes: number) => {
+  const history = async (minutes: number) => {
     const response = await node.kubelet?.link.serve("GET", `/wherry/v1/usage-history?minutes=${minutes}`);
-    return UsageHistoryReport.parse(await response?.json()).pods.find(ofWeb);
+    return UsageHistoryReport.parse(await response?.json()).pods.find(isWeb);
   };
-  const found = await past(60);
+  const found = await history(60);
   expect(found?.minutes).toBeGreaterThanOrEqual(4);
   expect(found?.cpuMillis.average).toBeCloseTo(500, -1);
   expect(found?.memoryBytes.highest).toBe(64 << 20);
-  expect(await past(1)).toBeUndefined();
+  expect(await history(1)).toBeUndefined();
   await node.stop();
 });

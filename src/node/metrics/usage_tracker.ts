@@ -28,16 +28,16 @@ interface Rate {
   readonly windowMs: number;
 }
 
-const paceMs = 15_000;
+const sampleIntervalMs = 15_000;
 /** A rate covers at least this window if an old enough sample exists. */
-const wantedWindowMs = 10_000;
-const shortestWindowMs = 1000;
-const pointsApartMs = 5000;
+const preferredWindowMs = 10_000;
+const minWindowMs = 1000;
+const minSampleGapMs = 5000;
 /** Requests within this time get the cached report. */
-const freshMs = 1000;
+const reportCacheMs = 1000;
 const minuteMs = 60_000;
 /** The key of the host's own samples, which no container ID can equal. */
-const machine = "";
+const hostKey = "";
 
 export class UsageTracker {
   readonly cgroups: Cgroups;
@@ -56,13 +56,13 @@ export class UsageTracker {
 
   /** Takes samples until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
-    let noted = -1;
+    let lastMinute = -1;
     while (!signal.aborted) {
-      this.#notePoints();
+      this.#sampleAll();
       const minute = this.#minuteNow();
-      if (minute !== noted) this.#noteMinute(minute);
-      noted = minute;
-      await nextAlignedTick(this.#options.clock, paceMs, signal);
+      if (minute !== lastMinute) this.#recordMinute(minute);
+      lastMinute = minute;
+      await nextAlignedTick(this.#options.clock, sampleIntervalMs, signal);
     }
   }
 
@@ -70,7 +70,7 @@ export class UsageTracker {
   report(): UsageReport {
     const { clock } = this.#options;
     const atMs = clock.monotonicMs();
-    if (this.#last !== undefined && atMs - this.#last.atMs < freshMs) return this.#last.report;
+    if (this.#last !== undefined && atMs - this.#last.atMs < reportCacheMs) return this.#last.report;
     const pods = new Map<string, UsageReport["pods"][number]>();
     for (const container of this.#running()) {
       const used = this.cgroups.cpuAndMemory(container.id);
@@ -88,13 +88,13 @@ export class UsageTracker {
   }
 
   /** The averages and peaks of the last `minutes`, up to 24 hours. */
-  past(minutes: number): UsageHistoryReport {
+  history(minutes: number): UsageHistoryReport {
     return this.#history.report(this.#minuteNow(), minutes);
   }
 
   /** A time series of the last `minutes` in `steps` steps. */
-  course(minutes: number, steps: number, namespace: string | undefined): UsageTimeSeries {
-    return this.#history.course(this.#minuteNow(), minutes, steps, namespace);
+  timeSeries(minutes: number, steps: number, namespace: string | undefined): UsageTimeSeries {
+    return this.#history.timeSeries(this.#minuteNow(), minutes, steps, namespace);
   }
 
   /** Deletes the history of a namespace that no longer exists. */
@@ -106,7 +106,7 @@ export class UsageTracker {
     return Math.floor(this.#options.clock.monotonicMs() / minuteMs);
   }
 
-  #noteMinute(minute: number): void {
+  #recordMinute(minute: number): void {
     const { clock, files } = this.#options;
     const atMs = clock.monotonicMs();
     const before = this.#minute;
@@ -120,8 +120,8 @@ export class UsageTracker {
       return rate && rate.cpuNanoCores / 1e6;
     };
     const [cpuMicros = 0, memoryBytes = 0] = [hostCpuMicros(files), hostWorkingSetBytes(files)];
-    const ofHost = millisOf(machine, cpuMicros);
-    const node = ofHost === undefined || memoryBytes === 0 ? undefined : { cpuMillis: ofHost, memoryBytes };
+    const hostMillis = millisOf(hostKey, cpuMicros);
+    const node = hostMillis === undefined || memoryBytes === 0 ? undefined : { cpuMillis: hostMillis, memoryBytes };
     const containers = this.#running().flatMap(({ id, name: container, pod, startedAtMs }) => {
       const used = this.cgroups.cpuAndMemory(id);
       const cpuMillis = used && millisOf(id, used.cpuMicros, startedAtMs);
@@ -129,7 +129,7 @@ export class UsageTracker {
       const { namespace, name } = pod;
       return [{ namespace, pod: name, container, cpuMillis, memoryBytes: used.workingSetBytes }];
     });
-    this.#history.note(minute, node, containers);
+    this.#history.record(minute, node, containers);
   }
 
   #node(): Pick<UsageReport, "node"> {
@@ -137,7 +137,7 @@ export class UsageTracker {
     const cpuMicros = hostCpuMicros(files);
     const memoryBytes = hostWorkingSetBytes(files);
     if (cpuMicros === undefined || memoryBytes === undefined) return {};
-    const rate = this.#rate(machine, cpuMicros);
+    const rate = this.#rate(hostKey, cpuMicros);
     return rate === undefined ? {} : { node: { atMs: clock.now(), ...rate, memoryBytes } };
   }
 
@@ -145,23 +145,23 @@ export class UsageTracker {
     return this.#options.containers().filter(({ state }) => state === "running");
   }
 
-  #notePoints(): void {
+  #sampleAll(): void {
     const running = this.#running();
     const ids = new Set(running.map(({ id }) => id));
-    this.cgroups.keep(ids);
-    for (const id of this.#points.keys()) if (id !== machine && !ids.has(id)) this.#points.delete(id);
-    for (const { id } of running) this.#note(id, this.cgroups.cpuUsageMicros(id));
-    this.#note(machine, hostCpuMicros(this.#options.files));
+    this.cgroups.retain(ids);
+    for (const id of this.#points.keys()) if (id !== hostKey && !ids.has(id)) this.#points.delete(id);
+    for (const { id } of running) this.#addSample(id, this.cgroups.cpuUsageMicros(id));
+    this.#addSample(hostKey, hostCpuMicros(this.#options.files));
   }
 
-  #note(id: string, cpuMicros: number | undefined): void {
+  #addSample(id: string, cpuMicros: number | undefined): void {
     if (cpuMicros === undefined) return;
     const atMs = this.#options.clock.monotonicMs();
     const points = this.#points.get(id) ?? [];
     const latest = points.at(-1);
-    if (latest !== undefined && atMs - latest.atMs < pointsApartMs) return;
+    if (latest !== undefined && atMs - latest.atMs < minSampleGapMs) return;
     // Of the samples that are older than the window, only the newest is needed.
-    const from = points.findLastIndex((point) => atMs - point.atMs >= wantedWindowMs);
+    const from = points.findLastIndex((point) => atMs - point.atMs >= preferredWindowMs);
     this.#points.set(id, [...points.slice(Math.max(0, from)), { atMs, cpuMicros }]);
   }
 
@@ -171,11 +171,11 @@ export class UsageTracker {
     const atMs = clock.monotonicMs();
     const points = this.#points.get(id) ?? [];
     const ageMs = startedAtMs === undefined ? Number.POSITIVE_INFINITY : clock.now() - startedAtMs;
-    const start = ageMs < 2 * paceMs ? [{ atMs: atMs - ageMs, cpuMicros: 0 }] : [];
+    const start = ageMs < 2 * sampleIntervalMs ? [{ atMs: atMs - ageMs, cpuMicros: 0 }] : [];
     const known = [...start, ...points];
-    const since = known.findLast((point) => atMs - point.atMs >= wantedWindowMs) ?? known[0];
-    this.#note(id, cpuMicros);
-    if (since === undefined || atMs - since.atMs < shortestWindowMs) return undefined;
+    const since = known.findLast((point) => atMs - point.atMs >= preferredWindowMs) ?? known[0];
+    this.#addSample(id, cpuMicros);
+    if (since === undefined || atMs - since.atMs < minWindowMs) return undefined;
     const windowMs = Math.round(atMs - since.atMs);
     return { cpuNanoCores: Math.round(((cpuMicros - since.cpuMicros) * 1_000_000) / windowMs), windowMs };
   }

@@ -1,6 +1,6 @@
 import type { PodContext } from "../pod/worker_context.ts";
 
-const longestMs = 10_000;
+const maxWaitMs = 10_000;
 
 /**
  * Delays SIGTERM while the proxy may still send new connections to the pod. The wait is bounded, so a pod can always
@@ -12,12 +12,12 @@ export async function withdraw(
   graceSeconds: number,
   signal: AbortSignal,
 ): Promise<void> {
-  const limit = new AbortController();
-  const stop = () => limit.abort();
+  const timeout = new AbortController();
+  const stop = () => timeout.abort();
   signal.addEventListener("abort", stop, { once: true });
-  const timer = context.clock.schedule(Math.max(1000, Math.min(graceSeconds * 1000, longestMs)), stop);
+  const timer = context.clock.schedule(Math.max(1000, Math.min(graceSeconds * 1000, maxWaitMs)), stop);
   try {
-    await context.gate.withdrawn(address, limit.signal, identity.uid);
+    await context.gate.withdrawn(address, timeout.signal, identity.uid);
   } finally {
     timer.cancel();
     signal.removeEventListener("abort", stop);

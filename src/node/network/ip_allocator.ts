@@ -7,7 +7,7 @@ import { nextAddress } from "./ip_pool.ts";
 export class IpAllocator {
   readonly #podCidr: string;
   readonly #held: () => ReadonlyMap<string, string>;
-  readonly #given = new Map<string, string>();
+  readonly #allocated = new Map<string, string>();
   #last: string | undefined;
 
   constructor(podCidr: string, held: () => ReadonlyMap<string, string>) {
@@ -16,17 +16,17 @@ export class IpAllocator {
   }
 
   /** Allocates an IP such as "10.42.0.7/24", which the pod holds until `free`. Throws if none is left. */
-  take(podUid: string): string {
-    const taken = new Set([...this.#held().keys(), ...this.#given.values()]);
+  allocate(podUid: string): string {
+    const taken = new Set([...this.#held().keys(), ...this.#allocated.values()]);
     const address = nextAddress(this.#podCidr, taken, this.#last);
     if (address === undefined)
       throw new Error(`no free IP address in ${this.#podCidr}: delete some pods from this node`);
-    this.#given.set(podUid, address);
+    this.#allocated.set(podUid, address);
     this.#last = address;
     return address;
   }
 
   free(podUid: string): void {
-    this.#given.delete(podUid);
+    this.#allocated.delete(podUid);
   }
 }

@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { contains, gatewayOf, macOf, nextAddress } from "./ip_pool.ts";
 
-describe("addresses of pods", () => {
-  test("begin after the gateway and go round past the last one given", () => {
+describe("pod IPs", () => {
+  test("start after the gateway, continue after the last one assigned, and wrap around", () => {
     expect(gatewayOf("10.42.3.0/24")).toBe("10.42.3.1");
     expect(nextAddress("10.42.3.0/24", new Set(), undefined)).toBe("10.42.3.2/24");
     expect(nextAddress("10.42.3.0/24", new Set(["10.42.3.8/24"]), "10.42.3.7/24")).toBe("10.42.3.9/24");
@@ -11,7 +11,7 @@ describe("addresses of pods", () => {
     expect(nextAddress("10.42.3.0/24", new Set(), "10.99.0.4/24")).toBe("10.42.3.2/24");
   });
 
-  test("run out when all are taken, and never name the network, gateway or broadcast address", () => {
+  test("exhaust the CIDR without using the network, gateway or broadcast address", () => {
     fc.assert(
       fc.property(fc.integer({ min: 24, max: 30 }), fc.integer({ min: 0, max: 255 }), (prefix, last) => {
         const cidr = `10.42.0.0/${prefix}`;
@@ -32,11 +32,11 @@ describe("addresses of pods", () => {
     );
   });
 
-  test("have a MAC address that follows from them", () => {
+  test("determine the pod's MAC address", () => {
     expect(macOf("10.42.0.255/24")).toBe("0a:58:0a:2a:00:ff");
   });
 
-  test("of a network that is none are refused with its text", () => {
+  test("cannot be allocated from an invalid CIDR, which the error quotes", () => {
     expect(() => nextAddress("10.42.0.0", new Set(), undefined)).toThrow('"10.42.0.0"');
   });
 });

@@ -14,7 +14,7 @@ export interface NetworkRepairOptions {
   changed(): void;
 }
 
-const everyMs = 5000;
+const intervalMs = 5000;
 
 /**
  * Repairs the node's network configuration after a firewall reload, a link flap or a manual clean-up. Anything missing
@@ -37,27 +37,27 @@ export class NetworkRepair {
   /** Runs until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      await nextAlignedTick(this.#options.clock, everyMs, signal);
-      if (!signal.aborted) this.#tell(await this.#look());
+      await nextAlignedTick(this.#options.clock, intervalMs, signal);
+      if (!signal.aborted) this.#report(await this.#repair());
     }
   }
 
-  async #look(): Promise<NetworkRepairResult> {
+  async #repair(): Promise<NetworkRepairResult> {
     const { podNetwork, policies, gate } = this.#options;
     try {
-      const wiring = await podNetwork.restore();
-      const rules = await policies.restore(wiring.rulesMayDiffer === true);
+      const network = await podNetwork.restore();
+      const rules = await policies.restore(network.rulesMayDiffer === true);
       const services = gate.problem?.();
       return {
-        restored: [...wiring.restored, ...rules.restored],
-        problems: [...wiring.problems, ...rules.problems, ...(services === undefined ? [] : [services])],
+        restored: [...network.restored, ...rules.restored],
+        problems: [...network.problems, ...rules.problems, ...(services === undefined ? [] : [services])],
       };
     } catch (error) {
       return { restored: [], problems: [describeError(error)] };
     }
   }
 
-  #tell({ restored, problems }: NetworkRepairResult): void {
+  #report({ restored, problems }: NetworkRepairResult): void {
     const { log, changed } = this.#options;
     const text = restored.join(", ");
     // Log only once if the same parts are removed repeatedly.

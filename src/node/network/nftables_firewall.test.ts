@@ -6,7 +6,7 @@ const missingAccepts = (chain: FirewallChain, shown: string, known = names) => c
 const input = { family: "inet", table: "site", name: "in1", hook: "input" } as const;
 const forward = { ...input, name: "through", hook: "forward" } as const;
 
-test("only others' filter chains at the hooks that pods' packets pass are looked at", () => {
+test("only the input and forward filter chains of other software's nftables tables are considered", () => {
   const chain = (name: string, type: string) => `\tchain ${name} {\n\t\t${type}\n\t}\n`;
   const listed = [
     `table inet site {\n${chain("in1", "type filter hook input priority filter; policy drop;")}${chain("extra", "")}`,
@@ -22,23 +22,23 @@ test("only others' filter chains at the hooks that pods' packets pass are looked
   expect(firewallChains(listed.join(""))).toEqual([input, forward, { ...input, family: "ip6" }]);
 });
 
-test("a chain gets what lets pods through where it could drop them, once", () => {
+test("a chain that could drop pod traffic gets the accept rules once", () => {
   const open = "type filter hook input priority filter; policy accept;\n";
-  const shut = "type filter hook input priority filter; policy drop;\n";
+  const closed = "type filter hook input priority filter; policy drop;\n";
   expect(missingAccepts(input, open, names)).toEqual([]);
-  const rules = missingAccepts(input, shut, names);
+  const rules = missingAccepts(input, closed, names);
   expect(rules).toEqual([
     'ip daddr 169.254.43.1 ct status dnat ct mark & 0x1000 == 0x0 accept comment "wherry pods"',
     'ct mark & 0x9000 == 0x8000 accept comment "wherry pods"',
   ]);
   expect(missingAccepts(input, `${open}jump zones\n`, names)).toEqual(rules);
-  expect(missingAccepts(input, `${shut}${rules.join("\n")}`, names)).toEqual([]);
+  expect(missingAccepts(input, `${closed}${rules.join("\n")}`, names)).toEqual([]);
   // nft pads marks with zeroes in its listing, and an earlier version inserted only the first rule.
-  const listed = `${shut}${rules.join("\n").replaceAll("0x8000", "0x00008000")}`;
+  const listed = `${closed}${rules.join("\n").replaceAll("0x8000", "0x00008000")}`;
   expect(missingAccepts(input, listed, names)).toEqual([]);
-  expect(missingAccepts(input, `${shut}${rules[0]}`, names)).toEqual(rules.slice(1));
-  expect(missingAccepts(input, `${shut}\t\tct status dnat accept\n`, names)).toEqual([]);
-  expect(missingAccepts(forward, shut, names)).toHaveLength(3);
+  expect(missingAccepts(input, `${closed}${rules[0]}`, names)).toEqual(rules.slice(1));
+  expect(missingAccepts(input, `${closed}\t\tct status dnat accept\n`, names)).toEqual([]);
+  expect(missingAccepts(forward, closed, names)).toHaveLength(3);
 });
 
 test("rules of earlier versions and duplicates are deleted, and the owner's rules are not", () => {
@@ -57,7 +57,7 @@ test("rules of earlier versions and duplicates are deleted, and the owner's rule
   });
 });
 
-test("where it cannot be changed, the cure is the firewall's own, and one that was taken is seen", () => {
+test("a chain that cannot be changed gets instructions for its firewall, and an applied fix is detected", () => {
   expect(manualFixFor({ ...forward, table: "firewalld" }, [], names)).toContain("--add-source=10.42.0.0/16");
   expect(manualFixFor(input, ["RULE"], names)).toEndWith("add to that chain, before any drop rule: RULE");
   expect(mentionsPods("ip saddr 10.42.0.0/16 accept", names)).toBe(true);

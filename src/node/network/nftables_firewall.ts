@@ -51,16 +51,16 @@ export function firewallChains(listed: string): FirewallChain[] {
  * Matches internal connections that the proxy's table forwarded to an endpoint (mark 0x8000,
  * proxy/dataplane/nftables/chains.ts).
  */
-const carried = `ct mark & 0x${(0x8000 | Number(outsiderMark)).toString(16)} == 0x8000`;
+const proxied = `ct mark & 0x${(0x8000 | Number(outsiderMark)).toString(16)} == 0x8000`;
 const notOutsider = `ct mark & ${outsiderMark} == 0x0`;
 
 function wantedMatches({ family, hook }: FirewallChain, others: string, names: FirewallNames): string[] {
   if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(others)) return [];
-  if (hook === "forward") return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notOutsider}`, carried];
+  if (hook === "forward") return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notOutsider}`, proxied];
   // firewalld accepts DNATed connections, but IPv6 connections are only marked.
   if (family === "ip6" || /^\s*ct status dnat accept/m.test(others))
-    return family !== "ip" && names.ipv6Ports.length > 0 ? [carried] : [];
-  return [`ip daddr ${names.proxyAddress} ct status dnat ${notOutsider}`, carried];
+    return family !== "ip" && names.ipv6Ports.length > 0 ? [proxied] : [];
+  return [`ip daddr ${names.proxyAddress} ct status dnat ${notOutsider}`, proxied];
 }
 
 export interface ChainChange {
@@ -113,12 +113,12 @@ export function mentionsPods(shown: string, { bridge, proxyAddress, clusterCidr 
 export function manualFixFor(chain: FirewallChain, rules: readonly string[], { clusterCidr }: FirewallNames): string {
   if (chain.family === "ip6")
     return `the firewall (nft ip6 ${chain.table} ${chain.name}) may block Ingress over IPv6, and cannot be changed by Wherry. Add to that chain: ${rules.join("; ")}`;
-  const cut = chain.hook === "input" ? "Services and the API" : "other hosts";
-  const cure =
+  const destination = chain.hook === "input" ? "Services and the API" : "other hosts";
+  const fix =
     chain.table === "firewalld"
       ? `firewall-cmd --permanent --zone=trusted --add-source=${clusterCidr} && firewall-cmd --reload`
       : `add to that chain, before any drop rule: ${rules.join("; ")}`;
-  return `the firewall (nft ${chain.family} ${chain.table} ${chain.name}) may cut pods off from ${cut}, and cannot be changed by Wherry. Allow them: ${cure}`;
+  return `the firewall (nft ${chain.family} ${chain.table} ${chain.name}) may cut pods off from ${destination}, and cannot be changed by Wherry. Allow them: ${fix}`;
 }
 
 export const unreadableTables =

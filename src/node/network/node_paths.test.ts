@@ -18,7 +18,7 @@ const underlay = { isOnLink: true, device: "eth0", mtu: 1500, linkMtu: 1500 };
 const text = (mode: PodNetworkMode, change: Partial<typeof underlay> = {}) =>
   routeText(nodePathOf({ ...key, mode }, { ...underlay, ...change }), "10.42.0.0/24");
 
-test("two nodes on one network need no tunnel, unless one is wished for", () => {
+test("two nodes on one network use a direct route, unless a tunnel is configured", () => {
   const direct = "10.42.1.0/24 via 198.51.100.2 proto 199";
   const tunnel = "10.42.1.0/24 via 10.42.1.0 dev wherry-vxlan onlink src 10.42.0.1 proto 199 mtu 1450";
   expect([text("auto"), text("routes")]).toEqual([direct, direct]);
@@ -30,13 +30,13 @@ test("two nodes on one network need no tunnel, unless one is wished for", () => 
   );
 });
 
-test("a way that takes less than its first link is limited to that", () => {
+test("a route is limited to the path MTU if that is below the link MTU", () => {
   expect(text("auto", { mtu: 1400 })).toEndWith("proto 199 mtu 1400");
   expect(text("vxlan", { mtu: 1400 })).toEndWith("mtu 1350");
   expect(text("auto", { linkMtu: 9000, mtu: 9000 })).not.toContain("mtu");
 });
 
-test("both ends of a tunnel know each other without a word", () => {
+test("VXLAN peers are derived from the pod CIDRs, without ARP or learning", () => {
   const nodePath = nodePathOf({ ...route, mode: "vxlan" }, underlay);
   const other = vxlanDevice("198.51.100.2", "10.42.1.0/24");
   expect(other).toStartWith("link add wherry-vxlan address 0a:58:0a:2a:01:00 type vxlan id 4242 dstport 4789");
@@ -49,7 +49,7 @@ test("both ends of a tunnel know each other without a word", () => {
   expect(shownRoute(nodePath)).toBe("10.42.1.0/24 via 10.42.1.0");
 });
 
-test("WireGuard is told who may send what", () => {
+test("the WireGuard configuration has each peer's key, allowed IPs and endpoint", () => {
   const config = wireguardConfig("OWN", [nodePathOf({ ...key, mode: "wireguard" }, underlay)]);
   expect(config.split("\n")).toEqual([
     "[Interface]",

@@ -48,7 +48,7 @@ export function nodePathOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underla
 }
 
 /** The other node's tunnel address: the network address of its pod CIDR, which no pod has. */
-const farEnd = ({ podCidr }: NodeRoute) => podCidr.replace(/\/.*/, "");
+const tunnelAddress = ({ podCidr }: NodeRoute) => podCidr.replace(/\/.*/, "");
 
 /**
  * The arguments for `ip route replace`. On a tunnel, the node's own connections use the bridge's IP as their source, so
@@ -59,7 +59,7 @@ export function routeText(nodePath: NodePath, ownPodCidr: string): string {
   const source = `src ${gatewayOf(ownPodCidr)}`;
   const nodePaths = {
     direct: `via ${via}`,
-    vxlan: `via ${farEnd(nodePath)} dev ${vxlan.device} onlink ${source}`,
+    vxlan: `via ${tunnelAddress(nodePath)} dev ${vxlan.device} onlink ${source}`,
     wireguard: `dev ${wireguard.device} ${source}`,
   };
   // Tunnel routes always have an MTU, because one device serves nodes with different path MTUs.
@@ -70,21 +70,22 @@ export function routeText(nodePath: NodePath, ownPodCidr: string): string {
 /** The route in the format of `readKernelRoutes`. */
 export function shownRoute(nodePath: NodePath): string {
   const { kind, podCidr, via } = nodePath;
-  return `${podCidr} ${kind === "wireguard" ? `dev ${wireguard.device}` : `via ${kind === "direct" ? via : farEnd(nodePath)}`}`;
+  return `${podCidr} ${kind === "wireguard" ? `dev ${wireguard.device}` : `via ${kind === "direct" ? via : tunnelAddress(nodePath)}`}`;
 }
 
 /** `ip -batch` commands that add a permanent neighbour entry for each peer, so that no ARP is needed. */
 export function vxlanNeighbours(nodePaths: readonly NodePath[]): string[] {
   return nodePaths.map(
     (nodePath) =>
-      `neigh replace ${farEnd(nodePath)} lladdr ${macOf(farEnd(nodePath))} dev ${vxlan.device} nud permanent`,
+      `neigh replace ${tunnelAddress(nodePath)} lladdr ${macOf(tunnelAddress(nodePath))} dev ${vxlan.device} nud permanent`,
   );
 }
 
 /** `bridge -batch` commands that map each peer's MAC address to its node IP. */
 export function vxlanTargets(nodePaths: readonly NodePath[]): string[] {
   return nodePaths.map(
-    (nodePath) => `fdb replace ${macOf(farEnd(nodePath))} dev ${vxlan.device} dst ${nodePath.via} self permanent`,
+    (nodePath) =>
+      `fdb replace ${macOf(tunnelAddress(nodePath))} dev ${vxlan.device} dst ${nodePath.via} self permanent`,
   );
 }
 

@@ -10,7 +10,7 @@ const node = (name: string, podCIDR: string | undefined, address: string | undef
   status: address === undefined ? {} : { addresses: [{ type: "InternalIP", address }] },
 });
 
-test("each other node's pods are behind that node; the own ones, and those of nodes without a network, are not", () => {
+test("there is a route to every other node that has a pod CIDR and an IP", () => {
   const nodes = [
     node("n3", "10.42.2.0/24", "192.0.2.3"),
     node("n1", "10.42.0.0/24", "192.0.2.1"),
@@ -24,7 +24,7 @@ test("each other node's pods are behind that node; the own ones, and those of no
   ]);
 });
 
-test("two nodes that wish for different ways do the same at both ends", () => {
+test("two nodes with different modes agree on one", () => {
   const preferring = (name: string, preference: string) => {
     const plain = node(name, `10.42.${name.slice(1)}.0/24`, "192.0.2.9");
     return { ...plain, metadata: { ...plain.metadata, annotations: { "wherry.io/pod-network": preference } } };

@@ -24,7 +24,7 @@ export interface NodeRoutesOptions {
   readonly prepared: () => Promise<unknown>;
 }
 
-const tryAgainMs = 5000;
+const retryMs = 5000;
 /** Routes are reapplied at this interval, because the network between nodes can change without any event. */
 const resyncMs = 600_000;
 /** Node annotations for the preferred mode (absent for "auto") and the WireGuard public key. */
@@ -58,35 +58,35 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
   signal.addEventListener("abort", changed, { once: true });
   const running = nodes.run(signal);
   await Promise.race([Promise.all([nodes.synced, prepared()]), running]);
-  let set = "none yet";
+  let applied = "none yet";
   let resync: Timer | undefined;
-  let complaint = "";
+  let lastError = "";
   while (!signal.aborted) {
     const woken = new Promise<void>((resolve) => {
       wake = resolve;
     });
     const routes = routesOf(nodes.list(), nodeName, mode);
     const wanted = JSON.stringify(routes);
-    if (wanted === set) {
+    if (wanted === applied) {
       await woken;
       continue;
     }
     try {
       await publishSettings(options, routes, nodes.get(undefined, nodeName));
       await podNetwork.setRoutes(routes, own);
-      set = wanted;
+      applied = wanted;
       resync?.cancel();
       if (routes.length > 0)
         resync = clock.schedule(resyncMs, () => {
-          set = "needs resync";
+          applied = "needs resync";
           wake();
         });
-      complaint = "";
+      lastError = "";
     } catch (error) {
       const text = describeError(error);
-      if (text !== complaint) log.warn("cannot set up routes to pods on other nodes; retrying", { error: text });
-      complaint = text;
-      await Promise.race([woken, sleep(clock, tryAgainMs, signal)]);
+      if (text !== lastError) log.warn("cannot set up routes to pods on other nodes; retrying", { error: text });
+      lastError = text;
+      await Promise.race([woken, sleep(clock, retryMs, signal)]);
     }
   }
   resync?.cancel();

@@ -16,7 +16,7 @@ export interface PolicyGate {
    * Like `PodNetwork.restore`, for the policy rules. `rulesMayDiffer` is true if another process may have changed the
    * firewall rules.
    */
-  restore(look: boolean): Promise<NetworkRepairResult>;
+  restore(rulesMayDiffer: boolean): Promise<NetworkRepairResult>;
 }
 
 /** For a node that does not enforce NetworkPolicies. */

@@ -55,7 +55,7 @@ const input = (
   pod,
   observed: { sandboxes, containers },
   probes: () => ({ started: true, ready: true }),
-  given: () => ({}),
+  applied: () => ({}),
   backOffMs: () => 0,
   nowMs: 2000,
   ...changes,
@@ -71,7 +71,7 @@ describe("the plan for a pod", () => {
     expect(plan.start).toMatchObject([{ container: { name: "main" }, attempt: 0 }]);
   });
 
-  test("is nothing when everything is as it should be", () => {
+  test("is empty if the pod matches its spec", () => {
     expect(planPod(input(podOf(), [sandbox()], [container()]))).toEqual({
       stopSandboxes: [],
       kill: [],
@@ -94,17 +94,17 @@ describe("the plan for a pod", () => {
       ["Never", 0, false],
       ["Never", 1, false],
     ];
-    for (const [restartPolicy, code, again] of cases) {
+    for (const [restartPolicy, code, isRestarted] of cases) {
       const plan = planPod(input(podOf({ restartPolicy }), [sandbox()], [exited(code)]));
-      expect([restartPolicy, code, plan.start.length === 1]).toEqual([restartPolicy, code, again]);
-      expect(plan.finished).toBe(!again);
-      expect(plan.stopSandboxes).toEqual(again ? [] : ["s0"]);
+      expect([restartPolicy, code, plan.start.length === 1]).toEqual([restartPolicy, code, isRestarted]);
+      expect(plan.finished).toBe(!isRestarted);
+      expect(plan.stopSandboxes).toEqual(isRestarted ? [] : ["s0"]);
     }
   });
 
-  test("waits for the back-off and says how long", () => {
+  test("waits for the back-off, and returns the remaining delay", () => {
     const plan = planPod(input(podOf(), [sandbox()], [exited(1)], { backOffMs: () => 7000 }));
-    expect(plan).toMatchObject({ start: [], backingOff: ["main"], againMs: 7000 });
+    expect(plan).toMatchObject({ start: [], backingOff: ["main"], retryMs: 7000 });
   });
 
   test("replaces a dead sandbox, and starts nothing in it", () => {
@@ -113,12 +113,12 @@ describe("the plan for a pod", () => {
     expect(plan.start).toMatchObject([{ attempt: 1 }]);
   });
 
-  test("ends what still runs in a dead sandbox before it makes another", () => {
+  test("stops the containers of a dead sandbox before it creates another", () => {
     const plan = planPod(input(podOf(), [sandbox({ state: "exited" })], [container()]));
     expect(plan).toMatchObject({ createSandbox: 1, stopSandboxes: ["s0"] });
   });
 
-  test("does not run a pod again whose policy is Never, when its sandbox died", () => {
+  test("does not rerun a pod with the restart policy Never after its sandbox died", () => {
     const once = podOf({ restartPolicy: "Never", initContainers: [{ name: "init", image: "nginx" }] });
     const init = exited(0, { id: "i", name: "init" });
     const dead = [sandbox({ state: "exited" })];
@@ -130,14 +130,14 @@ describe("the plan for a pod", () => {
     expect(started(input(onFailure, dead, [container()]))).toEqual(["main/1"]);
   });
 
-  test("ends what runs on without its sandbox before it starts another instance", () => {
+  test("stops containers whose sandbox is gone before it starts new instances", () => {
     const plan = planPod(input(podOf(), [], [container()]));
     expect(plan).toMatchObject({ createSandbox: 0, stopSandboxes: ["s0"], start: [{ attempt: 1 }] });
     const replaced = planPod(input(podOf(), [sandbox({ id: "s1", attempt: 1 })], [container({ sandboxId: "s0" })]));
     expect(replaced).toMatchObject({ stopSandboxes: ["s0"], start: [{ attempt: 1 }] });
   });
 
-  test("clears away sandboxes that were made and never ran, and does not stop them", () => {
+  test("removes sandboxes that never ran, without stopping them", () => {
     const left = [
       sandbox({ id: "s1", attempt: 1, state: "created" }),
       sandbox({ id: "s3", attempt: 3, state: "created" }),
@@ -150,7 +150,7 @@ describe("the plan for a pod", () => {
     expect(alone).toMatchObject({ stopSandboxes: [], removeSandboxes: ["s1", "s3"], createSandbox: 4 });
   });
 
-  test("uses the attempt of a container that never ran again, and of one that was about to run", () => {
+  test("reuses the attempt number of a container that was created but never ran", () => {
     const never = container({ state: "created" });
     const elsewhere = planPod(input(podOf(), [sandbox({ state: "exited" })], [never]));
     expect(elsewhere).toMatchObject({ discard: ["c0"], start: [{ attempt: 0 }] });
@@ -158,7 +158,7 @@ describe("the plan for a pod", () => {
     expect(here).toMatchObject({ discard: [], start: [{ attempt: 0 }] });
   });
 
-  test("does not run again what had ended well, when the sandbox died", () => {
+  test("does not rerun a container that succeeded after the sandbox died", () => {
     const two = podOf({
       restartPolicy: "OnFailure",
       containers: [
@@ -193,7 +193,7 @@ describe("the plan for a pod", () => {
     ]);
   });
 
-  test("ends an older instance that runs beside a later one", () => {
+  test("kills an older instance that is running beside a newer one", () => {
     const later = exited(1, { id: "c1", attempt: 1 });
     const plan = planPod(input(podOf(), [sandbox()], [container(), later], { backOffMs: () => 10_000 }));
     expect(plan.kill).toMatchObject([{ id: "c0", replace: false }]);
@@ -202,13 +202,13 @@ describe("the plan for a pod", () => {
     expect(planPod(input(podOf(), [sandbox()], [elsewhere, later])).kill).toEqual([]);
   });
 
-  test("kills what fails its probe or has another image now", () => {
+  test("kills a container that fails its probe or whose image has changed", () => {
     const failed = { probes: () => ({ started: true, ready: false, failed: { probe: "liveness" as const } }) };
     expect(planPod(input(podOf(), [sandbox()], [container()], failed)).kill).toEqual([
       { id: "c0", name: "main", message: "Container main failed liveness probe, will be restarted", replace: true },
     ]);
-    const patient = (terminationGracePeriodSeconds: number) => ({ terminationGracePeriodSeconds });
-    const probed = { name: "main", image: "nginx", startupProbe: patient(5), livenessProbe: patient(7) };
+    const withGrace = (terminationGracePeriodSeconds: number) => ({ terminationGracePeriodSeconds });
+    const probed = { name: "main", image: "nginx", startupProbe: withGrace(5), livenessProbe: withGrace(7) };
     const slow = { probes: () => ({ started: false, ready: false, failed: { probe: "startup" as const } }) };
     expect(planPod(input(podOf({ containers: [probed] }), [sandbox()], [container()], slow)).kill).toMatchObject([
       { graceSeconds: 5 },
@@ -219,19 +219,19 @@ describe("the plan for a pod", () => {
     ]);
   });
 
-  test("gives a running container other resources, or restarts it where its policy says so", () => {
+  test("resizes a running container in place, or restarts it if its resizePolicy requires that", () => {
     const resources = { requests: { cpu: "1", memory: "2Gi" } };
     const resizePolicy = [{ resourceName: "memory", restartPolicy: "RestartContainer" }];
     const pod = podOf({ containers: [{ name: "main", image: "nginx", resources, resizePolicy }] });
     const planAfter = (cpu: string, memory: string) =>
-      planPod(input(pod, [sandbox()], [container()], { given: () => ({ requests: { cpu, memory } }) }));
+      planPod(input(pod, [sandbox()], [container()], { applied: () => ({ requests: { cpu, memory } }) }));
     expect(planAfter("1", "2Gi")).toMatchObject({ kill: [], resize: [] });
     expect(planAfter("2", "2Gi")).toMatchObject({ kill: [], resize: [{ id: "c0", container: { resources } }] });
     const message = "Container main resize requires restart";
     expect(planAfter("2", "1Gi")).toMatchObject({ kill: [{ id: "c0", message }], resize: [] });
   });
 
-  test("starts again what it has ended to that end, also where the exit code alone would let it rest", () => {
+  test("restarts a container that was killed to be replaced, regardless of its exit code", () => {
     const onFailure = podOf({ restartPolicy: "OnFailure" });
     expect(started(input(onFailure, [sandbox()], [exited(0, { replaced: true })]))).toEqual(["main/1"]);
     const never = podOf({ restartPolicy: "Never" });
@@ -261,14 +261,14 @@ describe("the status of a pod", () => {
       waiting: () => undefined,
       crashLoopMs: () => undefined,
       terminationMessage: () => undefined,
-      resize: { pending: undefined, refusal: undefined },
+      resize: { pending: undefined, errorMessage: undefined },
       podIp: "10.42.0.2",
       nodeIp: "192.0.2.7",
-      ending: false,
+      isTerminating: false,
       ...changes,
     });
 
-  test("has the phase that Kubernetes gives", () => {
+  test("has the same phase as in Kubernetes", () => {
     const two = podOf({
       restartPolicy: "Never",
       containers: [
@@ -287,11 +287,11 @@ describe("the status of a pod", () => {
   });
 
   test("never leaves a final phase", () => {
-    const over = podOf({}, { phase: "Failed", reason: "Evicted" });
-    expect(status(input(over, [sandbox()], [container()]))).toMatchObject({ phase: "Failed", reason: "Evicted" });
+    const terminated = podOf({}, { phase: "Failed", reason: "Evicted" });
+    expect(status(input(terminated, [sandbox()], [container()]))).toMatchObject({ phase: "Failed", reason: "Evicted" });
   });
 
-  test("is a crash loop while the back-off lasts, with the end that it followed", () => {
+  test("reports CrashLoopBackOff during the back-off, with the last exit in lastState", () => {
     const loop = status(input(podOf(), [sandbox()], [exited(2)]), { crashLoopMs: () => 20_000 });
     expect(loop.phase).toBe("Running");
     expect(loop.containerStatuses?.[0]).toMatchObject({
@@ -306,7 +306,7 @@ describe("the status of a pod", () => {
     });
   });
 
-  test("keeps the time of a condition that did not change, and conditions of others", () => {
+  test("preserves the transition time of an unchanged condition, and conditions that other controllers set", () => {
     const conditions = [
       { type: "Ready", status: "True", lastTransitionTime: "2025-01-01T00:00:00Z" },
       { type: "example.com/gate", status: "False" },

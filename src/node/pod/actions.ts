@@ -27,7 +27,7 @@ export interface PlanInput {
   readonly observed: PodObservation;
   probes(container: ObservedContainer): ProbeState;
   /** The CPU and memory resources that the container currently has. */
-  given(container: ObservedContainer): Resources;
+  applied(container: ObservedContainer): Resources;
   /** Milliseconds until a container of this name that exited at `finishedAtMs` may be restarted. */
   backOffMs(name: string, finishedAtMs: number): number;
   /** Milliseconds since the epoch. */
@@ -41,7 +41,7 @@ export interface ContainerStart {
   /** Set for an ephemeral container. `target` names the container whose PID namespace it joins. */
   readonly ephemeral?: { readonly target?: string | undefined };
   /** For a restart, the time at which the previous instance exited. */
-  readonly afterEndMs?: number;
+  readonly previousExitMs?: number;
 }
 
 export interface ContainerKill {
@@ -79,7 +79,7 @@ export interface PodPlan {
   /** True if no container will run again, so the sandbox can be stopped. */
   readonly finished: boolean;
   /** Sync again after this many milliseconds, even without an event. */
-  readonly againMs?: number;
+  readonly retryMs?: number;
 }
 
 /** A sidecar is an init container that keeps running beside the main containers. */
@@ -108,11 +108,11 @@ export function restarts(
   pod: Observed<Pod>,
   container: AnyContainer,
   init: boolean,
-  ended: ObservedContainer,
+  exited: ObservedContainer,
 ): boolean {
-  if (ended.replaced || (init && isSidecar(container))) return true;
-  if (ended.isFinal) return false;
-  const code = ended.exitCode ?? 0;
+  if (exited.replaced || (init && isSidecar(container))) return true;
+  if (exited.isFinal) return false;
+  const code = exited.exitCode ?? 0;
   for (const rule of container.restartPolicyRules ?? []) {
     const values = rule.exitCodes?.values ?? [];
     const matches = rule.exitCodes?.operator === "NotIn" ? !values.includes(code) : values.includes(code);
@@ -127,31 +127,31 @@ export function restarts(
 export function planPod(input: PlanInput): PodPlan {
   const { pod, observed } = input;
   const sandbox = runningSandbox(observed);
-  const fresh = sandbox === undefined;
+  const hasNoSandbox = sandbox === undefined;
   const kill: ContainerKill[] = [];
   const resize: ContainerResize[] = [];
   const discard: string[] = [];
   const backingOff: string[] = [];
-  let againMs: number | undefined;
-  const again = (ms: number) => {
-    againMs = Math.min(againMs ?? Number.POSITIVE_INFINITY, ms);
+  let retryMs: number | undefined;
+  const retryAfter = (ms: number) => {
+    retryMs = Math.min(retryMs ?? Number.POSITIVE_INFINITY, ms);
   };
 
   /** Decides whether to start a container whose predecessors are done. Undefined if there is nothing to start. */
   const startOf = (container: AnyContainer, init: boolean): ContainerStart | undefined => {
     const [latest] = instancesOf(observed, container.name);
     if (latest === undefined) return { container, attempt: 0, init };
-    const here = sandbox !== undefined && latest.sandboxId === sandbox.id;
-    if (here && latest.state === "running") return undefined;
+    const isInSandbox = sandbox !== undefined && latest.sandboxId === sandbox.id;
+    if (isInSandbox && latest.state === "running") return undefined;
     // The kubelet created this container, but exited before starting it.
-    if (here && latest.state === "created") return { container, attempt: latest.attempt, init };
+    if (isInSandbox && latest.state === "created") return { container, attempt: latest.attempt, init };
     if (latest.state === "created") {
       discard.push(latest.id);
       return { container, attempt: latest.attempt, init };
     }
     const attempt = latest.attempt + 1;
     // A new sandbox runs all init containers again, and the containers of the old sandbox are stopped.
-    if (!here && init) return { container, attempt, init };
+    if (!isInSandbox && init) return { container, attempt, init };
     if (latest.state !== "exited")
       return restarts(pod, container, init, asKilled(latest)) ? { container, attempt, init } : undefined;
     if (!restarts(pod, container, init, latest)) return undefined;
@@ -159,19 +159,19 @@ export function planPod(input: PlanInput): PodPlan {
     const waitMs = input.backOffMs(container.name, finishedAtMs);
     if (waitMs > 0) {
       backingOff.push(container.name);
-      again(waitMs);
+      retryAfter(waitMs);
       return undefined;
     }
-    return { container, attempt, init, afterEndMs: finishedAtMs };
+    return { container, attempt, init, previousExitMs: finishedAtMs };
   };
 
   const initContainers = pod.spec.initContainers ?? [];
   const main = pod.spec.containers;
   const done = isFinished(pod, observed);
-  const initialised = !fresh && isInitialised(pod, observed, sandbox, input);
+  const initialised = !hasNoSandbox && isInitialised(pod, observed, sandbox, input);
   const start: ContainerStart[] = [];
 
-  if (done === "running" && !(fresh && main.every((container) => endsWithSandbox(pod, container, observed)))) {
+  if (done === "running" && !(hasNoSandbox && main.every((container) => endsWithSandbox(pod, container, observed)))) {
     if (initialised) {
       for (const container of [...initContainers.filter(isSidecar), ...main]) {
         const one = startOf(container, initContainers.includes(container));
@@ -180,7 +180,7 @@ export function planPod(input: PlanInput): PodPlan {
     } else {
       // Earlier sidecars keep running. Start the first init container that is not done.
       for (const container of initContainers) {
-        const state = fresh ? "absent" : initStateOf(container, observed, sandbox, input);
+        const state = hasNoSandbox ? "absent" : initStateOf(container, observed, sandbox, input);
         const one = state === "done" ? undefined : startOf(container, true);
         if (one) start.push(one);
         if (state !== "done") break;
@@ -192,7 +192,7 @@ export function planPod(input: PlanInput): PodPlan {
         }
     }
     // Ephemeral containers also start during initialisation, so that init containers can be debugged.
-    if (!fresh) start.push(...ephemeralStarts(pod, observed, sandbox));
+    if (!hasNoSandbox) start.push(...ephemeralStarts(pod, observed, sandbox));
     for (const container of [...initContainers, ...main]) {
       const { name } = container;
       const [latest, ...older] = instancesOf(observed, name);
@@ -206,7 +206,8 @@ export function planPod(input: PlanInput): PodPlan {
             message: `Container ${name} has two running instances, stopping the older one`,
             replace: false,
           });
-      if (latest === undefined || latest.state !== "running" || fresh || latest.sandboxId !== sandbox.id) continue;
+      if (latest === undefined || latest.state !== "running" || hasNoSandbox || latest.sandboxId !== sandbox.id)
+        continue;
       const { id } = latest;
       const failed = input.probes(latest).failed;
       if (failed) {
@@ -217,24 +218,24 @@ export function planPod(input: PlanInput): PodPlan {
       } else if (latest.image !== container.image) {
         const message = `Container ${name} definition changed, will be restarted`;
         kill.push({ id, name, message, replace: true });
-      } else if (!sameValue(input.given(latest), container.resources)) {
+      } else if (!sameValue(input.applied(latest), container.resources)) {
         const message = `Container ${name} resize requires restart`;
-        if (resizeRestarts(container, input.given(latest))) kill.push({ id, name, message, replace: true });
+        if (resizeRestarts(container, input.applied(latest))) kill.push({ id, name, message, replace: true });
         else resize.push({ id, container });
       }
     }
   }
 
   const finished = done !== "running";
-  const ended = observed.sandboxes
+  const obsolete = observed.sandboxes
     .filter(({ id, state }) => (finished || id !== sandbox?.id) && (state === "running" || hasRunning(observed, id)))
     .map(({ id }) => id);
   // If a sandbox was removed manually, its containers keep running in an unreachable network namespace.
   const removed = observed.containers
     .filter(({ state, sandboxId }) => state === "running" && !observed.sandboxes.some(({ id }) => id === sandboxId))
     .map(({ sandboxId }) => sandboxId);
-  const stopSandboxes = [...new Set([...ended, ...removed])];
-  const wantsSandbox = !finished && fresh && start.length > 0;
+  const stopSandboxes = [...new Set([...obsolete, ...removed])];
+  const wantsSandbox = !finished && hasNoSandbox && start.length > 0;
   const attempts = observed.sandboxes.map(({ attempt }) => attempt);
   return {
     stopSandboxes,
@@ -246,7 +247,7 @@ export function planPod(input: PlanInput): PodPlan {
     backingOff,
     ...garbage(pod, observed, sandbox),
     finished,
-    ...(againMs === undefined ? {} : { againMs }),
+    ...(retryMs === undefined ? {} : { retryMs }),
   };
 }
 

@@ -6,22 +6,22 @@ import { editable } from "../../kinds/kind.ts";
 import { NodeInTest } from "../kubelet.test_support.ts";
 import { forbiddenSysctl } from "./sysctls.ts";
 
-describe("a kernel setting", () => {
-  const refusal = (name: string, more: Partial<PodSpec> = {}, allowed: string[] = []) =>
+describe("a sysctl", () => {
+  const problem = (name: string, more: Partial<PodSpec> = {}, allowed: string[] = []) =>
     forbiddenSysctl({ containers: [], securityContext: { sysctls: [{ name, value: "1" }] }, ...more }, allowed);
 
-  test("is let through if it is safe or allowed, and belongs to a namespace of the pod's own", () => {
-    expect(refusal("net.ipv4.tcp_syncookies")).toBeUndefined();
-    expect(refusal("net/ipv4/tcp_syncookies")).toBeUndefined();
-    expect(refusal("kernel.msgmax")).toBe('forbidden sysctl: "kernel.msgmax" not allowlisted');
-    expect(refusal("kernel.msgmax", {}, ["kernel.msg*"])).toBeUndefined();
-    expect(refusal("net/core/somaxconn", {}, ["net.core.somaxconn"])).toBeUndefined();
-    expect(refusal("net.ipv4.tcp_syncookies", { hostNetwork: true })).toEndWith("not allowed with host net enabled");
-    expect(refusal("kernel.shm_rmid_forced", { hostIPC: true })).toEndWith("not allowed with host ipc enabled");
+  test("is admitted if it is safe or allowed, and is not in a namespace shared with the host", () => {
+    expect(problem("net.ipv4.tcp_syncookies")).toBeUndefined();
+    expect(problem("net/ipv4/tcp_syncookies")).toBeUndefined();
+    expect(problem("kernel.msgmax")).toBe('forbidden sysctl: "kernel.msgmax" not allowlisted');
+    expect(problem("kernel.msgmax", {}, ["kernel.msg*"])).toBeUndefined();
+    expect(problem("net/core/somaxconn", {}, ["net.core.somaxconn"])).toBeUndefined();
+    expect(problem("net.ipv4.tcp_syncookies", { hostNetwork: true })).toEndWith("not allowed with host net enabled");
+    expect(problem("kernel.shm_rmid_forced", { hostIPC: true })).toEndWith("not allowed with host ipc enabled");
   });
 });
 
-describe("a pod that comes past the scheduler", () => {
+describe("a pod that bypasses the scheduler", () => {
   let node: NodeInTest;
   afterEach(() => node.stop());
 
@@ -32,16 +32,18 @@ describe("a pod that comes past the scheduler", () => {
     return node;
   }
   const container = { name: "main", image: "busybox" };
-  const asking = (requests: Record<string, string>) => ({ containers: [{ ...container, resources: { requests } }] });
+  const requesting = (requests: Record<string, string>) => ({
+    containers: [{ ...container, resources: { requests } }],
+  });
   const failed = async (name: string, spec: Partial<PodSpec> & Pick<PodSpec, "containers">) => {
     await node.createPod(name, spec);
-    await node.until(() => node.pod(name)?.status.phase === "Failed", `the refusal of ${name}`);
+    await node.until(() => node.pod(name)?.status.phase === "Failed", `the rejection of ${name}`);
     return node.pod(name)?.status;
   };
 
-  test("is refused where it does not fit, by Kubernetes' words, and nothing is made for it", async () => {
+  test("is rejected with Kubernetes' reason and message if it does not fit, and gets no containers", async () => {
     await started();
-    expect(await failed("big", asking({ cpu: "900" }))).toMatchObject({
+    expect(await failed("big", requesting({ cpu: "900" }))).toMatchObject({
       reason: "OutOfcpu",
       message: "Pod was rejected: Node didn't have enough resource: cpu, requested: 900000, used: 0, capacity: 4000",
     });
@@ -63,22 +65,22 @@ describe("a pod that comes past the scheduler", () => {
     expect(node.events("big")[0]).toStartWith("Warning OutOfcpu: Node didn't have enough resource: cpu");
   });
 
-  test("has the room of those that were refused or have ended, not of those that run, and keeps its place", async () => {
+  test("competes for resources only with running pods, also after a kubelet restart", async () => {
     await started();
-    await failed("big", asking({ cpu: "900" }));
-    await node.createPod("first", asking({ cpu: "3" }));
+    await failed("big", requesting({ cpu: "900" }));
+    await node.createPod("first", requesting({ cpu: "3" }));
     await node.until(() => node.isReady("first"), "a pod that runs");
-    expect(await failed("second", asking({ cpu: "2" }))).toMatchObject({
+    expect(await failed("second", requesting({ cpu: "2" }))).toMatchObject({
       message: expect.stringContaining("requested: 2000, used: 3000, capacity: 4000"),
     });
     await node.stop();
     node.start();
-    await node.createPod("third", asking({ cpu: "1" }));
+    await node.createPod("third", requesting({ cpu: "1" }));
     await node.until(() => node.isReady("third") && node.isReady("first"), "both pods");
     expect(node.pod("second")?.status.reason).toBe("OutOfcpu");
   });
 
-  test("is refused a port of the node that another pod has", async () => {
+  test("is rejected if another pod has its host port", async () => {
     await started();
     const containers = [{ ...container, ports: [{ containerPort: 80, hostPort: 8080 }] }];
     await node.createPod("first", { containers });
@@ -86,7 +88,7 @@ describe("a pod that comes past the scheduler", () => {
     expect(await failed("second", { containers })).toMatchObject({ reason: "NodePorts" });
   });
 
-  test("is held against the node's labels as they are by then", async () => {
+  test("is checked against the node's current labels", async () => {
     await started();
     const stored = node.node();
     if (stored === undefined) throw new Error("no node");
@@ -99,7 +101,7 @@ describe("a pod that comes past the scheduler", () => {
     await node.until(() => node.isReady("picky"), "a pod that runs");
   });
 
-  test("finds the API by its environment, also when it wants to know of no other Service", async () => {
+  test("gets the API's Service variables even with enableServiceLinks: false", async () => {
     await started();
     for (const [name, clusterIP] of [
       ["kubernetes", "10.43.0.1"],
@@ -116,7 +118,7 @@ describe("a pod that comes past the scheduler", () => {
       const name = `links-${enableServiceLinks}`;
       await node.createPod(name, { containers: [{ ...container, name }], enableServiceLinks });
       await node.until(() => node.isReady(name), "a pod that runs");
-      const env = node.engine.containers.get(node.containerOf(name))?.config.env.map((variable) => variable.name);
+      const env = node.docker.containers.get(node.containerOf(name))?.config.env.map((variable) => variable.name);
       expect(env).toContain("KUBERNETES_SERVICE_HOST");
       expect(env?.includes("OTHER_SERVICE_HOST")).toBe(enableServiceLinks);
     }

@@ -27,7 +27,7 @@ export interface AdmissionRejection {
 export interface AdmittedPod {
   readonly spec: DeepReadonly<PodSpec>;
   /** The resources that are allocated to the pod. */
-  readonly share: PodAllocation;
+  readonly allocation: PodAllocation;
 }
 
 export interface AdmissionInput {
@@ -48,7 +48,7 @@ export interface AdmissionInput {
 export function admissionRejection(input: AdmissionInput): AdmissionRejection | undefined {
   const { pod, node, neighbours } = input;
   const { spec } = pod;
-  if (isRejected(pod, input.pressures))
+  if (isRejectedByPressure(pod, input.pressures))
     return { reason: "Evicted", message: `The node had condition: [${input.pressures.join(" ")}]. ` };
   const sysctl = forbiddenSysctl(spec, [...input.allowedSysctls, ...(composeSettingsOf(pod) ? dockerSysctls : [])]);
   if (sysctl !== undefined) return { reason: "SysctlForbidden", message: sysctl };
@@ -56,23 +56,26 @@ export function admissionRejection(input: AdmissionInput): AdmissionRejection | 
     return { reason: "PodOSNotSupported", message: "Failed to admit pod as the OS field doesn't match node OS" };
   const short = shortage(input);
   if (short !== undefined) return short;
-  const broken = (rule: string, why: string) => ({ reason: rule, message: `Predicate ${rule} failed: ${why}` });
+  const predicateFailure = (rule: string, why: string) => ({
+    reason: rule,
+    message: `Predicate ${rule} failed: ${why}`,
+  });
   if (node !== undefined && !matchesNodeSelection(spec, node))
-    return broken("NodeAffinity", "node(s) didn't match Pod's node affinity/selector");
+    return predicateFailure("NodeAffinity", "node(s) didn't match Pod's node affinity/selector");
   const others = neighbours.map((one) => one.spec);
   if (hostPortTaken(spec, others))
-    return broken("NodePorts", "node(s) didn't have free ports for the requested pod ports");
-  const repels = (node?.spec.taints ?? []).some(
+    return predicateFailure("NodePorts", "node(s) didn't have free ports for the requested pod ports");
+  const isTainted = (node?.spec.taints ?? []).some(
     (taint) => taint.effect === "NoExecute" && !tolerates(spec.tolerations ?? [], taint),
   );
-  if (repels) return broken("TaintToleration", "node(s) had taints that the pod didn't tolerate");
+  if (isTainted) return predicateFailure("TaintToleration", "node(s) had taints that the pod didn't tolerate");
   if (!input.hasAppArmor && wantsAppArmor(spec))
     return { reason: "AppArmor", message: "Cannot enforce AppArmor: AppArmor is not enabled on the host" };
   return undefined;
 }
 
 /** Whether node pressure rejects the pod. MemoryPressure alone rejects only BestEffort pods. */
-function isRejected(pod: Observed<Pod>, pressures: readonly PressureCondition[]): boolean {
+function isRejectedByPressure(pod: Observed<Pod>, pressures: readonly PressureCondition[]): boolean {
   if (pressures.length === 0 || isCritical(pod)) return false;
   if (pressures.join() !== "MemoryPressure") return true;
   const taint = { key: "node.kubernetes.io/memory-pressure", effect: "NoSchedule" };
@@ -92,20 +95,25 @@ function capacityOf(name: string, { node, hugePages, pluginResources }: Admissio
 
 function shortage(input: AdmissionInput): AdmissionRejection | undefined {
   const { pod, neighbours, allocatable } = input;
-  const asked = podResourcesWithOverhead(pod.spec, "requests");
+  const requests = podResourcesWithOverhead(pod.spec, "requests");
   const requestOf = (spec: DeepReadonly<PodSpec>, name: string) => {
     const quantity = podResourcesWithOverhead(spec, "requests").get(name);
     return quantity === undefined ? 0 : integerValue(quantity);
   };
   const storageOf = (spec: DeepReadonly<PodSpec>) => requestOf(spec, "ephemeral-storage");
   const sum = (amountOf: (one: AdmittedPod) => number) => neighbours.reduce((total, one) => total + amountOf(one), 0);
-  const [cpu, memory] = [asked.get("cpu"), asked.get("memory")];
+  const [cpu, memory] = [requests.get("cpu"), requests.get("memory")];
   const amounts: readonly (readonly [name: string, requested: number, used: number, capacity: number])[] = [
     ["pods", 1, neighbours.length, allocatable.pods],
-    ["cpu", cpu ? milliValue(cpu) : 0, sum(({ share }) => share.cpuMillis), allocatable.cpuMillis],
-    ["memory", memory ? integerValue(memory) : 0, sum(({ share }) => share.memoryBytes), allocatable.memoryBytes],
+    ["cpu", cpu ? milliValue(cpu) : 0, sum(({ allocation }) => allocation.cpuMillis), allocatable.cpuMillis],
+    [
+      "memory",
+      memory ? integerValue(memory) : 0,
+      sum(({ allocation }) => allocation.memoryBytes),
+      allocatable.memoryBytes,
+    ],
     ["ephemeral-storage", storageOf(pod.spec), sum(({ spec }) => storageOf(spec)), allocatable.storageBytes],
-    ...[...asked].flatMap(([name, quantity]) => {
+    ...[...requests].flatMap(([name, quantity]) => {
       const capacity = capacityOf(name, input);
       if (capacity === undefined) return [];
       return [[name, integerValue(quantity), sum(({ spec }) => requestOf(spec, name)), capacity] as const];

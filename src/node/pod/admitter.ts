@@ -29,7 +29,7 @@ export interface AdmissionOptions {
   /** The resources of device plugins, which are checked when their devices are assigned. */
   pluginResources(): readonly string[];
   /** True while the host is shutting down. */
-  isEnding(): boolean;
+  isShuttingDown(): boolean;
   /**
    * This node's pods in the API. A terminated pod no longer counts against the capacity, even before it is cleaned up.
    */
@@ -39,14 +39,14 @@ export interface AdmissionOptions {
 export class PodAdmitter {
   readonly #options: AdmissionOptions;
   readonly #admitted = new Set<string>();
-  #turn: Promise<unknown> = Promise.resolve();
+  #queue: Promise<unknown> = Promise.resolve();
 
   constructor(options: AdmissionOptions) {
     this.#options = options;
   }
 
   /** Marks a pod as admitted because it was started before this kubelet. */
-  keep(uid: string): void {
+  markAdmitted(uid: string): void {
     this.#admitted.add(uid);
   }
 
@@ -58,16 +58,16 @@ export class PodAdmitter {
    * Resolves to a rejection, or to undefined if the pod is admitted. Rejects if the API is unavailable, so the caller
    * must retry.
    */
-  ask(pod: Observed<Pod>): Promise<AdmissionRejection | undefined> {
-    const answer = this.#turn.then(() => this.#ask(pod));
-    this.#turn = answer.catch(() => undefined);
-    return answer;
+  admit(pod: Observed<Pod>): Promise<AdmissionRejection | undefined> {
+    const result = this.#queue.then(() => this.#admit(pod));
+    this.#queue = result.catch(() => undefined);
+    return result;
   }
 
-  async #ask(pod: Observed<Pod>): Promise<AdmissionRejection | undefined> {
+  async #admit(pod: Observed<Pod>): Promise<AdmissionRejection | undefined> {
     const { allocations, hostInfo, settings } = this.#options;
     const { uid } = pod.metadata;
-    if (this.#options.isEnding())
+    if (this.#options.isShuttingDown())
       return { reason: "NodeShutdown", message: "Pod was rejected as the node is shutting down." };
     // Read the Node from the API, because the pod may select a label that a cache does not have yet.
     const node = await this.#node().catch((error: unknown) => {
@@ -76,11 +76,11 @@ export class PodAdmitter {
       throw error;
     });
     const neighbours = this.#options.pods().flatMap(({ metadata, spec, status }) => {
-      const isOver = status.phase === "Succeeded" || status.phase === "Failed";
-      const counts = metadata.uid !== uid && this.#admitted.has(metadata.uid) && !isOver;
-      return counts ? [{ spec, share: allocations.of(metadata.uid) }] : [];
+      const isTerminated = status.phase === "Succeeded" || status.phase === "Failed";
+      const counts = metadata.uid !== uid && this.#admitted.has(metadata.uid) && !isTerminated;
+      return counts ? [{ spec, allocation: allocations.of(metadata.uid) }] : [];
     });
-    const refusal = admissionRejection({
+    const rejection = admissionRejection({
       pod,
       pressures: this.#options.pressures(),
       node,
@@ -91,7 +91,7 @@ export class PodAdmitter {
       allowedSysctls: settings.allowedUnsafeSysctls,
       hasAppArmor: hostInfo.hasAppArmor,
     });
-    if (refusal !== undefined) return refusal;
+    if (rejection !== undefined) return rejection;
     this.#admitted.add(uid);
     allocations.hold(uid, podAllocation(pod.spec));
     return undefined;

@@ -13,7 +13,7 @@ import { type AnyContainer, ConfigError, type EnvironmentSources } from "../cont
 import type { Mount } from "../container/runtime.ts";
 import { terminationFile } from "../container/termination_messages.ts";
 import { CertificateSources } from "../volumes/certificate_sources.ts";
-import { refuseHeldPaths } from "../volumes/path_holds.ts";
+import { rejectHeldPaths } from "../volumes/path_holds.ts";
 import type { MountedStorage } from "../volumes/pod_storage.ts";
 import {
   type AnyVolume,
@@ -44,10 +44,10 @@ const holdCheckMs = 1000;
 /** The maximum staleness of volumes with content from the API, as in the Kubernetes kubelet. */
 const refreshMs = 60_000;
 /** Refreshes are aligned to this interval, so that pods that are due at about the same time wake the process once. */
-const refreshBeatMs = 10_000;
+const refreshAlignmentMs = 10_000;
 
 /** All inputs that determine these volumes' contents. If they are unchanged, the files need no update. */
-function makings(
+function volumeInputs(
   { metadata, spec }: Observed<Pod>,
   podIp: string,
   volumes: readonly AnyVolume[],
@@ -73,9 +73,9 @@ export class PodDirectory {
   /** When the volumes are next compared with the API, on the monotonic clock. */
   #refreshDueMs = 0;
   /** The inputs from which the API volumes were last written. */
-  #madeOf: readonly unknown[] = [];
+  #writtenInputs: readonly unknown[] = [];
   /** The pod's labels and annotations at the last refresh, which downward API volumes contain. */
-  #shown: DeepReadonly<ObjectMeta> | undefined;
+  #refreshedMetadata: DeepReadonly<ObjectMeta> | undefined;
 
   constructor(podContext: PodContext) {
     this.#podContext = podContext;
@@ -84,7 +84,7 @@ export class PodDirectory {
   }
 
   /** Discards the prepared state, because a new sandbox has a new IP and must read the API objects again. */
-  renew(): void {
+  reset(): void {
     this.#prepared = undefined;
   }
 
@@ -92,30 +92,33 @@ export class PodDirectory {
   prepare(pod: Observed<Pod>, podIp: string): Promise<PreparedVolumes> {
     // An ephemeral container may mount a volume that no other container uses.
     const wanted = mountedVolumes(pod).length;
-    const making = (this.#preparedCount === wanted && this.#prepared) || this.#make(pod, podIp);
-    this.#prepared = making;
+    const preparing = (this.#preparedCount === wanted && this.#prepared) || this.#setUp(pod, podIp);
+    this.#prepared = preparing;
     this.#preparedCount = wanted;
-    making.catch(() => {
-      if (this.#prepared === making) this.#prepared = undefined;
+    preparing.catch(() => {
+      if (this.#prepared === preparing) this.#prepared = undefined;
     });
-    return making;
+    return preparing;
   }
 
-  async #make(pod: Observed<Pod>, podIp: string): Promise<PreparedVolumes> {
+  async #setUp(pod: Observed<Pod>, podIp: string): Promise<PreparedVolumes> {
     const { context, root } = this.#podContext;
     const { files, storage, hostInfo, dns } = context;
-    this.#showFrom(pod);
-    this.#madeOf = [];
+    this.#scheduleRefresh(pod);
+    this.#writtenInputs = [];
     await waitForPredecessors(this.#podContext, pod);
     // This comes before the volumes, because a host path that is missing would be created empty.
-    await (this.#hasCheckedPaths ? this.checkHolds(pod) : refuseHeldPaths(context.client, files, pod));
+    await (this.#hasCheckedPaths ? this.checkHolds(pod) : rejectHeldPaths(context.client, files, pod));
     this.#hasCheckedPaths = true;
     const certificates = await this.#certificates.prepare(pod);
-    const sources = { ...(await readSources(context, pod, podIp, (of) => this.#tokens.fetch(of))), certificates };
+    const sources = {
+      ...(await readSources(context, pod, podIp, (projection) => this.#tokens.fetch(projection))),
+      certificates,
+    };
     const readAtMs = context.clock.monotonicMs();
     const volumeStorage = new Map<string, MountedStorage>();
     const resolver = resolvConf(pod, dns, await context.nodeResolvConf());
-    for (const complaint of resolver.complaints) this.#podContext.event("Warning", "DNSConfigForming", complaint);
+    for (const warning of resolver.warnings) this.#podContext.event("Warning", "DNSConfigForming", warning);
     const { namespace } = this.#podContext.identity;
     const listed = composeSettingsOf(pod)?.serviceHosts && (await context.client.list(serviceKind, { namespace }));
     const hosts =
@@ -127,7 +130,7 @@ export class PodDirectory {
       ...mountedVolumes(pod).map(async (volume) => {
         // Each container sets up its image volumes, because a failed pull is reported in its status.
         if (volume.image !== undefined) return;
-        const mounted = storage.holds(volume)
+        const mounted = storage.handles(volume)
           ? await storage.setUp(pod, volume, root, this.#podContext.starting)
           : { path: await setUpVolume(context, root, volume, sources), readOnly: false };
         volumeStorage.set(volume.name, mounted);
@@ -143,7 +146,9 @@ export class PodDirectory {
   reload(pod: Observed<Pod>, podIp: string): Promise<EnvironmentSources> {
     // Containers that start together share one reload, so that they do not write the same volume concurrently.
     this.#reloading ??= (async () => {
-      const sources = await readSources(this.#podContext.context, pod, podIp, (of) => this.#tokens.current(of));
+      const sources = await readSources(this.#podContext.context, pod, podIp, (projection) =>
+        this.#tokens.current(projection),
+      );
       await this.#update(pod, podIp, sources);
       return sources;
     })().finally(() => {
@@ -158,10 +163,10 @@ export class PodDirectory {
    */
   async checkHolds(pod: Observed<Pod>): Promise<void> {
     const { context, root } = this.#podContext;
-    const stored = mountedVolumes(pod).filter((volume) => context.storage.holds(volume));
+    const stored = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
     if (stored.length === 0 && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
     const done = new AbortController();
-    const paths = refuseHeldPaths(context.client, context.files, pod).catch((error: unknown) => {
+    const paths = rejectHeldPaths(context.client, context.files, pod).catch((error: unknown) => {
       if (error instanceof VolumeError) throw error;
     });
     const checks = Promise.all([paths, ...stored.map((volume) => context.storage.checkHold(pod, volume, root))]);
@@ -175,17 +180,17 @@ export class PodDirectory {
   async #update(pod: Observed<Pod>, podIp: string, objects: EnvironmentSources): Promise<void> {
     const { context, root } = this.#podContext;
     const sources = { ...objects, certificates: await this.#certificates.sync(pod) };
-    const shown = mountedVolumes(pod).filter(isFromApi);
-    const madeOf = makings(pod, podIp, shown, sources);
-    if (sameValue(madeOf, this.#madeOf)) return;
-    this.#madeOf = [];
+    const apiVolumes = mountedVolumes(pod).filter(isFromApi);
+    const inputs = volumeInputs(pod, podIp, apiVolumes, sources);
+    if (sameValue(inputs, this.#writtenInputs)) return;
+    this.#writtenInputs = [];
     let isComplete = true;
-    for (const volume of shown)
+    for (const volume of apiVolumes)
       await setUpVolume(context, root, volume, sources).catch((error: unknown) => {
         isComplete = false;
         this.#report(error);
       });
-    if (isComplete) this.#madeOf = madeOf;
+    if (isComplete) this.#writtenInputs = inputs;
   }
 
   #report(error: unknown): void {
@@ -248,16 +253,20 @@ export class PodDirectory {
    */
   async refresh(pod: Observed<Pod>, podIp: string): Promise<number | undefined> {
     const { context, root, log, starting } = this.#podContext;
-    const shown = mountedVolumes(pod).filter(isFromApi);
-    const stored = mountedVolumes(pod).filter((volume) => context.storage.holds(volume));
-    if (shown.length + stored.length === 0) return undefined;
+    const apiVolumes = mountedVolumes(pod).filter(isFromApi);
+    const stored = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
+    if (apiVolumes.length + stored.length === 0) return undefined;
     const leftMs = this.#refreshDueMs - context.clock.monotonicMs();
     const { labels, annotations } = pod.metadata;
-    if (leftMs > 0 && sameValue(this.#shown, { labels, annotations })) return leftMs;
-    this.#showFrom(pod);
+    if (leftMs > 0 && sameValue(this.#refreshedMetadata, { labels, annotations })) return leftMs;
+    this.#scheduleRefresh(pod);
     try {
-      if (shown.length > 0)
-        await this.#update(pod, podIp, await readVolumeSources(context, pod, podIp, (of) => this.#tokens.current(of)));
+      if (apiVolumes.length > 0)
+        await this.#update(
+          pod,
+          podIp,
+          await readVolumeSources(context, pod, podIp, (projection) => this.#tokens.current(projection)),
+        );
       for (const volume of stored)
         await context.storage.refresh(pod, volume, root, starting).catch((error: unknown) => this.#report(error));
     } catch (error) {
@@ -266,10 +275,10 @@ export class PodDirectory {
     return this.#refreshDueMs - context.clock.monotonicMs();
   }
 
-  #showFrom({ metadata: { labels, annotations } }: Observed<Pod>): void {
+  #scheduleRefresh({ metadata: { labels, annotations } }: Observed<Pod>): void {
     const latestMs = this.#podContext.context.clock.monotonicMs() + refreshMs;
-    this.#refreshDueMs = latestMs - (latestMs % refreshBeatMs);
-    this.#shown = { labels, annotations };
+    this.#refreshDueMs = latestMs - (latestMs % refreshAlignmentMs);
+    this.#refreshedMetadata = { labels, annotations };
   }
 
   /** Releases the pod's persistent and image volumes once no container is running. The pod's own files stay. */

@@ -21,15 +21,15 @@ interface Resolver {
 function parseResolvConf(text: string): Resolver {
   const resolver: Resolver = { nameservers: [], searches: [], options: [] };
   for (const line of text.split("\n")) {
-    const [word, ...rest] = line
+    const [keyword, ...rest] = line
       .replace(/[#;].*/, "")
       .trim()
       .split(/\s+/);
-    if (word === "nameserver" && rest[0]) resolver.nameservers.push(rest[0]);
+    if (keyword === "nameserver" && rest[0]) resolver.nameservers.push(rest[0]);
     // systemd-resolved writes "search ." for an empty list. The kubelet drops it, and musl 1.2.3 fails on it.
-    if (word === "search" || word === "domain")
+    if (keyword === "search" || keyword === "domain")
       resolver.searches = rest.map((domain) => domain.replace(/\.$/, "")).filter((domain) => domain !== "");
-    if (word === "options") resolver.options.push(...rest);
+    if (keyword === "options") resolver.options.push(...rest);
   }
   return resolver;
 }
@@ -40,13 +40,13 @@ function parseResolvConf(text: string): Resolver {
  */
 const maxNameservers = 3;
 const maxSearches = 32;
-const longestSearch = 253;
-const longestSearchLine = 2048;
+const maxDomainLength = 253;
+const maxSearchLineLength = 2048;
 
 export interface ResolverFile {
   readonly text: string;
   /** The Kubernetes kubelet's warnings about omitted entries. */
-  readonly complaints: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 export function resolvConf(pod: Observed<Pod>, settings: DnsSettings, nodeResolvConf: string): ResolverFile {
@@ -75,13 +75,13 @@ export function resolvConf(pod: Observed<Pod>, settings: DnsSettings, nodeResolv
   const nameservers = allServers.slice(0, maxNameservers);
   const allSearches = unique([...resolver.searches, ...(dnsConfig?.searches ?? [])]);
   const searches = fittingSearches(allSearches);
-  const complaints: string[] = [];
+  const warnings: string[] = [];
   if (nameservers.length < allServers.length)
-    complaints.push(
+    warnings.push(
       `Nameserver limits were exceeded, some nameservers have been omitted, the applied nameserver line is: ${nameservers.join(" ")}`,
     );
   if (searches.length < allSearches.length)
-    complaints.push(
+    warnings.push(
       `Search Line limits were exceeded, some search paths have been omitted, the applied search line is: ${searches.join(" ")}`,
     );
   const lines = [
@@ -89,17 +89,17 @@ export function resolvConf(pod: Observed<Pod>, settings: DnsSettings, nodeResolv
     ...nameservers.map((server) => `nameserver ${server}`),
     ...(options.size > 0 ? [`options ${[...options.values()].join(" ")}`] : []),
   ];
-  return { text: lines.map((line) => `${line}\n`).join(""), complaints };
+  return { text: lines.map((line) => `${line}\n`).join(""), warnings };
 }
 
 function fittingSearches(all: readonly string[]): string[] {
-  const searches = all.slice(0, maxSearches).filter((domain) => domain.length <= longestSearch);
-  while (searches.join(" ").length > longestSearchLine) searches.pop();
+  const searches = all.slice(0, maxSearches).filter((domain) => domain.length <= maxDomainLength);
+  while (searches.join(" ").length > maxSearchLineLength) searches.pop();
   return searches;
 }
 
-function unique(words: readonly string[]): string[] {
-  return [...new Set(words)];
+function unique(values: readonly string[]): string[] {
+  return [...new Set(values)];
 }
 
 export function hostsFile(

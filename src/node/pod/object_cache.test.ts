@@ -5,20 +5,20 @@ import { notFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { ObjectCache } from "./object_cache.ts";
 
-const reading = (get: (name: string) => ConfigMap) => {
+const cacheOver = (get: (name: string) => ConfigMap) => {
   const clock = new VirtualClock();
-  const asked: string[] = [];
+  const requested: string[] = [];
   const client = {
     get: async (_: unknown, { name }: { readonly name: string }) => {
-      asked.push(name);
+      requested.push(name);
       return get(name);
     },
   } as unknown as Client;
-  return { clock, asked, recent: new ObjectCache(client, clock) };
+  return { clock, requested, recent: new ObjectCache(client, clock) };
 };
 
-test("an object is asked for once, for all who want it within ten seconds", async () => {
-  const { clock, asked, recent } = reading((name) => ({ metadata: { name } }));
+test("an object is requested once for all readers within ten seconds", async () => {
+  const { clock, requested, recent } = cacheOver((name) => ({ metadata: { name } }));
   const find = (name: string) => recent.find(configMapKind, "default", name);
   const [one, other] = await Promise.all([find("ca"), find("ca")]);
   expect(one).toBe(other);
@@ -26,21 +26,21 @@ test("an object is asked for once, for all who want it within ten seconds", asyn
   expect(await find("ca")).toBe(one);
   await clock.advance(1);
   expect(await find("ca")).not.toBe(one);
-  expect(asked).toEqual(["ca", "ca"]);
+  expect(requested).toEqual(["ca", "ca"]);
 });
 
-test("what is missing is remembered as such, an API that does not answer is asked again", async () => {
-  const missing = reading((name) => {
+test("a missing object is cached, but a failed request is not", async () => {
+  const missing = cacheOver((name) => {
     throw notFound(configMapKind, name);
   });
   for (let times = 0; times < 2; times++)
     expect(await missing.recent.find(configMapKind, "default", "ca")).toBeUndefined();
-  expect(missing.asked).toHaveLength(1);
+  expect(missing.requested).toHaveLength(1);
 
-  const away = reading(() => {
+  const unavailable = cacheOver(() => {
     throw new StatusError(503, "ServiceUnavailable", "no quorum");
   });
   for (let times = 0; times < 2; times++)
-    await expect(away.recent.find(configMapKind, "default", "ca")).rejects.toThrow("no quorum");
-  expect(away.asked).toHaveLength(2);
+    await expect(unavailable.recent.find(configMapKind, "default", "ca")).rejects.toThrow("no quorum");
+  expect(unavailable.requested).toHaveLength(2);
 });

@@ -4,7 +4,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 
-interface Answer {
+interface Entry {
   readonly atMs: number;
   readonly object: Promise<unknown>;
 }
@@ -16,7 +16,7 @@ export class ObjectCache {
   readonly #clock: Clock;
   readonly #maxAgeMs: number;
   /** Oldest first. */
-  readonly #answers = new Map<string, Answer>();
+  readonly #entries = new Map<string, Entry>();
 
   constructor(client: Client, clock: Clock, maxAgeMs = 10_000) {
     this.#client = client;
@@ -30,7 +30,7 @@ export class ObjectCache {
    */
   find<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
     this.#expire();
-    const known = this.#answers.get(keyOf(kind, namespace, name));
+    const known = this.#entries.get(keyOf(kind, namespace, name));
     if (known !== undefined) return known.object as Promise<Observed<T> | undefined>;
     return this.fetch(kind, namespace, name);
   }
@@ -40,17 +40,17 @@ export class ObjectCache {
     this.#expire();
     const key = keyOf(kind, namespace, name);
     const object = findObject(this.#client, kind, namespace, name);
-    this.#answers.delete(key);
-    this.#answers.set(key, { atMs: this.#clock.monotonicMs(), object });
-    object.catch(() => this.#answers.delete(key));
+    this.#entries.delete(key);
+    this.#entries.set(key, { atMs: this.#clock.monotonicMs(), object });
+    object.catch(() => this.#entries.delete(key));
     return object;
   }
 
   #expire(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const [key, { atMs }] of this.#answers) {
+    for (const [key, { atMs }] of this.#entries) {
       if (nowMs - atMs < this.#maxAgeMs) break;
-      this.#answers.delete(key);
+      this.#entries.delete(key);
     }
   }
 }

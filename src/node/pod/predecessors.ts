@@ -27,7 +27,7 @@ export async function waitForPredecessors(podContext: PodContext, pod: Observed<
     podContext.event("Normal", "WaitingForData", `Waiting until the pod ${other.metadata.name} stops using its data`);
   while (other !== undefined) {
     await sleep(context.clock, pollMs, starting);
-    if (starting.aborted) return podContext.givenUp;
+    if (starting.aborted) return podContext.cancelled;
     other = context.terminatingPods().find(isPredecessor);
   }
 }

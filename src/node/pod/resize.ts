@@ -31,12 +31,12 @@ export function createdWith({ labels }: ObservedContainer): Resources {
 }
 
 /** Whether a changed resource has the resize policy RestartContainer. */
-export function resizeRestarts({ resources, resizePolicy = [] }: AnyContainer, given: Resources): boolean {
+export function resizeRestarts({ resources, resizePolicy = [] }: AnyContainer, applied: Resources): boolean {
   return resizePolicy.some(
     ({ resourceName, restartPolicy }) =>
       restartPolicy === "RestartContainer" &&
       (["requests", "limits"] as const).some(
-        (part) => resources?.[part]?.[resourceName] !== given[part]?.[resourceName],
+        (part) => resources?.[part]?.[resourceName] !== applied[part]?.[resourceName],
       ),
   );
 }
@@ -64,32 +64,35 @@ export interface NodeCapacity {
  */
 export function grantResources(
   pod: Observed<Pod>,
-  given: (name: string) => Resources | undefined,
+  applied: (name: string) => Resources | undefined,
   nodeCapacity: NodeCapacity,
 ): Grant {
   const { spec } = pod;
   const isResized = ({ name, resources }: AnyContainer) => {
-    const before = given(name);
+    const before = applied(name);
     return before !== undefined && !sameValue(before, resources);
   };
   if (![...spec.containers, ...(spec.initContainers ?? [])].some(isResized)) return { pod };
   const pending = shortage(podAllocation(spec), nodeCapacity);
-  return pending === undefined ? { pod } : { pod: withResources(pod, given), pending };
+  return pending === undefined ? { pod } : { pod: withResources(pod, applied), pending };
 }
 
 /** The pod's allocation according to its status. */
 export function reportedAllocation(pod: Observed<Pod>): PodAllocation {
   const { phase, containerStatuses = [], initContainerStatuses = [] } = pod.status;
   if (phase === "Succeeded" || phase === "Failed") return { cpuMillis: 0, memoryBytes: 0 };
-  const told = new Map([...containerStatuses, ...initContainerStatuses].map((each) => [each.name, each.resources]));
-  return podAllocation(withResources(pod, (name) => told.get(name)).spec);
+  const reported = new Map([...containerStatuses, ...initContainerStatuses].map((each) => [each.name, each.resources]));
+  return podAllocation(withResources(pod, (name) => reported.get(name)).spec);
 }
 
 /** The pod with its containers' applied resources in place of those in the spec. */
-function withResources(pod: Observed<Pod>, given: (name: string) => Resources | undefined): Observed<Pod> {
-  const kept = (container: AnyContainer) => ({ ...container, resources: given(container.name) ?? container.resources });
-  const containers = pod.spec.containers.map(kept);
-  const initContainers = pod.spec.initContainers?.map(kept);
+function withResources(pod: Observed<Pod>, applied: (name: string) => Resources | undefined): Observed<Pod> {
+  const withApplied = (container: AnyContainer) => ({
+    ...container,
+    resources: applied(container.name) ?? container.resources,
+  });
+  const containers = pod.spec.containers.map(withApplied);
+  const initContainers = pod.spec.initContainers?.map(withApplied);
   return { ...pod, spec: { ...pod.spec, containers, initContainers } };
 }
 
@@ -101,12 +104,12 @@ export function podAllocation(spec: DeepReadonly<PodSpec>): PodAllocation {
 }
 
 /** The messages match Kubernetes'. */
-function shortage(asked: PodAllocation, { allocatable, own, others }: NodeCapacity): Grant["pending"] {
+function shortage(desired: PodAllocation, { allocatable, own, others }: NodeCapacity): Grant["pending"] {
   for (const [name, field] of [
     ["memory", "memoryBytes"],
     ["cpu", "cpuMillis"],
   ] as const) {
-    const [requested, capacity] = [asked[field], allocatable[field]];
+    const [requested, capacity] = [desired[field], allocatable[field]];
     if (requested <= capacity) continue;
     const message = `Node didn't have enough capacity: ${name}, requested: ${requested}, capacity: ${capacity}`;
     return { reason: "Infeasible", message };
@@ -115,7 +118,7 @@ function shortage(asked: PodAllocation, { allocatable, own, others }: NodeCapaci
     ["cpu", "cpuMillis"],
     ["memory", "memoryBytes"],
   ] as const) {
-    const [requested, used, capacity] = [asked[field], others[field], allocatable[field]];
+    const [requested, used, capacity] = [desired[field], others[field], allocatable[field]];
     // A pod keeps its existing allocation, even if other pods have overcommitted the node since.
     if (requested <= own[field] || requested <= capacity - used) continue;
     const amounts = `requested: ${requested}, used: ${used}, capacity: ${capacity}`;

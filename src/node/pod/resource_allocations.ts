@@ -28,19 +28,19 @@ export class ResourceAllocations {
   /** The total allocation of all other pods. */
   besides(uid: string): PodAllocation {
     let [cpuMillis, memoryBytes] = [0, 0];
-    for (const [other, share] of this.#held) {
+    for (const [other, allocation] of this.#held) {
       if (other === uid) continue;
-      cpuMillis += share.cpuMillis;
-      memoryBytes += share.memoryBytes;
+      cpuMillis += allocation.cpuMillis;
+      memoryBytes += allocation.memoryBytes;
     }
     return { cpuMillis, memoryBytes };
   }
 
   /** Sets the pod's allocation. If it shrinks, the waiting pods are woken in order of priority. */
-  hold(uid: string, share: PodAllocation): void {
+  hold(uid: string, allocation: PodAllocation): void {
     const before = this.of(uid);
-    this.#held.set(uid, share);
-    if (share.cpuMillis >= before.cpuMillis && share.memoryBytes >= before.memoryBytes) return;
+    this.#held.set(uid, allocation);
+    if (allocation.cpuMillis >= before.cpuMillis && allocation.memoryBytes >= before.memoryBytes) return;
     for (const { wake } of [...this.#waiting.values()].sort((a, b) => b.priority - a.priority)) wake();
   }
 
@@ -55,7 +55,7 @@ export class ResourceAllocations {
     if (!this.#waiting.has(uid)) this.#waiting.set(uid, waiting);
   }
 
-  waitsNoMore(uid: string): void {
+  cancelWait(uid: string): void {
     this.#waiting.delete(uid);
   }
 }

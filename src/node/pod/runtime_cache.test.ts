@@ -18,7 +18,7 @@ const container = (state: "running" | "exited"): ObservedContainer => ({
   labels: {},
 });
 
-test("a death that the engine tells of before its own list knows is seen as soon as the list does", async () => {
+test("an exit is seen promptly, even if Docker's event arrives before its list is updated", async () => {
   await simulate(1, async ({ clock, log, signal }) => {
     let state: "running" | "exited" = "running";
     let seen: string | undefined;
@@ -52,12 +52,12 @@ test("a death that the engine tells of before its own list knows is seen as soon
   });
 });
 
-test("an engine at rest is seldom asked for its list, and one that hangs or keeps a death to itself is noticed", async () => {
+test("an idle runtime is rarely listed, but a missed exit event and an outage are still detected", async () => {
   await simulate(1, async ({ clock, log, signal }) => {
-    let [lists, isThere, isReachable] = [0, true, false];
+    let [lists, isUp, isReachable] = [0, true, false];
     let state: "running" | "exited" = "running";
     const ping = async () => {
-      if (!isThere) throw new Error("no answer");
+      if (!isUp) throw new Error("no response");
     };
     const list = async () => {
       await ping();
@@ -68,8 +68,8 @@ test("an engine at rest is seldom asked for its list, and one that hangs or keep
       await new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve()));
       yield* [];
     }
-    const availability = (is: boolean) => {
-      isReachable = is;
+    const availability = (reachable: boolean) => {
+      isReachable = reachable;
     };
     const observed = new RuntimeCache({ runtime: { list, ping, events }, clock, log, changed() {}, availability });
     observed.run(signal);
@@ -78,7 +78,7 @@ test("an engine at rest is seldom asked for its list, and one that hangs or keep
     state = "exited";
     await clock.runUntil(() => observed.container("c1")?.state === "exited", 120_000);
     await clock.advance(35_000);
-    isThere = false;
+    isUp = false;
     await clock.runUntil(() => !isReachable, 30_000);
   });
 });

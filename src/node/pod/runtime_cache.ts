@@ -35,7 +35,7 @@ const pollMs = 30_000;
  * Listing a full node transfers half a megabyte. While nothing changes, lists are this far apart, and the polls in
  * between only ping the runtime.
  */
-const listAtRestMs = 120_000;
+const idleListIntervalMs = 120_000;
 const retryMs = 1000;
 /**
  * A worker lists after it has started or removed containers. The events of those steps wait this long for that list.
@@ -120,22 +120,22 @@ export class RuntimeCache {
     try {
       listed = byPod(await runtime.list(scope === "all" ? undefined : [...scope]));
     } catch (error) {
-      this.#tell(false, describeError(error));
+      this.#setReachable(false, describeError(error));
       throw error;
     }
-    const others: string[] = [];
+    const changedUids: string[] = [];
     for (const uid of scope === "all" ? new Set([...this.#entries.keys(), ...listed.keys()]) : scope) {
       const entry = listed.get(uid);
-      if (!isSame(this.of(uid), entry?.observation ?? nothing)) others.push(uid);
+      if (!isSame(this.of(uid), entry?.observation ?? nothing)) changedUids.push(uid);
       if (entry === undefined) this.#entries.delete(uid);
       else this.#entries.set(uid, entry);
     }
-    this.#tell(true, "");
-    if (scope === "all" && others.length === 0) this.#unchangedMs = clock.monotonicMs();
-    for (const uid of others) changed(uid);
+    this.#setReachable(true, "");
+    if (scope === "all" && changedUids.length === 0) this.#unchangedMs = clock.monotonicMs();
+    for (const uid of changedUids) changed(uid);
   }
 
-  #tell(reachable: boolean, why: string): void {
+  #setReachable(reachable: boolean, why: string): void {
     if (reachable === this.#reachable) return;
     this.#reachable = reachable;
     this.#options.availability(reachable, why);
@@ -162,7 +162,7 @@ export class RuntimeCache {
           this.#deferred.delete(podUid);
           this.refresh(podUid).catch(() => undefined);
         };
-        if (type === "died" && containerId !== undefined) this.#afterDeath(podUid, containerId, signal);
+        if (type === "died" && containerId !== undefined) this.#refreshUntilExited(podUid, containerId, signal);
         else if (type !== "started" && type !== "removed") this.refresh(podUid).catch(() => undefined);
         else if (!this.#deferred.has(podUid)) this.#deferred.set(podUid, clock.schedule(ownEventMs, refresh));
       }
@@ -178,20 +178,20 @@ export class RuntimeCache {
    * Docker 20.10 sends the `die` event before its list shows the exit, so this lists again, with back-off, until it
    * does.
    */
-  async #afterDeath(podUid: string, id: string, signal: AbortSignal): Promise<void> {
-    for (let pauseMs = 10; pauseMs <= 5000 && !signal.aborted; pauseMs *= 2) {
+  async #refreshUntilExited(podUid: string, id: string, signal: AbortSignal): Promise<void> {
+    for (let delayMs = 10; delayMs <= 5000 && !signal.aborted; delayMs *= 2) {
       try {
         await this.refresh(podUid);
       } catch {
         // The runtime is unreachable. The next refresh or poll lists again.
         return;
       }
-      if (!this.#runs(id)) return;
-      await sleep(this.#options.clock, pauseMs, signal);
+      if (!this.#isRunning(id)) return;
+      await sleep(this.#options.clock, delayMs, signal);
     }
   }
 
-  #runs(id: string): boolean {
+  #isRunning(id: string): boolean {
     for (const { observation } of this.#entries.values())
       for (const one of [...observation.sandboxes, ...observation.containers])
         if (one.id === id) return one.state === "running";
@@ -201,13 +201,13 @@ export class RuntimeCache {
   async #poll(signal: AbortSignal): Promise<void> {
     const { clock, runtime } = this.#options;
     while (!signal.aborted) {
-      const isAtRest = this.#unchangedMs !== undefined && clock.monotonicMs() - this.#unchangedMs < listAtRestMs;
-      const asked = isAtRest ? runtime.ping().catch(() => this.refresh()) : this.refresh();
-      const well = await asked.then(
+      const isIdle = this.#unchangedMs !== undefined && clock.monotonicMs() - this.#unchangedMs < idleListIntervalMs;
+      const check = isIdle ? runtime.ping().catch(() => this.refresh()) : this.refresh();
+      const succeeded = await check.then(
         () => true,
         () => false,
       );
-      await (well ? nextAlignedTick(clock, pollMs, signal) : sleep(clock, retryMs, signal));
+      await (succeeded ? nextAlignedTick(clock, pollMs, signal) : sleep(clock, retryMs, signal));
     }
   }
 }

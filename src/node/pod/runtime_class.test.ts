@@ -5,14 +5,14 @@ import { NodeInTest, web } from "../kubelet.test_support.ts";
 let node: NodeInTest;
 beforeEach(async () => {
   node = new NodeInTest();
-  node.engine.handlers = [...node.engine.handlers, { name: "runsc", recursiveReadOnly: false }];
+  node.docker.handlers = [...node.docker.handlers, { name: "runsc", recursiveReadOnly: false }];
   node.start();
   for (const handler of ["runsc", "kata"])
     await node.clock.complete(node.client.create(runtimeClassKind, { metadata: { name: handler }, handler }), 1000);
 });
 afterEach(() => node.stop());
 
-const handlers = () => [...node.engine.containers.values()].map(({ config }) => config.runtimeHandler);
+const handlers = () => [...node.docker.containers.values()].map(({ config }) => config.runtimeHandler);
 const reports = (pod: string, text: RegExp) =>
   node.until(() => node.events(pod).some((one) => text.test(one)), `${text}`);
 
@@ -22,7 +22,7 @@ test("containers keep their runtime after the RuntimeClass is deleted and the ku
   await node.clock.complete(node.client.delete(runtimeClassKind, { name: "runsc" }), 1000);
   await node.stop();
   node.start();
-  node.engine.kill(node.containerOf("web"));
+  node.docker.kill(node.containerOf("web"));
   await node.until(() => node.containers().includes("web/1 running"), "the restart");
   expect(handlers()).toEqual(["runsc", "runsc"]);
 });
@@ -30,11 +30,11 @@ test("containers keep their runtime after the RuntimeClass is deleted and the ku
 test("a pod waits until Docker has its runtime, and the node lists the runtimes", async () => {
   await node.createPod("p", { runtimeClassName: "kata", containers: [web] });
   await reports("p", /FailedCreatePodSandBox.*no runtime for "kata" is configured/);
-  expect(node.engine.sandboxes.size).toBe(0);
+  expect(node.docker.sandboxes.size).toBe(0);
   await node.until(() => node.nodeReady(), "a ready node");
   expect(node.node()?.status.features).toEqual({ supplementalGroupsPolicy: true });
   expect(node.node()?.status.runtimeHandlers?.map(({ name = "" }) => name)).toEqual(["", "runc", "runsc"]);
-  node.engine.handlers = [...node.engine.handlers, { name: "kata", recursiveReadOnly: false }];
+  node.docker.handlers = [...node.docker.handlers, { name: "kata", recursiveReadOnly: false }];
   await node.until(() => node.isReady("p"), "a ready pod");
   expect(handlers()).toEqual(["kata"]);
 });
@@ -42,14 +42,14 @@ test("a pod waits until Docker has its runtime, and the node lists the runtimes"
 test("a runtime that takes the pod's address gets it again at a restart, and keeps it while it runs", async () => {
   await node.createPod("p", { runtimeClassName: "runsc", containers: [web] });
   await node.until(() => node.isReady("p"), "a ready pod");
-  const table = `/proc/${[...node.engine.sandboxes.values()][0]?.pid}/net/fib_trie`;
+  const table = `/proc/${[...node.docker.sandboxes.values()][0]?.pid}/net/fib_trie`;
   await node.files.writeFile(table, new TextEncoder().encode("|-- 127.0.0.1\n"), 0o444);
   const attach = spyOn(node.network, "attach");
   await node.stop();
   node.start();
   await node.clock.advance(5000);
   expect(attach).not.toHaveBeenCalled();
-  node.engine.kill(node.containerOf("web"));
+  node.docker.kill(node.containerOf("web"));
   await node.until(() => node.containers().includes("web/1 running"), "the restart");
   expect(attach).toHaveBeenCalled();
 

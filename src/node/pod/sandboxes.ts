@@ -17,26 +17,26 @@ export interface CreatedSandbox {
 export class PodSandboxes {
   readonly #podContext: PodContext;
   /** The ID of the sandbox that this worker has attached to the network. */
-  #wired: string | undefined;
+  #attachedId: string | undefined;
 
   constructor(podContext: PodContext) {
     this.#podContext = podContext;
   }
 
-  isWired(sandboxId: string): boolean {
-    return sandboxId === this.#wired;
+  isAttached(sandboxId: string): boolean {
+    return sandboxId === this.#attachedId;
   }
 
-  async make(pod: Observed<Pod>, attempt: number): Promise<CreatedSandbox> {
+  async create(pod: Observed<Pod>, attempt: number): Promise<CreatedSandbox> {
     const { context, identity } = this.#podContext;
     const { runtime, addresses, nodeIp } = context;
     try {
-      const address = pod.spec.hostNetwork ? undefined : addresses.take(identity.uid);
+      const address = pod.spec.hostNetwork ? undefined : addresses.allocate(identity.uid);
       const podIp = address?.split("/")[0] ?? nodeIp;
       const config = sandboxConfig(pod, attempt, address, context.dns.clusterDomain);
       const labels = { ...config.labels, ...(await this.#handlerLabel(pod)) };
       const id = await this.#podContext.queueStart(() => runtime.createPodSandbox({ ...config, labels }));
-      return { id, podIp, ready: this.#startAndWire(id, address) };
+      return { id, podIp, ready: this.#startAndAttach(id, address) };
     } catch (error) {
       addresses.free(identity.uid);
       this.#reportFailure(error);
@@ -56,15 +56,15 @@ export class PodSandboxes {
     );
   }
 
-  async #startAndWire(id: string, address: string | undefined): Promise<void> {
-    const { context, givenUp } = this.#podContext;
+  async #startAndAttach(id: string, address: string | undefined): Promise<void> {
+    const { context, cancelled } = this.#podContext;
     try {
-      const network = Promise.race([context.networkReady(), givenUp]);
+      const network = Promise.race([context.networkReady(), cancelled]);
       const [{ pid }] = await Promise.all([
         this.#podContext.queueStart(() => context.runtime.startPodSandbox(id)),
         network,
       ]);
-      await this.wire(id, pid, address);
+      await this.attach(id, pid, address);
     } catch (error) {
       this.#reportFailure(error);
       throw error;
@@ -72,22 +72,22 @@ export class PodSandboxes {
   }
 
   /** Attaches the sandbox to the pod network. `address` is undefined for a host-network pod. */
-  async wire(sandboxId: string, pid: number, address: string | undefined): Promise<void> {
-    const { context, identity, givenUp } = this.#podContext;
+  async attach(sandboxId: string, pid: number, address: string | undefined): Promise<void> {
+    const { context, identity, cancelled } = this.#podContext;
     if (address !== undefined) {
-      await Promise.race([context.networkReady(), givenUp]);
+      await Promise.race([context.networkReady(), cancelled]);
       const { pod } = this.#podContext;
       const guarded = pod && context.policies.guarded(pod, address.split("/")[0] ?? address);
       // If containers have run in the sandbox, the kernel still has its rules, and a restart need not wait for the API.
       const { containers } = this.#podContext.observation();
       const hasRun = containers.some((one) => one.sandboxId === sandboxId && one.state !== "created");
-      if (!hasRun) await Promise.race([guarded, givenUp]);
+      if (!hasRun) await Promise.race([guarded, cancelled]);
       // Attaching again would replace the link that a runtime with its own network stack is using.
       const sandbox = this.#podContext.observation().sandboxes.find(({ id }) => id === sandboxId);
       if ((await addressState(this.#podContext, sandbox)) !== "held")
         await context.podNetwork.attach(identity.uid, pid, address);
     }
-    this.#wired = sandboxId;
+    this.#attachedId = sandboxId;
   }
 
   /** Stops the sandboxes. Also releases the pod's veth and IP, unless another of its sandboxes is still running. */

@@ -57,12 +57,12 @@ export async function readSources(
     const others = own?.items.filter(({ metadata }) => metadata.uid !== kubernetes?.metadata.uid) ?? [];
     services = [...(kubernetes ? [kubernetes] : []), ...others];
   };
-  const told = readServices().catch((error: unknown) => {
+  const servicesRead = readServices().catch((error: unknown) => {
     // A static pod must start even if the API is unavailable.
     if (!isStaticPod(pod)) throw error;
   });
-  const read: FindObject = (kind, ofNamespace, name) => options.recent.fetch(kind, ofNamespace, name);
-  const [sources] = await Promise.all([sourcesOf(options, read, pod, podIp, references, fetchTokens), told]);
+  const read: FindObject = (kind, objectNamespace, name) => options.recent.fetch(kind, objectNamespace, name);
+  const [sources] = await Promise.all([sourcesOf(options, read, pod, podIp, references, fetchTokens), servicesRead]);
   return { ...sources, services };
 }
 

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
 import { concurrentStarts, StartQueue } from "./start_queue.ts";
 
-test("so many steps run at once, and a pod that has begun goes on before the next one begins", async () => {
+test("concurrency is limited, and a pod that has begun runs its next step before a later pod begins", async () => {
   const clock = new VirtualClock();
   const startQueue = new StartQueue(clock, 2);
   const order: string[] = [];
@@ -12,8 +12,8 @@ test("so many steps run at once, and a pod that has begun goes on before the nex
   };
   const start = async (pod: string) => {
     const ticket = startQueue.newTicket();
-    await startQueue.take(ticket, step(pod, "sandbox"));
-    await startQueue.take(ticket, step(pod, "container"));
+    await startQueue.run(ticket, step(pod, "sandbox"));
+    await startQueue.run(ticket, step(pod, "container"));
   };
   await clock.complete(Promise.all(["a", "b", "c", "d"].map(start)), 10_000);
   expect(order).toEqual(
@@ -28,13 +28,13 @@ test("so many steps run at once, and a pod that has begun goes on before the nex
   expect(clock.monotonicMs()).toBe(400);
 });
 
-test("on a fast host, a step that hangs loses its slot after ten seconds, and one that fails at once", async () => {
+test("on a fast host, a hung step loses its slot after ten seconds, and a failed step immediately", async () => {
   const clock = new VirtualClock();
   const startQueue = new StartQueue(clock, 1);
-  for (let step = 0; step < 8; step++) await startQueue.take(startQueue.newTicket(), async () => undefined);
-  void startQueue.take(startQueue.newTicket(), () => new Promise(() => undefined));
-  const failing = startQueue.take(startQueue.newTicket(), () => Promise.reject(new Error("no")));
-  const last = startQueue.take(startQueue.newTicket(), async () => "done");
+  for (let step = 0; step < 8; step++) await startQueue.run(startQueue.newTicket(), async () => undefined);
+  void startQueue.run(startQueue.newTicket(), () => new Promise(() => undefined));
+  const failing = startQueue.run(startQueue.newTicket(), () => Promise.reject(new Error("no")));
+  const last = startQueue.run(startQueue.newTicket(), async () => "done");
   expect(await clock.complete(failing, 20_000).catch(String)).toBe("Error: no");
   expect(await clock.complete(last, 1000)).toBe("done");
   expect(clock.monotonicMs()).toBe(10_000);
@@ -43,8 +43,8 @@ test("on a fast host, a step that hangs loses its slot after ten seconds, and on
 test("a first step that hangs loses its slot too", async () => {
   const clock = new VirtualClock();
   const startQueue = new StartQueue(clock, 1);
-  void startQueue.take(startQueue.newTicket(), () => new Promise(() => undefined));
-  const next = startQueue.take(startQueue.newTicket(), async () => "done");
+  void startQueue.run(startQueue.newTicket(), () => new Promise(() => undefined));
+  const next = startQueue.run(startQueue.newTicket(), async () => "done");
   expect(await clock.complete(next, 60_000)).toBe("done");
 });
 
@@ -53,10 +53,10 @@ test.each([0.5, 3, 6, 12])("all pods start on one CPU if a step needs %d s of it
   const startQueue = new StartQueue(clock, concurrentStarts(1));
   const [sliceMs, dockerTimeoutMs] = [500, 180_000];
   let running = 0;
-  let mostRunning = 0;
+  let maxRunning = 0;
   const step = async () => {
     const beganMs = clock.monotonicMs();
-    mostRunning = Math.max(mostRunning, ++running);
+    maxRunning = Math.max(maxRunning, ++running);
     for (let leftMs = seconds * 1000; leftMs > 0; leftMs -= sliceMs / running)
       await new Promise<void>((resolve) => clock.schedule(sliceMs, resolve));
     running--;
@@ -64,8 +64,8 @@ test.each([0.5, 3, 6, 12])("all pods start on one CPU if a step needs %d s of it
   };
   const start = async () => {
     const ticket = startQueue.newTicket();
-    for (let count = 0; count < 4; count++) await startQueue.take(ticket, step);
+    for (let count = 0; count < 4; count++) await startQueue.run(ticket, step);
   };
   await clock.complete(Promise.all(Array.from({ length: 30 }, start)), 3_600_000);
-  expect(mostRunning).toBeLessThanOrEqual(2 * concurrentStarts(1));
+  expect(maxRunning).toBeLessThanOrEqual(2 * concurrentStarts(1));
 });

@@ -9,7 +9,7 @@
  */
 import type { Clock, Timer } from "../../env/clock.ts";
 
-const shortestSlotMs = 10_000;
+const minSlotMs = 10_000;
 /** A step is considered hung when it has taken this many times as long as the slowest recent one. */
 const hungFactor = 4;
 /** The number of steps whose duration is tracked, which is about two pods' worth. */
@@ -26,7 +26,7 @@ export class StartQueue {
   /** Sorted by ticket, so that a pod that has begun is first in line for its next step. */
   readonly #waiting: { readonly ticket: number; readonly begin: () => void }[] = [];
   /** Durations of the latest successful steps. The host is assumed to be slow until it has shown otherwise. */
-  #recentMs = [shortestSlotMs];
+  #recentMs = [minSlotMs];
 
   constructor(clock: Clock, concurrency: number) {
     this.#clock = clock;
@@ -39,7 +39,7 @@ export class StartQueue {
   }
 
   /** Runs one step of a start as soon as a slot is free. */
-  async take<T>(ticket: number, step: () => Promise<T>): Promise<T> {
+  async run<T>(ticket: number, step: () => Promise<T>): Promise<T> {
     if (this.#running >= this.#slots) await this.#wait(ticket);
     else this.#running++;
     const beganMs = this.#clock.monotonicMs();
@@ -54,9 +54,9 @@ export class StartQueue {
     };
     const releaseIfHung = () => {
       if (elapsedMs() >= hungFactor * Math.max(...this.#recentMs)) release();
-      else timer = this.#clock.schedule(shortestSlotMs, releaseIfHung);
+      else timer = this.#clock.schedule(minSlotMs, releaseIfHung);
     };
-    let timer: Timer = this.#clock.schedule(shortestSlotMs, releaseIfHung);
+    let timer: Timer = this.#clock.schedule(minSlotMs, releaseIfHung);
     try {
       const result = await step();
       this.#recentMs = [...this.#recentMs, elapsedMs()].slice(-recentSteps);

@@ -38,20 +38,20 @@ export interface StatusInput extends Omit<PlanInput, "backOffMs"> {
   /**
    * Why a resize has not been applied: it does not fit on the node (`pending`), or Docker rejected it (`errorMessage`).
    */
-  readonly resize: { readonly pending: Grant["pending"] | undefined; readonly refusal: string | undefined };
+  readonly resize: { readonly pending: Grant["pending"] | undefined; readonly errorMessage: string | undefined };
   readonly podIp: string | undefined;
   readonly nodeIp: string;
   /** True if the pod is terminating or has terminated, so no container restarts. */
-  readonly ending: boolean;
-  readonly verdict?: Verdict;
+  readonly isTerminating: boolean;
+  readonly failure?: PodFailure;
 }
 
 /** The kubelet's own decision to fail a pod, such as an eviction. */
-export interface Verdict {
+export interface PodFailure {
   readonly reason: string;
   readonly message: string;
   /** True if admission rejected the pod, so it never started. */
-  readonly isRefusal?: boolean;
+  readonly isRejection?: boolean;
   /** True if the pod gets the DisruptionTarget condition. */
   readonly isDisruption?: boolean;
   /** Overrides the pod's grace period. */
@@ -128,11 +128,11 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
     imageID: latest ? `docker://${latest.imageId}` : "",
     restartCount: latest?.attempt ?? 0,
     ...(requests ? { allocatedResources: { ...requests } } : {}),
-    resources: amountsOf(latest?.state === "running" ? input.given(latest) : container.resources),
+    resources: amountsOf(latest?.state === "running" ? input.applied(latest) : container.resources),
     ...(latest ? { containerID: containerId(latest) } : {}),
     ...settingsOf(input, container, latest),
   };
-  const waits = input.waiting(container.name);
+  const startProblem = input.waiting(container.name);
   if (latest?.state === "running") {
     const probes = input.probes(latest);
     return {
@@ -144,36 +144,36 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
     };
   }
   if (latest?.state === "exited") {
-    const ended = terminated(latest, messageOf(latest));
-    const endedWell = init && !isSidecar(container) && latest.exitCode === 0;
+    const terminatedState = terminated(latest, messageOf(latest));
+    const isCompletedInit = init && !isSidecar(container) && latest.exitCode === 0;
     const state = (waiting: Waiting) => ({
       ...base,
       ready: false,
       started: false,
       state: { waiting: { reason: waiting.reason, ...(waiting.message ? { message: waiting.message } : {}) } },
-      lastState: ended,
+      lastState: terminatedState,
     });
-    const comesBack = !input.ending && !endedWell && restarts(pod, container, init, latest);
-    if (comesBack && waits) return state(waits);
-    const pauseMs = input.crashLoopMs(container.name);
-    if (comesBack && pauseMs !== undefined) {
+    const willRestart = !input.isTerminating && !isCompletedInit && restarts(pod, container, init, latest);
+    if (willRestart && startProblem) return state(startProblem);
+    const delayMs = input.crashLoopMs(container.name);
+    if (willRestart && delayMs !== undefined) {
       const { metadata } = pod;
       const where = `${container.name} pod=${metadata.name}_${metadata.namespace}(${metadata.uid})`;
-      const pause =
-        pauseMs >= 60_000 ? `${Math.floor(pauseMs / 60_000)}m${(pauseMs % 60_000) / 1000}s` : `${pauseMs / 1000}s`;
+      const delay =
+        delayMs >= 60_000 ? `${Math.floor(delayMs / 60_000)}m${(delayMs % 60_000) / 1000}s` : `${delayMs / 1000}s`;
       return state({
         reason: "CrashLoopBackOff",
-        message: `back-off ${pause} restarting failed container=${where}`,
+        message: `back-off ${delay} restarting failed container=${where}`,
       });
     }
     // Report this container as waiting, because the API forbids leaving `terminated` if the restart policy would not
     // restart it.
-    const rests = !restarts(pod, container, init, { ...latest, replaced: false });
-    if (comesBack && rests) return state({ reason: "ContainerCreating" });
-    return { ...base, ready: endedWell, started: false, state: ended, ...last(previous) };
+    const isFinalByPolicy = !restarts(pod, container, init, { ...latest, replaced: false });
+    if (willRestart && isFinalByPolicy) return state({ reason: "ContainerCreating" });
+    return { ...base, ready: isCompletedInit, started: false, state: terminatedState, ...last(previous) };
   }
   const reason = (pod.spec.initContainers ?? []).length > 0 ? "PodInitializing" : "ContainerCreating";
-  const unstarted: Waiting = waits ?? { reason };
+  const unstarted: Waiting = startProblem ?? { reason };
   return {
     ...base,
     ready: false,
@@ -187,15 +187,15 @@ function phaseOf(input: StatusInput, main: readonly ContainerStatus[], initialis
   const { pod, observed } = input;
   const before = pod.status.phase;
   if (before === "Succeeded" || before === "Failed") return before;
-  if (input.verdict) return "Failed";
+  if (input.failure) return "Failed";
   // A terminal phase guarantees that nothing is running, so it waits for the sidecars.
-  const isOver = !(pod.spec.initContainers ?? []).some(
+  const sidecarsStopped = !(pod.spec.initContainers ?? []).some(
     (container) => isSidecar(container) && instancesOf(observed, container.name)[0]?.state === "running",
   );
-  const finished = isOver ? isFinished(pod, observed) : "running";
+  const finished = sidecarsStopped ? isFinished(pod, observed) : "running";
   if (finished === "failed") return "Failed";
   if (finished === "succeeded") return "Succeeded";
-  if (isOver && input.ending && main.every(({ state }) => state?.terminated !== undefined))
+  if (sidecarsStopped && input.isTerminating && main.every(({ state }) => state?.terminated !== undefined))
     return main.some(({ state }) => state?.terminated?.exitCode !== 0) ? "Failed" : "Succeeded";
   if (!initialised && !main.some(({ lastState, state }) => lastState?.terminated || state?.terminated))
     return "Pending";
@@ -205,35 +205,35 @@ function phaseOf(input: StatusInput, main: readonly ContainerStatus[], initialis
   return neverRan ? "Pending" : "Running";
 }
 
-function isResizing({ pod, observed, given }: StatusInput): boolean {
+function isResizing({ pod, observed, applied }: StatusInput): boolean {
   return [...(pod.spec.initContainers ?? []), ...pod.spec.containers].some(({ name, resources }) => {
     const [latest] = instancesOf(observed, name);
-    return latest?.state === "running" && !sameValue(given(latest), resources);
+    return latest?.state === "running" && !sameValue(applied(latest), resources);
   });
 }
 
 /** The status of a pod that admission rejected. It has a reason and a message, but no container statuses. */
-function refusedStatus({ pod, observed, verdict, nowMs }: StatusInput): PodStatus | undefined {
+function rejectedStatus({ pod, observed, failure, nowMs }: StatusInput): PodStatus | undefined {
   const { phase, reason, message, startTime, qosClass, containerStatuses, conditions } = pod.status;
-  const wasRefused = phase === "Failed" && containerStatuses === undefined && observed.sandboxes.length === 0;
-  if (!verdict?.isRefusal && !wasRefused) return undefined;
+  const wasRejected = phase === "Failed" && containerStatuses === undefined && observed.sandboxes.length === 0;
+  if (!failure?.isRejection && !wasRejected) return undefined;
   const { generation } = pod.metadata;
   return {
     phase: "Failed",
-    ...(verdict || !conditions ? {} : { conditions: conditions.map((condition) => ({ ...condition })) }),
+    ...(failure || !conditions ? {} : { conditions: conditions.map((condition) => ({ ...condition })) }),
     ...(generation === undefined ? {} : { observedGeneration: generation }),
     startTime: startTime ?? rfc3339(nowMs),
     qosClass,
-    reason: verdict?.reason ?? reason,
-    message: verdict?.message ?? message,
+    reason: failure?.reason ?? reason,
+    message: failure?.message ?? message,
   };
 }
 
 /** Computes the pod's status. Fields and conditions that other components wrote are preserved. */
 export function podStatus(input: StatusInput): PodStatus {
   const { pod, observed, nowMs } = input;
-  const refused = refusedStatus(input);
-  if (refused !== undefined) return refused;
+  const rejected = rejectedStatus(input);
+  if (rejected !== undefined) return rejected;
   const sandbox = runningSandbox(observed);
   const initContainers = pod.spec.initContainers ?? [];
   const initialised = sandbox
@@ -252,7 +252,7 @@ export function podStatus(input: StatusInput): PodStatus {
     return { ...status, ready: false };
   });
   const phase = phaseOf(input, mains, initialised);
-  const over = phase === "Succeeded" || phase === "Failed";
+  const isTerminal = phase === "Succeeded" || phase === "Failed";
 
   const generation = pod.metadata.generation;
   const conditions: PodCondition[] = [];
@@ -272,8 +272,8 @@ export function podStatus(input: StatusInput): PodStatus {
     });
   };
   // In Kubernetes, a pod in a terminal phase never has this condition, because the sandbox is stopped first.
-  const hasEnded = phase === "Succeeded" || phase === "Failed";
-  put("PodReadyToStartContainers", sandbox !== undefined && input.podIp !== undefined && !hasEnded);
+  const hasTerminated = phase === "Succeeded" || phase === "Failed";
+  put("PodReadyToStartContainers", sandbox !== undefined && input.podIp !== undefined && !hasTerminated);
   const uninitialised = inits.filter(({ ready }) => !ready).map(({ name }) => name);
   if (phase === "Succeeded") put("Initialized", true, "PodCompleted");
   else if (initialised) put("Initialized", true);
@@ -288,7 +288,7 @@ export function podStatus(input: StatusInput): PodStatus {
   const unready = [...initContainers.filter(isSidecar), ...pod.spec.containers]
     .map(({ name }) => name)
     .filter((name) => !readiness.get(name));
-  const containersReady = unready.length === 0 && !over && initialised;
+  const containersReady = unready.length === 0 && !isTerminal && initialised;
   const why: readonly [string?, string?] =
     phase === "Succeeded"
       ? ["PodCompleted"]
@@ -312,18 +312,19 @@ export function podStatus(input: StatusInput): PodStatus {
   put("PodScheduled", true);
   const imagePorts = imagePortsMessage(pod, observed.containers);
   if (imagePorts !== undefined) put(imagePortsCondition, true, "Exposed", imagePorts);
-  if (input.verdict?.isDisruption) put("DisruptionTarget", true, "TerminationByKubelet", input.verdict.message);
-  const { pending, refusal } = input.resize;
+  if (input.failure?.isDisruption) put("DisruptionTarget", true, "TerminationByKubelet", input.failure.message);
+  const { pending, errorMessage } = input.resize;
   if (pending !== undefined) put("PodResizePending", true, pending.reason, pending.message);
-  if (isResizing(input)) put("PodResizeInProgress", true, refusal === undefined ? undefined : "Error", refusal);
+  if (isResizing(input))
+    put("PodResizeInProgress", true, errorMessage === undefined ? undefined : "Error", errorMessage);
   // The resize conditions are removed when they no longer apply.
   old.delete("PodResizePending");
   old.delete("PodResizeInProgress");
   // Preserve the conditions that other components wrote.
   for (const other of old.values()) conditions.push({ ...other });
 
-  const reason = input.verdict?.reason ?? pod.status.reason;
-  const message = input.verdict?.message ?? pod.status.message;
+  const reason = input.failure?.reason ?? pod.status.reason;
+  const message = input.failure?.message ?? pod.status.message;
   return {
     phase,
     conditions,

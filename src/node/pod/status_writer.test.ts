@@ -4,15 +4,15 @@ import { PodStatusWriter } from "./status_writer.ts";
 
 const silent = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 
-test.each([0, 1, 2, 3, 4, 5, 6])("a status that comes %d turns after another one is written", async (startQueue) => {
-  for (const first of ["as it is", "another"]) {
-    let stored = { metadata: { name: "p", uid: "u", resourceVersion: "1" }, status: { message: "as it is" } };
+test.each([0, 1, 2, 3, 4, 5, 6])("a status that follows another after %d microtasks is written", async (microtasks) => {
+  for (const first of ["unchanged", "another"]) {
+    let stored = { metadata: { name: "p", uid: "u", resourceVersion: "1" }, status: { message: "unchanged" } };
     const patch = async (_kind: unknown, _name: unknown, _type: unknown, { status }: typeof stored) =>
       (stored = { ...stored, status });
     const writer = new PodStatusWriter({ patch } as never, new VirtualClock(), silent, stored as never);
     const { signal } = new AbortController();
     writer.write(() => ({ message: first }), signal);
-    for (let turn = 0; turn < startQueue; turn++) await undefined;
+    for (let tick = 0; tick < microtasks; tick++) await undefined;
     writer.write(() => ({ message: "the last" }), signal);
     await writer.flushed();
     expect(stored.status.message).toBe("the last");

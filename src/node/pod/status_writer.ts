@@ -12,8 +12,8 @@ import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { nextBackoffMs } from "../../lib/backoff.ts";
 import { statusPatch } from "./status.ts";
 
-const firstPauseMs = 250;
-const longestPauseMs = 10_000;
+const firstDelayMs = 250;
+const maxDelayMs = 10_000;
 
 /** Publishes one pod's status for its worker, and tracks the pod's latest state. */
 export interface PodStatusReporter {
@@ -76,7 +76,7 @@ export class PodStatusWriter implements PodStatusReporter {
   }
 
   async #run(signal: AbortSignal): Promise<void> {
-    let pauseMs = firstPauseMs;
+    let delayMs = firstDelayMs;
     while (this.#wanted && !signal.aborted) {
       const wanted = this.#wanted;
       this.#wanted = undefined;
@@ -90,7 +90,7 @@ export class PodStatusWriter implements PodStatusReporter {
           subresource: "status",
         });
         this.observe(written);
-        pauseMs = firstPauseMs;
+        delayMs = firstDelayMs;
       } catch (error) {
         // The pod was deleted or replaced, which the informer will also report.
         if (isNotFound(error) || isConflict(error)) {
@@ -103,8 +103,8 @@ export class PodStatusWriter implements PodStatusReporter {
           error: describeError(error),
         });
         this.#wanted ??= wanted;
-        await sleep(this.#clock, pauseMs, signal);
-        pauseMs = nextBackoffMs(pauseMs, longestPauseMs);
+        await sleep(this.#clock, delayMs, signal);
+        delayMs = nextBackoffMs(delayMs, maxDelayMs);
       }
     }
   }

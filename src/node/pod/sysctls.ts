@@ -36,11 +36,11 @@ export function forbiddenSysctl(spec: DeepReadonly<PodSpec>, allowed: readonly s
     allowed.some((one) => (one.endsWith("*") ? name.startsWith(one.slice(0, -1)) : name === dottedSysctl(one)));
   for (const { name: written } of spec.securityContext?.sysctls ?? []) {
     const name = dottedSysctl(written);
-    const refused = (why: string) => `forbidden sysctl: "${written}" ${why}`;
-    if (!isAllowed(name)) return refused("not allowlisted");
+    const forbidden = (why: string) => `forbidden sysctl: "${written}" ${why}`;
+    if (!isAllowed(name)) return forbidden("not allowlisted");
     const namespace = sysctlNamespace(name);
-    if (namespace === "network" && spec.hostNetwork) return refused("not allowed with host net enabled");
-    if (namespace === "ipc" && spec.hostIPC) return refused("not allowed with host ipc enabled");
+    if (namespace === "network" && spec.hostNetwork) return forbidden("not allowed with host net enabled");
+    if (namespace === "ipc" && spec.hostIPC) return forbidden("not allowed with host ipc enabled");
   }
   return undefined;
 }

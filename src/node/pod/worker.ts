@@ -31,12 +31,12 @@ import {
 import { PodDirectory } from "./directory.ts";
 import { type Grant, grantResources, podAllocation } from "./resize.ts";
 import { PodSandboxes } from "./sandboxes.ts";
-import { podStatus, type Verdict } from "./status.ts";
+import { type PodFailure, podStatus } from "./status.ts";
 import type { PodStatusReporter } from "./status_writer.ts";
 import { containerSpec, PodContext, type WorkerContext } from "./worker_context.ts";
 
-const firstPauseMs = 1000;
-const longestPauseMs = 30_000;
+const firstRetryMs = 1000;
+const maxRetryMs = 30_000;
 /**
  * The grace period of a pod whose object disappears while it runs, as in Kubernetes. Only a forced deletion does that,
  * and the object's last state still has the old grace period.
@@ -56,14 +56,14 @@ export class PodWorker {
   #backingOff: readonly string[] = [];
   /** True if the pod does not exist in the API, so it can only be terminated. */
   #gone: boolean;
-  #endingBegun = false;
+  #isStopping = false;
   /** The ID of the container that was last killed individually, for example after a failed probe. */
   #killed: string | undefined;
   /** When the current grace period expires, on the monotonic clock. */
-  #endsByMs = 0;
+  #graceDeadlineMs = 0;
   /** Publishes readiness changes during termination, when no new sync begins. */
   #reportWhileTerminating: () => void = () => {};
-  #verdict: Verdict | undefined;
+  #failure: PodFailure | undefined;
   /** True once the pod has been through admission. */
   #isAdmitted: boolean;
   #done = false;
@@ -100,7 +100,7 @@ export class PodWorker {
     this.#gone = pod === undefined;
     // A pod that was started before a kubelet restart stays admitted.
     this.#isAdmitted = pod?.status.startTime !== undefined || podContext.observation().sandboxes.length > 0;
-    if (this.#isAdmitted) context.admission.keep(identity.uid);
+    if (this.#isAdmitted) context.admission.markAdmitted(identity.uid);
     const before = new Map(
       [...(pod?.status.containerStatuses ?? []), ...(pod?.status.initContainerStatuses ?? [])].map((status) => [
         status.containerID,
@@ -110,7 +110,7 @@ export class PodWorker {
     this.#prober = new Prober({
       effects: context.probeEffects,
       lastFrozenMs: () => context.lastFrozenMs?.(identity.uid),
-      tried: (container, probe, passed) => context.meters.probed(identity, container, probe, passed),
+      attempted: (container, probe, passed) => context.meters.recordProbe(identity, container, probe, passed),
       changed: () => {
         // Skip the back-off: a failed sync never causes a probe change, and readiness and liveness must not wait.
         this.retry();
@@ -152,8 +152,8 @@ export class PodWorker {
     const before = this.pod?.metadata;
     this.#podContext.writer?.observe(pod);
     const grace = pod.metadata.deletionGracePeriodSeconds;
-    if (grace !== undefined) this.#hurry(Number(grace));
-    if (pod.metadata.deletionTimestamp) this.#podContext.giveUpStarting();
+    if (grace !== undefined) this.#shortenGracePeriod(Number(grace));
+    if (pod.metadata.deletionTimestamp) this.#podContext.cancelStart();
     const { generation, deletionTimestamp } = pod.metadata;
     // A status change does not skip the back-off, because this worker may have written it.
     if (generation !== before?.generation || deletionTimestamp !== before?.deletionTimestamp) this.retry();
@@ -163,17 +163,17 @@ export class PodWorker {
   /**
    * Terminates the pod permanently, regardless of its restart policy. The object stays, with the reason in its status.
    */
-  finish(verdict: Verdict): void {
-    this.#verdict ??= verdict;
-    this.#podContext.giveUpStarting();
+  finish(failure: PodFailure): void {
+    this.#failure ??= failure;
+    this.#podContext.cancelStart();
     this.retry();
   }
 
   /** Called when the pod object is gone. Terminates the pod, or shortens a termination that is in progress. */
   deleted(): void {
     this.#gone = true;
-    this.#podContext.giveUpStarting();
-    this.#hurry(forcedGraceSeconds);
+    this.#podContext.cancelStart();
+    this.#shortenGracePeriod(forcedGraceSeconds);
     this.retry();
   }
 
@@ -181,16 +181,16 @@ export class PodWorker {
    * If the new grace period expires before the current one, stops the affected containers together and without hooks.
    * Otherwise the termination continues in its normal order.
    */
-  #hurry(graceSeconds: number): void {
-    const endsByMs = this.#inMs(graceSeconds);
-    if (endsByMs >= this.#endsByMs) return;
-    this.#endsByMs = endsByMs;
+  #shortenGracePeriod(graceSeconds: number): void {
+    const deadlineMs = this.#deadlineAfter(graceSeconds);
+    if (deadlineMs >= this.#graceDeadlineMs) return;
+    this.#graceDeadlineMs = deadlineMs;
     for (const { id, state } of this.#podContext.observation().containers)
-      if (state === "running" && (this.#endingBegun || id === this.#killed))
+      if (state === "running" && (this.#isStopping || id === this.#killed))
         this.#context.runtime.stopContainer(id, graceSeconds).catch(() => undefined);
   }
 
-  #inMs(graceSeconds: number | bigint | undefined): number {
+  #deadlineAfter(graceSeconds: number | bigint | undefined): number {
     const seconds = Number(graceSeconds ?? this.pod?.spec.terminationGracePeriodSeconds ?? 30);
     return this.#context.clock.monotonicMs() + seconds * 1000;
   }
@@ -201,77 +201,77 @@ export class PodWorker {
     while (!signal.aborted && !this.#done) {
       this.#dirty = false;
       this.#isUrgent = false;
-      let againMs: number | undefined;
+      let retryMs: number | undefined;
       const { clock, meters } = this.#context;
       const startedAtMs = clock.monotonicMs();
       try {
-        againMs = await this.#pass(signal);
-        meters.passes.observe((clock.monotonicMs() - startedAtMs) / 1000, { operation_type: "sync" });
+        retryMs = await this.#sync(signal);
+        meters.syncs.observe((clock.monotonicMs() - startedAtMs) / 1000, { operation_type: "sync" });
         failures = 0;
       } catch (error) {
         if (signal.aborted) break;
         // The failed sync may have started or removed containers without listing them.
         this.#relist().catch(() => undefined);
-        againMs = backoffDelayMs(failures++, firstPauseMs, longestPauseMs);
+        retryMs = backoffDelayMs(failures++, firstRetryMs, maxRetryMs);
         this.#podContext.log.warn("cannot sync a pod; retrying", {
           error: describeError(error),
-          againMs,
+          againMs: retryMs,
         });
       }
       this.#isBackingOff = failures > 0;
-      if (!this.#done) await this.#rest(againMs, signal);
+      if (!this.#done) await this.#waitForNextSync(retryMs, signal);
       this.#isBackingOff = false;
     }
     this.#prober.stop();
   }
 
   /** Waits until a sync is requested or `ms` have passed. Volumes are refreshed meanwhile, without a full sync. */
-  async #rest(ms: number | undefined, signal: AbortSignal): Promise<void> {
+  async #waitForNextSync(ms: number | undefined, signal: AbortSignal): Promise<void> {
     const { clock } = this.#context;
-    const endsMs = ms === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + ms;
+    const untilMs = ms === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + ms;
     for (;;) {
-      const leftMs = endsMs - clock.monotonicMs();
+      const leftMs = untilMs - clock.monotonicMs();
       const refreshMs = this.#refreshMs ?? Number.POSITIVE_INFINITY;
-      const pauseMs = Math.min(leftMs, refreshMs);
-      await this.#pause(Number.isFinite(pauseMs) ? pauseMs : undefined, signal);
+      const delayMs = Math.min(leftMs, refreshMs);
+      await this.#sleep(Number.isFinite(delayMs) ? delayMs : undefined, signal);
       const { pod } = this;
       if (signal.aborted || this.#dirty || refreshMs >= leftMs || pod === undefined) return;
       this.#refreshMs = await this.#directory.refresh(pod, this.#podContext.podIp(pod) ?? "");
     }
   }
 
-  #pause(ms: number | undefined, signal: AbortSignal): Promise<void> {
-    const over = new AbortController();
-    const stop = () => over.abort();
+  #sleep(ms: number | undefined, signal: AbortSignal): Promise<void> {
+    const woken = new AbortController();
+    const stop = () => woken.abort();
     this.#wake = stop;
     if (signal.aborted || this.#isUrgent || (this.#dirty && !this.#isBackingOff)) return Promise.resolve();
     signal.addEventListener("abort", stop, { once: true });
-    return sleep(this.#context.clock, ms ?? 24 * 3_600_000, over.signal).finally(() => {
+    return sleep(this.#context.clock, ms ?? 24 * 3_600_000, woken.signal).finally(() => {
       signal.removeEventListener("abort", stop);
     });
   }
 
-  async #pass(signal: AbortSignal): Promise<number | undefined> {
+  async #sync(signal: AbortSignal): Promise<number | undefined> {
     this.#refreshMs = undefined;
     const pod = this.pod;
     if (pod === undefined || this.#gone || pod.metadata.deletionTimestamp) {
-      await this.#end(signal);
+      await this.#terminate(signal);
       return undefined;
     }
     if (!this.#isAdmitted) await this.#admit(pod);
     const deadline = this.#deadline(pod);
-    if (deadline !== undefined && deadline <= 0 && this.#verdict === undefined) {
-      this.#verdict = {
+    if (deadline !== undefined && deadline <= 0 && this.#failure === undefined) {
+      this.#failure = {
         reason: "DeadlineExceeded",
         message: "Pod was active on the node longer than the specified deadline",
       };
-      this.#podContext.event("Normal", "DeadlineExceeded", this.#verdict.message);
+      this.#podContext.event("Normal", "DeadlineExceeded", this.#failure.message);
     }
     const phase = pod.status.phase;
-    if (this.#verdict || phase === "Succeeded" || phase === "Failed") {
-      await this.#stopEverything(pod, signal, this.#verdict?.graceSeconds);
+    if (this.#failure || phase === "Succeeded" || phase === "Failed") {
+      await this.#stopEverything(pod, signal, this.#failure?.graceSeconds);
       this.#context.allocations.free(this.#podContext.identity.uid);
-      await this.#look(signal);
+      await this.#observe(signal);
       await this.#directory.release();
       return undefined;
     }
@@ -279,19 +279,19 @@ export class PodWorker {
     this.#backingOff = plan.backingOff;
     this.#reportBackOff(pod, plan);
     this.#publish(signal);
-    let againMs = soonest(plan.againMs, deadline);
+    let retryMs = soonest(plan.retryMs, deadline);
     for (const { id, name, message, replace, graceSeconds } of plan.kill) {
       const spec = containerSpec(pod, name);
       if (replace) this.#podContext.replace(id);
       this.#podContext.event("Normal", "Killing", message, name);
       this.#killed = id;
-      this.#endsByMs = this.#inMs(graceSeconds);
+      this.#graceDeadlineMs = this.#deadlineAfter(graceSeconds);
       await stopContainer(this.#podContext, pod, spec, id, graceSeconds);
     }
     if (plan.finished) {
       await this.#stopEverything(pod, signal);
       this.#context.allocations.free(this.#podContext.identity.uid);
-      await this.#look(signal);
+      await this.#observe(signal);
       await this.#directory.release();
       return undefined;
     }
@@ -304,10 +304,10 @@ export class PodWorker {
     // Remove old sandboxes before creating another, so that repeated failures do not accumulate sandboxes and IPs.
     for (const id of plan.removeSandboxes) await this.#context.runtime.removePodSandbox(id);
     const current = runningSandbox(this.#podContext.observation());
-    const unwired = current !== undefined && !this.#sandboxes.isWired(current.id);
-    if (plan.createSandbox !== undefined || plan.start.length > 0 || unwired) {
+    const isDetached = current !== undefined && !this.#sandboxes.isAttached(current.id);
+    if (plan.createSandbox !== undefined || plan.start.length > 0 || isDetached) {
       const later = await this.#start(pod, plan, signal);
-      againMs = soonest(againMs, later);
+      retryMs = soonest(retryMs, later);
     }
     if (runningSandbox(this.#podContext.observation()) !== undefined)
       this.#refreshMs = await this.#directory.refresh(pod, this.#podContext.podIp(pod) ?? "");
@@ -317,24 +317,24 @@ export class PodWorker {
       this.#resizes.forget(id);
       this.#podContext.forget(id);
     }
-    againMs = soonest(againMs, await this.#resizes.apply(pod, plan.resize));
+    retryMs = soonest(retryMs, await this.#resizes.apply(pod, plan.resize));
     const steps = [plan.kill, plan.start, plan.discard, plan.removeContainers, plan.removeSandboxes];
-    await this.#look(signal, plan.createSandbox !== undefined || steps.some(({ length }) => length > 0));
-    return againMs;
+    await this.#observe(signal, plan.createSandbox !== undefined || steps.some(({ length }) => length > 0));
+    return retryMs;
   }
 
   async #admit(pod: Observed<Pod>): Promise<void> {
     const { admission, devices } = this.#context;
-    const waits = (error: unknown) => {
+    const reportWaiting = (error: unknown) => {
       this.#podContext.event("Warning", "WaitingForDevices", describeError(error));
       throw error;
     };
     // Outside the admission queue, so that a slow plugin delays only its own pods.
-    const refusal = (await admission.ask(pod)) ?? (await devices.admit(pod).catch(waits));
+    const rejection = (await admission.admit(pod)) ?? (await devices.admit(pod).catch(reportWaiting));
     this.#isAdmitted = true;
-    if (refusal === undefined) return;
-    const { reason, message } = refusal;
-    this.#verdict = { reason, message: `Pod was rejected: ${message}`, isRefusal: true };
+    if (rejection === undefined) return;
+    const { reason, message } = rejection;
+    this.#failure = { reason, message: `Pod was rejected: ${message}`, isRejection: true };
     this.#podContext.event("Warning", reason, message);
   }
 
@@ -347,7 +347,7 @@ export class PodWorker {
   }
 
   /** Lists the containers if they changed, reads termination messages, updates the probes and publishes the status. */
-  async #look(signal: AbortSignal, changed = true): Promise<void> {
+  async #observe(signal: AbortSignal, changed = true): Promise<void> {
     if (changed) await this.#relist();
     const pod = this.pod;
     if (pod === undefined) return;
@@ -364,7 +364,7 @@ export class PodWorker {
           return latest?.state === "running" && latest.sandboxId === sandbox.id ? [{ spec, container: latest }] : [];
         })
       : [];
-    for (const { spec } of running) this.#starts.waitsNoMore(spec.name);
+    for (const { spec } of running) this.#starts.clearWaiting(spec.name);
     this.#prober.sync(running, this.#podContext.podIp(pod) ?? "");
     this.#publish(signal);
   }
@@ -381,24 +381,24 @@ export class PodWorker {
 
   /** Decides which resources the pod's containers are allocated. */
   #grant(pod: Observed<Pod>, observed: PodObservation): Grant {
-    const given = (name: string) => {
+    const applied = (name: string) => {
       const [latest] = instancesOf(observed, name);
-      return latest && this.#resizes.given(latest);
+      return latest && this.#resizes.applied(latest);
     };
     const { allocatable, allocations } = this.#context;
     const { uid } = this.#podContext.identity;
-    return grantResources(pod, given, { allocatable, own: allocations.of(uid), others: allocations.besides(uid) });
+    return grantResources(pod, applied, { allocatable, own: allocations.of(uid), others: allocations.besides(uid) });
   }
 
   /**
    * Records the pod's allocation. If its resize is deferred, also registers to be woken when resources are released.
    */
-  #take({ pod, pending }: Grant): Observed<Pod> {
+  #allocate({ pod, pending }: Grant): Observed<Pod> {
     const { allocations } = this.#context;
     const { uid } = this.#podContext.identity;
     if (pending?.reason === "Deferred")
       allocations.wait(uid, { priority: pod.spec.priority ?? 0, wake: () => this.trigger() });
-    else allocations.waitsNoMore(uid);
+    else allocations.cancelWait(uid);
     allocations.hold(uid, podAllocation(pod.spec));
     return pod;
   }
@@ -407,10 +407,10 @@ export class PodWorker {
     const nowMs = this.#context.clock.now();
     const observed = this.#podContext.observation();
     return planPod({
-      pod: this.#take(this.#grant(pod, observed)),
+      pod: this.#allocate(this.#grant(pod, observed)),
       observed,
       probes: (container) => this.#probeState(container),
-      given: (container) => this.#resizes.given(container),
+      applied: (container) => this.#resizes.applied(container),
       backOffMs: (name, finishedAtMs) => this.#backOff.waitMs(name, finishedAtMs, nowMs),
       nowMs,
     });
@@ -421,7 +421,7 @@ export class PodWorker {
     for (const container of plan.backingOff) {
       const where = `${container} in pod ${name}_${namespace}(${uid})`;
       this.#podContext.event("Warning", "BackOff", `Back-off restarting failed container ${where}`, container);
-      this.#starts.waitsNoMore(container);
+      this.#starts.clearWaiting(container);
     }
     if (pod.spec.containers.length === 0) this.#podContext.log.warn("a pod has no containers");
   }
@@ -436,16 +436,16 @@ export class PodWorker {
       pod: grant.pod,
       observed,
       probes: (container) => this.#probeState(container),
-      given: (container) => this.#resizes.given(container),
-      resize: { pending: grant.pending, refusal: this.#resizes.refusal },
+      applied: (container) => this.#resizes.applied(container),
+      resize: { pending: grant.pending, errorMessage: this.#resizes.errorMessage },
       nowMs: this.#context.clock.now(),
       waiting: (name) => this.#starts.waiting(name),
       crashLoopMs: (name) => (this.#backingOff.includes(name) ? this.#backOff.delayMs(name) : undefined),
       terminationMessage: (id) => this.#messages.of(id),
       podIp,
       nodeIp: this.#context.nodeIp,
-      ending: pod.metadata.deletionTimestamp !== undefined || this.#verdict !== undefined,
-      ...(this.#verdict ? { verdict: this.#verdict } : {}),
+      isTerminating: pod.metadata.deletionTimestamp !== undefined || this.#failure !== undefined,
+      ...(this.#failure ? { failure: this.#failure } : {}),
     });
   }
 
@@ -463,17 +463,17 @@ export class PodWorker {
     let podIp = this.#podContext.podIp(pod);
     let ready: Promise<void> = Promise.resolve();
     if (plan.createSandbox !== undefined) {
-      this.#directory.renew();
-      const made = await this.#sandboxes.make(pod, plan.createSandbox);
-      sandboxId = made.id;
-      podIp = made.podIp;
-      ready = made.ready;
+      this.#directory.reset();
+      const created = await this.#sandboxes.create(pod, plan.createSandbox);
+      sandboxId = created.id;
+      podIp = created.podIp;
+      ready = created.ready;
       // It is awaited below. An earlier failure must not become an unhandled rejection.
       ready.catch(() => undefined);
-    } else if (found !== undefined && !this.#sandboxes.isWired(found.id)) {
+    } else if (found !== undefined && !this.#sandboxes.isAttached(found.id)) {
       // An earlier kubelet started this sandbox. It may have exited before attaching it, or the veth or bridge may have
       // been removed since.
-      ready = this.#sandboxes.wire(found.id, found.pid ?? 0, found.podAddress);
+      ready = this.#sandboxes.attach(found.id, found.pid ?? 0, found.podAddress);
       ready.catch(() => undefined);
     }
     if (sandboxId === undefined) return undefined;
@@ -487,13 +487,13 @@ export class PodWorker {
       if (plan.createSandbox !== undefined) await runtime.stopPodSandbox(inSandbox).catch(() => undefined);
       throw error;
     });
-    let againMs: number | undefined;
+    let retryMs: number | undefined;
     for (const outcome of outcomes) {
       if (outcome === undefined) continue;
-      if ("againMs" in outcome) againMs = soonest(againMs, outcome.againMs);
+      if ("retryMs" in outcome) retryMs = soonest(retryMs, outcome.retryMs);
       else if (!signal.aborted && !this.#podContext.starting.aborted) await this.#starts.start(pod, outcome, address);
     }
-    return againMs;
+    return retryMs;
   }
 
   // Termination
@@ -504,8 +504,8 @@ export class PodWorker {
     signal: AbortSignal,
     graceSeconds?: number | bigint,
   ): Promise<void> {
-    this.#endingBegun = true;
-    this.#endsByMs = this.#inMs(graceSeconds);
+    this.#isStopping = true;
+    this.#graceDeadlineMs = this.#deadlineAfter(graceSeconds);
     this.#reportWhileTerminating = () => this.#publish(signal);
     const sandboxes = this.#podContext.observation().sandboxes.filter(({ state }) => state !== "exited");
     await stopContainers(this.#podContext, pod, graceSeconds);
@@ -521,11 +521,11 @@ export class PodWorker {
     await this.#relist();
   }
 
-  async #end(signal: AbortSignal): Promise<void> {
+  async #terminate(signal: AbortSignal): Promise<void> {
     const { runtime, addresses, puller } = this.#context;
     const { uid } = this.#podContext.identity;
     const pod = this.pod;
-    this.#podContext.giveUpStarting();
+    this.#podContext.cancelStart();
     // Containers that were created since the last successful list must be stopped too.
     await this.#relist();
     const address = pod && !pod.spec.hostNetwork ? this.#podContext.podIp(pod) : undefined;
@@ -534,11 +534,11 @@ export class PodWorker {
     if (address !== undefined && this.#podContext.observation().containers.some(({ state }) => state === "running"))
       await withdraw(this.#podContext, address, Number(graceOf() ?? 30), signal);
     if (signal.aborted) return;
-    const hurried = this.#gone && pod !== undefined ? forcedGraceSeconds : graceOf();
-    await this.#stopEverything(pod, signal, hurried);
+    const graceSeconds = this.#gone && pod !== undefined ? forcedGraceSeconds : graceOf();
+    await this.#stopEverything(pod, signal, graceSeconds);
     const { sandboxes, containers } = this.#podContext.observation();
     if (pod !== undefined && !this.#gone) {
-      await this.#look(signal, false);
+      await this.#observe(signal, false);
       // Release the volumes before deleting the object, because a replacement pod expects them to be free.
       await this.#directory.release();
       await this.#podContext.writer?.flushed();

@@ -84,7 +84,7 @@ export class PodContext {
   /** Undefined for an orphan, which has no pod object. */
   readonly writer: PodStatusReporter | undefined;
   /** Rejects when the pod begins to terminate. Steps of a start race against it. */
-  readonly givenUp: Promise<never>;
+  readonly cancelled: Promise<never>;
   /** The IDs of the instances that were killed in order to be restarted. */
   readonly #replaced = new Set<string>();
   readonly #finalExits = new FinalExits();
@@ -107,10 +107,10 @@ export class PodContext {
     for (const { state, lastState } of pod?.status.containerStatuses ?? [])
       if (state?.waiting && lastState?.terminated?.containerID)
         this.#replaced.add(lastState.terminated.containerID.replace("docker://", ""));
-    this.givenUp = new Promise<never>((_, reject) => {
+    this.cancelled = new Promise<never>((_, reject) => {
       this.starting.addEventListener("abort", () => reject(new Error("the pod is terminating")), { once: true });
     });
-    this.givenUp.catch(() => undefined);
+    this.cancelled.catch(() => undefined);
   }
 
   /** The latest known state of the pod. */
@@ -123,13 +123,13 @@ export class PodContext {
     return this.#starting.signal;
   }
 
-  giveUpStarting(): void {
+  cancelStart(): void {
     this.#starting.abort();
   }
 
   /** Runs one step of the pod's start through the node's start queue. */
   queueStart<T>(step: () => Promise<T>): Promise<T> {
-    return this.context.startQueue.take(this.#ticket, step);
+    return this.context.startQueue.run(this.#ticket, step);
   }
 
   /** The pod's directory. */

@@ -41,7 +41,12 @@ const elsewhere = (path: string, ...sources: string[]): Handling => ({
   sources,
   whole: false,
 });
-const wholly = (path: string, ...sources: string[]): Handling => ({ kind: "elsewhere", path, sources, whole: true });
+const elsewhereAsValue = (path: string, ...sources: string[]): Handling => ({
+  kind: "elsewhere",
+  path,
+  sources,
+  whole: true,
+});
 
 /** Leaves below `path`, each with a value that differs from the one in `initial`. */
 function each(path: string, initial: Json, values: Settings, base: Settings = {}): Handling[] {
@@ -278,7 +283,7 @@ const volumes: Handling[] = [
   ...each("volumes.nfs", { server: "s", path: "/" }, { server: "t", path: "/p", readOnly: true }, mounted),
   elsewhere("volumes.csi", "node/csi"),
   elsewhere("volumes.persistentVolumeClaim", "node/volumes/pod_storage.ts"),
-  wholly("volumes.ephemeral.volumeClaimTemplate", "control/storage"),
+  elsewhereAsValue("volumes.ephemeral.volumeClaimTemplate", "control/storage"),
   ...unsupportedVolumes.map((name) =>
     stops(`volumes.${name}`, {}, new RegExp(`type ${name} are not supported`), mounted),
   ),
@@ -340,7 +345,7 @@ const pod: Handling[] = [
   ...`affinity nodeName nodeSelector preemptionPolicy priority schedulerName tolerations topologySpreadConstraints`
     .split(" ")
     .map((path) => elsewhere(path, ...scheduling, "api/admission")),
-  wholly("schedulingGates", "control/scheduler"),
+  elsewhereAsValue("schedulingGates", "control/scheduler"),
 ];
 
 const notForEphemeral = `lifecycle livenessProbe readinessProbe startupProbe ports resizePolicy resources restartPolicy
@@ -352,5 +357,7 @@ export const fieldTable: readonly Handling[] = [
   ...["containers", "initContainers"].flatMap((path) => [...container(path), ...longLivedContainer(path)]),
   ...container("ephemeralContainers"),
   implemented("ephemeralContainers.targetContainerName", "other"),
-  ...notForEphemeral.map((name) => wholly(`ephemeralContainers.${name}`, "kinds/core/pod/container_validation.ts")),
+  ...notForEphemeral.map((name) =>
+    elsewhereAsValue(`ephemeralContainers.${name}`, "kinds/core/pod/container_validation.ts"),
+  ),
 ];

@@ -133,6 +133,6 @@ test.each([
     /no resource request for huge pages/,
   ],
   ["a RuntimeClass that does not exist", { runtimeClassName: "gone" }, /RuntimeClass "gone" not found/],
-] satisfies [string, Settings, RegExp][])("a pod that asks for %s does not start", async (_, settings, reason) => {
+] satisfies [string, Settings, RegExp][])("a pod that requests %s does not start", async (_, settings, reason) => {
   expect(await run("", settings)).toMatchObject({ started: false, warnings: expect.stringMatching(reason) });
 });

@@ -18,7 +18,7 @@ export interface PodRun {
 
 const limits = { lowestOomScore: -1000, missingCapabilities: [], hasIpv6: true };
 
-async function createFixtures({ client, clock, files, engine }: NodeInTest): Promise<void> {
+async function createFixtures({ client, clock, files, docker }: NodeInTest): Promise<void> {
   const creations = ["a", "b"].flatMap((name) => {
     const metadata = { namespace: "default", name };
     return [
@@ -33,10 +33,10 @@ async function createFixtures({ client, clock, files, engine }: NodeInTest): Pro
   const runtimeClass = client.create(runtimeClassKind, { metadata: { name: "sandboxed" }, handler: "runsc" });
   await clock.complete(Promise.all([...creations, runtimeClass, client.create(serviceKind, service)]), 1000);
   await files.makeDirectory("/srv/a", 0o755);
-  engine.addImage("pulled", true);
-  engine.addRegistryImage("pulled");
-  engine.handlers = [...engine.handlers, { name: "runsc", recursiveReadOnly: false }];
-  engine.accounts = { passwd: "root:x:0:0::/:/bin/sh\n", group: "root:x:0:\nwheel:x:10:root\n" };
+  docker.addImage("pulled", true);
+  docker.addRegistryImage("pulled");
+  docker.handlers = [...docker.handlers, { name: "runsc", recursiveReadOnly: false }];
+  docker.accounts = { passwd: "root:x:0:0::/:/bin/sh\n", group: "root:x:0:\nwheel:x:10:root\n" };
 }
 
 /** The Docker request bodies for the configs. Labels are omitted, because they have no effect. */
@@ -51,7 +51,7 @@ function dockerRequests(sandbox: SandboxConfig | undefined, containers: readonly
 /** The container "x" exits with code 3 after 4 seconds, and the pod is deleted after 6. */
 export async function runPod(spec: PodSpec): Promise<PodRun> {
   const node = new NodeInTest();
-  const { clock, engine } = node;
+  const { clock, docker } = node;
   const trace: unknown[] = [];
   const record = <T extends object>(target: T, ...methods: (keyof T & string)[]) => {
     for (const method of methods) {
@@ -63,8 +63,8 @@ export async function runPod(spec: PodSpec): Promise<PodRun> {
       });
     }
   };
-  const runtime = engine.forCluster("cluster");
-  engine.forCluster = () => runtime;
+  const runtime = docker.forCluster("cluster");
+  docker.forCluster = () => runtime;
   record(runtime, "startContainer", "stopContainer", "exec", "pullImage", "logs");
   record(node.files, "writeFile", "writeDirectory", "makeDirectory", "mountMemory", "mountNetwork", "mountInside");
   record(node.dialer, "connect", "callGrpc");
@@ -79,14 +79,14 @@ export async function runPod(spec: PodSpec): Promise<PodRun> {
   let started = false;
   for (let second = 1; second <= 6; second++) {
     await clock.advance(1000);
-    for (const { id, config, startedAtMs } of engine.containers.values()) {
+    for (const { id, config, startedAtMs } of docker.containers.values()) {
       containers.set(id, config);
       started ||= config.name === "x" && startedAtMs !== undefined;
-      if (second === 4 && config.name === "x") engine.kill(id, 3);
+      if (second === 4 && config.name === "x") docker.kill(id, 3);
     }
     trace.push([node.pod("p")?.status.phase, node.isReady("p")]);
   }
-  const [sandbox] = engine.sandboxes.values();
+  const [sandbox] = docker.sandboxes.values();
   trace.push(dockerRequests(sandbox?.config, [...containers.values()]));
   const warnings = node.events("p").filter((event) => event.startsWith("Warning"));
   await node.deletePod("p");

@@ -5,8 +5,8 @@ import { SimDocker } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { runHandler, runProbe, withVariables } from "./handlers.ts";
 
-test("a probe by HTTP follows redirects of its host, and is content with one that leads elsewhere", async () => {
-  const answers: Readonly<Record<string, number | string>> = {
+test("an HTTP probe follows redirects on the same host, and passes with a warning on a redirect to another host", async () => {
+  const responses: Readonly<Record<string, number | string>> = {
     "/moved": "/ready",
     "/ready": 200,
     "/broken": "http://192.0.2.7:8080/down",
@@ -16,10 +16,10 @@ test("a probe by HTTP follows redirects of its host, and is content with one tha
   };
   const http = {
     fetch: async (url: string) => {
-      const answer = answers[new URL(url).pathname] ?? 404;
-      return typeof answer === "number"
-        ? new Response("", { status: answer })
-        : new Response("", { status: 302, headers: { location: answer } });
+      const response = responses[new URL(url).pathname] ?? 404;
+      return typeof response === "number"
+        ? new Response("", { status: response })
+        : new Response("", { status: 302, headers: { location: response } });
     },
   };
   const clock = new VirtualClock();
@@ -33,7 +33,7 @@ test("a probe by HTTP follows redirects of its host, and is content with one tha
   expect((await probe("/round")).message).toContain("stopped after 10 redirects");
 });
 
-test("a probe's command has the container's variables filled in", () => {
+test("the container's variables are expanded in a probe's command", () => {
   const container = { name: "main", image: "x", env: [{ name: "PORT", value: "80" }] };
   const { exec } = withVariables({ exec: { command: ["check", "$(PORT)", "$$(hostname)", "$(date)"] } }, container);
   expect(exec?.command).toEqual(["check", "80", "$(hostname)", "$(date)"]);

@@ -60,7 +60,7 @@ export function portOf(container: AnyContainer, port: number | string): number {
 export function withVariables(probe: AnyProbe, { env = [] }: AnyContainer): AnyProbe {
   if (probe.exec?.command === undefined) return probe;
   const variables = new Map(env.map(({ name, value = "" }) => [name, value]));
-  return { ...probe, exec: { command: probe.exec.command.map((word) => expand(word, variables)) } };
+  return { ...probe, exec: { command: probe.exec.command.map((argument) => expand(argument, variables)) } };
 }
 
 /** Replication can pause a container every 10 s, so a slow probe may never fit between two pauses. */
@@ -135,35 +135,35 @@ async function tryHttp(
   const url = `${scheme}://${host}:${portOf(target.container, action.port)}${path.startsWith("/") ? "" : "/"}${path}`;
   const headers = new Headers({ "user-agent": "kube-probe/1.37", accept: "*/*", connection: "close" });
   for (const { name, value } of action.httpHeaders ?? []) headers.set(name, value);
-  const limit = abortAfter(clock, timeoutMs);
+  const timeout = abortAfter(clock, timeoutMs);
   try {
-    let asked = new URL(url);
+    let current = new URL(url);
     for (let redirects = 0; redirects < maxRedirects; redirects++) {
-      const response = await http.fetch(redirects === 0 ? url : asked.href, {
+      const response = await http.fetch(redirects === 0 ? url : current.href, {
         headers,
         redirect: "manual",
-        signal: limit.signal,
-        ...(asked.protocol === "https:" ? { tls: { insecureSkipVerify: true } } : {}),
+        signal: timeout.signal,
+        ...(current.protocol === "https:" ? { tls: { insecureSkipVerify: true } } : {}),
       });
       await response.body?.cancel();
       const { status } = response;
       if (status < 200 || status >= 400) return { ok: false, message: `HTTP probe failed with statuscode: ${status}` };
       if (status < 300) return { ok: true, message: "" };
       const location = response.headers.get("location");
-      const next = location === null || status === 304 ? undefined : new URL(location, asked);
+      const next = location === null || status === 304 ? undefined : new URL(location, current);
       // Do not follow a redirect to another host, whose response would not reflect this container's health.
-      if (next?.hostname !== asked.hostname)
+      if (next?.hostname !== current.hostname)
         return { ok: true, message: "Probe terminated redirects", isWarning: true };
-      asked = next;
+      current = next;
     }
-    return { ok: false, message: `Get "${asked.href}": stopped after ${maxRedirects} redirects` };
+    return { ok: false, message: `Get "${current.href}": stopped after ${maxRedirects} redirects` };
   } catch (error) {
-    const why = limit.signal.aborted
+    const why = timeout.signal.aborted
       ? "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
       : connectionFailure(error, host, portOf(target.container, action.port));
     return { ok: false, message: `Get "${url}": ${why}` };
   } finally {
-    limit.cancel();
+    timeout.cancel();
   }
 }
 
@@ -180,18 +180,18 @@ async function tryTcp(
   port: number,
   timeoutMs: number,
 ): Promise<ProbeResult> {
-  const limit = abortAfter(clock, timeoutMs);
+  const timeout = abortAfter(clock, timeoutMs);
   try {
-    const connection = await dialer.connect(host, port, limit.signal);
+    const connection = await dialer.connect(host, port, timeout.signal);
     connection.close();
     return { ok: true, message: "" };
   } catch (error) {
     return {
       ok: false,
-      message: limit.signal.aborted ? `dial tcp ${host}:${port}: i/o timeout` : describeError(error),
+      message: timeout.signal.aborted ? `dial tcp ${host}:${port}: i/o timeout` : describeError(error),
     };
   } finally {
-    limit.cancel();
+    timeout.cancel();
   }
 }
 
@@ -204,24 +204,24 @@ async function tryGrpc(
   host: string,
   timeoutMs: number,
 ): Promise<ProbeResult> {
-  const limit = abortAfter(clock, timeoutMs);
+  const timeout = abortAfter(clock, timeoutMs);
   const failed = (message: string): ProbeResult => ({ ok: false, message });
   try {
-    const answer = await dialer.callGrpc(host, port, healthMethod, healthRequest(service), limit.signal);
-    if (answer.code === unimplemented)
+    const response = await dialer.callGrpc(host, port, healthMethod, healthRequest(service), timeout.signal);
+    if (response.code === unimplemented)
       return failed(
-        `error: this server does not implement the grpc health protocol (grpc.health.v1.Health): ${answer.message}`,
+        `error: this server does not implement the grpc health protocol (grpc.health.v1.Health): ${response.message}`,
       );
-    if (answer.code !== 0) return failed(`error: health rpc probe failed: ${answer.message}`);
-    const status = healthStatus(answer.body);
+    if (response.code !== 0) return failed(`error: health rpc probe failed: ${response.message}`);
+    const status = healthStatus(response.body);
     return status === "SERVING" ? { ok: true, message: "" } : failed(`service unhealthy (responded with "${status}")`);
   } catch (error) {
     return failed(
-      limit.signal.aborted
+      timeout.signal.aborted
         ? `timeout: health rpc did not complete within ${timeoutMs / 1000}s`
         : `error: failed to connect service at "${host}:${port}": ${describeError(error)}`,
     );
   } finally {
-    limit.cancel();
+    timeout.cancel();
   }
 }

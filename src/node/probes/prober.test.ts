@@ -17,7 +17,7 @@ test("a frozen container is not ready, and can fail its liveness probe only afte
         dialer: new SimDialer(() => responds),
       },
       lastFrozenMs: () => thawsAtMs && Math.min(thawsAtMs, clock.monotonicMs()),
-      tried() {},
+      attempted() {},
       changed() {},
       warning() {},
       unhealthy() {},

@@ -19,7 +19,7 @@ export interface ProberOptions {
   /** The last monotonic time at which the pod was frozen; the current time while it is. */
   lastFrozenMs?(): number | undefined;
   /** Called after every probe attempt. */
-  tried(container: string, probe: string, passed: boolean): void;
+  attempted(container: string, probe: string, passed: boolean): void;
   /** Called when a container's probe state has changed. */
   changed(): void;
   /** Called when an attempt passed with a warning: "Readiness probe warning: ...". */
@@ -49,8 +49,8 @@ export class Prober {
     this.#options = options;
   }
 
-  state(container: ObservedContainer, written: AnyContainer): ProbeState {
-    const spec = withImageProbes(written, container);
+  state(container: ObservedContainer, declared: AnyContainer): ProbeState {
+    const spec = withImageProbes(declared, container);
     if (!spec.startupProbe && !spec.readinessProbe && !spec.livenessProbe) return unprobed;
     const probed = this.#probed.get(container.id);
     // This kubelet has not probed the container yet, so the result in the pod's status still applies.
@@ -70,9 +70,9 @@ export class Prober {
       probed.stop.abort();
       this.#probed.delete(id);
     }
-    for (const { spec: written, container } of running) {
+    for (const { spec: declared, container } of running) {
       if (this.#probed.has(container.id)) continue;
-      const spec = withImageProbes(written, container);
+      const spec = withImageProbes(declared, container);
       if (!spec.startupProbe && !spec.readinessProbe && !spec.livenessProbe) continue;
       const known = this.#options.lastKnown(container.id);
       const probed: Probed = {
@@ -98,7 +98,7 @@ export class Prober {
       await this.#loop("startup", startupProbe, target, startedAtMs, signal, (passed) => {
         if (passed) probed.started = true;
         else probed.failed = "startup";
-        return "end";
+        return "stop";
       });
       if (!probed.started) return;
     }
@@ -106,12 +106,12 @@ export class Prober {
       readinessProbe &&
         this.#loop("readiness", readinessProbe, target, startedAtMs, signal, (passed) => {
           probed.ready = passed;
-          return "go on";
+          return "continue";
         }),
       livenessProbe &&
         this.#loop("liveness", livenessProbe, target, startedAtMs, signal, (passed) => {
           if (!passed) probed.failed = "liveness";
-          return passed ? "go on" : "end";
+          return passed ? "continue" : "stop";
         }),
     ]);
   }
@@ -125,7 +125,7 @@ export class Prober {
     target: ProbeTarget,
     startedAtMs: number,
     signal: AbortSignal,
-    verdict: (passed: boolean) => "go on" | "end",
+    onThreshold: (passed: boolean) => "continue" | "stop",
   ): Promise<void> {
     const { effects, unhealthy, warning, changed } = this.#options;
     const title = name === "startup" ? "Startup" : name === "readiness" ? "Readiness" : "Liveness";
@@ -134,7 +134,7 @@ export class Prober {
     if (delayMs > 0) await sleep(clock, delayMs, signal);
     const handler = withVariables(probe, target.container);
     let last: boolean | undefined;
-    let inRow = 0;
+    let consecutive = 0;
     while (!signal.aborted) {
       const beganMs = clock.monotonicMs();
       const wasFrozen = () => (this.#options.lastFrozenMs?.() ?? Number.NEGATIVE_INFINITY) >= beganMs;
@@ -147,16 +147,16 @@ export class Prober {
         await sleep(clock, (probe.periodSeconds ?? 10) * 1000, signal);
         continue;
       }
-      this.#options.tried(target.container.name, title, ok);
-      inRow = ok === last ? inRow + 1 : 1;
+      this.#options.attempted(target.container.name, title, ok);
+      consecutive = ok === last ? consecutive + 1 : 1;
       last = ok;
       if (!ok) unhealthy(target.container.name, `${title} probe failed: ${message}`);
       else if (isWarning) warning(target.container.name, `${title} probe warning: ${message}`);
       const threshold = ok ? (probe.successThreshold ?? 1) : (probe.failureThreshold ?? 3);
-      if (inRow === threshold) {
-        const next = verdict(ok);
+      if (consecutive === threshold) {
+        const next = onThreshold(ok);
         changed();
-        if (next === "end") return;
+        if (next === "stop") return;
       }
       await sleep(clock, (probe.periodSeconds ?? 10) * 1000, signal);
     }

@@ -17,8 +17,8 @@ import type { PodStatusReporter } from "../pod/status_writer.ts";
 /** A mirror pod's annotation that holds the UID of its static pod. */
 export const mirrorAnnotation = "kubernetes.io/config.mirror";
 
-const firstPauseMs = 250;
-const longestPauseMs = 10_000;
+const firstDelayMs = 250;
+const maxDelayMs = 10_000;
 
 export function mirroredUid({ metadata }: Observed<Pod>): string | undefined {
   return metadata.annotations?.[mirrorAnnotation];
@@ -46,8 +46,8 @@ export class MirrorPod implements PodStatusReporter {
   #pod: Observed<Pod>;
   /** The last known mirror pod. It is cached because a node is not authorised to get a pod that does not exist. */
   #mirror: Observed<Pod> | undefined;
-  #isWanted = false;
-  #isOver = false;
+  #needsSync = false;
+  #isDeleted = false;
   #writing: Promise<void> | undefined;
   #signal: AbortSignal | undefined;
 
@@ -70,31 +70,31 @@ export class MirrorPod implements PodStatusReporter {
   write(status: () => PodStatus, signal: AbortSignal): void {
     this.#pod = { ...this.#pod, status: status() };
     this.#signal = signal;
-    this.#look();
+    this.#scheduleSync();
   }
 
   /** Records an informer update of the mirror pod. */
-  seen(mirror: Observed<Pod>): void {
+  mirrorUpdated(mirror: Observed<Pod>): void {
     const known = this.#mirror?.metadata;
     if (known && Number(known.resourceVersion) > Number(mirror.metadata.resourceVersion)) return;
     this.#mirror = mirror;
-    if (mirroredUid(mirror) !== this.#pod.metadata.uid || mirror.metadata.deletionTimestamp) this.#look();
+    if (mirroredUid(mirror) !== this.#pod.metadata.uid || mirror.metadata.deletionTimestamp) this.#scheduleSync();
   }
 
-  gone({ metadata }: Observed<Pod>): void {
+  mirrorDeleted({ metadata }: Observed<Pod>): void {
     if (this.#mirror?.metadata.uid !== metadata.uid) return;
     this.#mirror = undefined;
-    this.#look();
+    this.#scheduleSync();
   }
 
-  #look(): void {
+  #scheduleSync(): void {
     const signal = this.#signal;
-    if (signal === undefined || this.#isOver) return;
-    this.#isWanted = true;
+    if (signal === undefined || this.#isDeleted) return;
+    this.#needsSync = true;
     this.#writing ??= this.#run(signal).finally(() => {
       this.#writing = undefined;
       // A sync may have been requested after the loop ended.
-      if (this.#isWanted && !signal.aborted) this.#look();
+      if (this.#needsSync && !signal.aborted) this.#scheduleSync();
     });
   }
 
@@ -103,7 +103,7 @@ export class MirrorPod implements PodStatusReporter {
 
   /** If the deletion fails, the mirror pod is deleted later as an orphan. */
   async deletePod(): Promise<void> {
-    this.#isOver = true;
+    this.#isDeleted = true;
     await this.#writing;
     try {
       const mirror = this.#mirror;
@@ -115,12 +115,12 @@ export class MirrorPod implements PodStatusReporter {
   }
 
   async #run(signal: AbortSignal): Promise<void> {
-    let pauseMs = firstPauseMs;
+    let delayMs = firstDelayMs;
     let isFailing = false;
-    while (this.#isWanted && !signal.aborted && !this.#isOver) {
-      this.#isWanted = false;
+    while (this.#needsSync && !signal.aborted && !this.#isDeleted) {
+      this.#needsSync = false;
       try {
-        const mirror = await this.#made();
+        const mirror = await this.#ensureMirror();
         const status = statusPatch(mirror.status, this.#pod.status);
         if (status !== undefined) {
           const { namespace, name, uid } = mirror.metadata;
@@ -135,7 +135,7 @@ export class MirrorPod implements PodStatusReporter {
             },
           );
         }
-        pauseMs = firstPauseMs;
+        delayMs = firstDelayMs;
         isFailing = false;
       } catch (error) {
         const { clock, log } = this.#options;
@@ -144,15 +144,15 @@ export class MirrorPod implements PodStatusReporter {
         const level = isFailing ? "debug" : "warn";
         log[level]("cannot sync a static pod's mirror pod; retrying", { error: describeError(error) });
         isFailing = true;
-        this.#isWanted = true;
-        await sleep(clock, pauseMs, signal);
-        pauseMs = nextBackoffMs(pauseMs, longestPauseMs);
+        this.#needsSync = true;
+        await sleep(clock, delayMs, signal);
+        delayMs = nextBackoffMs(delayMs, maxDelayMs);
       }
     }
   }
 
   /** Returns the mirror pod. It is re-created if it is missing, is being deleted, or belongs to another static pod. */
-  async #made(): Promise<Observed<Pod>> {
+  async #ensureMirror(): Promise<Observed<Pod>> {
     const { client, nodeName } = this.#options;
     const { name, namespace, labels, annotations, uid } = this.#pod.metadata;
     const found = this.#mirror;
@@ -169,8 +169,8 @@ export class MirrorPod implements PodStatusReporter {
       annotations: { ...annotations, [mirrorAnnotation]: uid },
       ownerReferences: [owner],
     };
-    const made = await client.create(podKind, { metadata, spec: editable(this.#pod).spec });
-    this.#mirror = made;
-    return made;
+    const created = await client.create(podKind, { metadata, spec: editable(this.#pod).spec });
+    this.#mirror = created;
+    return created;
   }
 }

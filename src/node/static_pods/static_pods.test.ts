@@ -20,7 +20,7 @@ async function started(files: Readonly<Record<string, string>>): Promise<void> {
   await node.until(() => node.nodeReady(), "a ready node");
 }
 
-test("a pod of a file runs, and a mirror shows it, which deletes nothing when it is deleted", async () => {
+test("a static pod runs and has a mirror pod, whose deletion does not affect it", async () => {
   await started({ "web.yaml": manifest("web") });
   await node.until(() => node.isReady("web-boat"), "a mirror pod that is ready");
   const mirror = node.pod("web-boat");
@@ -48,7 +48,7 @@ test("a pod of a file runs, and a mirror shows it, which deletes nothing when it
   expect(node.isReady("web-boat")).toBe(true);
 });
 
-test("files that change, come and go do so to their pods; what is wrong with one is told and ends nothing", async () => {
+test("pods follow their manifest files, and an invalid file is reported without stopping its pod", async () => {
   await started({ "web.yaml": manifest("web"), "broken.yaml": "kind: Pod\nspec: {containers: []}\n" });
   await node.until(() => node.isReady("web-boat"), "a mirror pod that is ready");
   await node.until(() => node.events("boat").some((event) => event.includes("/static/broken.yaml")), "an event");
@@ -66,11 +66,11 @@ test("files that change, come and go do so to their pods; what is wrong with one
 
   await node.files.removeTree("/static/more.yaml");
   await node.files.removeTree("/static/web.yaml");
-  await node.until(() => node.containers().length === 0, "the end of all", 120_000);
+  await node.until(() => node.containers().length === 0, "all pods to terminate", 120_000);
   await node.until(() => node.pod("web-boat") === undefined && node.pod("a-boat") === undefined, "no mirrors");
 });
 
-test("a file is read as people save it, and refused where it needs what only the API has", async () => {
+test("a manifest may have a BOM, CRLF or JSON, and is rejected if it is invalid or refers to API objects", async () => {
   node = new NodeInTest();
   const read = (text: string) => readManifest(text, "/static/x", "boat", 0);
   const { pods } = await read(`\uFEFF${manifest("web").replaceAll("\n", "\r\n")}`);

@@ -33,28 +33,28 @@ export interface StaticPodsOptions {
   /**
    * Starts a pod's worker. `done` resolves to true when the pod is cleaned up, or to false if the kubelet stops first.
    */
-  begin(
+  startWorker(
     pod: Observed<Pod>,
     reporter: PodStatusReporter,
-  ): { readonly over: Promise<boolean>; end(pod: Observed<Pod>): void };
+  ): { readonly done: Promise<boolean>; terminate(pod: Observed<Pod>): void };
 }
 
 interface Running {
   readonly pod: Observed<Pod>;
   readonly mirror: MirrorPod;
-  readonly end: () => void;
+  readonly terminate: () => void;
 }
 
 interface ReadFile {
   readonly text: string;
   /** False until two polls have read the same text, because the file may still be being written. */
-  readonly isRead: boolean;
+  readonly isParsed: boolean;
   /** The pods of the file's last valid version, so that a typo does not terminate a pod. */
   readonly pods: readonly Observed<Pod>[];
 }
 
-const lookMs = 2000;
-const longestFile = 2 ** 18;
+const pollIntervalMs = 2000;
+const maxFileBytes = 2 ** 18;
 
 const fullName = ({ metadata }: Observed<Pod>) => `${metadata.namespace}/${metadata.name}`;
 
@@ -67,7 +67,7 @@ export class StaticPods {
   readonly #mirrors = new Map<string, Observed<Pod>>();
   /** Manifest errors that have yet to be reported as events. */
   readonly #unreported: string[] = [];
-  #isKnown = false;
+  #hasSynced = false;
   #directoryProblem = "";
 
   constructor(options: StaticPodsOptions) {
@@ -75,8 +75,8 @@ export class StaticPods {
   }
 
   /** True once the directory has been read. From then on, leftover static pods and mirror pods may be removed. */
-  get isKnown(): boolean {
-    return this.#isKnown;
+  get hasSynced(): boolean {
+    return this.#hasSynced;
   }
 
   pods(): Observed<Pod>[] {
@@ -90,21 +90,21 @@ export class StaticPods {
   }
 
   /** Records an informer update of a mirror pod. */
-  seen(mirror: Observed<Pod>): void {
+  mirrorUpdated(mirror: Observed<Pod>): void {
     this.#mirrors.set(mirror.metadata.uid, mirror);
     this.#checkMirror(mirror);
   }
 
-  gone(mirror: Observed<Pod>): void {
+  mirrorDeleted(mirror: Observed<Pod>): void {
     this.#mirrors.delete(mirror.metadata.uid);
-    this.#running.get(fullName(mirror))?.mirror.gone(mirror);
+    this.#running.get(fullName(mirror))?.mirror.mirrorDeleted(mirror);
   }
 
   #checkMirror(mirror: Observed<Pod>): void {
-    if (!this.#isKnown) return;
+    if (!this.#hasSynced) return;
     const running = this.#running.get(fullName(mirror));
     if (running !== undefined) {
-      running.mirror.seen(mirror);
+      running.mirror.mirrorUpdated(mirror);
       return;
     }
     deleteMirror(this.#options.client, mirror).catch((error: unknown) =>
@@ -113,7 +113,7 @@ export class StaticPods {
   }
 
   /** Reads the directory once, and starts and terminates pods to match it. Does nothing if it is unreadable. */
-  async look(): Promise<void> {
+  async poll(): Promise<void> {
     const { directory } = this.#options;
     const before = this.#files;
     try {
@@ -129,19 +129,19 @@ export class StaticPods {
       this.#directoryProblem = problem;
       return;
     }
-    if (this.#isKnown && sameFiles(before, this.#files)) return;
-    this.#settle();
-    this.#isKnown = true;
+    if (this.#hasSynced && sameFiles(before, this.#files)) return;
+    this.#reconcile();
+    this.#hasSynced = true;
     for (const mirror of this.#mirrors.values()) this.#checkMirror(mirror);
   }
 
   /** Runs until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, directory } = this.#options;
-    while (!signal.aborted && (directory !== undefined || !this.#isKnown)) {
-      await this.look();
-      void this.#tell();
-      await sleep(clock, lookMs, signal);
+    while (!signal.aborted && (directory !== undefined || !this.#hasSynced)) {
+      await this.poll();
+      void this.#reportEvents();
+      await sleep(clock, pollIntervalMs, signal);
     }
   }
 
@@ -152,23 +152,23 @@ export class StaticPods {
       if (name.startsWith(".")) continue;
       const path = `${directory}/${name}`;
       if ((await files.kindOf(path)) !== "file") continue;
-      const bytes = await files.readFile(path, longestFile);
+      const bytes = await files.readFile(path, maxFileBytes);
       if (bytes === undefined) continue;
       const text = new TextDecoder().decode(bytes);
       const before = this.#files.get(path);
       const old = before?.pods ?? [];
-      if (before?.text === text && before.isRead) read.set(path, before);
-      else if (before?.text === text || !this.#isKnown) {
+      if (before?.text === text && before.isParsed) read.set(path, before);
+      else if (before?.text === text || !this.#hasSynced) {
         const { pods, problems } = await readManifest(text, path, nodeName, clock.now());
         for (const problem of problems) this.#reportInvalid(path, problem);
-        read.set(path, { text, isRead: true, pods: problems.length > 0 && old.length > 0 ? old : pods });
-      } else read.set(path, { text, isRead: false, pods: old });
+        read.set(path, { text, isParsed: true, pods: problems.length > 0 && old.length > 0 ? old : pods });
+      } else read.set(path, { text, isParsed: false, pods: old });
     }
     return read;
   }
 
   /** Starts and terminates pods to match the current files. */
-  #settle(): void {
+  #reconcile(): void {
     const wanted = new Map<string, Observed<Pod>>();
     const sources = new Map<string, string>();
     for (const [path, { pods }] of this.#files)
@@ -183,39 +183,40 @@ export class StaticPods {
         }
       }
     this.#wanted = wanted;
-    for (const [name, { pod, end }] of this.#running) if (wanted.get(name)?.metadata.uid !== pod.metadata.uid) end();
-    for (const pod of wanted.values()) this.#begin(pod);
+    for (const [name, { pod, terminate }] of this.#running)
+      if (wanted.get(name)?.metadata.uid !== pod.metadata.uid) terminate();
+    for (const pod of wanted.values()) this.#start(pod);
   }
 
-  #begin(pod: Observed<Pod>): void {
+  #start(pod: Observed<Pod>): void {
     const name = fullName(pod);
     if (this.#running.has(name)) return;
     const { clock } = this.#options;
-    const shown = [...this.#mirrors.values()].find((mirror) => fullName(mirror) === name);
-    const known = shown && mirroredUid(shown) === pod.metadata.uid ? shown : undefined;
+    const existing = [...this.#mirrors.values()].find((mirror) => fullName(mirror) === name);
+    const known = existing && mirroredUid(existing) === pod.metadata.uid ? existing : undefined;
     // After a kubelet restart, resume from the mirror pod's status so that probe results are preserved. A pod that a
     // node shutdown terminated starts from scratch.
     const isNew = known === undefined || known.status.reason === "Terminated";
-    const told = isNew ? pod : { ...pod, status: known.status };
-    const mirror = new MirrorPod(this.#options, told, shown);
-    const { over, end } = this.#options.begin(told, mirror);
-    let isEnding = false;
+    const initial = isNew ? pod : { ...pod, status: known.status };
+    const mirror = new MirrorPod(this.#options, initial, existing);
+    const { done, terminate } = this.#options.startWorker(initial, mirror);
+    let isTerminating = false;
     this.#running.set(name, {
       pod,
       mirror,
-      end: () => {
-        if (isEnding) return;
-        isEnding = true;
+      terminate: () => {
+        if (isTerminating) return;
+        isTerminating = true;
         const deletionTimestamp = rfc3339(clock.now());
         const deletionGracePeriodSeconds = pod.spec.terminationGracePeriodSeconds ?? 30;
-        end({ ...mirror.pod, metadata: { ...pod.metadata, deletionTimestamp, deletionGracePeriodSeconds } });
+        terminate({ ...mirror.pod, metadata: { ...pod.metadata, deletionTimestamp, deletionGracePeriodSeconds } });
       },
     });
-    void over.then((isOver) => {
-      if (!isOver) return;
+    void done.then((isCleanedUp) => {
+      if (!isCleanedUp) return;
       this.#running.delete(name);
       const next = this.#wanted.get(name);
-      if (next !== undefined) this.#begin(next);
+      if (next !== undefined) this.#start(next);
     });
   }
 
@@ -225,7 +226,7 @@ export class StaticPods {
   }
 
   /** Reports the manifest errors as Node events, once the Node exists. */
-  async #tell(): Promise<void> {
+  async #reportEvents(): Promise<void> {
     if (this.#unreported.length === 0) return;
     const { client, events, nodeName } = this.#options;
     const node = await client.get(nodeKind, { name: nodeName }).catch(() => undefined);

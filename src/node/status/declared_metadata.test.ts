@@ -20,7 +20,7 @@ test("only a server gets the control plane's label, and a value that it already 
   expect(declaredMetadata({ metadata: { labels: { [controlPlaneLabel]: "true" } } }, none, true).patch).toBeUndefined();
 });
 
-test("labels and taints come and go with their flags, and an administrator's stay", () => {
+test("labels and taints are added and removed with their flags, and an administrator's are preserved", () => {
   const flags = { labels: { disk: "ssd" }, taints: [own] };
   const node = applied(administered, flags, false);
   expect([node.metadata?.labels, node.spec?.taints]).toEqual([{ rack: "1", disk: "ssd" }, [foreign, own]]);
@@ -35,7 +35,7 @@ test("labels and taints come and go with their flags, and an administrator's sta
   expect(changesOnlyDeclaredTaints(changed, node)).toBe(true);
 });
 
-test("the labels and taints that go with their flags are reported", () => {
+test("the labels and taints that are removed with their flags are reported", () => {
   const flags = { labels: { disk: "ssd" }, taints: [own] };
   const node = applied(administered, flags, false);
   expect(declaredMetadata(node, flags, false).removed).toEqual({ labels: [], taints: [] });

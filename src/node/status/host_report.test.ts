@@ -6,7 +6,7 @@ import { FakeApi } from "../../sim/fake_api.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { runHostReport } from "./host_report.ts";
 
-test("a Node says where programs of its machine are reached, and writes only what is new", () =>
+test("the Node reports the host's reachable ports, and is updated only when they change", () =>
   simulate(1, async (sim) => {
     const { clock, log, signal } = sim;
     const api = new FakeApi(clock, sim.random.fork());
@@ -20,49 +20,49 @@ test("a Node says where programs of its machine are reached, and writes only wha
       at(5432, "127.0.0.1"),
       at(81, "10.0.0.1"),
     ];
-    let life = new AbortController();
+    let run = new AbortController();
     const start = () => {
-      life.abort();
-      life = new AbortController();
-      const machine = {
+      run.abort();
+      run = new AbortController();
+      const host = {
         listeningPorts: async () => ports,
         localNetworks: () => ["192.0.2.0/24"],
         localAddresses: () => ["192.0.2.7", "198.51.100.7"],
       };
-      const until = AbortSignal.any([signal, life.signal]);
-      runHostReport({ client, clock, log, nodeName: "a", nodeIp: "192.0.2.7", ...machine }, until);
+      const until = AbortSignal.any([signal, run.signal]);
+      runHostReport({ client, clock, log, nodeName: "a", nodeIp: "192.0.2.7", ...host }, until);
     };
     start();
     await clock.advance(5000);
     await client.create(nodeKind, { metadata: { name: "a" } });
     await clock.advance(2000);
-    const told = async () => hostReportOf(await client.get(nodeKind, { name: "a" }))?.ports;
-    expect(await told()).toEqual(["22/TCP", "53/UDP", "80/TCP"]);
+    const reportedPorts = async () => hostReportOf(await client.get(nodeKind, { name: "a" }))?.ports;
+    expect(await reportedPorts()).toEqual(["22/TCP", "53/UDP", "80/TCP"]);
     expect(hostReportOf(await client.get(nodeKind, { name: "a" }))?.otherAddresses).toEqual(["198.51.100.7"]);
     const writes = () => api.calls.filter((call) => call.startsWith("patch")).length;
     const before = writes();
     await clock.advance(600_000);
     expect(writes()).toBe(before);
     // The ports close briefly, as during an upgrade of the SSH server.
-    const during = ports;
+    const usualPorts = ports;
     ports = [];
     await clock.advance(20_000);
-    ports = during;
+    ports = usualPorts;
     await clock.advance(60_000);
     expect(writes()).toBe(before);
     // A user releases a port that is free and one that is not. Only the second is reported again.
-    ports = during.filter(({ port }) => port !== 80);
+    ports = usualPorts.filter(({ port }) => port !== 80);
     const released = { metadata: { annotations: { "wherry.io/taken-ports": "53/UDP" } } };
     await client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", released);
     await clock.advance(30_000);
-    expect(await told()).toEqual(["22/TCP", "53/UDP"]);
-    ports = during;
+    expect(await reportedPorts()).toEqual(["22/TCP", "53/UDP"]);
+    ports = usualPorts;
     await clock.advance(30_000);
     // After a reboot, this process starts before the SSH server.
     ports = [];
     start();
     await clock.advance(200_000);
-    expect(await told()).toEqual(["22/TCP", "53/UDP", "80/TCP"]);
+    expect(await reportedPorts()).toEqual(["22/TCP", "53/UDP", "80/TCP"]);
     await clock.advance(200_000);
-    expect(await told()).toEqual([]);
+    expect(await reportedPorts()).toEqual([]);
   }));

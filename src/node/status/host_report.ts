@@ -28,14 +28,14 @@ export interface HostReportOptions {
 /** The interval is long because the kernel walks its entire socket table for each poll. */
 const pollIntervalMs = 30_000;
 /** The delay after a failure, for example because the Node does not exist yet. */
-const tryAgainMs = 1000;
+const retryMs = 1000;
 /** A closed port stays in the report for this long, so that a restarting service gets it back. */
-const keptForMs = 60_000;
+const retentionMs = 60_000;
 /** The same at startup, because after a reboot a service may start later than this process. */
-const keptAtStartMs = 300_000;
+const startupRetentionMs = 300_000;
 
 /** The ports that are reachable at the node's IP, in the form "22/TCP". */
-function reachedPorts(ports: readonly ListeningPort[], nodeIp: string): string[] {
+function reachablePorts(ports: readonly ListeningPort[], nodeIp: string): string[] {
   const reached = ports.filter(({ address }) => address === "0.0.0.0" || address === nodeIp);
   return reached.map(({ port, protocol }) => `${port}/${protocol}`);
 }
@@ -50,41 +50,41 @@ const inOrder = (ports: Iterable<string>) =>
 export async function runHostReport(options: HostReportOptions, signal: AbortSignal): Promise<void> {
   const { client, listeningPorts, localNetworks, clock, log, nodeName, nodeIp } = options;
   /** When each port's entry expires. */
-  const kept = new Map<string, number>();
-  let told: string | undefined;
+  const expiries = new Map<string, number>();
+  let reported: string | undefined;
   while (!signal.aborted) {
     try {
       const nowMs = clock.monotonicMs();
-      if (told === undefined) {
+      if (reported === undefined) {
         const before = hostReportOf(await client.get(nodeKind, { name: nodeName }));
-        for (const port of before?.ports ?? []) kept.set(port, nowMs + keptAtStartMs);
-        told = JSON.stringify(before ?? "nothing");
+        for (const port of before?.ports ?? []) expiries.set(port, nowMs + startupRetentionMs);
+        reported = JSON.stringify(before ?? "nothing");
       } else {
         const stored = await client.get(nodeKind, { name: nodeName }).then(hostReportOf, () => undefined);
-        if (stored !== undefined && JSON.stringify(stored) !== told) {
-          for (const port of kept.keys())
-            if (!stored.ports.includes(port) && told.includes(`"${port}"`)) kept.delete(port);
-          told = JSON.stringify(stored);
+        if (stored !== undefined && JSON.stringify(stored) !== reported) {
+          for (const port of expiries.keys())
+            if (!stored.ports.includes(port) && reported.includes(`"${port}"`)) expiries.delete(port);
+          reported = JSON.stringify(stored);
         }
       }
-      for (const port of reachedPorts(await listeningPorts(), nodeIp))
-        kept.set(port, Math.max(kept.get(port) ?? 0, nowMs + keptForMs));
-      for (const [port, untilMs] of kept) if (nowMs > untilMs) kept.delete(port);
+      for (const port of reachablePorts(await listeningPorts(), nodeIp))
+        expiries.set(port, Math.max(expiries.get(port) ?? 0, nowMs + retentionMs));
+      for (const [port, untilMs] of expiries) if (nowMs > untilMs) expiries.delete(port);
       const otherAddresses = options.localAddresses?.().filter((address) => address !== nodeIp) ?? [];
       const report: HostReport = {
-        ports: inOrder(kept.keys()),
+        ports: inOrder(expiries.keys()),
         networks: localNetworks(),
         ...(otherAddresses.length > 0 && { otherAddresses }),
       };
-      if (JSON.stringify(report) !== told) {
+      if (JSON.stringify(report) !== reported) {
         const body = { metadata: { annotations: reportPatch(report) } };
         await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
-        told = JSON.stringify(report);
+        reported = JSON.stringify(report);
       }
       await nextAlignedTick(clock, pollIntervalMs, signal);
     } catch (error) {
       log.debug("cannot report the host's networks and ports; retrying", { error: describeError(error) });
-      await sleep(clock, tryAgainMs, signal);
+      await sleep(clock, retryMs, signal);
     }
   }
 }

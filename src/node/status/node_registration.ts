@@ -54,7 +54,7 @@ const settlingMs = 1000;
 /**
  * The longest wait for the not-ready taint to be removed from a Ready node, because that controller may not be running.
  */
-const taintLimitMs = 2000;
+const taintTimeoutMs = 2000;
 const taintCheckMs = 25;
 const notReadyTaint = "node.kubernetes.io/not-ready";
 const leaseNamespace = "kube-node-lease";
@@ -76,6 +76,7 @@ export class NodeRegistration {
   #declaredFor: string | undefined;
   /** The image store switch that was last reported as an event. */
   #reportedSwitch: string | undefined;
+  /** Whether the node was cordoned at the last check. */
   #cordoned: boolean | undefined;
 
   constructor(options: RegistrationOptions) {
@@ -103,10 +104,10 @@ export class NodeRegistration {
       this.#dirty = false;
       const hasProblems = this.#options.problems().length > 0;
       const settlingForMs = startedMs + settlingMs - clock.monotonicMs();
-      let pauseMs = hasProblems ? retryMs : checkMs;
+      let delayMs = hasProblems ? retryMs : checkMs;
       try {
         // Delay the first report, so that a new Node gets no not-ready taint, and a restart does not flip Ready.
-        if (hasProblems && settlingForMs > 0) pauseMs = settlingForMs;
+        if (hasProblems && settlingForMs > 0) delayMs = settlingForMs;
         else {
           const force = clock.monotonicMs() - reportedMs >= reportMs;
           const { node, before, wrote } = await this.#reportOnce(force);
@@ -116,8 +117,8 @@ export class NodeRegistration {
           readySinceMs = isReady(node) ? (readySinceMs ?? clock.monotonicMs()) : undefined;
           if (readySinceMs !== undefined) {
             const tainted = node.spec.taints?.some(({ key }) => key === notReadyTaint) ?? false;
-            if (!tainted || clock.monotonicMs() - readySinceMs >= taintLimitMs) this.#options.ready();
-            else pauseMs = taintCheckMs;
+            if (!tainted || clock.monotonicMs() - readySinceMs >= taintTimeoutMs) this.#options.ready();
+            else delayMs = taintCheckMs;
           }
         }
       } catch (error) {
@@ -125,26 +126,26 @@ export class NodeRegistration {
         const level = isFailing ? "debug" : "warn";
         log[level]("cannot update the node's status; retrying", { error: describeError(error) });
         isFailing = true;
-        pauseMs = retryMs;
+        delayMs = retryMs;
       }
-      const over = new AbortController();
-      const stop = () => over.abort();
+      const woken = new AbortController();
+      const stop = () => woken.abort();
       this.#wake = stop;
       signal.addEventListener("abort", stop, { once: true });
-      if (!this.#dirty) await (pauseMs === checkMs ? nextAlignedTick : sleep)(clock, pauseMs, over.signal);
+      if (!this.#dirty) await (delayMs === checkMs ? nextAlignedTick : sleep)(clock, delayMs, woken.signal);
       signal.removeEventListener("abort", stop);
     }
   }
 
   /** Records Node events for changes of its conditions and of cordoning. */
   #reportChanges(node: Observed<Node>, before: Observed<Node> | undefined): void {
-    const tell = (reason: string) =>
+    const report = (reason: string) =>
       this.#options.events.report(node, "Normal", reason, `Node ${node.metadata.name} status is now: ${reason}`);
     const ready = isReady(node);
-    if (ready !== (before !== undefined && isReady(before))) tell(ready ? "NodeReady" : "NodeNotReady");
+    if (ready !== (before !== undefined && isReady(before))) report(ready ? "NodeReady" : "NodeNotReady");
     for (const [type, [short, enough]] of Object.entries(pressureReasons)) {
-      const holds = (of: Observed<Node> | undefined) => of !== undefined && isTrue(of, type);
-      if (holds(node) !== holds(before)) tell(holds(node) ? short : enough);
+      const holds = (snapshot: Observed<Node> | undefined) => snapshot !== undefined && isTrue(snapshot, type);
+      if (holds(node) !== holds(before)) report(holds(node) ? short : enough);
     }
     const problem = networkProblemOf(node);
     if (problem !== undefined && problem !== (before && networkProblemOf(before)))
@@ -155,7 +156,7 @@ export class NodeRegistration {
       this.#reportedSwitch = storeSwitch;
     }
     const cordoned = node.spec.unschedulable ?? false;
-    if (cordoned !== (this.#cordoned ?? cordoned)) tell(cordoned ? "NodeNotSchedulable" : "NodeSchedulable");
+    if (cordoned !== (this.#cordoned ?? cordoned)) report(cordoned ? "NodeNotSchedulable" : "NodeSchedulable");
     this.#cordoned = cordoned;
   }
 
@@ -265,15 +266,15 @@ export class NodeRegistration {
     const { clock, log } = this.#options;
     let lease: Observed<Lease> | undefined;
     while (!signal.aborted) {
-      let pauseMs = renewMs;
+      let delayMs = renewMs;
       try {
         lease = await this.#renewOnce(lease);
       } catch (error) {
         lease = undefined;
-        pauseMs = retryMs;
+        delayMs = retryMs;
         log.debug("cannot renew the node's lease; retrying", { error: describeError(error) });
       }
-      await (lease === undefined ? sleep : nextAlignedTick)(clock, pauseMs, signal);
+      await (lease === undefined ? sleep : nextAlignedTick)(clock, delayMs, signal);
     }
   }
 

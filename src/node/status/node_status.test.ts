@@ -4,7 +4,7 @@ import { simHostInfo } from "../../sim/devices/host.ts";
 import { defaultNodeSettings } from "../node_settings.ts";
 import { nodeStatus } from "./node_status.ts";
 
-test("quantities are in the form in which the API gives them back, so that a look at an unchanged Node writes nothing", () => {
+test("quantities are in the API's canonical form, so that an unchanged Node causes no write", () => {
   for (const [memoryBytes, storageBytes] of [
     [8 * 2 ** 30, 100 * 2 ** 30],
     [4_028_560 * 1024, 41_943_040_000],

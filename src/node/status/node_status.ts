@@ -46,16 +46,16 @@ export interface Allocatable {
 
 /** The capacity, less the reservations, huge pages and the hard eviction thresholds. */
 export function allocatableOf(hostInfo: HostInfo, { eviction, reserved, maxPods }: CapacitySettings): Allocatable {
-  const above = (signal: Signal, capacity: number, withheld: number) => {
+  const remaining = (signal: Signal, capacity: number, withheld: number) => {
     const hard = eviction.thresholds.find((threshold) => threshold.signal === signal && threshold.graceMs === 0);
-    return Math.max(0, capacity - withheld - (hard === undefined ? 0 : amountOf(hard.least, capacity)));
+    return Math.max(0, capacity - withheld - (hard === undefined ? 0 : amountOf(hard.minAvailable, capacity)));
   };
   const hugeBytes = [...hugePagesOf(hostInfo).values()].reduce((sum, bytes) => sum + bytes, 0);
   return {
     pods: maxPods,
     cpuMillis: Math.max(0, hostInfo.cpus * 1000 - reserved.cpuMillis),
-    memoryBytes: above("memory.available", hostInfo.memoryBytes, reserved.memoryBytes + hugeBytes),
-    storageBytes: above("nodefs.available", hostInfo.storageBytes, reserved.storageBytes),
+    memoryBytes: remaining("memory.available", hostInfo.memoryBytes, reserved.memoryBytes + hugeBytes),
+    storageBytes: remaining("nodefs.available", hostInfo.storageBytes, reserved.storageBytes),
   };
 }
 
@@ -75,8 +75,8 @@ export function nodeLabels(nodeName: string, hostInfo: HostInfo): Record<string,
   };
 }
 
-type Words = readonly [reason: string, message: string];
-const pressureTexts: readonly (readonly [PressureCondition, short: Words, enough: Words])[] = [
+type ConditionText = readonly [reason: string, message: string];
+const pressureTexts: readonly (readonly [PressureCondition, short: ConditionText, enough: ConditionText])[] = [
   [
     "MemoryPressure",
     ["KubeletHasInsufficientMemory", "kubelet has insufficient memory available"],

@@ -22,18 +22,18 @@ const podCertificate = {
 
 let node: NodeInTest;
 let uid = "";
-const now = <T>(work: Promise<T>) => node.clock.complete(work, 1000);
+const complete = <T>(work: Promise<T>) => node.clock.complete(work, 1000);
 const file = (name: string) => node.files.text(`/data/kubelet/memory/${uid}/tls/${name}`);
 const requests = () => node.api.stored(podCertificateRequestKind);
 const pending = () => requests().filter(({ status }) => !status?.conditions?.length);
-const event = (text: string, limitMs = 2 * minuteMs) =>
-  node.until(() => node.events("web").some((each) => each.includes(text)), text, limitMs);
+const event = (text: string, timeoutMs = 2 * minuteMs) =>
+  node.until(() => node.events("web").some((each) => each.includes(text)), text, timeoutMs);
 
 beforeEach(async () => {
   // Simulated keys are not X.509. api/admission/certificate_kinds.test.ts covers the validation with real ones.
   spyOn(podCertificateRequestKind, "validateStatus").mockReturnValue([]);
   node = new NodeInTest();
-  await now(node.client.create(serviceAccountKind, { metadata: { namespace: "default", name: "default" } }));
+  await complete(node.client.create(serviceAccountKind, { metadata: { namespace: "default", name: "default" } }));
   node.start();
   await node.until(() => node.nodeReady(), "the node");
 });
@@ -48,7 +48,9 @@ async function createPod(...sources: VolumeProjection[]): Promise<void> {
 }
 
 const createBundle = (name: string, trustBundle: string, labels = { live: "yes" }) =>
-  now(node.client.create(clusterTrustBundleKind, { metadata: { name, labels }, spec: { signerName, trustBundle } }));
+  complete(
+    node.client.create(clusterTrustBundleKind, { metadata: { name, labels }, spec: { signerName, trustBundle } }),
+  );
 
 /** Approves or rejects the next request, and returns its key. */
 async function decide(type: string, chain = ""): Promise<string> {
@@ -62,7 +64,7 @@ async function decide(type: string, chain = ""): Promise<string> {
       ? { certificateChain: pem(chain), notBefore: at(0), beginRefreshAt: at(30), notAfter: at(60) }
       : {}),
   };
-  await now(node.client.updateStatus(podCertificateRequestKind, request));
+  await complete(node.client.updateStatus(podCertificateRequestKind, request));
   // A simulated request consists of its key.
   return atob(request.spec.stubPKCS10Request);
 }
@@ -82,7 +84,7 @@ test("a pod waits for its bundles, and its file follows them without duplicates 
   await node.until(() => file("ca") === pem("one") + pem("two"), "the second anchor", 2 * minuteMs);
 });
 
-test("an optional bundle is not emptied by a server that does not know the kind, also after a restart", async () => {
+test("an optional bundle is not emptied by a server that does not serve the kind, even after a restart", async () => {
   await createBundle("a", pem("one"));
   await createPod({ clusterTrustBundle: { name: "a", optional: true, path: "ca" } });
   await node.until(() => node.isReady("web"), "the pod");
@@ -147,7 +149,7 @@ test.each(["Denied", "Failed"])(
 test("a request that was deleted is replaced", async () => {
   await createPod({ podCertificate });
   await event("waiting for the signer");
-  await now(
+  await complete(
     node.client.delete(podCertificateRequestKind, { namespace: "default", name: requests()[0]?.metadata.name ?? "" }),
   );
   await decide("Issued", "first");

@@ -22,7 +22,7 @@ export type AllCertificateFiles = ReadonlyMap<string, CertificateFiles>;
 
 const maxStateBytes = 64 * 1024 * 1024;
 /** A starting pod polls its signer after these delays, before it reports that it is waiting. */
-const pollPausesMs = [100, 200, 400, 800, 1500, 2000];
+const pollDelaysMs = [100, 200, 400, 800, 1500, 2000];
 
 export class CertificateSources {
   readonly #podContext: PodContext;
@@ -40,10 +40,10 @@ export class CertificateSources {
   async prepare(pod: Observed<Pod>): Promise<AllCertificateFiles> {
     const { context, starting } = this.#podContext;
     let files = await this.sync(pod);
-    for (const pauseMs of pollPausesMs) {
+    for (const delayMs of pollDelaysMs) {
       const states = Object.values(this.#state?.certificates ?? {});
       if (starting.aborted || !states.some(({ issued, pending }) => pending && !issued)) break;
-      await sleep(context.clock, pauseMs, starting);
+      await sleep(context.clock, delayMs, starting);
       files = await this.sync(pod);
     }
     return files;

@@ -22,36 +22,36 @@ export function localStorage(files: PodFiles): StoragePlugin {
   /** By pod directory: a mount that is in flight must finish before the directory is cleaned up. */
   const queue = new KeyedMutex();
 
-  async function checkedKind(wanted: VolumeRequest) {
-    const kind = await files.kindOf(pathOf(wanted));
+  async function checkedKind(request: VolumeRequest) {
+    const kind = await files.kindOf(pathOf(request));
     if (kind !== undefined) return kind;
     const step = "MountVolume.NewMounter initialization failed";
-    throw new VolumeError(wanted.name, `path "${pathOf(wanted)}" does not exist`, undefined, step);
+    throw new VolumeError(request.name, `path "${pathOf(request)}" does not exist`, undefined, step);
   }
 
-  async function applyFsGroup(wanted: VolumeRequest): Promise<void> {
-    const { pod, name, persistent, root, readOnly } = wanted;
+  async function applyFsGroup(request: VolumeRequest): Promise<void> {
+    const { pod, name, persistent, root, readOnly } = request;
     const group = fsGroupOf(pod);
     if (group === undefined || readOnly) return;
     // A volume that another pod is using keeps its group.
     if (await isLocalVolumeInUse(files, root.slice(0, root.lastIndexOf("/")), name)) return;
-    // Databases refuse to start if their files become group-writable, so by default a local-path volume is changed
+    // Databases fail to start if their files become group-writable, so by default a local-path volume is changed
     // only once.
     const isProvisioned = persistent !== undefined && localPathLocation(persistent.volume) !== undefined;
     const { fsGroupChangePolicy = isProvisioned ? "OnRootMismatch" : "Always" } = pod.spec.securityContext ?? {};
-    await files.applyFsGroup(pathOf(wanted), group, fsGroupChangePolicy === "OnRootMismatch");
+    await files.applyFsGroup(pathOf(request), group, fsGroupChangePolicy === "OnRootMismatch");
   }
 
   /** Marks the volume as in use and bind-mounts it in the pod's directory. Resolves to the error if the mount fails. */
-  function publish(wanted: VolumeRequest, kind: string): Promise<VolumeError | undefined> {
-    const { name, root, signal } = wanted;
-    return queue.take(root, async () => {
+  function publish(request: VolumeRequest, kind: string): Promise<VolumeError | undefined> {
+    const { name, root, signal } = request;
+    return queue.run(root, async () => {
       signal.throwIfAborted();
       await files.makeDirectory(`${markersDir(root)}/${name}`, 0o700);
-      if (kind === "blockDevice") await files.link(`${devicesDir(root)}/${name}`, pathOf(wanted));
+      if (kind === "blockDevice") await files.link(`${devicesDir(root)}/${name}`, pathOf(request));
       if (kind !== "directory") return undefined;
       try {
-        await files.bindMount(pathOf(wanted), `${mountsDir(root)}/${name}`, optionsOf(wanted));
+        await files.bindMount(pathOf(request), `${mountsDir(root)}/${name}`, optionsOf(request));
         return undefined;
       } catch (error) {
         const problem = `cannot mount it in the pod's directory, where backup agents read it: ${describeError(error)}`;
@@ -62,26 +62,26 @@ export function localStorage(files: PodFiles): StoragePlugin {
 
   return {
     source: "local",
-    async setUp(wanted) {
-      const kind = await checkedKind(wanted);
-      if (kind === "directory") await applyFsGroup(wanted);
-      const failure = await publish(wanted, kind);
+    async setUp(request) {
+      const kind = await checkedKind(request);
+      if (kind === "directory") await applyFsGroup(request);
+      const failure = await publish(request, kind);
       // Containers mount the volume's own path, so they do not depend on the bind mount; `refresh` reports a failure.
-      if (kind !== "directory" || optionsOf(wanted).length === 0) return pathOf(wanted);
+      if (kind !== "directory" || optionsOf(request).length === 0) return pathOf(request);
       // Only the bind mount has the volume's mountOptions.
       if (failure !== undefined) throw failure;
-      return `${mountsDir(wanted.root)}/${wanted.name}`;
+      return `${mountsDir(request.root)}/${request.name}`;
     },
     /** Covers pods that an older version started, and retries a mount that failed. */
-    async refresh(wanted) {
-      const { name, root } = wanted;
+    async refresh(request) {
+      const { name, root } = request;
       if (await files.isMounted(`${mountsDir(root)}/${name}`)) return;
       if ((await files.list(devicesDir(root))).includes(name)) return;
-      const failure = await publish(wanted, await checkedKind(wanted));
+      const failure = await publish(request, await checkedKind(request));
       if (failure !== undefined) throw failure;
     },
     tearDown({ root }) {
-      return queue.take(root, async () => {
+      return queue.run(root, async () => {
         for (const name of await files.list(devicesDir(root))) await files.removeTree(`${devicesDir(root)}/${name}`);
         // Markers last: the provisioner may delete a volume as soon as its marker is gone.
         for (const directory of [mountsDir(root), markersDir(root)])

@@ -40,7 +40,7 @@ export async function readPathHolds(client: Client, nodeName: string): Promise<P
 }
 
 /** Rejects with VolumeError if the pod uses a held path, and with the API's error if the holds cannot be read. */
-export async function refuseHeldPaths(client: Client, files: Resolver, pod: Observed<Pod>): Promise<void> {
+export async function rejectHeldPaths(client: Client, files: Resolver, pod: Observed<Pod>): Promise<void> {
   if (!pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
   for (const hold of await readPathHolds(client, pod.spec.nodeName ?? "")) {
     const volume = await volumeUsingPath(files, pod, hold.path);

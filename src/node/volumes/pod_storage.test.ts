@@ -34,11 +34,11 @@ async function bind(source: PersistentVolume["spec"], annotations: Record<string
 }
 
 const mountsOfMain = () => {
-  const main = [...node.engine.containers.values()].find(({ config }) => config.name === "main");
+  const main = [...node.docker.containers.values()].find(({ config }) => config.name === "main");
   return main?.config.mounts.find(({ containerPath }) => containerPath === "/v");
 };
 
-test("a claim's folder is mounted, and outlives the pod with all that is in it", async () => {
+test("a claim's directory is mounted, and its contents outlive the pod", async () => {
   await started();
   await node.files.writeFile("/srv/data/file", new Uint8Array([1]), 0o644);
   await bind({ local: { path: "/srv/data" } });
@@ -50,27 +50,28 @@ test("a claim's folder is mounted, and outlives the pod with all that is in it",
   expect(await node.files.list("/srv/data")).toEqual(["file"]);
 });
 
-test("a pod waits for a claim that is missing, one that is not bound, and a folder that is not there, and says so", async () => {
+test("a pod waits and reports the reason if its claim is missing or unbound, or the directory does not exist", async () => {
   await started();
   await node.createPod("web", { containers: [mounting], volumes: [claimed] });
-  const says = (text: string) => node.until(() => node.events("web").some((event) => event.includes(text)), text);
+  const waitForEvent = (text: string) =>
+    node.until(() => node.events("web").some((event) => event.includes(text)), text);
   const prefix =
     "Warning FailedMount: Unable to attach or mount volumes: unmounted volumes=[v], unattached volumes=[], failed to process volumes=[v]: error processing PVC default/data: ";
-  await says(`${prefix}failed to fetch PVC from API server: persistentvolumeclaims "data" not found`);
+  await waitForEvent(`${prefix}failed to fetch PVC from API server: persistentvolumeclaims "data" not found`);
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
   const unbound = node.client.create(persistentVolumeClaimKind, { metadata: data, spec });
   await node.clock.complete(unbound, 1000);
-  await says(`${prefix}PVC is not bound`);
+  await waitForEvent(`${prefix}PVC is not bound`);
   await node.clock.complete(node.client.delete(persistentVolumeClaimKind, data), 1000);
   await bind({ local: { path: "/srv/none" } });
-  await says('MountVolume.NewMounter initialization failed for volume "pv" : path "/srv/none" does not exist');
+  await waitForEvent('MountVolume.NewMounter initialization failed for volume "pv" : path "/srv/none" does not exist');
   expect(await node.files.kindOf("/srv/none")).toBeUndefined();
   await node.files.makeDirectory("/srv/none", 0o755);
   await node.until(() => node.isReady("web"), "a ready pod");
 });
 
-test("what lies in a volume of the default class keeps its modes once the group has it, in one of a person's the group gets all", async () => {
-  const wanted: boolean[] = [];
+test("fsGroup is applied with OnRootMismatch to local-path volumes, and with Always to other local volumes", async () => {
+  const policies: boolean[] = [];
   const here = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["boat"] }] };
   const ours = { local: { path: "/srv/pv_default_data" }, nodeAffinity: { required: { nodeSelectorTerms: [here] } } };
   const provisioned = { "pv.kubernetes.io/provisioned-by": "rancher.io/local-path" };
@@ -79,7 +80,7 @@ test("what lies in a volume of the default class keeps its modes once the group 
     [{ local: { path: "/srv/data" } }, {}],
   ] as const) {
     await started();
-    node.files.applyFsGroup = async (_path, _group, lazily) => void wanted.push(lazily);
+    node.files.applyFsGroup = async (_path, _group, onRootMismatch) => void policies.push(onRootMismatch);
     await node.files.makeDirectory(spec.local.path, 0o777);
     await bind(spec, annotations);
     const securityContext = { fsGroup: 999 };
@@ -87,10 +88,10 @@ test("what lies in a volume of the default class keeps its modes once the group 
     await node.until(() => node.isReady("web"), "a ready pod");
     await node.stop();
   }
-  expect(wanted).toEqual([true, false]);
+  expect(policies).toEqual([true, false]);
 });
 
-test("a claim that the pod takes read-only is so in every container", async () => {
+test("a claim with readOnly is mounted read-only in containers", async () => {
   await started();
   await node.files.makeDirectory("/srv/data", 0o755);
   await bind({ local: { path: "/srv/data" } });
@@ -100,7 +101,7 @@ test("a claim that the pod takes read-only is so in every container", async () =
   expect(mountsOfMain()?.readOnly).toBe(true);
 });
 
-test("a volume that no container mounts holds nobody up, and one that is mounted later is made then", async () => {
+test("an unmounted volume does not block the pod, and is set up when an ephemeral container mounts it", async () => {
   await started();
   await node.createPod("web", {
     containers: [{ name: "main", image: "nginx" }],
@@ -110,13 +111,13 @@ test("a volume that no container mounts holds nobody up, and one that is mounted
   expect(node.events("web").filter((event) => event.includes("FailedMount"))).toEqual([]);
   const late = { metadata: { namespace: "default", name: "late" }, data: { a: "1" } };
   await node.clock.complete(node.client.create(configMapKind, late), 1000);
-  await node.debug("web", { name: "look", image: "busybox", volumeMounts: [{ name: "v", mountPath: "/v" }] });
-  const looks = () =>
-    [...node.engine.containers.values()].some(({ config, state }) => config.name === "look" && state === "running");
-  await node.until(looks, "the container that looks");
+  await node.debug("web", { name: "debug", image: "busybox", volumeMounts: [{ name: "v", mountPath: "/v" }] });
+  const isDebugging = () =>
+    [...node.docker.containers.values()].some(({ config, state }) => config.name === "debug" && state === "running");
+  await node.until(isDebugging, "the debug container");
 });
 
-test("a container that wants to follow the machine's mounts starts also where there are none to follow", async () => {
+test("HostToContainer propagation is dropped for a private host mount, so that the container still starts", async () => {
   await started();
   for (const path of ["/", "/srv"]) await node.files.makeDirectory(path, 0o755);
   node.files.privateMounts.add("/");
@@ -131,7 +132,7 @@ test("a container that wants to follow the machine's mounts starts also where th
   ];
   await node.createPod("web", { containers: [{ name: "main", image: "nginx", volumeMounts }], volumes });
   await node.until(() => node.isReady("web"), "a ready pod");
-  const mounts = [...node.engine.containers.values()].flatMap(({ config }) => config.mounts);
+  const mounts = [...node.docker.containers.values()].flatMap(({ config }) => config.mounts);
   const propagationOf = (path: string) => mounts.find(({ hostPath }) => hostPath === path)?.propagation;
   expect([propagationOf("/"), propagationOf("/srv")]).toEqual([undefined, "rslave"]);
 });
@@ -184,7 +185,7 @@ test("containers get a local volume with its mountOptions", async () => {
   expect(mountsOfMain()?.hostPath).toBe(inPodDirectory(uid));
 });
 
-test.each(["giveToGroup", "bindMount"] as const)("a pod deleted during %s leaves no mount behind", async (step) => {
+test.each(["applyFsGroup", "bindMount"] as const)("a pod deleted during %s leaves no mount behind", async (step) => {
   await withLocalVolume();
   let isRunning = false;
   const slowly = async () => {
@@ -192,7 +193,7 @@ test.each(["giveToGroup", "bindMount"] as const)("a pod deleted during %s leaves
     await sleep(node.clock, 5000);
   };
   const bindMount = node.files.bindMount.bind(node.files);
-  if (step === "giveToGroup") node.files.applyFsGroup = slowly;
+  if (step === "applyFsGroup") node.files.applyFsGroup = slowly;
   else node.files.bindMount = (...args) => slowly().then(() => bindMount(...args));
   await node.createPod("web", { securityContext: { fsGroup: 9 }, containers: [mounting], volumes: [claimed] });
   await node.until(() => isRunning, step);

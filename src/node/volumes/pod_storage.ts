@@ -31,7 +31,7 @@ export class PodStorage {
   }
 
   /** Whether a storage plugin sets up the volume. */
-  holds(volume: DeepReadonly<Volume>): boolean {
+  handles(volume: DeepReadonly<Volume>): boolean {
     if (claimNameOf(volume, "") !== undefined) return true;
     // An inline hostPath is handled in pod_volumes.ts.
     return volume.hostPath === undefined && this.#pluginFor(volume) !== undefined;
@@ -44,30 +44,30 @@ export class PodStorage {
     root: string,
     signal: AbortSignal,
   ): Promise<MountedStorage> {
-    const wanted = { ...(await this.#wanted(pod, volume, root)), signal };
-    const source = wanted.persistent?.volume.spec ?? volume;
-    refuseHeld(wanted);
-    if (wanted.persistent !== undefined) await this.#checkNode(wanted.persistent.volume);
+    const request = { ...(await this.#resolve(pod, volume, root)), signal };
+    const source = request.persistent?.volume.spec ?? volume;
+    rejectHeld(request);
+    if (request.persistent !== undefined) await this.#checkNode(request.persistent.volume);
     const plugin = this.#pluginFor(source);
-    if (plugin === undefined) throw new VolumeError(wanted.name, "no volume plugin matched");
+    if (plugin === undefined) throw new VolumeError(request.name, "no volume plugin matched");
     try {
-      return { path: await plugin.setUp(wanted), readOnly: wanted.readOnly };
+      return { path: await plugin.setUp(request), readOnly: request.readOnly };
     } catch (error) {
       if (error instanceof VolumeError) throw error;
-      throw new VolumeError(wanted.name, error instanceof Error ? error.message : String(error), error);
+      throw new VolumeError(request.name, error instanceof Error ? error.message : String(error), error);
     }
   }
 
   /** Rejects with VolumeError if the volume is held. Other failures are ignored: they must not prevent a restart. */
   async checkHold(pod: Observed<Pod>, volume: DeepReadonly<Volume>, root: string): Promise<void> {
-    const wanted = await this.#wanted(pod, volume, root).catch(() => undefined);
-    if (wanted !== undefined) refuseHeld(wanted);
+    const request = await this.#resolve(pod, volume, root).catch(() => undefined);
+    if (request !== undefined) rejectHeld(request);
   }
 
   /** Refreshes a running pod's volume. Rejects with VolumeError. */
   async refresh(pod: Observed<Pod>, volume: DeepReadonly<Volume>, root: string, signal: AbortSignal): Promise<void> {
-    const wanted = { ...(await this.#wanted(pod, volume, root)), signal };
-    await this.#pluginFor(wanted.persistent?.volume.spec ?? volume)?.refresh?.(wanted);
+    const request = { ...(await this.#resolve(pod, volume, root)), signal };
+    await this.#pluginFor(request.persistent?.volume.spec ?? volume)?.refresh?.(request);
   }
 
   /** The usage of a volume according to its plugin, or undefined if no plugin reports it. */
@@ -101,7 +101,7 @@ export class PodStorage {
     );
   }
 
-  async #wanted(
+  async #resolve(
     pod: Observed<Pod>,
     volume: DeepReadonly<Volume>,
     root: string,
@@ -112,33 +112,35 @@ export class PodStorage {
       const readOnly = (volume.nfs?.readOnly ?? volume.csi?.readOnly) === true;
       return { pod, root, volume, name: volume.name, readOnly };
     }
-    const refuse = (why: string) =>
+    const claimError = (why: string) =>
       new ClaimError(volume.name, `error processing PVC ${namespace}/${claimName}: ${why}`);
     const claim = await this.#client.get(persistentVolumeClaimKind, { namespace, name: claimName }).catch((error) => {
-      if (isNotFound(error)) throw refuse(`failed to fetch PVC from API server: ${error.message}`);
+      if (isNotFound(error)) throw claimError(`failed to fetch PVC from API server: ${error.message}`);
       throw error;
     });
     if (volume.ephemeral !== undefined && !claim.metadata.ownerReferences?.some((owner) => owner.uid === uid))
-      throw refuse(`PVC ${namespace}/${claimName} was not created for pod ${namespace}/${podName} (pod is not owner)`);
+      throw claimError(
+        `PVC ${namespace}/${claimName} was not created for pod ${namespace}/${podName} (pod is not owner)`,
+      );
     // A pod that already uses the claim may still start new containers.
     const isInUse = pod.status.containerStatuses?.some(({ containerID }) => containerID);
-    if (claim.metadata.deletionTimestamp !== undefined && !isInUse) throw refuse("PVC is being deleted");
+    if (claim.metadata.deletionTimestamp !== undefined && !isInUse) throw claimError("PVC is being deleted");
     const { volumeName } = claim.spec;
-    if (claim.status.phase !== "Bound" || !volumeName) throw refuse("PVC is not bound");
+    if (claim.status.phase !== "Bound" || !volumeName) throw claimError("PVC is not bound");
     const persistentVolume = await this.#client.get(persistentVolumeKind, { name: volumeName }).catch((error) => {
       // The authorizer forbids a node to read the volume until it has seen the binding.
       if (error instanceof StatusError && (isNotFound(error) || error.code === 403))
-        throw refuse(`failed to fetch PV ${volumeName} from API server: ${error.message}`);
+        throw claimError(`failed to fetch PV ${volumeName} from API server: ${error.message}`);
       throw error;
     });
     if (persistentVolume.spec.claimRef?.uid !== claim.metadata.uid)
-      throw refuse(`PV ${volumeName} is bound to another PVC`);
+      throw claimError(`PV ${volumeName} is bound to another PVC`);
     const readOnly = volume.persistentVolumeClaim?.readOnly === true;
     return { pod, root, volume, name: volumeName, persistent: { volume: persistentVolume, claim }, readOnly };
   }
 }
 
-function refuseHeld({ name, persistent }: Pick<VolumeRequest, "name" | "persistent">): void {
+function rejectHeld({ name, persistent }: Pick<VolumeRequest, "name" | "persistent">): void {
   const hold = persistent && holdOf(persistent.volume);
   if (hold !== undefined) throw new VolumeError(name, describeHold(hold));
 }

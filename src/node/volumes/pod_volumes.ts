@@ -127,7 +127,7 @@ function downwardFiles(
 }
 
 /** Collects the files of all sources. Throws one VolumeError that lists all their problems. */
-function gathered<Source>(
+function collectFiles<Source>(
   volume: string,
   sources: readonly Source[],
   filesOf: (source: Source, index: number) => PodFile[],
@@ -178,7 +178,7 @@ function contentOf(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | 
     return downwardFiles(volume.downwardAPI.items, volume.downwardAPI.defaultMode ?? 0o644, sources, volume.name);
   if (volume.projected) {
     const mode = volume.projected.defaultMode ?? 0o644;
-    return gathered(volume.name, volume.projected.sources ?? [], (source, index) => {
+    return collectFiles(volume.name, volume.projected.sources ?? [], (source, index) => {
       const { configMap, secret, downwardAPI, serviceAccountToken } = source;
       if (configMap)
         return pick(
@@ -247,8 +247,8 @@ function memorySize({ pod, allocatable }: EnvironmentSources, sizeLimit: string 
   const limits = pod.spec.containers.map(({ resources }) => resources?.limits?.memory);
   const bytes = (text: string | undefined) => integerValue(parseQuantity(text ?? "0"));
   const isLimited = limits.every((limit) => limit !== undefined);
-  const most = [bytes(sizeLimit), isLimited ? limits.reduce((sum, limit) => sum + bytes(limit), 0) : 0];
-  return Math.min(allocatable.memoryBytes, ...most.filter((size) => size > 0));
+  const bounds = [bytes(sizeLimit), isLimited ? limits.reduce((sum, limit) => sum + bytes(limit), 0) : 0];
+  return Math.min(allocatable.memoryBytes, ...bounds.filter((size) => size > 0));
 }
 
 /** Creates or updates the volume, and resolves to the path that containers mount. Rejects with VolumeError. */

@@ -8,7 +8,7 @@ import type { AnyVolume } from "./pod_volumes.ts";
 
 /** A token is renewed after this fraction of its lifetime, as in the Kubernetes kubelet. */
 const renewAfter = 0.8;
-const longestMs = 24 * 3_600_000;
+const maxRenewalMs = 24 * 3_600_000;
 const retryMs = 30_000;
 const defaultSeconds = 3600;
 
@@ -38,7 +38,8 @@ export class PodTokens {
     const { namespace, name, uid } = this.#podContext.identity;
     const wanted = new Map(tokenProjections(pod.spec.volumes ?? []).map((each) => [keyOf(each), each]));
     const seconds = [...wanted.values()].map(({ expirationSeconds = defaultSeconds }) => expirationSeconds);
-    const dueMs = clock.monotonicMs() + Math.min(longestMs, ...seconds.map((each) => Number(each) * 1000 * renewAfter));
+    const dueMs =
+      clock.monotonicMs() + Math.min(maxRenewalMs, ...seconds.map((each) => Number(each) * 1000 * renewAfter));
     const account = { namespace, name: pod.spec.serviceAccountName || "default" };
     const tokens = new Map<string, string>();
     await Promise.all(

@@ -47,12 +47,12 @@ export interface StoragePlugin {
    * be idempotent, because it is called again after a restart of Wherry or of the pod's sandbox. If it rejects with
    * VolumeError, the message becomes a pod event and the call is retried.
    */
-  setUp(wanted: VolumeRequest): Promise<string>;
+  setUp(request: VolumeRequest): Promise<string>;
   /**
    * Called about once a minute for a running pod, for work such as finishing an expansion. If it rejects with
    * VolumeError, the message becomes a pod event and the pod keeps running.
    */
-  refresh?(wanted: VolumeRequest): Promise<void>;
+  refresh?(request: VolumeRequest): Promise<void>;
   /**
    * The usage of the volume at a path that `setUp` returned, or undefined to use the file system's statistics. Never
    * rejects.

@@ -4,7 +4,7 @@ import { UnpackedImages } from "./unpacked_images.ts";
 
 const { signal } = new AbortController();
 
-test("pods share one copy of an image, which is removed with the last of them", async () => {
+test("pods share one copy of an image, which is removed when the last pod releases it", async () => {
   const files = new SimPodFiles();
   let unpacked = 0;
   const images = new UnpackedImages(files, { unpackImage: async () => void unpacked++ }, "/images");

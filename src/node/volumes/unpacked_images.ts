@@ -37,7 +37,7 @@ export class UnpackedImages {
     const files = this.#files;
     const name = imageId.replace(/\W/g, "-");
     const base = `${this.#directory}/${name}`;
-    return this.#mutex.take(name, async () => {
+    return this.#mutex.run(name, async () => {
       try {
         // An image may contain setuid files, which the host's users must not reach.
         await files.makeDirectory(this.#directory, 0o700);
@@ -72,7 +72,7 @@ export class UnpackedImages {
       const base = `${this.#directory}/${name}`;
       const users = (await files.list(`${base}/users`)).filter((user) => matches(user.split("_")[0] ?? ""));
       if (users.length === 0 && !checksAll) continue;
-      await this.#mutex.take(name, async () => {
+      await this.#mutex.run(name, async () => {
         for (const user of users) await files.removeTree(`${base}/users/${user}`);
         await this.#removeIfUnused(base);
       });

@@ -75,7 +75,7 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
       random: env.random,
       log: env.log.with({ area: "load-balancer" }),
       nodeName: config.nodeName,
-      askCluster: () => access.confirmQuorum(),
+      checkQuorum: () => access.confirmQuorum(),
       neighbours: () => access.otherServers().map((url) => new URL(url).hostname),
     },
     lifecycle.stopSignal,

@@ -177,7 +177,7 @@ describe("readConfig", () => {
 
   test("eviction flags use the kubelet's syntax, and invalid values are reported", () => {
     const { eviction } = read(["--eviction-hard", "memory.available<5%", "--image-gc-high-threshold=90"]).node;
-    expect(eviction.thresholds).toEqual([{ signal: "memory.available", least: { percent: 5 }, graceMs: 0 }]);
+    expect(eviction.thresholds).toEqual([{ signal: "memory.available", minAvailable: { percent: 5 }, graceMs: 0 }]);
     expect(eviction.images.highPercent).toBe(90);
     expect(() => read(["--eviction-hard", "memory<5%"])).toThrow("unsupported eviction signal memory");
     expect(() => read(["--eviction-soft", "memory.available<5%"])).toThrow("grace period must be specified");

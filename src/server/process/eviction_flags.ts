@@ -94,7 +94,7 @@ export function evictionSettingsOf(values: z.infer<typeof Values>): EvictionSett
   return {
     thresholds: thresholdsOf(values),
     transitionMs: values["eviction-pressure-transition-period"],
-    longestGraceSeconds: values["eviction-max-pod-grace-period"],
+    maxGraceSeconds: values["eviction-max-pod-grace-period"],
     images: {
       highPercent,
       lowPercent,

@@ -83,7 +83,7 @@ export class SimDiskStats implements DiskStats {
     return this.stats;
   }
 
-  async taken(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
+  async usedBytes(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
     return new Map(paths.map((path) => [path, this.bytes.get(path) ?? 0]));
   }
 }

@@ -38,7 +38,7 @@ export class SimAddresses implements AddressLink {
     for (const { address, addresses: other } of this.#others())
       for (const one of [...targets, ...neighbours])
         if (one === address || other.held.includes(one)) this.#replies.add(one);
-    return { addresses, asked: new Set(targets) };
+    return { addresses, probed: new Set(targets) };
   }
 
   close(): void {}

@@ -10,13 +10,13 @@ containerRuntimeContract("the simulated engine", async () => {
   const engine = new SimDocker({ clock: realClock, random: new SeededRandom(1), images: ["busybox"] });
   return {
     runtime: engine.forCluster("ours"),
-    stranger: engine.forCluster("theirs"),
+    otherCluster: engine.forCluster("theirs"),
     newUid: () => `uid-${++uid}`,
     programs: {
       image: "busybox:latest",
       forever: ["sim"],
       ignoresSigterm: ["sim", "deaf"],
-      tell: (out, err, code) => ["sim", "print", out, "print-error", err, "exit", String(code)],
+      printAndExit: (out, err, code) => ["sim", "print", out, "print-error", err, "exit", String(code)],
       copy: ["sim", "copy"],
       absent: ["/no/such/program"],
     },

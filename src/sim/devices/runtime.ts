@@ -358,16 +358,16 @@ export class SimDocker {
 }
 
 class SimRuntime implements ContainerRuntime {
-  readonly #engine: SimDocker;
+  readonly #docker: SimDocker;
   readonly #cluster: string;
 
-  constructor(engine: SimDocker, cluster: string) {
-    this.#engine = engine;
+  constructor(docker: SimDocker, cluster: string) {
+    this.#docker = docker;
     this.#cluster = cluster;
   }
 
   async version(): Promise<RuntimeVersion> {
-    await this.#engine.begin("version", 1, 3);
+    await this.#docker.begin("version", 1, 3);
     return {
       name: "docker",
       version: "0.0.0",
@@ -375,88 +375,88 @@ class SimRuntime implements ContainerRuntime {
       kernelVersion: "0.0.0",
       liveRestore: false,
       cgroupDriver: "cgroupfs",
-      handlers: this.#engine.handlers,
+      handlers: this.#docker.handlers,
     };
   }
 
   async ping(): Promise<void> {
-    await this.#engine.begin("version", 1, 3);
+    await this.#docker.begin("version", 1, 3);
   }
 
   imageDirectory = async () => "/var/lib/containerd";
   writableLayer = async (id: string) => ({ directory: `/var/lib/containerd/${id}` });
 
   #sandbox(id: string): SimSandbox {
-    const sandbox = this.#engine.sandboxes.get(id);
+    const sandbox = this.#docker.sandboxes.get(id);
     if (sandbox?.cluster === this.#cluster) return sandbox;
     throw new RuntimeError("NotFound", `Cannot find the sandbox ${id}`);
   }
 
   #container(id: string): SimContainer {
-    const container = this.#engine.containers.get(id);
+    const container = this.#docker.containers.get(id);
     if (container?.cluster === this.#cluster) return container;
     throw new RuntimeError("NotFound", `Cannot find the container ${id}`);
   }
 
   async createPodSandbox(config: SandboxConfig): Promise<string> {
-    await this.#engine.begin("create", 9, 25);
-    for (const sandbox of this.#engine.sandboxes.values())
+    await this.#docker.begin("create", 9, 25);
+    for (const sandbox of this.#docker.sandboxes.values())
       if (sandbox.config.pod.uid === config.pod.uid && sandbox.config.attempt === config.attempt) {
         if (sandbox.config.podAddress === config.podAddress) return sandbox.id;
-        this.#engine.removeByHand(sandbox.id);
+        this.#docker.removeByHand(sandbox.id);
       }
-    const id = this.#engine.newId();
-    const createdAtMs = this.#engine.now();
-    this.#engine.sandboxes.set(id, { id, cluster: this.#cluster, config, createdAtMs, state: "created", pid: 0 });
+    const id = this.#docker.newId();
+    const createdAtMs = this.#docker.now();
+    this.#docker.sandboxes.set(id, { id, cluster: this.#cluster, config, createdAtMs, state: "created", pid: 0 });
     return id;
   }
 
   async startPodSandbox(sandboxId: string): Promise<{ readonly pid: number }> {
-    await this.#engine.begin("start", 160, 190);
+    await this.#docker.begin("start", 160, 190);
     const sandbox = this.#sandbox(sandboxId);
     if (sandbox.state === "exited") throw new RuntimeError("StartFailed", `the sandbox ${sandboxId} has exited`);
     if (sandbox.state === "created") {
       sandbox.state = "running";
-      sandbox.pid = this.#engine.newPid();
-      this.#engine.emit({ type: "started", podUid: sandbox.config.pod.uid });
+      sandbox.pid = this.#docker.newPid();
+      this.#docker.emit({ type: "started", podUid: sandbox.config.pod.uid });
     }
     return { pid: sandbox.pid };
   }
 
   async stopPodSandbox(sandboxId: string): Promise<void> {
-    await this.#engine.begin("stop", 20, 60);
-    this.#engine.endSandbox(sandboxId);
+    await this.#docker.begin("stop", 20, 60);
+    this.#docker.endSandbox(sandboxId);
   }
 
   async removePodSandbox(sandboxId: string): Promise<void> {
-    await this.#engine.begin("remove", 20, 50);
-    const sandbox = this.#engine.sandboxes.get(sandboxId);
+    await this.#docker.begin("remove", 20, 50);
+    const sandbox = this.#docker.sandboxes.get(sandboxId);
     if (!sandbox) return;
-    this.#engine.endSandbox(sandboxId);
-    this.#engine.sandboxes.delete(sandboxId);
-    this.#engine.emit({ type: "removed", podUid: sandbox.config.pod.uid });
+    this.#docker.endSandbox(sandboxId);
+    this.#docker.sandboxes.delete(sandboxId);
+    this.#docker.emit({ type: "removed", podUid: sandbox.config.pod.uid });
   }
 
   async createContainer(sandboxId: string, config: ContainerConfig): Promise<string> {
-    await this.#engine.begin("create", 9, 25);
+    await this.#docker.begin("create", 9, 25);
     const sandbox = this.#sandbox(sandboxId);
-    if (this.#engine.image(config.image) === undefined)
+    if (this.#docker.image(config.image) === undefined)
       throw new RuntimeError("ImageNotFound", `Cannot create the container ${config.name}: no image ${config.image}`);
-    for (const existing of this.#engine.containers.values()) {
+    for (const existing of this.#docker.containers.values()) {
       const { pod, name, attempt } = existing.config;
       if (pod.uid === config.pod.uid && name === config.name && attempt === config.attempt) {
         if (existing.sandboxId === sandboxId) return existing.id;
-        this.#engine.removeByHand(existing.id);
+        this.#docker.removeByHand(existing.id);
       }
     }
-    const id = this.#engine.newId();
-    this.#engine.containers.set(id, {
+    const id = this.#docker.newId();
+    this.#docker.containers.set(id, {
       id,
       cluster: this.#cluster,
       sandboxId: sandbox.id,
       config,
       resources: config.resources,
-      createdAtMs: this.#engine.now(),
+      createdAtMs: this.#docker.now(),
       process: undefined,
       state: "created",
       oomKilled: false,
@@ -466,21 +466,21 @@ class SimRuntime implements ContainerRuntime {
   }
 
   async startContainer(containerId: string): Promise<void> {
-    await this.#engine.begin("start", 65, 95);
+    await this.#docker.begin("start", 65, 95);
     const container = this.#container(containerId);
     if (container.state === "running") return;
     if (container.state === "exited") throw new RuntimeError("StartFailed", `the container ${containerId} has exited`);
-    if (this.#engine.sandboxes.get(container.sandboxId)?.state !== "running")
+    if (this.#docker.sandboxes.get(container.sandboxId)?.state !== "running")
       throw new RuntimeError("StartFailed", `cannot join the sandbox ${container.sandboxId}: it is not running`);
-    this.#engine.run(container);
+    this.#docker.run(container);
   }
 
   async stopContainer(containerId: string, graceSeconds: number): Promise<void> {
-    await this.#engine.begin("stop", 5, 20);
-    const container = this.#engine.containers.get(containerId);
+    await this.#docker.begin("stop", 5, 20);
+    const container = this.#docker.containers.get(containerId);
     if (container?.state !== "running" || !container.process) return;
     container.process.terminate();
-    const timer = this.#engine.clock.schedule(graceSeconds * 1000, () => this.#engine.kill(containerId));
+    const timer = this.#docker.clock.schedule(graceSeconds * 1000, () => this.#docker.kill(containerId));
     await container.process.ended;
     timer.cancel();
     // Yield, so that the exit is recorded before this call returns.
@@ -488,16 +488,16 @@ class SimRuntime implements ContainerRuntime {
   }
 
   async removeContainer(containerId: string): Promise<void> {
-    await this.#engine.begin("remove", 15, 40);
-    const container = this.#engine.containers.get(containerId);
+    await this.#docker.begin("remove", 15, 40);
+    const container = this.#docker.containers.get(containerId);
     if (!container) return;
-    this.#engine.kill(containerId);
-    this.#engine.containers.delete(containerId);
-    this.#engine.emit({ type: "removed", podUid: container.config.pod.uid });
+    this.#docker.kill(containerId);
+    this.#docker.containers.delete(containerId);
+    this.#docker.emit({ type: "removed", podUid: container.config.pod.uid });
   }
 
   async updateContainer(containerId: string, resources: ContainerResources): Promise<void> {
-    await this.#engine.begin("update", 5, 15);
+    await this.#docker.begin("update", 5, 15);
     const container = this.#container(containerId);
     const { memoryLimitBytes } = resources;
     if (memoryLimitBytes !== undefined && memoryLimitBytes < processBytes)
@@ -511,7 +511,7 @@ class SimRuntime implements ContainerRuntime {
   async list(
     podUids?: readonly string[],
   ): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
-    await this.#engine.begin("list", 1, 5);
+    await this.#docker.begin("list", 1, 5);
     const ours = <T extends Pick<SimContainer, "cluster"> & { config: Pick<ContainerConfig, "pod"> }>(
       all: Iterable<T>,
     ) =>
@@ -519,7 +519,7 @@ class SimRuntime implements ContainerRuntime {
         ({ cluster, config }) => cluster === this.#cluster && (podUids?.includes(config.pod.uid) ?? true),
       );
     return {
-      sandboxes: ours(this.#engine.sandboxes.values()).map(({ id, config, state, pid, createdAtMs }) => ({
+      sandboxes: ours(this.#docker.sandboxes.values()).map(({ id, config, state, pid, createdAtMs }) => ({
         id,
         pod: config.pod,
         attempt: config.attempt,
@@ -529,7 +529,7 @@ class SimRuntime implements ContainerRuntime {
         labels: config.labels,
         createdAtMs,
       })),
-      containers: ours(this.#engine.containers.values()).map((container) => {
+      containers: ours(this.#docker.containers.values()).map((container) => {
         const { id, sandboxId, config, state, createdAtMs, startedAtMs, finishedAtMs, exitCode, error } = container;
         return {
           id,
@@ -539,7 +539,7 @@ class SimRuntime implements ContainerRuntime {
           attempt: config.attempt,
           state,
           image: config.image,
-          imageId: this.#engine.image(config.image)?.id ?? "sha256:unknown",
+          imageId: this.#docker.image(config.image)?.id ?? "sha256:unknown",
           createdAtMs,
           labels: config.labels,
           ...(startedAtMs === undefined ? {} : { startedAtMs }),
@@ -553,13 +553,13 @@ class SimRuntime implements ContainerRuntime {
 
   async *events(signal: AbortSignal): AsyncGenerator<RuntimeEvent> {
     while (!signal.aborted) {
-      if (!this.#engine.available) {
-        await sleep(this.#engine.clock, 100, signal);
+      if (!this.#docker.available) {
+        await sleep(this.#docker.clock, 100, signal);
         continue;
       }
       const queue: (RuntimeEvent | "cut")[] = [{ type: "other", podUid: "" }];
       let wake: () => void = () => undefined;
-      const stop = this.#engine.listen((event) => {
+      const stop = this.#docker.listen((event) => {
         queue.push(event);
         wake();
       });
@@ -584,30 +584,30 @@ class SimRuntime implements ContainerRuntime {
   }
 
   async imageStatus(image: string): Promise<ObservedImage | undefined> {
-    await this.#engine.begin("image", 1, 2);
-    return this.#engine.image(image);
+    await this.#docker.begin("image", 1, 2);
+    return this.#docker.image(image);
   }
 
   async imageSources(imageId: string): Promise<readonly string[] | undefined> {
-    return this.#engine.image(imageId)?.sources;
+    return this.#docker.image(imageId)?.sources;
   }
 
   async unpackImage(): Promise<void> {
-    await this.#engine.begin("image", 100, 500);
+    await this.#docker.begin("image", 100, 500);
   }
 
   async imageAccounts(): Promise<ImageAccounts> {
-    return this.#engine.accounts;
+    return this.#docker.accounts;
   }
 
   async pullImage(image: string): Promise<void> {
-    await this.#engine.begin("pull", 500, 3000);
-    this.#engine.pull(image);
+    await this.#docker.begin("pull", 500, 3000);
+    this.#docker.pull(image);
   }
 
   async saveImage(tag: string): Promise<AsyncIterable<Uint8Array>> {
-    await this.#engine.begin("image", 100, 500);
-    if (this.#engine.image(tag) === undefined) throw new RuntimeError("NotFound", `Cannot save the image ${tag}`);
+    await this.#docker.begin("image", 100, 500);
+    if (this.#docker.image(tag) === undefined) throw new RuntimeError("NotFound", `Cannot save the image ${tag}`);
     // A simulated image archive contains only the image's name.
     return (async function* () {
       yield new TextEncoder().encode(tag);
@@ -615,22 +615,22 @@ class SimRuntime implements ContainerRuntime {
   }
 
   async loadImage(archive: AsyncIterable<Uint8Array>): Promise<void> {
-    await this.#engine.begin("image", 100, 500);
-    for await (const chunk of archive) this.#engine.addImage(new TextDecoder().decode(chunk));
+    await this.#docker.begin("image", 100, 500);
+    for await (const chunk of archive) this.#docker.addImage(new TextDecoder().decode(chunk));
   }
 
   async listImages(): Promise<readonly ObservedImage[]> {
-    await this.#engine.begin("image", 1, 2);
-    return this.#engine.images();
+    await this.#docker.begin("image", 1, 2);
+    return this.#docker.images();
   }
 
   async removeImage(imageId: string): Promise<boolean> {
-    await this.#engine.begin("image", 5, 50);
-    return this.#engine.removeImage(imageId);
+    await this.#docker.begin("image", 5, 50);
+    return this.#docker.removeImage(imageId);
   }
 
   async logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>> {
-    await this.#engine.begin("logs", 1, 3);
+    await this.#docker.begin("logs", 1, 3);
     const { process } = this.#container(containerId);
     const wanted = (chunk: LogChunk) => (chunk.stream === "stdout" ? options.stdout : options.stderr);
     const all = process?.read(0, options.follow, signal) ?? none();
@@ -642,19 +642,19 @@ class SimRuntime implements ContainerRuntime {
   }
 
   async exec(containerId: string, options: RuntimeExecOptions): Promise<RuntimeStream> {
-    await this.#engine.begin("exec", 60, 90);
+    await this.#docker.begin("exec", 60, 90);
     if (this.#container(containerId).state !== "running")
       throw new RuntimeError("Unknown", `the container ${containerId} is not running`);
-    if (this.#engine.frozenPods.has(this.#container(containerId).config.pod.uid))
+    if (this.#docker.frozenPods.has(this.#container(containerId).config.pod.uid))
       throw new RuntimeError("Unknown", `the container ${containerId} is frozen`);
-    const script = this.#engine.programs.get(options.command[0] ?? "")?.(this.#container(containerId).config);
-    const process = this.#engine.startProcess(script ?? options.command, () => undefined);
+    const script = this.#docker.programs.get(options.command[0] ?? "")?.(this.#container(containerId).config);
+    const process = this.#docker.startProcess(script ?? options.command, () => undefined);
     if (!options.stdin) process.endStdin();
     const { timeoutMs } = options;
     const exitCode = (async () => {
       if (timeoutMs === undefined) return process.ended;
       const cancelTimeout = new AbortController();
-      const late = sleep(this.#engine.clock, timeoutMs, cancelTimeout.signal).then((): "late" => "late");
+      const late = sleep(this.#docker.clock, timeoutMs, cancelTimeout.signal).then((): "late" => "late");
       const first = await Promise.race([process.ended, late]);
       cancelTimeout.abort();
       if (first !== "late") return first;
@@ -666,7 +666,7 @@ class SimRuntime implements ContainerRuntime {
   }
 
   async attach(containerId: string): Promise<RuntimeStream> {
-    await this.#engine.begin("exec", 5, 10);
+    await this.#docker.begin("exec", 5, 10);
     const { process, config, state } = this.#container(containerId);
     if (!process || state !== "running")
       throw new RuntimeError("InvalidArgument", `Cannot attach to the container ${containerId}: it is not running`);

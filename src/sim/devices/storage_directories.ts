@@ -14,7 +14,7 @@ export class SimStorageDirectories implements StorageDirectories {
     this.#files = files;
   }
 
-  async make(path: string): Promise<void> {
+  async create(path: string): Promise<void> {
     if (this.problem !== undefined) throw new Error(this.problem);
     if (!this.#files.directories.has(path)) await this.#files.makeDirectory(path, 0o777);
   }

@@ -218,7 +218,7 @@ test("deleted data comes back although a restore has used its volume's name agai
       Awaited<ReturnType<typeof volumes>>[0],
     ];
     await remove();
-    await nodes[0]?.storageDirectories.make(spec.local?.path ?? "");
+    await nodes[0]?.storageDirectories.create(spec.local?.path ?? "");
     const { name, annotations, finalizers } = metadata;
     const claimRef = { namespace: "default", name: "data" };
     await apply({ apiVersion, kind, metadata: { name, annotations, finalizers }, spec: { ...spec, claimRef } });

@@ -3,7 +3,7 @@ import { BackupError } from "../../backup/backup_error.ts";
 import type { Disk } from "../../env/disk.ts";
 import { describeError } from "../../env/log.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
-import { wholeName } from "../../node/images/exchange.ts";
+import { normalizedTag } from "../../node/images/exchange.ts";
 import type { ImageOrigins } from "../../node/images/origins.ts";
 import { imageNameProblem } from "../../node/images/reference.ts";
 import type { OperationContext } from "../../rpc/operation.ts";
@@ -76,7 +76,7 @@ export class NodeBackup {
     const { runtime, imageOrigins } = this.#effects;
     const found = imageNameProblem(name) === undefined ? await runtime.imageStatus(name) : undefined;
     if (found === undefined || (await imageOrigins.policy(found, name)).isPullable) return undefined;
-    const image = found.tags.find((tag) => wholeName(tag) === wholeName(name));
+    const image = found.tags.find((tag) => normalizedTag(tag) === normalizedTag(name));
     if (image !== undefined) return { image, imageId: found.id };
     if ((await imageOrigins.fullPolicy(found, name)).isPullable) return undefined;
     throw new Error(

@@ -6,7 +6,7 @@ import { type InventoryInput, type LocalImageOnNode, takeInventory } from "../..
 import type { Item } from "../../inventory/item.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { wholeName } from "../../node/images/exchange.ts";
+import { normalizedTag } from "../../node/images/exchange.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { hasRepository, lastCheck } from "./destination_history.ts";
 import { ensurePassword, findPassword } from "./password.ts";
@@ -116,9 +116,9 @@ function localImagesOf(nodes: readonly SurveyedNode[], inUse: readonly string[],
   const down = nodes.find(({ found, obstacle }) => found === undefined && obstacle?.needsSetup === false);
   if (down === undefined) return found;
   // An image that was local before, and that no other node has, fails with the node that is down.
-  const missing = new Set(inUse.flatMap((image) => wholeName(image) ?? []));
-  for (const { image } of found) missing.delete(wholeName(image) ?? "");
+  const missing = new Set(inUse.flatMap((image) => normalizedTag(image) ?? []));
+  for (const { image } of found) missing.delete(normalizedTag(image) ?? "");
   const known = Object.keys(statuses).flatMap((id) => /^image\/([^#]+)$/.exec(id)?.[1] ?? []);
-  const lost = known.filter((image) => missing.has(wholeName(image) ?? ""));
+  const lost = known.filter((image) => missing.has(normalizedTag(image) ?? ""));
   return [...found, ...lost.map((image) => ({ node: down.name, image, imageId: "" }))];
 }

@@ -4,7 +4,7 @@ import { isManaged, type Retention } from "../../backup/prune.ts";
 import { policyOf, type RetentionPolicy, retainedBackups } from "../../backup/retention.ts";
 import type { KeptBackup } from "../../backup/schedule.ts";
 import { type DataCopy, whyKeep } from "../../inventory/gate.ts";
-import { wholeName } from "../../node/images/exchange.ts";
+import { normalizedTag } from "../../node/images/exchange.ts";
 import { type BackupEntry, entriesOf, identifier } from "./backup_contents.ts";
 import type { DataManifest } from "./manifest.ts";
 import type { Snapshot } from "./restic.ts";
@@ -101,14 +101,14 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   const snapshots = labelSnapshots(contents.snapshots ?? []);
   const identify = identifier(snapshots, [...contents.manifests.values()]);
   const byBackup = Map.groupBy(snapshots, ({ label }) => label.backup);
-  const images = new Set(contents.imagesInUse.map((image) => wholeName(image) ?? image));
+  const images = new Set(contents.imagesInUse.map((image) => normalizedTag(image) ?? image));
   const newest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
   const claims = new Set(newest?.items.map(({ claim }) => claim?.uid));
   // Each rollout replaces images and ephemeral volumes, so protecting the old ones would keep every backup.
   const isProtected = ({ item, isEphemeral, claimUid }: BackupEntry) => {
     if (isEphemeral === true) return claims.has(claimUid);
     const image = /^image\/([^#]+)/.exec(item)?.[1];
-    return image === undefined || images.has(wholeName(image) ?? image);
+    return image === undefined || images.has(normalizedTag(image) ?? image);
   };
   return names.map((name, index) => {
     const manifest = contents.manifests.get(name);

@@ -19,11 +19,11 @@ export const volumeSizes: Operation<z.infer<typeof Request>, Record<string, numb
 
 export function serveVolumeSizes(
   handlers: OperationHandlers,
-  diskStats: Pick<DiskStats, "taken">,
+  diskStats: Pick<DiskStats, "usedBytes">,
   pool: Pick<Pool, "hasData" | "usage"> | undefined,
 ): void {
   handlers.handle(volumeSizes, async ({ volumes }) => {
-    const taken = await diskStats.taken(volumes.flatMap(({ path }) => path ?? []));
+    const taken = await diskStats.usedBytes(volumes.flatMap(({ path }) => path ?? []));
     const sizes: Record<string, number> = {};
     for (const { name, path } of volumes) {
       const isPooled = path === undefined && pool !== undefined && (await pool.hasData(name));

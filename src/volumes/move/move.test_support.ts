@@ -71,7 +71,7 @@ export async function startShop(sim: Simulation, restartPolicy = "Always") {
       files: { kindOf: async (path) => (directories.has(path) ? "directory" : undefined) },
       copies: async () => memoryCopies(disk),
       directories: {
-        make: async (path) => void directories.set(path, ""),
+        create: async (path) => void directories.set(path, ""),
         remove: async (path) => void directories.delete(path),
         move: () => Promise.reject(new Error("a move does not use this")),
         removeEmpty: async () => false,
@@ -95,8 +95,8 @@ export async function startShop(sim: Simulation, restartPolicy = "Always") {
     const handlers = nodes.node(nodeName);
     moves.serve(handlers);
     handlers.handle(volumeUse, async () => ({ isInUse: false }));
-    const taken = async () => new Map([...directories].map(([path, data]) => [path, data.length]));
-    serveVolumeSizes(handlers, { taken }, undefined);
+    const usedBytes = async () => new Map([...directories].map(([path, data]) => [path, data.length]));
+    serveVolumeSizes(handlers, { usedBytes }, undefined);
     return run(moves.removeStaging());
   };
   await boot("n1");

@@ -86,12 +86,12 @@ export class NodeMoves {
       this.#inspect(path ?? (await this.#ownPath(await this.#volume(volumeName)))),
     );
     handlers.handle(copyLive, (attempt, context) =>
-      mutex.take(attempt.volumeName, () => this.#copyLive(attempt, context)),
+      mutex.run(attempt.volumeName, () => this.#copyLive(attempt, context)),
     );
     handlers.handle(copyRest, (attempt, context) =>
-      mutex.take(attempt.volumeName, () => this.#copyRest(attempt, context)),
+      mutex.run(attempt.volumeName, () => this.#copyRest(attempt, context)),
     );
-    handlers.handle(discardCopy, ({ volumeName }) => mutex.take(volumeName, () => this.#discard(volumeName)));
+    handlers.handle(discardCopy, ({ volumeName }) => mutex.run(volumeName, () => this.#discard(volumeName)));
     handlers.serve(readVolume, async (request, signal) => this.#read(request, signal));
     handlers.handle(summarizeVolume, async ({ volumeName }, { signal }) =>
       (await this.#options.copies()).summarize(await this.#sourcePath(volumeName), signal),
@@ -105,7 +105,7 @@ export class NodeMoves {
     for (const base of new Set([baseDirectory, ...classes.flatMap(({ parameters }) => parameters?.nodePath ?? [])]))
       for (const name of (await directories.list(base)).filter((each) => each.startsWith(`${stagingPrefix}pvc-`))) {
         const volumeName = name.slice(stagingPrefix.length);
-        await this.#mutex.take(volumeName, async () => {
+        await this.#mutex.run(volumeName, async () => {
           if (!this.#staged.has(volumeName)) await directories.remove(`${base}/${name}`);
         });
       }
@@ -212,7 +212,7 @@ export class NodeMoves {
   async #newStaging({ metadata, spec }: Volume, staging: string): Promise<void> {
     const { directories } = this.#options;
     await this.#clearStaging(metadata.name, staging);
-    await directories.make(staging);
+    await directories.create(staging);
     // An image volume's capacity is nominal.
     if (imageVolumeOf({ metadata }) !== undefined) return;
     await directories.limit(staging, integerValue(parseQuantity(spec.capacity?.storage ?? "0")));
@@ -236,7 +236,7 @@ export class NodeMoves {
     }
     const abandon = () =>
       this.#mutex
-        .take(volumeName, async () => {
+        .run(volumeName, async () => {
           if (this.#staged.get(volumeName)?.id === id) await this.#clearStaging(volumeName, staging);
         })
         .catch((error: unknown) => log.warn("cannot remove a partial copy", { staging, error: describeError(error) }));

@@ -35,7 +35,9 @@ export interface BudgetInput {
 function limitsOf({ sizeBytes, thresholds, isImageFs }: ImageDisk) {
   const amounts = thresholds
     .filter(({ signal }) => signal === "nodefs.available" || (isImageFs && signal === "imagefs.available"))
-    .map(({ least, reclaim }) => amountOf(least, sizeBytes) + (reclaim ? amountOf(reclaim, sizeBytes) : 0));
+    .map(
+      ({ minAvailable, reclaim }) => amountOf(minAvailable, sizeBytes) + (reclaim ? amountOf(reclaim, sizeBytes) : 0),
+    );
   return { evictionBytes: Math.max(0, ...amounts), marginBytes: Math.min(sizeBytes / 20, 10 * gibibyte) };
 }
 

@@ -120,7 +120,7 @@ export class DeletionRecorder {
         const packed = packContents({ objects: [...objects], volumes: await this.#volumesOf(claimsIn(objects)) });
         const deletedAtMs = clock.now();
         const about = { id, ...subject, deletedAtMs, retentionMs, objectCount: objects.length, claims };
-        await this.#mutex.take("save", async () => {
+        await this.#mutex.run("save", async () => {
           const { summaries } = await listKept(client);
           // An earlier leader kept this deletion, when nothing had been removed yet.
           if (summaries.some((each) => each.id === id)) return;

@@ -18,7 +18,7 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
   const disk = new SimulatedDisk({ random: random.fork(), clock });
   const diskStats = new SimDiskStats();
   await now(disk.makeDirectory("/data"));
-  const thresholds = [{ signal: "nodefs.available", least: { percent: 10 }, graceMs: 0 }] as const;
+  const thresholds = [{ signal: "nodefs.available", minAvailable: { percent: 10 }, graceMs: 0 }] as const;
   const paths = { dataDir: "/data", baseDirectory: "/data/storage" };
   let stop = new AbortController();
   signal.addEventListener("abort", () => stop.abort());
@@ -40,7 +40,7 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
     return trash;
   };
   const put = async (trash: NodeTrash, name: string, storage?: string) => {
-    await directories.make(`${base}/${name}`);
+    await directories.create(`${base}/${name}`);
     await files.writeFile(`${base}/${name}/file`, new TextEncoder().encode(name), 0o644);
     const volume = { metadata: { name }, spec: {} } as TrashItem["volume"];
     await clock.advance(1000);
@@ -113,7 +113,7 @@ test("recovery can be repeated, and neither overwrites a directory nor leaves th
     const { now, files, directories, start, put } = await setUp(sim);
     const trash = start();
     const id = (await put(trash, "a"))?.id ?? "";
-    await directories.make(`${base}/taken`);
+    await directories.create(`${base}/taken`);
     expect(await now(trash.recover(id, `${base}/taken`).catch(String))).toContain("already exists");
     expect(await now(trash.recover(id, "/other/a").catch(String))).toContain(`is not in ${base}`);
     await now(trash.recover(id, `${base}/a`));
@@ -133,7 +133,7 @@ test("displaced data neither expires nor yields to disk pressure, and data with 
     const { clock, now, files, directories, diskStats, start, names } = await setUp(sim, hourMs);
     const trash = start();
     const put = async (name: string, about: Omit<TrashItem, "path">, isEmpty = false) => {
-      await directories.make(`${base}/${name}`);
+      await directories.create(`${base}/${name}`);
       if (!isEmpty) await files.writeFile(`${base}/${name}/file`, new TextEncoder().encode(name), 0o644);
       await clock.advance(1000);
       const volume = { metadata: { name }, spec: {} } as TrashItem["volume"];

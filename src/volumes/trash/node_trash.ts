@@ -46,7 +46,7 @@ export const TrashIndex = z.object({ version: z.literal(1), baseDirectories: z.a
 
 const checkEveryMs = 60_000;
 /** Applies even if eviction is turned off. */
-const lastResort: Threshold = { signal: "nodefs.available", least: { percent: 1 }, graceMs: 0 };
+const lastResort: Threshold = { signal: "nodefs.available", minAvailable: { percent: 1 }, graceMs: 0 };
 
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
 const recordOf = ({ path }: TrashEntry) => `${path}.json`;
@@ -123,7 +123,7 @@ export class NodeTrash implements Trash {
       return undefined;
     }
     try {
-      await this.#mutex.take(id, async () => {
+      await this.#mutex.run(id, async () => {
         await this.#remember(baseDirectory);
         await disk.makeDirectory(root);
         await disk.syncDirectory(baseDirectory);
@@ -169,7 +169,7 @@ export class NodeTrash implements Trash {
   }
 
   recover(id: string, path: string): Promise<void> {
-    return this.#mutex.take(id, async () => {
+    return this.#mutex.run(id, async () => {
       const entry = (await this.#records()).find((each) => each.id === id);
       const isInTrash = entry !== undefined && (await this.#exists(entry.path));
       const isInPlace = await this.#exists(path);
@@ -191,7 +191,7 @@ export class NodeTrash implements Trash {
   /** Moves an entry's data to `current.path`, and the data that is there into the trash. It can be repeated. */
   swap(id: string, current: TrashItem): Promise<void> {
     const { directories, disk } = this.#options;
-    return this.#mutex.take(id, async () => {
+    return this.#mutex.run(id, async () => {
       const entry = (await this.list()).find((each) => each.id === id);
       if (entry === undefined)
         throw new StatusError(410, "Gone", `the trash entry ${id} has expired or was purged`, {});
@@ -279,7 +279,7 @@ export class NodeTrash implements Trash {
   /** Resolves to whether the entry had data. "leftover" only clears up after an interrupted call. */
   #purge(entry: TrashEntry, cause: "requested" | "disk pressure" | "expired" | "leftover"): Promise<boolean> {
     const { directories, disk, log } = this.#options;
-    return this.#mutex.take(entry.id, async () => {
+    return this.#mutex.run(entry.id, async () => {
       const storage = this.#storageOf(entry.storage);
       const hasData = await this.#exists(entry.path);
       if (hasData) {
@@ -359,7 +359,7 @@ export class NodeTrash implements Trash {
 
   #remember(base: string): Promise<void> {
     const { disk, dataDir } = this.#options;
-    return this.#mutex.take("index", async () => {
+    return this.#mutex.run("index", async () => {
       const known = await this.#indexed();
       if (known.includes(base)) return;
       const index = { version: 1, baseDirectories: [...known, base] };

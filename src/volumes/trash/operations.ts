@@ -81,7 +81,9 @@ export function serveTrash(
   handlers.handle(listTrash, async ({ sizes }) => {
     const entries = await trash.list();
     const taken =
-      sizes && entries.length > 0 ? await diskStats.taken(entries.map((entry) => trash.contentsOf(entry))) : undefined;
+      sizes && entries.length > 0
+        ? await diskStats.usedBytes(entries.map((entry) => trash.contentsOf(entry)))
+        : undefined;
     const described = entries.map(async (entry) => ({
       ...entry,
       bytes: taken?.get(trash.contentsOf(entry)),

@@ -42,7 +42,7 @@ function withTimeout<T>(result: Promise<T>): Promise<T | undefined> {
 }
 
 /** Runs `du` with the lowest priority, because a directory may contain a million files. */
-function taken(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
+function usedBytes(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
   if (paths.length === 0) return Promise.resolve(new Map());
   return new Promise((resolve) => {
     const child = spawn("nice", ["-n", "19", "du", "-skx", "--", ...paths], { stdio: ["ignore", "pipe", "ignore"] });
@@ -59,4 +59,4 @@ function taken(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
   });
 }
 
-export const realDiskStats = { fileSystem, taken };
+export const realDiskStats = { fileSystem, usedBytes };

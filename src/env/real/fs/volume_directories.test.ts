@@ -14,19 +14,19 @@ const modeOf = async (path: string) => (await stat(join(root, path))).mode & 0o7
 
 test("a volume directory is world-writable, its parents are private, and existing data is kept", async () => {
   const path = join(root, "srv", "volumes", "pvc-1");
-  await directories.make(path);
+  await directories.create(path);
   expect([await modeOf("srv"), await modeOf("srv/volumes"), await modeOf("srv/volumes/pvc-1")]).toEqual([
     0o700, 0o700, 0o777,
   ]);
   await writeFile(join(path, "file"), "data");
-  await directories.make(path);
+  await directories.create(path);
   expect(await directories.list(path)).toEqual(["file"]);
   expect(await directories.freeBytes(join(path, "not", "there"))).toBeGreaterThan(0);
 });
 
 test("remove deletes a tree without following links, and removeEmpty deletes only an empty directory", async () => {
   const path = join(root, "volumes", "pvc-1");
-  await directories.make(path);
+  await directories.create(path);
   await mkdir(join(root, "dear"));
   await writeFile(join(root, "dear", "file"), "data");
   await symlink(join(root, "dear"), join(path, "link"));
@@ -42,6 +42,6 @@ test("remove deletes a tree without following links, and removeEmpty deletes onl
 });
 
 test("limit returns false on a file system without project quotas", async () => {
-  await directories.make(join(root, "pvc-1"));
+  await directories.create(join(root, "pvc-1"));
   expect(await directories.limit(join(root, "pvc-1"), 2 ** 30)).toBe(false);
 });

@@ -16,7 +16,7 @@ async function syncDirectory(path: string): Promise<void> {
 }
 
 export const realVolumeDirectories = {
-  async make(path: string): Promise<void> {
+  async create(path: string): Promise<void> {
     const parent = dirname(path);
     const first = await mkdir(parent, { recursive: true, mode: 0o700 });
     try {

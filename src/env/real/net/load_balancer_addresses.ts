@@ -161,18 +161,18 @@ export class LoadBalancerAddresses {
   async poll(
     targets: readonly string[],
     neighbours?: readonly string[],
-  ): Promise<{ readonly addresses: ReadonlySet<string>; readonly asked: ReadonlySet<string> }> {
+  ): Promise<{ readonly addresses: ReadonlySet<string>; readonly probed: ReadonlySet<string> }> {
     await this.#listen();
-    if (this.#socket === undefined) return { addresses: none, asked: none };
+    if (this.#socket === undefined) return { addresses: none, probed: none };
     const interfaces = networkInterfaces();
     const own = new Set(Object.values(interfaces).flatMap((entries) => (entries ?? []).map(({ mac }) => mac)));
     const received = this.#socket.read().filter(({ mac }) => !own.has(mac));
-    const asked = new Set<string>();
+    const probed = new Set<string>();
     for (const address of [...targets, ...(neighbours === undefined ? [] : [...neighbours, ...routers()])]) {
       const at = interfaceFor(address, interfaces);
-      if (at !== undefined && this.#socket.probe(at, address)) asked.add(address);
+      if (at !== undefined && this.#socket.probe(at, address)) probed.add(address);
     }
-    return { addresses: new Set(received.map(({ address }) => address)), asked };
+    return { addresses: new Set(received.map(({ address }) => address)), probed };
   }
 
   close(): void {

@@ -13,7 +13,7 @@ import { Version } from "../responses.ts";
 const newestApiMinor = 54;
 /** Docker 20.10. */
 const oldestApiMinor = 41;
-const shortMs = 30_000;
+const defaultTimeoutMs = 30_000;
 
 type Modem = Docker["modem"];
 
@@ -27,7 +27,7 @@ interface Call {
   readonly signal?: AbortSignal;
   /** The timeout until the response begins (default: 30 s). */
   readonly timeoutMs?: number;
-  readonly login?: RegistryCredentials;
+  readonly credentials?: RegistryCredentials;
 }
 
 class Timeout extends Error {}
@@ -68,7 +68,7 @@ export class DockerConnection {
   }
 
   /** True for Docker 23 or later, which detects the capabilities that this host lacks. */
-  get knowsMissingCapabilities(): boolean {
+  get detectsMissingCapabilities(): boolean {
     return this.#minor >= 42;
   }
 
@@ -90,8 +90,8 @@ export class DockerConnection {
 
   async #negotiate(): Promise<Modem> {
     try {
-      const answer = await this.#dial(this.#docker().modem, "GET", "/version", { timeoutMs: shortMs });
-      const { Version: release, ApiVersion, MinAPIVersion, Arch } = Version.parse(answer);
+      const response = await this.#dial(this.#docker().modem, "GET", "/version", { timeoutMs: defaultTimeoutMs });
+      const { Version: release, ApiVersion, MinAPIVersion, Arch } = Version.parse(response);
       const minorOf = (version: string) => Number(version.split(".")[1] ?? 0);
       if (minorOf(ApiVersion) < oldestApiMinor)
         throw new RuntimeError(
@@ -138,12 +138,12 @@ export class DockerConnection {
           ...(call.isStream ? { isStream: true } : {}),
           ...(call.hijack ? { hijack: true } : {}),
           ...(call.openStdin ? { openStdin: true } : {}),
-          ...(call.login ? { authconfig: authOf(call.login) } : {}),
+          ...(call.credentials ? { authconfig: authOf(call.credentials) } : {}),
         },
-        (error, answer) => {
+        (error, response) => {
           release();
           if (error) reject(error);
-          else resolve(answer);
+          else resolve(response);
         },
       );
     });
@@ -152,7 +152,7 @@ export class DockerConnection {
   async request(method: string, path: string, call: Call = {}): Promise<unknown> {
     const modem = await this.#connect();
     try {
-      return await this.#dial(modem, method, path, { timeoutMs: shortMs, ...call });
+      return await this.#dial(modem, method, path, { timeoutMs: defaultTimeoutMs, ...call });
     } catch (error) {
       // Do not renegotiate after a timeout: the daemon is the same, and the extra request would slow it down further.
       if (statusOf(error) === undefined && !(error instanceof Timeout)) this.#modem = undefined;
@@ -161,24 +161,24 @@ export class DockerConnection {
   }
 
   async stream(method: string, path: string, call: Call): Promise<Readable> {
-    const answer = await this.request(method, path, { ...call, isStream: true });
-    if (!(answer instanceof Readable)) throw new Error(`${method} ${path} did not return a stream`);
+    const response = await this.request(method, path, { ...call, isStream: true });
+    if (!(response instanceof Readable)) throw new Error(`${method} ${path} did not return a stream`);
     const { signal } = call;
-    const stop = () => answer.destroy();
+    const stop = () => response.destroy();
     if (signal?.aborted) stop();
     signal?.addEventListener("abort", stop, { once: true });
-    answer.on("close", () => signal?.removeEventListener("abort", stop));
+    response.on("close", () => signal?.removeEventListener("abort", stop));
     // An unhandled error event would crash the process if the stream has no reader. A reader still gets the error.
-    answer.on("error", () => undefined);
-    return answer;
+    response.on("error", () => undefined);
+    return response;
   }
 
   /** Upgrades the request to a bidirectional stream, which stays open until either side closes it. */
   async hijack(path: string, body: unknown, query: Readonly<Record<string, unknown>>): Promise<Duplex> {
-    const answer = await this.request("POST", path, { body, query, isStream: true, hijack: true, openStdin: true });
-    if (!(answer instanceof Duplex)) throw new Error(`POST ${path} did not return a bidirectional stream`);
-    answer.on("error", () => undefined);
-    return answer;
+    const response = await this.request("POST", path, { body, query, isStream: true, hijack: true, openStdin: true });
+    if (!(response instanceof Duplex)) throw new Error(`POST ${path} did not return a bidirectional stream`);
+    response.on("error", () => undefined);
+    return response;
   }
 }
 

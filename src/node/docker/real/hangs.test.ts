@@ -10,34 +10,34 @@ import { createDockerRuntime } from "./runtime.ts";
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 
 /** A fake Docker daemon whose responses the tests control. */
-let engine: Server;
-let answer: (request: IncomingMessage) => unknown;
-let offered: string;
+let daemon: Server;
+let respond: (request: IncomingMessage) => unknown;
+let apiVersion: string;
 let directory: string;
-const asked: string[] = [];
+const requests: string[] = [];
 
 beforeEach(async () => {
-  asked.length = 0;
-  offered = "1.47";
+  requests.length = 0;
+  apiVersion = "1.47";
   directory = await mkdtemp(join(tmpdir(), "wherry-engine-"));
-  engine = createServer((request: IncomingMessage, response: ServerResponse) => {
+  daemon = createServer((request: IncomingMessage, response: ServerResponse) => {
     const path = (request.url ?? "").split("?")[0]?.replace(/^\/v1\.\d+/, "") ?? "";
-    asked.push(`${request.method} ${path}`);
-    const body = path === "/version" ? { Version: "28", ApiVersion: offered, Arch: "amd64" } : answer(request);
+    requests.push(`${request.method} ${path}`);
+    const body = path === "/version" ? { Version: "28", ApiVersion: apiVersion, Arch: "amd64" } : respond(request);
     if (body === undefined) return;
     response.writeHead(200, { "content-type": "application/json" });
     response.end(JSON.stringify(body));
   });
-  engine.on("upgrade", (_request, socket) => {
+  daemon.on("upgrade", (_request, socket) => {
     socket.write(
       "HTTP/1.1 101 UPGRADED\r\nContent-Type: application/vnd.docker.raw-stream\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n",
     );
   });
-  await new Promise<void>((resolve) => engine.listen(join(directory, "engine.sock"), resolve));
+  await new Promise<void>((resolve) => daemon.listen(join(directory, "engine.sock"), resolve));
 });
 afterEach(async () => {
-  engine.closeAllConnections();
-  engine.close();
+  daemon.closeAllConnections();
+  daemon.close();
   await rm(directory, { recursive: true, force: true });
 });
 
@@ -69,11 +69,11 @@ const inspected = (id: string) => ({
   HostConfig: {},
 });
 
-test("an exec that its client has left is not asked about for ever", async () => {
-  let questions = 0;
-  answer = ({ url = "" }) => {
+test("an exec is no longer polled after its client closes the stream", async () => {
+  let polls = 0;
+  respond = ({ url = "" }) => {
     if (url.includes("/exec/e/json")) {
-      questions++;
+      polls++;
       return { Running: true, ExitCode: null, Pid: 1 };
     }
     return { Id: "e" };
@@ -81,12 +81,12 @@ test("an exec that its client has left is not asked about for ever", async () =>
   const stream = await runtime().exec("c", { command: ["sleep", "infinity"], stdin: false, tty: false });
   stream.close();
   expect(await stream.exitCode).toBeUndefined();
-  expect(questions).toBeLessThan(3);
+  expect(polls).toBeLessThan(3);
 });
 
-test("a container whose start hangs keeps no list waiting twice, and is in each as one that was created", async () => {
+test("a container whose start hangs delays only the first list, and is listed as created", async () => {
   const own = { "io.kubernetes.pod.uid": "p", "io.kubernetes.container.name": "web", "io.wherry.attempt": "2" };
-  answer = ({ url = "" }) => {
+  respond = ({ url = "" }) => {
     if (url.includes("/containers/json"))
       return [
         { Id: "good", State: "running" },
@@ -95,7 +95,7 @@ test("a container whose start hangs keeps no list waiting twice, and is in each 
     return url.includes("/containers/good/json") ? inspected("good") : undefined;
   };
   const dockerClient = runtime();
-  for (let turn = 0; turn < 3; turn++) {
+  for (let round = 0; round < 3; round++) {
     const { containers } = await dockerClient.list();
     expect(containers.map(({ id, state }) => `${id} ${state}`)).toEqual(["good running", "stuck created"]);
     expect(containers[1]).toMatchObject({
@@ -105,33 +105,33 @@ test("a container whose start hangs keeps no list waiting twice, and is in each 
       createdAtMs: 1_767_225_600_000,
     });
   }
-  expect(asked.filter((request) => request.includes("/containers/stuck/json")).length).toBe(1);
+  expect(requests.filter((request) => request.includes("/containers/stuck/json")).length).toBe(1);
 });
 
-test("an Engine that says where an image came from is asked so that it says it", async () => {
+test("an image's origin is read with the newest API version that Docker supports", async () => {
   const digest = { RepoTags: ["app:latest"], RepoDigests: ["app@sha256:2"], Id: "sha256:2", Size: 1 };
   // Like Docker, omit the fields that an older API version does not have. Since 1.52, unset fields are omitted too.
   const identity = (origin: object) => (request: IncomingMessage) =>
     Number(/^\/v1\.(\d+)\//.exec(request.url ?? "")?.[1]) >= 53 ? { ...digest, Config: {}, ...origin } : digest;
-  offered = "1.55";
-  answer = identity({ Identity: { Build: [{ Ref: "b" }] } });
+  apiVersion = "1.55";
+  respond = identity({ Identity: { Build: [{ Ref: "b" }] } });
   const sources = async () => (await runtime().imageStatus("app"))?.sources;
   expect(await sources()).toEqual([]);
-  answer = identity({ Identity: { Pull: [{ Repository: "docker.io/library/app" }] } });
+  respond = identity({ Identity: { Pull: [{ Repository: "docker.io/library/app" }] } });
   expect(await sources()).toEqual(["docker.io/library/app"]);
-  answer = identity({ Descriptor: { digest: "sha256:2" } });
+  respond = identity({ Descriptor: { digest: "sha256:2" } });
   expect(await sources()).toEqual([]);
   // In the classic store the ID is not the manifest's digest, and only pulled images have a digest.
-  answer = identity({ Id: "sha256:1" });
+  respond = identity({ Id: "sha256:1" });
   expect(await sources()).toEqual(["app"]);
-  offered = "1.47";
+  apiVersion = "1.47";
   expect(await sources()).toBeUndefined();
 });
 
-test("SELinux options are carried out, and refused by an Engine without it unless they only ask not to be confined", async () => {
+test("SELinux options are rejected if Docker has no SELinux, unless they only disable confinement", async () => {
   let SecurityOptions = ["name=seccomp,profile=default"];
   const info = { ServerVersion: "28", OperatingSystem: "", KernelVersion: "" };
-  answer = ({ url = "" }) => (url.includes("/info") ? { ...info, SecurityOptions } : inspected("made"));
+  respond = ({ url = "" }) => (url.includes("/info") ? { ...info, SecurityOptions } : inspected("created"));
   const create = (...seLinuxLabel: string[]) =>
     runtime().createContainer("sandbox", {
       ...{ pod: { namespace: "n", name: "p", uid: "u" }, name: "c", attempt: 0, image: "nginx", labels: {} },
@@ -145,26 +145,26 @@ test("SELinux options are carried out, and refused by an Engine without it unles
     });
   await expect(create("level:s0:c1,c2")).rejects.toThrow(/\(level:s0:c1,c2\) cannot be enforced.*selinux-enabled/);
   await expect(create("type:container_t")).rejects.toMatchObject({ code: "InvalidArgument" });
-  expect(asked).not.toContain("POST /containers/create");
+  expect(requests).not.toContain("POST /containers/create");
   for (const label of [[], ["level:s0"], ["user:system_u", "type:spc_t", "level:s0"]])
-    expect(await create(...label)).toBe("made");
+    expect(await create(...label)).toBe("created");
   SecurityOptions = ["name=selinux"];
-  expect(await create("level:s0:c1,c2")).toBe("made");
+  expect(await create("level:s0:c1,c2")).toBe("created");
 });
 
 test("a Docker that is too old is rejected before any other request, and accepted after its upgrade", async () => {
-  offered = "1.40";
-  answer = () => [];
+  apiVersion = "1.40";
+  respond = () => [];
   const docker = runtime();
   await expect(docker.list()).rejects.toThrow(/is too old: Wherry requires 20\.10 or later\. Upgrade Docker/);
-  expect(asked).toEqual(["GET /version"]);
-  offered = "1.41";
+  expect(requests).toEqual(["GET /version"]);
+  apiVersion = "1.41";
   expect(await docker.list()).toEqual({ sandboxes: [], containers: [] });
 });
 
-test("a layer whose directory is unknown is measured by Docker, and is never taken for empty", async () => {
+test("a layer whose directory is unknown is measured by Docker, and is never reported as empty", async () => {
   let size: object = { SizeRw: 4096 };
-  answer = ({ url }) => ({ State: { Pid: 0 }, GraphDriver: { Data: null }, ...(url?.includes("size=") && size) });
+  respond = ({ url }) => ({ State: { Pid: 0 }, GraphDriver: { Data: null }, ...(url?.includes("size=") && size) });
   expect(await runtime().writableLayer("c")).toEqual({ bytes: 4096 });
   size = { SizeRw: -1 };
   await expect(runtime().writableLayer("c")).rejects.toThrow("Docker does not report the size");

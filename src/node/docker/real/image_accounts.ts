@@ -80,7 +80,7 @@ export class DockerAccounts {
    */
   fill(image: string, { hostPath, containerPath }: Mount): Promise<void> {
     const { connection, clock, clusterUid, remove } = this.#options;
-    return this.#copies.take(hostPath, async () => {
+    return this.#copies.run(hostPath, async () => {
       const reader = `${clock.now()} ${hostPath}`;
       const DriverConfig = { Name: "local", Options: { type: "none", o: "bind", device: hostPath } };
       const body = {
@@ -106,8 +106,8 @@ export class DockerAccounts {
   }
 
   async unpack(imageId: string, directory: string, cancelled: AbortSignal): Promise<void> {
-    const unpack = async (id: string, limit: AbortSignal) => {
-      const signal = AbortSignal.any([limit, cancelled]);
+    const unpack = async (id: string, timeout: AbortSignal) => {
+      const signal = AbortSignal.any([timeout, cancelled]);
       const archive = await this.#options.connection.stream("GET", `/containers/${id}/export`, { signal });
       await unpackExport(archive, directory, signal);
     };
@@ -123,7 +123,7 @@ export class DockerAccounts {
     }));
   }
 
-  async #withReader<T>(imageId: string, limitMs: number, read: (id: string, signal: AbortSignal) => Promise<T>) {
+  async #withReader<T>(imageId: string, readTimeoutMs: number, read: (id: string, signal: AbortSignal) => Promise<T>) {
     const { connection, clock, clusterUid, remove } = this.#options;
     const reader = `${clock.now()} ${this.#readers++} ${imageId}`;
     const body = {
@@ -133,17 +133,17 @@ export class DockerAccounts {
       Labels: { [labels.cluster]: clusterUid, [labels.imageReader]: reader },
       HostConfig: { NetworkMode: "none" },
     };
-    const limit = abortAfter(clock, limitMs);
+    const timeout = abortAfter(clock, readTimeoutMs);
     this.#inFlight.add(reader);
     try {
       const { Id: id } = Created.parse(await connection.request("POST", "/containers/create", { body, timeoutMs }));
       try {
-        return await read(id, limit.signal);
+        return await read(id, timeout.signal);
       } finally {
         await remove(id).catch(() => undefined);
       }
     } finally {
-      limit.cancel();
+      timeout.cancel();
       this.#inFlight.delete(reader);
     }
   }

@@ -15,7 +15,7 @@ import { jsonLines } from "../streams.ts";
 import { type DockerConnection, slowRequestMs } from "./connection.ts";
 
 /** Docker responds only when it has the entire image, which may come over a slow link. */
-const loadingMs = 3_600_000;
+const loadTimeoutMs = 3_600_000;
 
 export class DockerImages {
   readonly #connection: DockerConnection;
@@ -50,13 +50,13 @@ export class DockerImages {
   }
 
   async #readSources(imageId: string): Promise<readonly string[]> {
-    const limits = { signal: AbortSignal.timeout(loadingMs), timeoutMs: slowRequestMs };
+    const limits = { signal: AbortSignal.timeout(loadTimeoutMs), timeoutMs: slowRequestMs };
     const contents = await scanArchive(await this.#connection.stream("GET", `/images/${imageId}/get`, limits));
     if (!contents.documents.has("index.json")) throw new Error("its archive has no index");
     return archivedSources(contents);
   }
 
-  async pull(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void> {
+  async pull(image: string, signal?: AbortSignal, credentials?: RegistryCredentials): Promise<void> {
     // Without a tag Docker would pull every tag.
     const digest = image.indexOf("@");
     const colon = image.lastIndexOf(":");
@@ -70,7 +70,7 @@ export class DockerImages {
         query,
         timeoutMs: slowRequestMs,
         ...(signal ? { signal } : {}),
-        ...(login ? { login } : {}),
+        ...(credentials ? { credentials } : {}),
       });
       for await (const line of jsonLines(stream)) {
         const { error, errorDetail } = Progress.parse(line);
@@ -97,7 +97,7 @@ export class DockerImages {
     const failed = new AbortController();
     try {
       const verified = verifiedArchive(archive, { architecture: await this.#connection.architecture() });
-      await this.#upload(verified, { signal: AbortSignal.any([signal, failed.signal]), timeoutMs: loadingMs });
+      await this.#upload(verified, { signal: AbortSignal.any([signal, failed.signal]), timeoutMs: loadTimeoutMs });
     } catch (error) {
       failed.abort();
       if (error instanceof ArchiveError)

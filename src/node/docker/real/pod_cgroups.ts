@@ -50,12 +50,15 @@ export async function limitPod(pid: number, parent: string, limits: PodLimits): 
   };
   const unified = `${root}${dirname(/^0::(.*)$/m.exec(groups)?.[1] ?? "/")}`;
   if (memoryBytes !== undefined) {
-    const old = parentOf("memory");
-    await writeFile(old ? `${old}/memory.limit_in_bytes` : `${unified}/memory.max`, String(memoryBytes));
+    const v1Directory = parentOf("memory");
+    await writeFile(
+      v1Directory ? `${v1Directory}/memory.limit_in_bytes` : `${unified}/memory.max`,
+      String(memoryBytes),
+    );
   }
   if (cpuQuotaMicros !== undefined) {
-    const old = parentOf("cpu");
-    if (old) await writeFile(`${old}/cpu.cfs_quota_us`, String(cpuQuotaMicros));
+    const v1Directory = parentOf("cpu");
+    if (v1Directory) await writeFile(`${v1Directory}/cpu.cfs_quota_us`, String(cpuQuotaMicros));
     else await writeFile(`${unified}/cpu.max`, `${cpuQuotaMicros} ${periodMicros}`);
   }
   if (limits.hugePages) await limitHugePages(parentOf("hugetlb"), unified.slice(root.length), limits.hugePages);

@@ -71,14 +71,14 @@ export class DockerProcesses {
       });
       const { Id: id } = Created.parse(created);
       const socket = await this.#connection.hijack(`/exec/${id}/start`, { Detach: false, Tty: options.tty }, {});
-      const left = new AbortController();
-      const exitCode = this.#exitOfExec(id, socket, options, action, left.signal);
+      const clientClosed = new AbortController();
+      const exitCode = this.#exitOfExec(id, socket, options, action, clientClosed.signal);
       // Avoid an unhandled rejection if the caller reads only the output.
       exitCode.catch(() => undefined);
       const resize = (columns: number, rows: number) => this.#resize(`/exec/${id}/resize`, columns, rows);
       const stream = this.#processStream(socket, options.tty, exitCode, resize);
       const close = () => {
-        left.abort();
+        clientClosed.abort();
         stream.close();
       };
       return { ...stream, close };
@@ -93,7 +93,7 @@ export class DockerProcesses {
     options: RuntimeExecOptions,
     action: string,
     /** Aborted when the client closes the stream. Polling then stops, because the process may never exit. */
-    left: AbortSignal,
+    clientClosed: AbortSignal,
   ): Promise<number | undefined> {
     const { clock } = this.#options;
     const closed = new Promise<"ended">((resolve) => {
@@ -121,8 +121,8 @@ export class DockerProcesses {
     for (let waitMs = 2; ; waitMs = nextBackoffMs(waitMs, 200)) {
       const state = InspectedExec.parse(await this.#connection.request("GET", `/exec/${id}/json`));
       if (!state.Running) return state.ExitCode ?? undefined;
-      if (left.aborted) return undefined;
-      await sleep(clock, waitMs, left);
+      if (clientClosed.aborted) return undefined;
+      await sleep(clock, waitMs, clientClosed);
     }
   }
 
@@ -133,7 +133,7 @@ export class DockerProcesses {
     try {
       // Without StdinOnce, Docker closes a client's output when the client closes its input. EOF is therefore not
       // forwarded.
-      const keepsInput = options.stdin && (await this.#options.inspect(containerId))?.Config.StdinOnce === false;
+      const keepsStdinOpen = options.stdin && (await this.#options.inspect(containerId))?.Config.StdinOnce === false;
       const query = { stream: true, stdin: options.stdin, stdout: true, stderr: true };
       // Docker ignores the body. Without a body, the request headers would not be sent until the first byte of input.
       const socket = await this.#connection.hijack(`/containers/${containerId}/attach`, { stream: true }, query);
@@ -154,7 +154,7 @@ export class DockerProcesses {
       const stream = this.#processStream(socket, options.tty, exitCode, (columns, rows) =>
         this.#resize(`/containers/${containerId}/resize`, columns, rows),
       );
-      return keepsInput ? { ...stream, endStdin: () => undefined } : stream;
+      return keepsStdinOpen ? { ...stream, endStdin: () => undefined } : stream;
     } catch (error) {
       throw dockerError(`attach to the container ${containerId}`, error);
     }

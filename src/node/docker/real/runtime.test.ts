@@ -21,8 +21,8 @@ import { createDockerRuntime } from "./runtime.ts";
 setDefaultTimeout(60_000);
 
 const dockerHost = process.env.DOCKER_HOST ?? "unix:///var/run/docker.sock";
-const engine = new Docker();
-const answers = await engine.ping().then(
+const docker = new Docker();
+const isDockerAvailable = await docker.ping().then(
   () => true,
   () => false,
 );
@@ -65,11 +65,11 @@ async function outputOf(
 ) {
   const id = await runtime.createContainer(sandboxId, { ...containerOf(pod, "main", command), ...more });
   await runtime.startContainer(id);
-  let said = "";
+  let output = "";
   const options = { follow: true, timestamps: false, stdout: true, stderr: true };
   for await (const { bytes } of await runtime.logs(id, options, new AbortController().signal))
-    said += Buffer.from(bytes).toString();
-  return { id, said };
+    output += Buffer.from(bytes).toString();
+  return { id, output };
 }
 
 /** Starts a registry that requires basic authentication and serves one empty image with the tag 1. */
@@ -96,7 +96,7 @@ function registryWith(name: string, login: string) {
       },
     ],
   });
-  const answers = new Map<string, { readonly type: string; readonly body: string | Uint8Array<ArrayBuffer> }>([
+  const responses = new Map<string, { readonly type: string; readonly body: string | Uint8Array<ArrayBuffer> }>([
     ["/v2/", { type: "application/json", body: "{}" }],
     [`/v2/${name}/blobs/${sha256(config)}`, { type: "application/octet-stream", body: config }],
     [`/v2/${name}/blobs/${sha256(packed)}`, { type: "application/octet-stream", body: new Uint8Array(packed) }],
@@ -112,11 +112,11 @@ function registryWith(name: string, login: string) {
         const headers = { "www-authenticate": 'Basic realm="registry"' };
         return Response.json({ errors: [{ code: "UNAUTHORIZED", message: "log in" }] }, { status: 401, headers });
       }
-      const answer = answers.get(new URL(request.url).pathname);
-      if (answer === undefined)
+      const response = responses.get(new URL(request.url).pathname);
+      if (response === undefined)
         return Response.json({ errors: [{ code: "MANIFEST_UNKNOWN", message: "manifest unknown" }] }, { status: 404 });
-      const headers = { "content-type": answer.type, "docker-content-digest": sha256(answer.body) };
-      return new Response(answer.body, { headers });
+      const headers = { "content-type": response.type, "docker-content-digest": sha256(response.body) };
+      return new Response(response.body, { headers });
     },
   });
 }
@@ -126,19 +126,19 @@ const uid = () => randomBytes(8).toString("hex");
 const runtimeOf = (clusterUid: string, host = dockerHost) =>
   createDockerRuntime({ dockerHost: host, clusterUid, clock: realClock, log });
 
-describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
+describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
   const clusters: string[] = [];
   beforeAll(async () => {
     // Building the images downloads a package, which is not possible in a network namespace.
-    if ((await engine.listImages({ filters: { reference: ["busybox:latest"] } })).length > 0) return;
+    if ((await docker.listImages({ filters: { reference: ["busybox:latest"] } })).length > 0) return;
     const script = join(import.meta.dirname, "..", "..", "..", "..", "scripts", "test_images.ts");
-    const made = spawnSync(process.execPath, [script], { encoding: "utf8" });
-    expect(made.status, made.stderr).toBe(0);
+    const build = spawnSync(process.execPath, [script], { encoding: "utf8" });
+    expect(build.status, build.stderr).toBe(0);
   });
   afterAll(async () => {
     for (const cluster of clusters) {
-      const left = await engine.listContainers({ all: true, filters: { label: [`${labels.cluster}=${cluster}`] } });
-      await Promise.all(left.map(({ Id: id }) => engine.getContainer(id).remove({ force: true, v: true })));
+      const left = await docker.listContainers({ all: true, filters: { label: [`${labels.cluster}=${cluster}`] } });
+      await Promise.all(left.map(({ Id: id }) => docker.getContainer(id).remove({ force: true, v: true })));
     }
   });
 
@@ -147,13 +147,13 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
     clusters.push(cluster);
     return {
       runtime: runtimeOf(cluster),
-      stranger: runtimeOf(uid()),
+      otherCluster: runtimeOf(uid()),
       newUid: uid,
       programs: {
         image: "busybox:latest",
         forever: ["sh", "-c", "trap 'exit 0' TERM; while :; do sleep 1 & wait $!; done"],
         ignoresSigterm: ["sh", "-c", "trap '' TERM; while :; do sleep 1; done"],
-        tell: (out, err, code) => ["sh", "-c", `echo "${out}"; echo "${err}" >&2; exit ${code}`],
+        printAndExit: (out, err, code) => ["sh", "-c", `echo "${out}"; echo "${err}" >&2; exit ${code}`],
         copy: ["cat"],
         absent: ["/no/such/program"],
       },
@@ -164,12 +164,12 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
     const cluster = uid();
     clusters.push(cluster);
     const runtime = runtimeOf(cluster);
-    const ours = () => engine.listContainers({ all: true, filters: { label: [`${labels.cluster}=${cluster}`] } });
+    const ours = () => docker.listContainers({ all: true, filters: { label: [`${labels.cluster}=${cluster}`] } });
     const id = (await runtime.imageStatus("busybox:latest"))?.id ?? "";
     const { passwd, group } = await runtime.imageAccounts(id);
     expect([passwd, group]).toEqual([expect.stringContaining("nobody:x:65534"), expect.stringContaining("root:x:0:")]);
     expect(await ours()).toEqual([]);
-    await engine.createContainer({ Image: id, Labels: { [labels.cluster]: cluster, [labels.imageReader]: "old" } });
+    await docker.createContainer({ Image: id, Labels: { [labels.cluster]: cluster, [labels.imageReader]: "old" } });
     expect(await runtime.list()).toEqual({ sandboxes: [], containers: [] });
     expect(await ours()).toEqual([]);
   });
@@ -197,12 +197,12 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
       return { runtime, pod, sandboxId };
     }
 
-    test("the sandbox's own process reaps what its pod leaves behind", async () => {
+    test("the pause process reaps orphaned processes", async () => {
       const { runtime, pod, sandboxId } = await startSandbox("shared", { shareProcessNamespace: true });
       // An orphaned process is reparented to PID 1, which must reap it.
       const orphan = "(sleep 0.2 &) ; sleep 0.6; grep -l 'State:.Z' /proc/[0-9]*/status; cat /proc/1/comm";
-      const { id, said } = await outputOf(runtime, sandboxId, pod, orphan);
-      expect(said).toBe("pause\n");
+      const { id, output } = await outputOf(runtime, sandboxId, pod, orphan);
+      expect(output).toBe("pause\n");
       await runtime.stopContainer(sandboxId, 10);
       const { sandboxes } = await runtime.list();
       expect(sandboxes[0]?.state).toBe("exited");
@@ -210,45 +210,45 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
       await runtime.removePodSandbox(sandboxId);
     });
 
-    test("a container sees the processes of another one, and all files of the machine, where it is to", async () => {
+    test("a container can join another container's PID namespace and mount the host's root", async () => {
       const { runtime, pod, sandboxId } = await startSandbox("seen");
       const target = await runtime.createContainer(sandboxId, containerOf(pod, "target", "exec sleep 4711"));
       await runtime.startContainer(target);
-      const { said } = await outputOf(runtime, sandboxId, pod, "tr '\\0' ' ' </proc/1/cmdline; ls -d /host/proc", {
-        processesOf: target,
+      const { output } = await outputOf(runtime, sandboxId, pod, "tr '\\0' ' ' </proc/1/cmdline; ls -d /host/proc", {
+        pidNamespaceOf: target,
         // The host's root contains Docker's data root, which affects mount propagation.
         mounts: [{ hostPath: "/", containerPath: "/host", readOnly: false }],
       });
-      expect(said).toBe("sleep 4711 /host/proc\n");
+      expect(output).toBe("sleep 4711 /host/proc\n");
     });
 
-    test("a container is not limited below what it uses, which the kernel might end it for", async () => {
+    test("a memory limit below the current usage is rejected, because the kernel might kill the container", async () => {
       const { runtime, pod, sandboxId } = await startSandbox("greedy");
       const hold = "x=$(head -c 20000000 /dev/zero | tr '\\0' x); echo full; sleep 4711; exit";
       const id = await runtime.createContainer(sandboxId, containerOf(pod, "main", hold));
       await runtime.startContainer(id);
       const options = { follow: true, timestamps: false, stdout: true, stderr: true };
-      const letGo = new AbortController();
-      for await (const _ of await runtime.logs(id, options, letGo.signal)) letGo.abort();
+      const reader = new AbortController();
+      for await (const _ of await runtime.logs(id, options, reader.signal)) reader.abort();
       const limit = (memoryLimitBytes: number) => runtime.updateContainer(id, { memoryLimitBytes, oomScoreAdjust: 0 });
       await expect(limit(10_000_000)).rejects.toThrow("memory limit (10000000) below current usage");
       await limit(200_000_000);
-      const { HostConfig } = await engine.getContainer(id).inspect();
+      const { HostConfig } = await docker.getContainer(id).inspect();
       expect([HostConfig.Memory, HostConfig.MemorySwap]).toEqual([200_000_000, 200_000_000]);
     });
 
-    test("a sandbox's network is bare, for us to wire: loopback alone, without IPv6, under the pod's host name", async () => {
+    test("a new sandbox has the pod's hostname and sysctls, only a loopback interface, and IPv6 disabled", async () => {
       const { runtime, pod, sandboxId } = await startSandbox("bare", {
         hostname: "bare-name",
         sysctls: { "net.ipv4.ip_local_port_range": "2000 3000" },
       });
       const ipv6 = "/proc/sys/net/ipv6/conf/default/disable_ipv6";
       const command = `hostname; ls /sys/class/net; cat /proc/sys/net/ipv4/ip_local_port_range; cat ${ipv6} || echo 1`;
-      const { said } = await outputOf(runtime, sandboxId, pod, command);
-      expect(said).toBe("bare-name\nlo\n2000\t3000\n1\n");
+      const { output } = await outputOf(runtime, sandboxId, pod, command);
+      expect(output).toBe("bare-name\nlo\n2000\t3000\n1\n");
     });
 
-    test("pulls from a registry, with a login where it asks, and tells its refusals apart", async () => {
+    test("pulls with credentials, and distinguishes a missing image from an unreachable registry", async () => {
       const registry = registryWith("secret/image", "sailor:rum");
       const host = `127.0.0.1:${registry.port}`;
       const image = `${host}/secret/image:1`;
@@ -270,11 +270,11 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
         };
         expect(await runtime.imageStatus(image)).toMatchObject({ tags: [image] });
         // The containerd store records the registry without its port.
-        const isContainerdStore = JSON.stringify((await engine.info()).DriverStatus).includes("containerd.snapshotter");
+        const isContainerdStore = JSON.stringify((await docker.info()).DriverStatus).includes("containerd.snapshotter");
         expect(await sourcesOf(image)).toEqual([`${isContainerdStore ? "127.0.0.1" : host}/secret/image`]);
         expect(await sourcesOf("busybox:latest")).toEqual([]);
       } finally {
-        await engine
+        await docker
           .getImage(image)
           .remove({ force: true })
           .catch(() => undefined);
@@ -283,15 +283,15 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
       expect(await codeOf(runtime.pullImage(image))).toBe("RegistryUnavailable");
     });
 
-    test("an Engine that is away gives Unavailable", async () => {
-      const away = runtimeOf(uid(), "unix:///tmp/no-such-engine.sock");
-      const error = await away.version().catch((cause: unknown) => cause);
+    test("an unreachable Docker daemon results in Unavailable", async () => {
+      const unreachable = runtimeOf(uid(), "unix:///tmp/no-such-engine.sock");
+      const error = await unreachable.version().catch((cause: unknown) => cause);
       expect(error).toBeInstanceOf(RuntimeError);
       expect(error).toMatchObject({ code: "Unavailable" });
       expect(String(error)).toContain("unix:///tmp/no-such-engine.sock");
     });
 
-    test("a pod's limits as a whole bound what its containers use together, and go with it", async () => {
+    test("pod-level limits are set on a parent cgroup, which is removed with the pod", async () => {
       const limits = { memoryBytes: 64 * 2 ** 20, cpuQuotaMicros: 20_000 };
       const { runtime, pod, sandboxId } = await startSandbox("bounded", { limits });
       const { id } = await outputOf(runtime, sandboxId, pod, "true");
@@ -342,10 +342,10 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
       const stream = await runtime.exec(id, { command: ["sh"], stdin: true, tty: true });
       await stream.resize(91, 17);
       await stream.writeStdin(new TextEncoder().encode("stty size; hostname; exit 4\n"));
-      let said = "";
-      for await (const { bytes } of stream.output) said += Buffer.from(bytes).toString();
-      expect(said).toContain("17 91");
-      expect(said).toContain("terminal");
+      let output = "";
+      for await (const { bytes } of stream.output) output += Buffer.from(bytes).toString();
+      expect(output).toContain("17 91");
+      expect(output).toContain("terminal");
       expect(await stream.exitCode).toBe(4);
       await runtime.stopPodSandbox(sandboxId);
       await runtime.removeContainer(id);

@@ -69,7 +69,7 @@ export interface DockerOptions {
 }
 
 /** How long a list waits for the inspection of a container that may be starting. */
-const createdMs = 2000;
+const inspectTimeoutMs = 2000;
 
 class DockerRuntime implements ContainerRuntime {
   readonly #options: DockerOptions;
@@ -89,7 +89,7 @@ class DockerRuntime implements ContainerRuntime {
   /** Inspections by container and state. A container enters each state only once, so they stay valid. */
   readonly #inspected = new Map<string, Inspected>();
   /** Containers whose inspection has timed out and is still in flight. */
-  readonly #unanswered = new Set<string>();
+  readonly #timedOut = new Set<string>();
   readonly #namespaces = new Map<string, SandboxNamespaces>();
   /** Containers that this process created and has not started. They need no inspection. */
   readonly #unstarted = new Set<string>();
@@ -217,8 +217,8 @@ class DockerRuntime implements ContainerRuntime {
   async #limitsOf({ security }: ContainerConfig): Promise<DockerLimits> {
     const limits = await this.#dockerLimits();
     const isPlain = !security.privileged || limits.missingCapabilities.length === 0;
-    const { knowsMissingCapabilities } = this.#connection;
-    return isPlain ? limits : { ...limits, knowsMissingCapabilities, devices: await hostDevices() };
+    const { detectsMissingCapabilities } = this.#connection;
+    return isPlain ? limits : { ...limits, detectsMissingCapabilities, devices: await hostDevices() };
   }
 
   /** Docker runs as root on this host, so it is assumed to have the same limits as this process. */
@@ -349,7 +349,7 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async createContainer(sandboxId: string, config: ContainerConfig): Promise<string> {
-    await this.#refuseUnenforced(config.security.seLinuxLabel);
+    await this.#requireSeLinux(config.security.seLinuxLabel);
     await this.#requireCdi(config.cdiDevices ?? []);
     const namespaces = await this.#namespacesOf(sandboxId);
     for (const mount of config.mounts) if (mount.fillFromImage) await this.#accounts.fill(config.image, mount);
@@ -373,7 +373,7 @@ class DockerRuntime implements ContainerRuntime {
     return this.#create(name, withShimGroup(body, group), { [labels.sandbox]: sandboxId });
   }
 
-  async #refuseUnenforced(label: readonly string[]): Promise<void> {
+  async #requireSeLinux(label: readonly string[]): Promise<void> {
     if (!confines(label) || (await this.#info()).SecurityOptions?.includes("name=selinux")) return;
     throw new RuntimeError("InvalidArgument", `Cannot create the container: ${seLinuxUnsupportedMessage(label)}`);
   }
@@ -546,20 +546,20 @@ class DockerRuntime implements ContainerRuntime {
    */
   #inspectCreated(summary: Summary): Promise<Inspected | undefined> {
     const { Id: id } = summary;
-    const told = inspectedFrom(summary);
-    if (this.#starting.has(id) || this.#unanswered.has(id)) return Promise.resolve(told);
-    const answered = new AbortController();
-    const asked = this.#inspect(id).finally(() => {
-      answered.abort();
-      this.#unanswered.delete(id);
+    const fallback = inspectedFrom(summary);
+    if (this.#starting.has(id) || this.#timedOut.has(id)) return Promise.resolve(fallback);
+    const settled = new AbortController();
+    const inspection = this.#inspect(id).finally(() => {
+      settled.abort();
+      this.#timedOut.delete(id);
     });
-    asked.catch(() => undefined);
-    const late = sleep(this.#options.clock, createdMs, answered.signal).then(() => {
-      if (answered.signal.aborted) return asked;
-      this.#unanswered.add(id);
-      return told;
+    inspection.catch(() => undefined);
+    const late = sleep(this.#options.clock, inspectTimeoutMs, settled.signal).then(() => {
+      if (settled.signal.aborted) return inspection;
+      this.#timedOut.add(id);
+      return fallback;
     });
-    return Promise.race([asked, late]);
+    return Promise.race([inspection, late]);
   }
 
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent> {
@@ -591,8 +591,8 @@ class DockerRuntime implements ContainerRuntime {
     return this.#accounts.unpack(imageId, directory, signal);
   }
 
-  pullImage(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void> {
-    return this.#images.pull(image, signal, login).catch((error: unknown) => {
+  pullImage(image: string, signal?: AbortSignal, credentials?: RegistryCredentials): Promise<void> {
+    return this.#images.pull(image, signal, credentials).catch((error: unknown) => {
       if (this.#storeSwitch === undefined || !(error instanceof RuntimeError)) throw error;
       throw new RuntimeError(error.code, `${error.message}. ${this.#storeSwitch}`);
     });

@@ -22,7 +22,7 @@ const Exports = repeated(5, message("Entry", { key: string(1), value: string(2) 
 const listPlugins = {
   path: "/containerd.services.introspection.v1.Introspection/Plugins",
   request: message("PluginsRequest", {}),
-  answer: message("PluginsResponse", {
+  response: message("PluginsResponse", {
     plugins: repeated(1, message("Plugin", { type: string(1), id: string(2), exports: Exports })),
   }),
 } as const;

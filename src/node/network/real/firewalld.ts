@@ -11,24 +11,24 @@ export const firewalldTable = "firewalld";
 const ownRule = 'rule priority="-10043"';
 
 /** Runs firewall-cmd. Resolves to undefined if firewalld is not installed, is not running, or rejects the command. */
-async function ask(...args: readonly string[]): Promise<string | undefined> {
-  const ran = await run("firewall-cmd", args).catch(() => undefined);
-  return ran?.code === 0 ? ran.stdout : undefined;
+async function firewallCmd(...args: readonly string[]): Promise<string | undefined> {
+  const result = await run("firewall-cmd", args).catch(() => undefined);
+  return result?.code === 0 ? result.stdout : undefined;
 }
 
 /** Adds the network to the trusted zone. Resolves to true on success. */
 export async function trust(network: string): Promise<boolean> {
-  return (await ask("--zone=trusted", `--add-source=${network}`)) !== undefined;
+  return (await firewallCmd("--zone=trusted", `--add-source=${network}`)) !== undefined;
 }
 
 export async function distrust(networks: readonly string[]): Promise<void> {
-  await ask("--zone=trusted", ...networks.map((network) => `--remove-source=${network}`));
+  await firewallCmd("--zone=trusted", ...networks.map((network) => `--remove-source=${network}`));
 }
 
 /** The zones in which another node's packets may arrive. */
 async function zones(): Promise<string[]> {
-  const said = `${(await ask("--get-default-zone")) ?? ""}${(await ask("--get-active-zones")) ?? ""}`;
-  return [...new Set(said.match(/^[\w-]+/gm))].filter((zone) => zone !== "trusted" && zone !== "docker");
+  const output = `${(await firewallCmd("--get-default-zone")) ?? ""}${(await firewallCmd("--get-active-zones")) ?? ""}`;
+  return [...new Set(output.match(/^[\w-]+/gm))].filter((zone) => zone !== "trusted" && zone !== "docker");
 }
 
 /** Allows UDP from each address to its port. Resolves to true on success. */
@@ -38,7 +38,7 @@ export async function admitUdp(from: readonly { readonly address: string; readon
       `--add-rich-rule=${ownRule} family="ipv4" source address="${address}" port port="${port}" protocol="udp" accept`,
   );
   const done: boolean[] = [];
-  for (const zone of await zones()) done.push((await ask(`--zone=${zone}`, ...rules)) !== undefined);
+  for (const zone of await zones()) done.push((await firewallCmd(`--zone=${zone}`, ...rules)) !== undefined);
   return done.length > 0 && done.every(Boolean);
 }
 
@@ -49,11 +49,14 @@ export async function admitIpv6(ports: readonly number[]): Promise<boolean> {
   const wanted = ports.map((port) => `${ipv6Rule} family="ipv6" port port="${port}" protocol="tcp" accept`);
   let added = false;
   for (const zone of await zones()) {
-    const rules = ((await ask(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
+    const rules = ((await firewallCmd(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
     const remove = rules.filter((rule) => rule.startsWith(ipv6Rule) && !wanted.includes(rule));
     const add = wanted.filter((rule) => !rules.includes(rule));
-    if (remove.length > 0) await ask(`--zone=${zone}`, ...remove.map((rule) => `--remove-rich-rule=${rule}`));
-    if (add.length > 0 && (await ask(`--zone=${zone}`, ...add.map((rule) => `--add-rich-rule=${rule}`))) !== undefined)
+    if (remove.length > 0) await firewallCmd(`--zone=${zone}`, ...remove.map((rule) => `--remove-rich-rule=${rule}`));
+    if (
+      add.length > 0 &&
+      (await firewallCmd(`--zone=${zone}`, ...add.map((rule) => `--add-rich-rule=${rule}`))) !== undefined
+    )
       added = true;
   }
   return added;
@@ -72,8 +75,8 @@ export function admittedIpv6(shown: string): number[] {
 
 export async function removeAdmitted(): Promise<void> {
   for (const zone of await zones()) {
-    const rules = ((await ask(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
+    const rules = ((await firewallCmd(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
     const ours = rules.filter((rule) => rule.startsWith(ownRule)).map((rule) => `--remove-rich-rule=${rule}`);
-    if (ours.length > 0) await ask(`--zone=${zone}`, ...ours);
+    if (ours.length > 0) await firewallCmd(`--zone=${zone}`, ...ours);
   }
 }

@@ -5,13 +5,13 @@ import { join } from "node:path";
 
 setDefaultTimeout(180_000);
 
-const works = spawnSync("unshare", ["-n", "true"]).status === 0;
+const isSupported = spawnSync("unshare", ["-n", "true"]).status === 0;
 
-describe.skipIf(!works)("the pod network (needs root)", () => {
-  test("wires pods to each other, to the node and to themselves, survives repetition, and leaves nothing", () => {
-    const walk = join(import.meta.dirname, "testdata", "pod_network_scenario.ts");
-    const ran = spawnSync("unshare", ["-n", "-m", process.execPath, walk], { encoding: "utf8" });
-    expect(ran.stderr).toBe("");
-    expect(ran.stdout).toBe("done\n");
+describe.skipIf(!isSupported)("the pod network (needs root)", () => {
+  test("connects pods to each other and to the node, is idempotent, repairs itself, and cleans up", () => {
+    const scenario = join(import.meta.dirname, "testdata", "pod_network_scenario.ts");
+    const result = spawnSync("unshare", ["-n", "-m", process.execPath, scenario], { encoding: "utf8" });
+    expect(result.stderr).toBe("");
+    expect(result.stdout).toBe("done\n");
   });
 });

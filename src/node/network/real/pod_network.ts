@@ -33,7 +33,7 @@ import { ownPrivateKey, publicKeyOf } from "./wireguard_key.ts";
 const lastResortMetric = 4_000_000_000;
 
 /** Rules are checked after every change, and also on every nth call of `restore`. */
-const everyRuleRounds = 12;
+const ruleCheckRounds = 12;
 /** Legacy iptables tables have no change notifications, so they are checked on every nth call of `restore`. */
 const legacyRounds = 3;
 
@@ -46,7 +46,7 @@ const kernelSettings: readonly (readonly [string, string])[] = [
   [`net/ipv6/conf/${bridgeName}/disable_ipv6`, "1"],
 ];
 
-interface WiredPod {
+interface AttachedPod {
   readonly pid: number;
   readonly address: string;
   /** The identity of the network namespace, which detects a reused PID. */
@@ -63,9 +63,9 @@ class LinuxPodNetwork implements PodNetwork {
   #nodeIp: string | undefined;
   readonly #routes: PodRoutes;
   readonly #keyFile: string;
-  readonly #pods = new Map<string, WiredPod>();
+  readonly #pods = new Map<string, AttachedPod>();
   /** Sysctls that this host does not let Wherry set. They are not reported as removed. */
-  readonly #refused = new Set<string>();
+  readonly #unwritableSysctls = new Set<string>();
   #rules: Promise<RulesGeneration | RulesMonitor> | undefined;
   #round = 0;
   #opening: Promise<string[]> = Promise.resolve([]);
@@ -87,15 +87,15 @@ class LinuxPodNetwork implements PodNetwork {
       const rules = runOrThrow("nft", ["-f", "-"], addressRules(config, nodes, this.#nodeIp));
       const { clusterCidr, serviceCidr } = config;
       const firewall = ensureSourceFilter({ clusterCidr, serviceCidr, nodes }).then(openForward);
-      await Promise.all([this.#prepareBridge(config), rules, this.#routeAll(config), firewall]);
-      await this.#forward();
+      await Promise.all([this.#prepareBridge(config), rules, this.#applyBridgeRules(config), firewall]);
+      await this.#applySysctls();
       this.#node = config;
     } catch (error) {
       throw new Error("Cannot prepare the pod network of this node", { cause: error });
     }
   }
 
-  async #routeAll(config: NodeNetworkConfig): Promise<void> {
+  async #applyBridgeRules(config: NodeNetworkConfig): Promise<void> {
     const { code, stderr } = await run("nft", ["-f", "-"], bridgeRules(config));
     const why = `nft: ${stderr.trim().split("\n")[0]}`;
     const problem = `this kernel does not support nftables on bridges (CONFIG_NF_TABLES_BRIDGE), so Services and NetworkPolicies may not work between pods on this node: use the distribution's kernel (${why})`;
@@ -127,16 +127,16 @@ class LinuxPodNetwork implements PodNetwork {
     await runOrThrow("ip", ["-batch", "-"], batch(lines));
   }
 
-  async #forward(): Promise<void> {
+  async #applySysctls(): Promise<void> {
     for (const [path, value] of kernelSettings) {
       try {
         await writeFile(`/proc/sys/${path}`, value);
-        this.#refused.delete(path);
+        this.#unwritableSysctls.delete(path);
       } catch (error) {
         // /proc/sys may be read-only in a container. If forwarding is really off, the first probe or request will fail.
-        if (!this.#refused.has(path))
+        if (!this.#unwritableSysctls.has(path))
           this.#log.warn("cannot set a sysctl", { path, value, error: describeError(error) });
-        this.#refused.add(path);
+        this.#unwritableSysctls.add(path);
       }
     }
   }
@@ -147,23 +147,23 @@ class LinuxPodNetwork implements PodNetwork {
     const round = this.#round++;
     // The monitor is a separate process that takes 7 MB, so it is only the fallback.
     this.#rules ??= openNetlink().then((netlink) => (netlink ? new RulesGeneration(netlink) : new RulesMonitor()));
-    const askRules = (await this.#rules).haveChanged() || round % everyRuleRounds === 0;
-    const askFirewalls = askRules || (round % legacyRounds === 0 && (await hasLegacyTables()));
+    const checkRules = (await this.#rules).haveChanged() || round % ruleCheckRounds === 0;
+    const checkFirewalls = checkRules || (round % legacyRounds === 0 && (await hasLegacyTables()));
     const kernelRoutes = readKernelRoutes();
     const missingRoutes = this.#routes.missing(kernelRoutes);
-    const missingParts = await this.#missing(config, kernelRoutes, askRules);
+    const missingParts = await this.#missing(config, kernelRoutes, checkRules);
     const restored = [...missingParts, ...missingRoutes];
     if (missingParts.length > 0) {
       await this.prepareNode(config);
-      await this.#wireAgain();
+      await this.#reattachPods();
     }
     if (missingRoutes.length > 0) await this.#routes.restore();
-    if (askFirewalls || missingParts.length > 0) {
+    if (checkFirewalls || missingParts.length > 0) {
       restored.push(...(await this.#routes.openFirewalls()));
       restored.push(...(await this.#openForPods(config)));
     }
     const problems = [...this.#bridgeProblems, ...this.#firewallProblems, ...this.#routes.problems];
-    return { restored, problems, rulesMayDiffer: askRules };
+    return { restored, problems, rulesMayDiffer: checkRules };
   }
 
   /** Resolves to the rules that were missing. Calls are serialised, or they would insert and delete the same rules. */
@@ -179,10 +179,10 @@ class LinuxPodNetwork implements PodNetwork {
     return this.#opening;
   }
 
-  async #wireAgain(): Promise<void> {
+  async #reattachPods(): Promise<void> {
     for (const [uid, { pid, address, namespace }] of [...this.#pods]) {
       if ((await namespaceOf(pid)) !== namespace) continue;
-      await this.#wire(uid, pid, address);
+      await this.#attachWithRetry(uid, pid, address);
       // The pod was detached in the meantime.
       if (!this.#pods.has(uid)) await this.detach(uid);
     }
@@ -191,11 +191,11 @@ class LinuxPodNetwork implements PodNetwork {
   async #missing(
     { podCidr, clusterCidr, serviceCidr }: NodeNetworkConfig,
     routes: ReadonlySet<string>,
-    askRules: boolean,
+    checkRules: boolean,
   ): Promise<string[]> {
-    const [rules, ofBridge] = await Promise.all([
-      askRules ? run("nft", ["list", "chain", "ip", podTable, "postrouting"]) : undefined,
-      askRules && this.#bridgeProblems.length === 0
+    const [rules, bridgeChain] = await Promise.all([
+      checkRules ? run("nft", ["list", "chain", "ip", podTable, "postrouting"]) : undefined,
+      checkRules && this.#bridgeProblems.length === 0
         ? run("nft", ["list", "chain", "bridge", podTable, "prerouting"])
         : undefined,
     ]);
@@ -209,10 +209,10 @@ class LinuxPodNetwork implements PodNetwork {
       if (!links.has(vethOf(uid)) && (await namespaceOf(pid)) === namespace) missing.push(`link ${vethOf(uid)}`);
     const wanted = [`${podCidr} dev ${bridgeName}`, `${clusterCidr} unreachable`, `${serviceCidr} unreachable`];
     for (const route of wanted) if (!routes.has(route)) missing.push(`route ${route}`);
-    const isLost = [rules?.stdout.includes("masquerade"), ofBridge?.stdout.includes("daddr set")].includes(false);
+    const isLost = [rules?.stdout.includes("masquerade"), bridgeChain?.stdout.includes("daddr set")].includes(false);
     if (isLost) missing.push(`nft table ${podTable}`);
     for (const [at, [path, value]] of kernelSettings.entries())
-      if (settings[at]?.trim() !== value && !this.#refused.has(path)) missing.push(`sysctl ${path}`);
+      if (settings[at]?.trim() !== value && !this.#unwritableSysctls.has(path)) missing.push(`sysctl ${path}`);
     return missing;
   }
 
@@ -238,11 +238,11 @@ class LinuxPodNetwork implements PodNetwork {
 
   async attach(podUid: string, pid: number, address: string): Promise<void> {
     const namespace = await namespaceOf(pid);
-    await this.#wire(podUid, pid, address);
+    await this.#attachWithRetry(podUid, pid, address);
     this.#pods.set(podUid, { pid, address, namespace });
   }
 
-  async #wire(podUid: string, pid: number, address: string): Promise<void> {
+  async #attachWithRetry(podUid: string, pid: number, address: string): Promise<void> {
     const veth = vethOf(podUid);
     try {
       await this.#attach(veth, pid, address);
@@ -254,7 +254,7 @@ class LinuxPodNetwork implements PodNetwork {
         podUid,
         error: describeError(error),
       });
-      await this.#unwire(veth);
+      await this.#removeVeth(veth);
       try {
         await this.#attach(veth, pid, address);
       } catch (again) {
@@ -302,10 +302,10 @@ class LinuxPodNetwork implements PodNetwork {
 
   async detach(podUid: string): Promise<void> {
     this.#pods.delete(podUid);
-    await this.#unwire(vethOf(podUid));
+    await this.#removeVeth(vethOf(podUid));
   }
 
-  async #unwire(veth: string): Promise<void> {
+  async #removeVeth(veth: string): Promise<void> {
     const { code, stderr } = await run("ip", ["link", "del", veth]);
     if (code !== 0 && !/Cannot find device/.test(stderr))
       throw new Error(`Cannot remove the pod's link ${veth}: ${stderr.trim()}`);

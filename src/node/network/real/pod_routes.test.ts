@@ -5,15 +5,15 @@ import { join } from "node:path";
 
 setDefaultTimeout(60_000);
 
-const works =
+const isSupported =
   spawnSync("unshare", ["-n", "ip", "link", "add", "try0", "type", "vxlan", "id", "1", "dstport", "4789"]).status === 0;
 
-test.skipIf(!works)(
-  "pods of nodes on different networks reach each other through a tunnel, which is looked after (needs root and VXLAN)",
+test.skipIf(!isSupported)(
+  "pods of nodes on different networks reach each other through a tunnel, which is repaired if removed (needs root and VXLAN)",
   () => {
-    const walk = join(import.meta.dirname, "testdata", "pod_routes_scenario.ts");
-    const ran = spawnSync("unshare", ["-n", "-m", process.execPath, walk], { encoding: "utf8" });
-    expect(ran.stderr).toBe("");
-    expect(ran.stdout).toBe("done\n");
+    const scenario = join(import.meta.dirname, "testdata", "pod_routes_scenario.ts");
+    const result = spawnSync("unshare", ["-n", "-m", process.execPath, scenario], { encoding: "utf8" });
+    expect(result.stderr).toBe("");
+    expect(result.stdout).toBe("done\n");
   },
 );

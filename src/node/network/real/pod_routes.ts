@@ -25,7 +25,7 @@ import { closeForTunnels, openForTunnels } from "./tunnel_firewall.ts";
 import { ownPrivateKey } from "./wireguard_key.ts";
 
 /** The path MTU is measured again after this long, because networks change. */
-const measuredForMs = 600_000;
+const pathMtuTtlMs = 600_000;
 
 export class PodRoutes {
   readonly #log: Log;
@@ -62,12 +62,12 @@ export class PodRoutes {
     this.#nodePaths = nodePaths;
     await attempt("firewall", () => this.openFirewalls());
     for (const kind of ["vxlan", "wireguard"] as const) {
-      const through = nodePaths.filter((nodePath) => nodePath.kind === kind);
+      const tunnelled = nodePaths.filter((nodePath) => nodePath.kind === kind);
       const prepare = () =>
-        kind === "vxlan" ? this.#prepareVxlan(through, own) : this.#prepareWireguard(through, own);
-      const isThere = await attempt(kind, () => prepare().then(() => true));
+        kind === "vxlan" ? this.#prepareVxlan(tunnelled, own) : this.#prepareWireguard(tunnelled, own);
+      const exists = await attempt(kind, () => prepare().then(() => true));
       // If a tunnel cannot be set up, its nodes get no route. Traffic never falls back to an unencrypted path.
-      if (!isThere) nodePaths = nodePaths.filter((nodePath) => nodePath.kind !== kind);
+      if (!exists) nodePaths = nodePaths.filter((nodePath) => nodePath.kind !== kind);
     }
     const shown = await run("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
     for (const [, podCidr = ""] of shown.stdout.matchAll(/^(\S+) /gm))
@@ -104,7 +104,7 @@ export class PodRoutes {
       try {
         const { device, linkMtu, mtu: before } = await this.#underlay(nodePath);
         const key = `${nodePath.via} ${device}`;
-        if (nowMs - (this.#pathMtu.get(key)?.atMs ?? Number.NEGATIVE_INFINITY) < measuredForMs) continue;
+        if (nowMs - (this.#pathMtu.get(key)?.atMs ?? Number.NEGATIVE_INFINITY) < pathMtuTtlMs) continue;
         const mtu = (await measurePathMtu(nodePath.via, linkMtu)) ?? linkMtu;
         this.#pathMtu.set(key, { mtu, atMs: nowMs });
         if (mtu === before || this.#own !== own) continue;
@@ -113,8 +113,8 @@ export class PodRoutes {
           bytes: mtu,
           link: linkMtu,
         });
-        const right = nodePathOf(nodePath, await this.#underlay(nodePath));
-        await runOrThrow("ip", ["route", "replace", ...routeText(right, own.podCidr).split(" ")]);
+        const corrected = nodePathOf(nodePath, await this.#underlay(nodePath));
+        await runOrThrow("ip", ["route", "replace", ...routeText(corrected, own.podCidr).split(" ")]);
       } catch (error) {
         this.#log.debug("cannot measure the path MTU to another node", {
           via: nodePath.via,
@@ -125,17 +125,17 @@ export class PodRoutes {
 
   async #prepareVxlan(nodePaths: readonly NodePath[], { nodeIp, podCidr }: LocalEndpoint): Promise<void> {
     const { device } = vxlan;
-    const isThere = await hasDevice(device);
+    const exists = await hasDevice(device);
     if (nodePaths.length === 0) {
-      if (isThere) await run("ip", ["link", "del", device]);
+      if (exists) await run("ip", ["link", "del", device]);
       return;
     }
-    const shown = isThere ? (await run("ip", ["-d", "link", "show", "dev", device])).stdout : "";
-    const isRight = shown.includes(` id ${vxlan.vni} local ${nodeIp} `);
+    const shown = exists ? (await run("ip", ["-d", "link", "show", "dev", device])).stdout : "";
+    const isCurrent = shown.includes(` id ${vxlan.vni} local ${nodeIp} `);
     const mtu = Math.max(...nodePaths.map((nodePath) => nodePath.mtu));
     const lines = [
-      ...(isThere && !isRight ? [`link del ${device}`] : []),
-      ...(isRight ? [] : [vxlanDevice(nodeIp, podCidr)]),
+      ...(exists && !isCurrent ? [`link del ${device}`] : []),
+      ...(isCurrent ? [] : [vxlanDevice(nodeIp, podCidr)]),
       `link set ${device} mtu ${mtu} up`,
       ...vxlanNeighbours(nodePaths),
     ];
@@ -145,16 +145,16 @@ export class PodRoutes {
 
   async #prepareWireguard(nodePaths: readonly NodePath[], { mayRoam }: LocalEndpoint): Promise<void> {
     const { device } = wireguard;
-    const isThere = await hasDevice(device);
+    const exists = await hasDevice(device);
     if (nodePaths.length === 0) {
-      if (isThere) await run("ip", ["link", "del", device]);
+      if (exists) await run("ip", ["link", "del", device]);
       return;
     }
-    if (!isThere) {
-      const made = await run("ip", ["link", "add", device, "type", "wireguard"]);
-      if (made.code !== 0)
+    if (!exists) {
+      const created = await run("ip", ["link", "add", device, "type", "wireguard"]);
+      if (created.code !== 0)
         throw new Error(
-          `this kernel does not support WireGuard (it needs Linux 5.6 or later, or the module): ${made.stderr.trim()}. ` +
+          `this kernel does not support WireGuard (it needs Linux 5.6 or later, or the module): ${created.stderr.trim()}. ` +
             "Install the distribution's kernel, or start all servers with --pod-network auto, which does not encrypt",
         );
     }

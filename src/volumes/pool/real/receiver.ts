@@ -35,7 +35,7 @@ export class Receiver {
   ): Promise<Snapshot> {
     await this.#subvolumes.open({ mayCreate: true });
     // A stream can take hours, so it does not hold the volume's own lock.
-    return this.#subvolumes.locks.take(`receive ${volume}`, () =>
+    return this.#subvolumes.locks.run(`receive ${volume}`, () =>
       this.#space.incoming.track(volume, (tracked) => this.#receive(tracked, name, stream, signal)),
     );
   }

@@ -56,7 +56,7 @@ export async function readScrubRecord(root: string): Promise<ScrubRecord | undef
 const recordLocks = new KeyedMutex();
 
 function changeRecord(root: string, change: (record: ScrubRecord) => Partial<ScrubRecord>): Promise<void> {
-  return recordLocks.take(root, async () => {
+  return recordLocks.run(root, async () => {
     const record = (await readScrubRecord(root)) ?? { finishedAtMs: 0, errors: 0, deviceErrors: 0, damaged: [] };
     await writeAtomically(recordPath(root), JSON.stringify({ ...record, ...change(record) }));
   });

@@ -36,7 +36,7 @@ export class Space {
 
   async shrink(): Promise<void> {
     if (!(await this.#subvolumes.openIfInitialized())) return;
-    await this.#subvolumes.locks.take("", async () => {
+    await this.#subvolumes.locks.run("", async () => {
       const plan = planShrink(await this.#measureOpen());
       const nowMs = performance.now();
       // The image has just grown for a stage, which is still being filled.
@@ -85,7 +85,7 @@ export class Space {
   async grow(extraBytes = 0): Promise<BudgetInput> {
     const input = await this.measure();
     if (planGrowth(input, extraBytes) === 0) return input;
-    return this.#subvolumes.locks.take("", async () => {
+    return this.#subvolumes.locks.run("", async () => {
       const bytes = planGrowth(await this.#measureOpen(), extraBytes);
       if (bytes > 0) await this.#subvolumes.fileSystem.grow(bytes);
       return this.#measureOpen();

@@ -41,7 +41,7 @@ export class Subvolumes {
 
   async open(options = { mayCreate: false }): Promise<void> {
     if (await this.fileSystem.isOpen()) return;
-    await this.locks.take("", async () => {
+    await this.locks.run("", async () => {
       if (!(await this.fileSystem.isOpen())) await this.fileSystem.open(options);
     });
   }
@@ -56,7 +56,7 @@ export class Subvolumes {
   async locked<T>(volume: string, action: () => Promise<T>): Promise<T> {
     const data = this.dataPath(volume);
     await this.open();
-    return this.locks.take(volume, async () => {
+    return this.locks.run(volume, async () => {
       const hasOld = await exists(`${data}.old`);
       if (hasOld && !(await exists(data))) await rename(`${data}.old`, data);
       else if (hasOld) await btrfs("subvolume", "delete", `${data}.old`);

@@ -12,8 +12,8 @@ for await (const line of createInterface({ input: process.stdin })) {
   const [verb, ...addresses] = line.split(" ");
   if (verb === "look") {
     const result = await link.poll(addresses);
-    const unasked = addresses.filter((address) => !result.asked.has(address));
-    console.log(unasked.length > 0 ? `not asked: ${unasked}` : [...result.addresses].join());
+    const unprobed = addresses.filter((address) => !result.probed.has(address));
+    console.log(unprobed.length > 0 ? `not probed: ${unprobed}` : [...result.addresses].join());
   } else {
     await link.hold(addresses.map((address) => ({ address, isShared: verb === "hold" })));
     console.log("held");

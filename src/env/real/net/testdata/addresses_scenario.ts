@@ -70,7 +70,7 @@ try {
   await until("it to be heard", async () => (await second.send(`look ${address}`)) === address);
   // Other hosts reply to probes too. 192.0.2.13 plays the router.
   await until("a neighbour", async () => (await second.send("look 192.0.2.13")) === "192.0.2.13");
-  assert.equal(await second.send("look 198.51.100.1"), "not asked: 198.51.100.1");
+  assert.equal(await second.send("look 198.51.100.1"), "not probed: 198.51.100.1");
 
   // Neighbours update their ARP caches at once, although the old entry has not expired.
   assert.equal(await second.send(`hold ${address}`), "held");

@@ -91,13 +91,13 @@ try {
   // Anything that another process removes is detected and restored.
   const own = { nodeIp: "192.0.2.2", podCidr: config.podCidr };
   await network.setRoutes([{ nodeName: "other", podCidr: "10.42.1.0/24", via: "192.0.2.1", mode: "auto" }], own);
-  const look = async () => (await network.restore()).restored.join(", ");
-  for (let round = 0; round < 13; round++) assert.equal(await look(), "", "nothing is missing");
+  const restoreOnce = async () => (await network.restore()).restored.join(", ");
+  for (let round = 0; round < 13; round++) assert.equal(await restoreOnce(), "", "nothing is missing");
   /** Polls until something is restored, because the kernel reports rule changes asynchronously. */
   const restored = async () => {
     const endMs = performance.now() + 20_000;
     while (performance.now() < endMs) {
-      const found = await look();
+      const found = await restoreOnce();
       if (found !== "") return found;
     }
     return "nothing";
@@ -180,13 +180,13 @@ try {
     owner.stdin.write(
       "add chain inet firewalld filter_INPUT { type filter hook input priority filter; policy drop; }\n",
     );
-    while (owner.exitCode === null && !run("nft", "list", "chains").includes("filter_INPUT")) await look();
+    while (owner.exitCode === null && !run("nft", "list", "chains").includes("filter_INPUT")) await restoreOnce();
     assert.match(
       await problemsSoon(),
       /firewalld filter_INPUT.*cut pods off.*firewall-cmd .*--add-source=10.42.0.0\/16/,
     );
     owner.stdin.end();
-    while (run("nft", "list", "chains").includes("filter_INPUT")) await look();
+    while (run("nft", "list", "chains").includes("filter_INPUT")) await restoreOnce();
     assert.equal(await problemsSoon(), "");
   }
 

@@ -8,10 +8,10 @@ import type { Log } from "../../../../env/log.ts";
 import type { PodNetworkMode } from "../../pod_network_mode.ts";
 import { createPodNetwork } from "../pod_network.ts";
 
-const said: string[] = [];
+const logLines: string[] = [];
 const log: Log = {
   debug() {},
-  info: (text, fields) => void said.push(`${text} ${JSON.stringify(fields)}`),
+  info: (text, fields) => void logLines.push(`${text} ${JSON.stringify(fields)}`),
   warn() {},
   error() {},
   with: () => log,
@@ -34,9 +34,9 @@ function namespace(): (
 try {
   const [router, other, pod] = [namespace(), namespace(), namespace()];
   const must = (inside: typeof router, line: string) => {
-    const ran = inside(...line.split(" "));
-    assert.equal(ran.status, 0, `${line}: ${ran.stderr}`);
-    return ran.stdout;
+    const result = inside(...line.split(" "));
+    assert.equal(result.status, 0, `${line}: ${result.stderr}`);
+    return result.stdout;
   };
   const pidOf = (inside: typeof router) => inside("true").pid;
 
@@ -72,7 +72,9 @@ try {
   await first.prepareNode({ podCidr: "10.42.0.0/24", ...shared });
   await first.attach("uid-1", pidOf(pod), "10.42.0.2/24");
   const own = { nodeIp: "192.0.2.2", podCidr: "10.42.0.0/24" };
-  const by = (mode: PodNetworkMode, via = "198.51.100.2") => [{ nodeName: "far", podCidr: "10.42.1.0/24", via, mode }];
+  const routesFor = (mode: PodNetworkMode, via = "198.51.100.2") => [
+    { nodeName: "far", podCidr: "10.42.1.0/24", via, mode },
+  ];
 
   // The other node sets up its pod network in a separate process, which keeps running.
   const peer = spawn(
@@ -92,11 +94,11 @@ try {
     assert.match(stderr, /Connection refused/, `${address}: ${stderr}`);
   };
   await assert.rejects(
-    first.setRoutes(by("routes"), own),
+    first.setRoutes(routesFor("routes"), own),
     /node far \(198.51.100.2\) is on another network: start all servers with --pod-network auto/,
   );
-  await first.setRoutes(by("auto"), own);
-  await first.setRoutes(by("auto"), own);
+  await first.setRoutes(routesFor("auto"), own);
+  await first.setRoutes(routesFor("auto"), own);
   const here = (...command: string[]) =>
     spawnSync(command[0] ?? "", command.slice(1), { encoding: "utf8" }) as ReturnType<typeof router>;
   reaches(pod, "10.42.1.2");
@@ -107,7 +109,7 @@ try {
   const until = async (what: string, condition: () => boolean | Promise<boolean>) => {
     const endMs = performance.now() + 20_000;
     while (!(await condition())) {
-      assert.ok(performance.now() < endMs, `waited in vain for ${what}`);
+      assert.ok(performance.now() < endMs, `timed out waiting for ${what}`);
       // Yield, so that the measurement can proceed.
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
@@ -116,9 +118,9 @@ try {
   must(router, "ip link set far mtu 1300");
   const again = createPodNetwork(log, "169.254.43.1", "/dev/shm/wherry-test.key");
   await again.prepareNode({ podCidr: "10.42.0.0/24", ...shared });
-  await again.setRoutes(by("auto"), own);
-  await until("the way's measure", () => said.some((text) => text.includes('"bytes":1300')));
-  await until("the route to say so", () => /mtu 1250/.test(run("ip", "route", "show", "10.42.1.0/24")));
+  await again.setRoutes(routesFor("auto"), own);
+  await until("the path MTU measurement", () => logLines.some((text) => text.includes('"bytes":1300')));
+  await until("the route's new MTU", () => /mtu 1250/.test(run("ip", "route", "show", "10.42.1.0/24")));
   if (spawnSync("ping", ["-V"]).status === 0) {
     assert.equal(ping(1250).status, 0);
     assert.match(ping(1251).stdout, /mtu ?= ?1250/);
@@ -165,7 +167,7 @@ try {
     must(router, `ip ${line}`);
   for (const line of ["address add 192.0.2.3/24 dev up0", "route add 10.42.0.0/24 via 192.0.2.2"])
     must(other, `ip ${line.replace("route add", "route replace")}`);
-  await again.setRoutes(by("auto", "192.0.2.3"), own);
+  await again.setRoutes(routesFor("auto", "192.0.2.3"), own);
   reaches(pod, "10.42.1.2");
   assert.doesNotMatch(run("ip", "link"), /vxlan/);
   assert.doesNotMatch(run("nft", "list", "ruleset"), /tunnel/);
@@ -174,12 +176,12 @@ try {
   const key = await again.publicKey();
   assert.match(key, /^[A-Za-z0-9+/]{43}=$/);
   assert.equal(await first.publicKey(), key);
-  const spoken = by("wireguard", "192.0.2.3");
-  await assert.rejects(again.setRoutes(spoken, own), /node far has not published a WireGuard key/);
+  const encrypted = routesFor("wireguard", "192.0.2.3");
+  await assert.rejects(again.setRoutes(encrypted, own), /node far has not published a WireGuard key/);
   if (spawnSync("ip", ["link", "add", "try0", "type", "wireguard"]).status !== 0)
     await assert.rejects(
       again.setRoutes(
-        spoken.map((route) => ({ ...route, publicKey: key })),
+        encrypted.map((route) => ({ ...route, publicKey: key })),
         own,
       ),
       /this kernel does not support WireGuard/,
