@@ -7,7 +7,7 @@ import { type AlertState, noAlerts } from "./state.ts";
 const minuteMs = 60_000;
 const startMs = Date.parse("2026-12-19T03:00:00Z");
 
-function finding(id: string, about?: string, severity: Severity = "high"): Finding {
+function finding(id: Finding["id"], about?: string, severity: Severity = "high"): Finding {
   return {
     id,
     ...(about ? { about } : {}),
@@ -82,11 +82,11 @@ test("alerts from one fault are grouped into a message, and the next message wai
   const { said } = notifications(60, (minute) => [
     finding("NodeNotReady", "n2"),
     ...(minute >= 2 ? apps : []),
-    ...(minute >= 4 ? [finding("Late")] : []),
+    ...(minute >= 4 ? [finding("SwapFull")] : []),
   ]);
   expect(said).toHaveLength(2);
   expect(said[0]?.split(" +")).toHaveLength(42);
-  expect(said[1]).toBe("8 +Late");
+  expect(said[1]).toBe("8 +SwapFull");
 });
 
 test("a high-severity alert is repeated daily, and other alerts are sent once", () => {
@@ -113,12 +113,12 @@ test("during quiet hours only high-severity alerts are sent, and the rest follow
 
 test("a target that was unreachable gets the current problems, and ignored findings are never sent", () => {
   const findings = (minute: number) => [
-    finding(minute < 30 ? "Early" : "Late"),
+    finding(minute < 30 ? "ClockFree" : "SwapFull"),
     finding("NoBackup"),
     finding("AppDown", "test/a"),
   ];
   const settings = { ignore: ["NoBackup", "AppDown test/*"], least: "high" };
-  expect(notifications(60, findings, { settings, fails: (minute) => minute < 40 }).said).toEqual(["40 +Late"]);
+  expect(notifications(60, findings, { settings, fails: (minute) => minute < 40 }).said).toEqual(["40 +SwapFull"]);
 });
 
 test("a new leader continues from the stored state", () => {

@@ -157,7 +157,7 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
   const condition = (type: string) => status.conditions?.find((one) => one.type === type);
   const ready = condition("Ready");
   const findings: Finding[] = [];
-  const add = (id: string, finding: string, risk: string, line: string) =>
+  const add = (id: Finding["id"], finding: string, risk: string, line: string) =>
     findings.push({ id, about: name, severity: "high", finding, risk, command: line, autoFixable: false });
   if (ready?.status !== "True")
     add(

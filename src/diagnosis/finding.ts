@@ -1,3 +1,5 @@
+import type { FindingId } from "./finding_catalog.ts";
+
 /** high: data loss or an outage, now or soon. medium: one more failure would cause that. low: informational. */
 export type Severity = "high" | "medium" | "low";
 
@@ -5,7 +7,7 @@ export const severities: readonly Severity[] = ["high", "medium", "low"];
 
 export interface Finding {
   /** Stable, for scripts: "DiskFull". */
-  readonly id: string;
+  readonly id: FindingId;
   /** The affected object, if several can have this finding: "n2", "shop/web". */
   readonly about?: string;
   readonly severity: Severity;

@@ -87,7 +87,7 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
       ? []
       : [
           {
-            id: "DiskFull",
+            id: "DiskFull" as const,
             severity: spaceSeverity,
             finding: `the disk of ${path} is ${100 - percent(availableBytes, sizeBytes)} % full: ${formatCapacity(availableBytes)} left`,
             risk,
@@ -98,7 +98,7 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
       ? []
       : [
           {
-            id: "NoInodes",
+            id: "NoInodes" as const,
             severity: inodeSeverity,
             finding: `the disk of ${path} has only ${freeInodes} free inodes`,
             risk,

@@ -64,7 +64,8 @@ function replicatedVolumes(input: ReplicaInput): VolumeProtection[] {
   );
 }
 
-interface Outage extends Pick<Cause, "id" | "summary"> {
+interface Outage extends Pick<Cause, "summary"> {
+  readonly id: Cause["id"] & Finding["id"];
   readonly risk: string;
   /** A command, and when or why to run it. */
   readonly next: string;
@@ -124,7 +125,7 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
   if (input.servers?.hasQuorum === false) return [];
   const { about, volume, claim, namespace } = row;
   const { state, holder, standby, reason, armed, failoverBlocked } = record;
-  const found = (id: string, severity: Severity, finding: string, risk: string, line: string): Finding[] => [
+  const found = (id: Finding["id"], severity: Severity, finding: string, risk: string, line: string): Finding[] => [
     { id, about, severity, finding, risk, command: line, autoFixable: false },
   ];
   const isSettled = stateAgeMs(record, input) >= settleMs;

@@ -5,6 +5,7 @@ import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Cause } from "../diagnosis.ts";
+import type { Finding } from "../finding.ts";
 
 export interface StorageState {
   readonly nowMs: number;
@@ -30,7 +31,7 @@ export interface NodeCopies {
 }
 
 export interface VolumeProblem {
-  readonly cause: Cause;
+  readonly cause: Cause & Pick<Finding, "id">;
   readonly about: string;
   /** The pods that need the volume. */
   readonly pods: readonly Observed<Pod>[];
