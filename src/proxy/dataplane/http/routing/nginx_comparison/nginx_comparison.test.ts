@@ -51,7 +51,7 @@ const redirectsToDecodedPath = ({ annotations }: Site) =>
     (name.endsWith("-redirect") ? /\$uri/ : /:\/\/.*\$\d/).test(value),
   );
 
-/** Each has a row in the table of differences in docs/guides/ingress.md. */
+/** Each has a row in the table of differences in docs/reference/ingress-nginx.md. */
 const intendedDifferences: Readonly<Record<string, (given: Case) => boolean>> = {
   "access control of another route": (given) => {
     const { sites, ours, theirs } = given;
