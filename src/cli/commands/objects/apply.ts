@@ -14,7 +14,6 @@ import { asList, outputFormat, printChange } from "../../output/formats.ts";
 export function define(cli: Cli) {
   return new Command()
     .description("Create or update objects to match manifests or a Compose file")
-    .argument("[nothing...]")
     .option("-f, --filename <file>", "Manifest file, directory or URL, or - for standard input", collect)
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("--profile <name>", "For a Compose file, also apply the services in this profile", collect)
@@ -31,8 +30,7 @@ export function define(cli: Cli) {
       "after",
       "\nExamples:\n  wherry apply -f web.yaml\n  wherry apply -f compose.yaml --dry-run=client -o yaml",
     )
-    .action(async (args, { filename, recursive, dryRun = "none", output, profile = [], ...flags }) => {
-      if (args.length > 0) throw new UsageError(`Unexpected args: [${args.join(" ")}]`);
+    .action(async ({ filename, recursive, dryRun = "none", output, profile = [], ...flags }) => {
       if (filename === undefined) throw new UsageError("wherry apply requires -f FILE (or - for standard input)");
       const writeOptions: WriteOptions = {
         dryRun,
