@@ -60,39 +60,39 @@ export interface ApiCoreOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** "10.43.0.0/16": where virtual addresses of Services come from. */
+  /** The range from which ClusterIPs are allocated, such as "10.43.0.0/16". */
   readonly serviceCidr: string;
-  /** Both ends belong to it. */
+  /** An inclusive range. */
   readonly nodePortRange: { readonly first: number; readonly last: number };
-  /** For new pods. Default: 300 each. */
+  /** The default not-ready and unreachable tolerations of new pods. Default: 300 each. */
   readonly tolerationSeconds?: TolerationSeconds | undefined;
-  /** Whether the node, a server of the cluster, is connected to this one now. */
+  /** Whether the named node is a server that is currently connected to this server. */
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
-  /** Run after the built-in ones, but before the webhooks. */
+  /** Additional plugins. They run after the built-in plugins and before the webhooks. */
   readonly admission?: readonly AdmissionPlugin[];
-  /** Further rights and limits that depend on the pods of each node. */
+  /** Additional authorization and admission rules that depend on each node's pods. */
   readonly nodeRules?: (index: NodeIndex) => { readonly authorizer: Authorizer; readonly admission: AdmissionPlugin };
-  /** Default: only the tokens that the API issues itself. */
+  /** By default, only tokens that the API server issues are accepted. */
   readonly authentication?: AuthenticationOptions;
-  /** For webhooks; absent: none can be called. */
+  /** Used to call webhooks. If absent, webhook calls fail. */
   readonly httpClient?: HttpClient;
-  /** Absent: no node can be asked what is in use there. */
+  /** If absent, nodes cannot be queried for resource metrics. */
   readonly kubelets?: KubeletDirectory;
   /** Encrypts some resources in the store. */
   readonly cipher?: ValueCipher;
-  /** Served as long as nobody stores others of their names. */
+  /** CustomResourceDefinitions that are served unless the store has a definition with the same name. */
   readonly builtInDefinitions?: DefinitionsOptions["builtIn"];
   readonly changed?: Registry["changed"];
 }
 
 export interface RunningApiCore extends ApiCore {
-  /** Decides by the roles in the store, and is the one that `call` and `watch` ask. */
+  /** The authorizer that `call` and `watch` use. It evaluates the roles in the store. */
   readonly authorizer: Authorizer;
-  /** See ObjectStorage. */
+  /** See `ObjectStorage.reencrypt`. */
   reseal(): Promise<number>;
   /**
-   * Resolves when `kinds` has every custom resource whose definition was established at the time of the call. Rejects with StoreError when
-   * the store does not answer.
+   * Resolves when `kinds` has every custom resource whose definition was established at the time of the call. Rejects
+   * with StoreError if the store is unavailable.
    */
   refreshKinds(): Promise<void>;
   readonly authentication: Authentication;
@@ -184,10 +184,10 @@ class Core implements RunningApiCore {
       const registry = request.term === undefined ? own : { ...own, storage: own.storage.fenced(request.term) };
       const { authorizer } = registry;
       if (authorizer.loading) await authorizer.loading;
-      // First of all: who has no rights learns nothing, not even which resources there are.
+      // Authorize first, so that an unauthorized client cannot even learn which resources exist.
       authorize(authorizer, attributesOf(request, request.verb));
       const { group, version, plural } = request.resource;
-      // Another server may have been told of the definition before this one.
+      // The definition may have been created through another server and not have reached this server yet.
       if (registry.kinds.ownResource(group, version, plural) === undefined) await registry.definitions.refresh();
       const kind = kindOf(registry, request);
       const { namespace, identity, auditAnnotations } = request;
@@ -206,7 +206,7 @@ class Core implements RunningApiCore {
     }
   }
 
-  /** Throws what can be known at once when it is called, and the rest from the iteration. */
+  /** Throws synchronously if the error can be detected immediately. Later errors are thrown by the iterator. */
   watch(request: CoreWatchRequest, signal: AbortSignal): AsyncIterable<CoreEvent> {
     const registry = this.#registry;
     try {
@@ -315,16 +315,16 @@ function attributesOf(
   };
 }
 
-/** A watch that throws nothing but StatusError. */
+/** Wraps a watch and converts its errors to StatusError. */
 class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
   readonly #statusOf: (error: unknown) => StatusError;
-  /** A promise until the roles are known. */
+  /** A promise until the RBAC roles are loaded. */
   #watch: ObjectWatch | Promise<ObjectWatch>;
 
   constructor(watch: ObjectWatch | Promise<ObjectWatch>, statusOf: (error: unknown) => StatusError) {
     this.#watch = watch;
     this.#statusOf = statusOf;
-    // Told to who reads the events.
+    // `next` reports the error.
     if (watch instanceof Promise) watch.catch(() => undefined);
   }
 
@@ -356,7 +356,7 @@ class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
     try {
       return await (await this.#watch).return();
     } catch {
-      // It never began.
+      // The watch never started.
       return { done: true, value: undefined };
     }
   }

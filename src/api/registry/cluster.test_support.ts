@@ -12,7 +12,7 @@ import { MemoryStore } from "./storage/memory_store.test_support.ts";
 
 export const admin: Identity = { name: "admin", groups: ["system:masters", "system:authenticated"] };
 
-/** Time that stands still until a test moves it. */
+/** A clock that advances only when a test calls `advance`. */
 export class ManualClock implements Clock {
   time = Date.parse("2026-01-02T03:04:05Z");
   #timers: { at: number; callback: () => void }[] = [];
@@ -48,7 +48,7 @@ export class ManualClock implements Clock {
   }
 }
 
-/** Different bytes at each call, the same in each run. */
+/** A deterministic pseudo-random source. */
 export class CountingRandom implements Random {
   #seed = 1;
   bytes(length: number): Uint8Array {
@@ -73,7 +73,7 @@ export const silentLog: Log = {
 
 type Where = Partial<Omit<CoreRequest, "verb" | "body">>;
 
-/** A core on a store in memory, with short words for requests. Paths are "PLURAL/NAME", groups are found by the plural. */
+/** An API core on an in-memory store, with helpers for requests. A resource's group is looked up by its plural. */
 export class TestCluster {
   readonly store = new MemoryStore();
   readonly clock = new ManualClock();
@@ -172,7 +172,7 @@ export class WatchedEvents {
     this.#abort = abort;
   }
 
-  /** undefined at the end. */
+  /** Returns undefined when the watch has ended. */
   async next(): Promise<{ type: string; object: Fields } | undefined> {
     const { value, done } = await this.#iterator.next();
     if (done) return undefined;
@@ -181,7 +181,7 @@ export class WatchedEvents {
     return { type: event.type, object: event.object };
   }
 
-  /** "ADDED web" and so on, the next `count` events. */
+  /** The next `count` events, formatted like "ADDED web". */
   async names(count: number): Promise<string[]> {
     const texts: string[] = [];
     for (let at = 0; at < count; at++) {

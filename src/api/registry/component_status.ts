@@ -6,8 +6,9 @@ import type { Registry, Subject } from "./registry.ts";
 import { keyBytes } from "./storage/keys.ts";
 
 /**
- * The control plane's parts under the names that clients know. They have no ports of their own to ask: the store is well when a majority
- * answers, scheduler and controllers when somebody leads, for there they run.
+ * Reports the control plane components under their Kubernetes names. They have no separate ports to probe. The store is
+ * healthy if it has quorum. The scheduler and the controller manager run on the leader, so they are healthy if there is
+ * a leader.
  */
 async function componentStatuses({ storage }: Registry): Promise<ComponentStatus[]> {
   const { store } = storage;
@@ -37,7 +38,7 @@ function componentStatus(name: string, error: string | undefined): ComponentStat
   };
 }
 
-/** `name` undefined: all of them. Nothing is stored; rejects with NotFound. */
+/** Gets one ComponentStatus, or lists all if `name` is undefined. They are not stored. Rejects with NotFound. */
 export async function readComponentStatus(registry: Registry, { kind }: Subject, name?: string): Promise<unknown> {
   const items = await componentStatuses(registry);
   if (name === undefined)

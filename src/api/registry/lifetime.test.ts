@@ -34,7 +34,7 @@ describe("a node's lease", () => {
     expect(valueAt((await cluster.list("leases", {}, nodeLeases))[0], "spec.renewTime")).toBe(
       "2026-01-02T03:04:20.000000Z",
     );
-    // The client's next renewal carries the resourceVersion that it knows.
+    // The client's next renewal uses the resourceVersion that it last received.
     await cluster.update("leases", "n1", { ...renewed, spec: lease(30).spec }, nodeLeases);
     expect(cluster.store.writes).toBe(writes);
   });

@@ -12,7 +12,7 @@ export {
   setField,
 } from "../../lib/json/fields.ts";
 
-/** An object on its way in: types are checked, what stands in it is not yet. Ours to change. */
+/** A mutable object in a write request. Its field types have been checked, but its values have not been validated. */
 export interface ApiObject extends KubeObject {
   apiVersion: string;
   kind: string;
@@ -20,13 +20,13 @@ export interface ApiObject extends KubeObject {
   [field: string]: unknown;
 }
 
-/** An object as stored, at one revision: shared, never changed. */
+/** A stored object at one revision. It is shared and immutable. */
 export type StoredObject = Observed<KubeObject> & { readonly [field: string]: unknown };
 
-/** A copy of a stored object that may be changed; only metadata.managedFields is shared, and replaced as a whole. */
+/** Returns a mutable copy of a stored object. metadata.managedFields stays shared: replace it, but do not modify it. */
 export function draftOf(object: StoredObject): ApiObject {
   const { managedFields, ...metadata } = object.metadata;
-  // A stored object has all that an ApiObject must have; the copy is ours.
+  // A stored object has all required fields of an ApiObject, and the copy is not shared.
   const draft = copyJson({ ...object, metadata }) as ApiObject;
   if (managedFields !== undefined)
     draft.metadata.managedFields = managedFields as ApiObject["metadata"]["managedFields"];

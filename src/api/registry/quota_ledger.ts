@@ -14,28 +14,31 @@ import type { ObjectChange, ObjectStorage, Outcome } from "./storage/object_stor
 import { encodeStored } from "./storage/stored_value.ts";
 import type { WatchedObjects } from "./watch/watched_objects.ts";
 
-/** A write, with the object as it was. */
+/** A write, together with the previous object. */
 export interface Charge extends ObjectChange {
   readonly old: StoredObject | undefined;
 }
 
 type Quotas = readonly StoredObject[];
 
-/** Events come and go by themselves, and no quota counts them. */
+/** Events expire automatically, and quotas do not count them. */
 const uncounted = ["events"];
-/** Kinds whose objects take more or less when they change; all others take one from their creation to their deletion. */
+/** Resources whose quota usage can change on update. Other resources are charged only on creation and deletion. */
 const varying = ["pods", "services", "persistentvolumeclaims"];
 const attempts = 50;
 
 /**
- * ResourceQuota as a book that is always right (DESIGN.md): a write that takes something of a quota changes `status.used` in its own
- * transaction, and so does one that gives something back.
+ * Enforces ResourceQuotas transactionally (see DESIGN.md). A write that consumes or releases quota updates
+ * `status.used` in the same transaction.
  */
 export class QuotaLedger {
   readonly #storage: ObjectStorage;
   readonly #quotas: WatchedObjects;
   readonly #clock: Clock;
-  /** The last write of each namespace with quotas: they go one after the other, or most would meet a changed quota. */
+  /**
+   * The last pending write in each namespace that has quotas. Writes are serialized because most concurrent writes
+   * would conflict on the quota.
+   */
   readonly #locks = new Map<string, Promise<unknown>>();
 
   constructor(storage: ObjectStorage, quotas: WatchedObjects, clock: Clock) {
@@ -45,8 +48,9 @@ export class QuotaLedger {
   }
 
   /**
-   * Carries the write out by `commit`, with what it changes in quotas. Rejects with Forbidden when a quota does not allow it. The
-   * outcome is as of `commit`: not done means that the object, or what else was compared, has changed.
+   * Performs the write by calling `commit`, with the quota updates added. Rejects with Forbidden if a quota does not
+   * allow the write. Returns the outcome of `commit`: `done: false` means that the object or another compared key has
+   * changed.
    */
   async commit(kind: AnyKind, charge: Charge, commit: (change: ObjectChange) => Promise<Outcome>): Promise<Outcome> {
     const namespace = (charge.put ?? charge.old)?.metadata.namespace;
@@ -58,7 +62,7 @@ export class QuotaLedger {
     return known.length === 0 ? work() : this.#withLock(namespace, work);
   }
 
-  /** For a dry run: rejects with Forbidden when a quota does not allow the write. */
+  /** For dry runs. Rejects with Forbidden if a quota does not allow the write. */
   async check(kind: AnyKind, charge: Pick<Charge, "key" | "put" | "old">): Promise<void> {
     const namespace = charge.put?.metadata.namespace;
     if (namespace !== undefined && isCounted(kind, charge)) this.#plan(kind, await this.#read(namespace), charge);
@@ -71,7 +75,8 @@ export class QuotaLedger {
     charge: Charge,
     commit: (change: ObjectChange) => Promise<Outcome>,
   ): Promise<Outcome> {
-    // What is at hand is fresh enough where there is no quota: the compare below finds out. Else a refusal must not be rash.
+    // If the cache has no quota, skip the read: the comparison below detects a new quota. Otherwise read the quotas, so
+    // that a write is never rejected because of stale usage.
     let quotas = known.length === 0 ? known : await this.#read(namespace);
     for (let attempt = 1; ; attempt++) {
       const puts = this.#plan(kind, quotas, charge);
@@ -82,7 +87,7 @@ export class QuotaLedger {
       });
       if (outcome.done || (outcome.present?.modRevision ?? 0) !== charge.basis || attempt === attempts) return outcome;
       const now = await this.#read(namespace);
-      // It was something else that did not hold.
+      // The quotas are unchanged, so a different comparison failed.
       if (newest(now) === newest(quotas)) return outcome;
       quotas = now;
     }
@@ -93,9 +98,10 @@ export class QuotaLedger {
     return entries.map(({ object }) => object);
   }
 
-  /** The quotas as they are after the write. Throws Forbidden. */
+  /** Returns the operations that update the quotas for this write. Throws Forbidden. */
   #plan(kind: AnyKind, quotas: Quotas, { key, put, old }: Pick<Charge, "key" | "put" | "old">): Operation[] {
-    // Pods that are overdue count no more, but when exactly is the quota controller's to say: it counts anew when they go.
+    // An overdue pod no longer counts. The quota controller decides when to exclude it, and recounts when it is
+    // deleted.
     if (old && isOverdue(kind, old, this.#clock.now())) return [];
     const operations: Operation[] = [];
     for (const stored of quotas) {
@@ -109,14 +115,14 @@ export class QuotaLedger {
       if (put) this.#settle(kind, quota, put, taken);
       const draft = draftOf(stored);
       const after = Object.entries(used).map(([name, text]) => [name, sum(text, taken.get(name))] as const);
-      // Written also where nothing of it is known yet: who is counting right now then starts again.
+      // Write the quota even if its usage is not known yet, so that a recount in progress conflicts and restarts.
       draft.status = { ...quota.status, ...(after.length > 0 ? { used: Object.fromEntries(after) } : {}) };
       operations.push({ type: "put", key: keyBytes(quotaKey), value: encodeStored(draft) });
     }
     return operations;
   }
 
-  /** Throws Forbidden, in Kubernetes' words, unless the quota allows what is taken. */
+  /** Throws Forbidden, with Kubernetes' message, unless the quota allows the additional usage. */
   #settle(kind: AnyKind, quota: ResourceQuota, put: ApiObject, taken: Quantities): void {
     const { hard = {}, used = {} } = quota.status ?? {};
     const name = quota.metadata?.name ?? "";
@@ -158,7 +164,7 @@ function forbiddenFor(kind: AnyKind, put: ApiObject) {
   return (why: string) => admissionForbidden({ kind, name: put.metadata.name ?? "", object: put }, why);
 }
 
-/** Throws Forbidden for a new pod that does not say how much it takes of what the quota limits: it might take anything. */
+/** Throws Forbidden if a new pod does not specify a request or limit that the quota constrains. */
 function checkSaid(kind: AnyKind, { metadata, spec = {}, status }: ResourceQuota, put: ApiObject): void {
   if (kind.plural !== "pods" || kind.group !== "" || !isInScope(spec, kind, put)) return;
   const unsaid = missingQuotaResources(
@@ -173,7 +179,7 @@ function isCounted({ group, plural }: AnyKind, { put, old }: Pick<Charge, "put" 
   return put === undefined || old === undefined || (group === "" && varying.includes(plural));
 }
 
-/** What the write takes of the quota (negative: what it gives back); nothing where it makes no difference. */
+/** The change in usage that the write causes. Negative values release quota, and zero values are omitted. */
 function difference(
   kind: AnyKind,
   { spec = {} }: ResourceQuota,
@@ -200,7 +206,10 @@ function newest(quotas: Quotas): number {
   return Math.max(0, ...quotas.map(({ metadata }) => Number(metadata.resourceVersion)));
 }
 
-/** Holds as long as the namespace's quotas are those that were looked at. One that is gone since does not matter. */
+/**
+ * A comparison that fails if a quota in the namespace was created or changed after `quotas` were read. A deleted quota
+ * does not matter.
+ */
 function noneNewer(namespace: string, quotas: Quotas): Compare {
   const prefix = collectionPrefix(resourceQuotaKind, namespace);
   return {

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 import type { Fields } from "./object.ts";
 
-/** A cluster with a quota whose status the quota controller has set: nothing was there before. */
+/** A cluster with a quota whose status the quota controller has initialized with zero usage. */
 async function withQuota(hard: Record<string, string>, spec: object = {}): Promise<TestCluster> {
   const cluster = await TestCluster.started();
   await cluster.create("resourcequotas", { metadata: { name: "q" }, spec: { hard, ...spec } });

@@ -17,7 +17,7 @@ import type { ObjectStorage } from "./storage/object_storage.ts";
 import type { TtlLeases } from "./storage/ttl_leases.ts";
 import type { WatchHub } from "./watch/hub.ts";
 
-/** What every verb works with. */
+/** The dependencies that all verbs share. */
 export interface Registry {
   readonly storage: ObjectStorage;
   readonly kinds: KindRegistry;
@@ -32,23 +32,23 @@ export interface Registry {
   readonly expiry: TtlLeases;
   readonly renewals: LeaseRenewals;
   readonly quotas: QuotaLedger;
-  /** For what only a node knows: the resources in use. */
+  /** Used to query nodes for resource metrics. */
   readonly kubelets: KubeletDirectory;
-  /** By "PLURAL.GROUP"; "services." for the core group. */
+  /** Keyed by "PLURAL.GROUP", such as "services." in the core group. */
   readonly claims: ReadonlyMap<string, Claims>;
-  /** What is asked and never stored: reviews, tokens of ServiceAccounts. */
+  /** Requests whose objects are never stored: reviews and ServiceAccount token requests. */
   readonly procedures: Procedures;
   readonly changed: ChangeListener | undefined;
 }
 
-/** Told of each change of an object that was stored, with who made it. Must not throw. */
+/** Called after each update that is stored. `subject` identifies the user. Must not throw. */
 export type ChangeListener = (subject: Subject, old: StoredObject, now: StoredObject) => void;
 
-/** What an object holds exclusively, in keys of its own. */
+/** Allocates values that an object owns exclusively, such as a ClusterIP. Each value is a separate store key. */
 export interface Claims {
   /**
-   * Chooses what the object leaves open (in place) and says what must be compared and written with it.
-   * Throws StatusError 422 when what it asks for is taken. `object` absent: the object goes.
+   * Fills in the values that `object` leaves unset, and returns the comparisons and writes to add to its transaction.
+   * `object` is undefined for a deletion. Throws StatusError 422 if a requested value is already allocated.
    */
   plan(object: ApiObject | undefined, old: StoredObject | undefined): Promise<ClaimPlan>;
 }
@@ -58,7 +58,7 @@ export interface ClaimPlan {
   readonly also: readonly Operation[];
 }
 
-/** The object that a request is about, its kind found and its caller authorized. */
+/** The kind, namespace and user of an authorized request. */
 export interface Subject {
   readonly kind: AnyKind;
   readonly namespace: string | undefined;
@@ -66,10 +66,10 @@ export interface Subject {
   readonly auditAnnotations?: Map<string, string> | undefined;
 }
 
-/** A call: it has an answer, and nothing is stored. */
+/** Handles a create request that returns a result and stores nothing. */
 export type Procedure = (registry: Registry, subject: Subject, request: CoreRequest) => Promise<object>;
 
-/** By "PLURAL.GROUP" or "PLURAL.GROUP/SUBRESOURCE": what a create of it does. */
+/** The handlers for create requests, keyed by "PLURAL.GROUP" or "PLURAL.GROUP/SUBRESOURCE". */
 export type Procedures = ReadonlyMap<string, Procedure>;
 
 export function claimsOf(registry: Registry, kind: AnyKind): Claims | undefined {

@@ -27,7 +27,7 @@ const kubeletThat = (report: UsageReport | undefined): KubeletLink => {
   return { logs: refuse, exec: refuse, attach: refuse, portForward: refuse, serve };
 };
 
-/** Two nodes with a pod each; what is asked is answered by the reader that comes back. */
+/** Creates two nodes with one pod each. The returned `read` function queries metrics.k8s.io. */
 async function clusterWith(far: UsageReport | undefined) {
   const kinds = new KindRegistry([...allKinds, ...fallbackKinds]);
   const kubelets = (nodeName: string) => kubeletThat(nodeName === "near" ? report("web-near") : far);

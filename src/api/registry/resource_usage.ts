@@ -21,7 +21,7 @@ export function isResourceUsage({ group }: AnyKind): boolean {
   return group === "metrics.k8s.io";
 }
 
-/** Rejects with NotFound for an object that is not there, or of which nothing is known. */
+/** Rejects with NotFound if the object does not exist or has no metrics. */
 export async function readResourceUsage(registry: Registry, subject: Subject, request: CoreRequest): Promise<object> {
   const { kind, namespace } = subject;
   const { name, query } = request;
@@ -32,7 +32,7 @@ export async function readResourceUsage(registry: Registry, subject: Subject, re
     name === undefined
       ? (await listObjects(registry, target, { labelSelector, fieldSelector })).items
       : [await getObject(registry, target, name, {})];
-  // Sound: the store holds objects of the kind that was asked for.
+  // Safe: the store holds objects of the requested kind.
   const found = ofPods
     ? await podUsage(registry, looked as readonly Observed<Pod>[])
     : await nodeUsage(registry, looked as readonly Observed<Node>[]);
@@ -68,7 +68,7 @@ async function nodeUsage(registry: Registry, nodes: readonly Observed<Node>[]): 
   });
 }
 
-/** By the nodes' names. */
+/** Fetches the nodes' usage reports, keyed by node name. */
 async function reportsOf(registry: Registry, nodeNames: ReadonlySet<string>): Promise<Map<string, UsageReport>> {
   const { clock, kubelets, log } = registry;
   const limit = abortAfter(clock, answerLimitMs);
@@ -108,7 +108,7 @@ function usageOf({ cpuNanoCores, memoryBytes }: { readonly cpuNanoCores: number;
   };
 }
 
-/** As Go writes a duration: "15.2s", "1m0.5s". */
+/** Formats a duration as Go does: "15.2s", "1m0.5s". */
 function goDuration(milliseconds: number): string {
   const minutes = Math.floor(milliseconds / 60_000);
   const seconds = (milliseconds - minutes * 60_000) / 1000;

@@ -13,7 +13,7 @@ import { addressOf } from "./services/allocator.ts";
 
 export interface SystemObjectOptions {
   readonly serviceCidr: string;
-  /** Where the API servers answer: what the Service `kubernetes` leads to. */
+  /** The API servers' addresses, which become the endpoints of the Service `kubernetes`. */
   readonly addresses: readonly string[];
   readonly port: number;
 }
@@ -23,8 +23,8 @@ const namespaces = ["default", "kube-system", "kube-public", "kube-node-lease"];
 const core = { group: "", version: "v1" };
 
 /**
- * What every cluster has from the start: four namespaces, two PriorityClasses, the ServiceCIDR, and the Service `kubernetes` with its endpoints, which are brought
- * up to date. Safe to call at every start, and by several servers.
+ * Creates the objects that every cluster has: four namespaces, two PriorityClasses, the ServiceCIDR, and the Service
+ * `kubernetes`. Also updates that Service's endpoints. Safe to call at every start, and from several servers.
  */
 export async function ensureSystemObjects(api: ApiCore, options: SystemObjectOptions): Promise<void> {
   for (const name of namespaces) await ensure(api, { ...core, plural: "namespaces" }, undefined, name, {});
@@ -77,7 +77,7 @@ export async function ensureSystemObjects(api: ApiCore, options: SystemObjectOpt
 
 const networking = { group: "networking.k8s.io", version: "v1" };
 
-/** The ServiceCIDR `kubernetes`: where Services have their addresses from, as the servers are told by their settings. */
+/** Creates the ServiceCIDR `kubernetes`, which reflects --service-cidr. */
 async function ensureServiceCidr(api: ApiCore, serviceCidr: string): Promise<void> {
   const resource = { ...networking, plural: "servicecidrs" };
   const target = { identity, resource, name: "kubernetes", query: {} };
@@ -97,7 +97,7 @@ async function ensureServiceCidr(api: ApiCore, serviceCidr: string): Promise<voi
   await api.call({ ...target, verb: "patch", subresource: "status", patchType: "application/merge-patch+json", body });
 }
 
-/** Every address of a Service has its IPAddress, also where an older version, which knew none, gave it out. */
+/** Creates missing IPAddress objects. Older versions allocated ClusterIPs without them. */
 async function ensureAddresses(api: ApiCore): Promise<void> {
   const list = async <T extends KubeObject>(kind: Kind<T>): Promise<T[]> => {
     const { group, version, plural } = kind;
@@ -143,7 +143,7 @@ async function ensure(
   try {
     await send("create");
   } catch (error) {
-    // Another server was faster.
+    // Another server created it first.
     if (!isAlreadyExists(error)) throw error;
   }
 }

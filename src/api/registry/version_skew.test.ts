@@ -1,4 +1,6 @@
-/** What keeps stored objects usable across Kubernetes versions: disabled fields, newer rules and newer defaults. */
+/**
+ * Tests that stored objects stay usable across Kubernetes versions: disabled fields, newer rules and newer defaults.
+ */
 import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 import type { ApiObject } from "./object.ts";

@@ -20,7 +20,7 @@ const reported = {
   reportingInstance: "x-1",
 };
 
-/** As a client calls the version of its choice. */
+/** A TestCluster whose requests can specify the group and version. */
 class Versioned extends TestCluster {
   override request(...args: Parameters<TestCluster["request"]>): ReturnType<TestCluster["request"]> {
     const request = super.request(...args);
@@ -177,7 +177,7 @@ const Boat = message("example.com.Boat", {
   hull: optional(3, string),
 });
 
-/** v1 says colour, v2 says hull. Somebody else converts, and takes his time. */
+/** Boats have `colour` in v1 and `hull` in v2. Conversion is asynchronous, as with a webhook. */
 function boats(storedVersion: string, convert: () => Promise<void>): KindRegistry {
   const versions: Versions = {
     group: "example.com",
@@ -236,7 +236,7 @@ describe("a kind whose conversion takes time", () => {
       done = true;
     });
     while (!done) {
-      // The newest first: conversions may end in any order.
+      // Complete the newest first, because conversions can finish in any order.
       waiting.pop()?.();
       await Promise.resolve();
     }

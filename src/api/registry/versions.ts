@@ -3,15 +3,15 @@ import { type ApiObject, deepFreeze, type Fields, type StoredObject } from "./ob
 import type { Entry } from "./storage/object_storage.ts";
 import type { HubEvent } from "./watch/hub.ts";
 
-/** What is there at once where nobody else has to be asked. */
+/** A result that is synchronous unless it requires a webhook call. */
 export type MaybePromise<T> = T | Promise<T>;
 
-/** By kind: a definition that changes makes new kinds, and so begins anew. */
+/** Cached conversions, by kind. A changed definition creates new kinds, which invalidates the cache. */
 const known = new WeakMap<AnyKind, WeakMap<StoredObject, MaybePromise<StoredObject>>>();
 
 /**
- * Objects as they are stored, in the version of `kind`. Each is converted once and then shared, as the stored one is. Of a kind
- * that has but one version they come back as they are.
+ * Converts stored objects to the version of `kind`. Each object is converted once, and the result is shared. If the
+ * kind has only one version, the objects are returned unchanged.
  */
 export function converted(kind: AnyKind, objects: readonly StoredObject[]): MaybePromise<readonly StoredObject[]> {
   if (kind.versions === undefined) return objects;
@@ -29,7 +29,7 @@ export function converted(kind: AnyKind, objects: readonly StoredObject[]): Mayb
       made.set(object, result);
       result.then(
         (value) => made.set(object, value),
-        // Who waits for it hears of the error; the next one asks again.
+        // Current callers receive the error, and the next call retries.
         () => made.delete(object),
       );
     }
@@ -47,20 +47,20 @@ function adopted(results: Converted, index: number): StoredObject {
   const result = results[index];
   if (result === undefined)
     throw new Error(`a conversion returned ${results.length} objects, expected at least ${index + 1}`);
-  // Made of a stored object, whose identity a conversion keeps.
+  // Safe: a conversion preserves the stored object's identity fields.
   return deepFreeze(result as StoredObject);
 }
 
-/** What is to be written of `object`, which is the caller's own and goes into the result. */
+/** Converts `object` to the storage version. The result may share values with `object`. */
 export async function storedForm(kind: AnyKind, object: ApiObject): Promise<ApiObject> {
   if (kind.versions === undefined) return object;
   const [result] = await kind.versions.convert([object], kind.versions.storedVersion);
   if (result === undefined) throw new Error("a conversion returned no object");
-  // The top and metadata are made our own, because they get the resourceVersion; nobody changes the rest any more.
+  // Copy the top level and metadata, because the write sets the resourceVersion. Nothing else is modified.
   return { ...result, metadata: { ...result.metadata } } as ApiObject;
 }
 
-/** Any object of the resource, in another version than that of `kind`: what an entry of managedFields speaks of. */
+/** Converts an object to any version of its resource, such as the version of a managedFields entry. */
 export async function inVersionOf(
   kind: AnyKind,
   object: Readonly<Fields>,
@@ -71,7 +71,7 @@ export async function inVersionOf(
   return Object(result);
 }
 
-/** Entries of the store, their objects in the version of `kind`. */
+/** Converts the objects of store entries to the version of `kind`. */
 export async function convertedEntries(kind: AnyKind, entries: readonly Entry[]): Promise<readonly Entry[]> {
   const { versions } = kind;
   if (versions === undefined) return entries;
@@ -93,11 +93,11 @@ interface EventListener {
   failed(error: unknown): void;
 }
 
-/** Passes events on in the version of `kind`, in their order also where a conversion takes time. */
+/** Converts events to the version of `kind`, and preserves their order if conversion is asynchronous. */
 export class ConvertedEvents {
   readonly #kind: AnyKind;
   readonly #listener: EventListener;
-  /** Events that wait to be converted, or for one before them. */
+  /** Events that are waiting for their own conversion or for an earlier event. */
   readonly #waiting: { readonly revision: number; readonly event: Promise<HubEvent> }[] = [];
 
   constructor(kind: AnyKind, listener: EventListener) {
@@ -111,7 +111,7 @@ export class ConvertedEvents {
     try {
       both = converted(this.#kind, previous === undefined ? [object] : [object, previous]);
     } catch (error) {
-      // Others are fed by the same call.
+      // Do not throw, because the caller also delivers to other watches.
       this.#listener.failed(error);
       return;
     }
@@ -120,18 +120,18 @@ export class ConvertedEvents {
       return;
     }
     const later = Promise.resolve(both).then((all) => inVersion(event, all));
-    // Its error is met when its turn comes.
+    // The error is handled when this event reaches the head of the queue.
     later.catch(() => undefined);
     this.#waiting.push({ revision, event: later });
     if (this.#waiting.length === 1) this.#passOn().catch((error: unknown) => this.#listener.failed(error));
   }
 
-  /** So many events wait to be converted. */
+  /** The number of queued events. */
   get waiting(): number {
     return this.#waiting.length;
   }
 
-  /** How far everything was passed on, when `delivered` is how far it came here. */
+  /** The revision up to which all events have been forwarded, given that they were received up to `delivered`. */
   revision(delivered: number): number {
     const first = this.#waiting[0];
     return first === undefined ? delivered : Math.min(delivered, first.revision - 1);

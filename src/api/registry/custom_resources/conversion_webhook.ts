@@ -10,14 +10,17 @@ import type { WebhookClient } from "../../webhook_client.ts";
 import type { Fields } from "../object.ts";
 
 const timeoutSeconds = 30;
-/** Characters of JSON that are sent at once: a webhook's answer may be longer than what it was sent, and is bounded. */
+/**
+ * Maximum characters of JSON per request. A webhook's response may be larger than the request, and its size is limited.
+ */
 const batchSize = 1 << 20;
 
 type Shared = DeepReadonly<KubeObject>;
 
 /**
- * Asks the definition's webhook (ConversionReview, apiextensions.k8s.io/v1 or v1beta1), and believes it nothing but labels, annotations and what is
- * beside the metadata. undefined: the definition's strategy is None. Rejects with StatusError 500.
+ * Returns a converter that calls the definition's webhook (ConversionReview, apiextensions.k8s.io/v1 or v1beta1), or
+ * undefined if the strategy is None. The webhook's changes to metadata are ignored, except for labels and annotations.
+ * The converter rejects with StatusError 500.
  */
 export function conversionWebhook(
   { spec }: Observed<CustomResourceDefinition>,
@@ -53,7 +56,7 @@ export function conversionWebhook(
   };
 }
 
-/** The webhook answered, and the objects are not what was asked for. */
+/** The webhook responded, but the converted objects are invalid. */
 class WrongAnswer extends Error {
   override readonly name = "WrongAnswer";
 }
@@ -74,7 +77,7 @@ function* batches(objects: readonly Shared[]): Generator<readonly Shared[]> {
   if (batch.length > 0) yield batch;
 }
 
-/** `expected`: what a v1 answer must repeat. */
+/** `expected` has the values that a v1 response must echo. */
 function convertedObjects(
   answer: unknown,
   expected: { readonly apiVersion: string; readonly uid: string } | undefined,
@@ -116,7 +119,7 @@ function checked(before: Shared, after: unknown, apiVersion: string, index: numb
     if (values === undefined || values === null) continue;
     if (!isRecord(values) || Object.values(values).some((value) => typeof value !== "string"))
       throw new WrongAnswer(`returned invalid metadata in object at index ${index}: ${field} must be strings`);
-    // Just looked at.
+    // The type was checked above.
     own[field] = values as Record<string, string>;
   }
   const { labels: _labels, annotations: _annotations, ...kept } = before.metadata ?? {};

@@ -29,7 +29,7 @@ const boats = (version: Fields = {}): Fields => ({
   },
 });
 
-/** What the controller writes into a definition whose names are free. */
+/** Sets the status that the controller writes if a definition's names have no conflict. */
 async function establish(cluster: TestCluster, name: string): Promise<void> {
   const definition = await cluster.get("customresourcedefinitions", name);
   const names = valueAt(definition, "spec.names");

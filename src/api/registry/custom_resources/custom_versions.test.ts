@@ -33,7 +33,7 @@ async function clusterWith(body: Fields, httpClient?: HttpClient): Promise<TestC
   return cluster;
 }
 
-/** The boat "ark" through a version. */
+/** Gets or creates the boat "ark" in the given version. */
 async function through(cluster: TestCluster, version: string, verb: "get" | "create", body?: Fields): Promise<Fields> {
   const request = cluster.request(verb, "boats", verb === "get" ? { name: "ark" } : {}, body);
   const { object } = await cluster.core.call({ ...request, resource: { ...request.resource, version } });
@@ -103,7 +103,7 @@ describe("a conversion webhook", () => {
     webhook: { clientConfig: { url: "https://hook.example/convert" }, conversionReviewVersions: ["v1"] },
   };
 
-  /** Joins and splits addresses; `spoil` changes its answer. */
+  /** A webhook that joins and splits addresses. `corrupt` modifies its response. */
   function webhook(spoil: (response: Fields) => Fields = (response) => response) {
     const seen: Fields[] = [];
     const fetch: HttpClient["fetch"] = async (_, init) => {

@@ -22,7 +22,7 @@ const retryMs = 1_000;
 interface Known {
   readonly revision: number;
   readonly definition: Observed<CustomResourceDefinition>;
-  /** Made when it is first published. */
+  /** Created when the definition is first published. */
   kinds?: readonly AnyKind[];
 }
 
@@ -34,22 +34,22 @@ export interface DefinitionsOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** Definitions that count while the store has none of their names. */
+  /** Definitions that are served unless the store has a definition with the same name. */
   readonly builtIn?: (() => Promise<readonly Observed<CustomResourceDefinition>[]>) | undefined;
 }
 
 /**
- * Keeps the custom kinds of this server's registry as the stored definitions say: by a watch, and by `refresh` for who must not be told of
- * yesterday.
+ * Keeps this server's custom kinds in sync with the stored CustomResourceDefinitions. A watch applies changes in the
+ * background. Callers that cannot tolerate stale data call `refresh`.
  */
 export class Definitions {
   readonly #options: DefinitionsOptions;
   #known = new Map<string, Known>();
-  /** Everything up to here is in #known. */
+  /** The revision up to which `#known` is current. */
   #revision = 0;
   #published: readonly AnyKind[] = [];
   #engine: SchemaCompiler | undefined;
-  /** By the keys that they would have. */
+  /** The kinds of the built-in definitions, by the store key that each definition would have. */
   #builtIn: ReadonlyMap<string, readonly AnyKind[]> | undefined;
   #subscription: Subscription | undefined;
   #closed = false;
@@ -61,8 +61,8 @@ export class Definitions {
   }
 
   /**
-   * Resolves when the registry is as the store was at the time of the call, or later. Calls that come while one reads share the next
-   * reading. Rejects with StoreError when the store does not answer.
+   * Resolves when the kinds reflect the store at the time of the call, or later. Calls that arrive during a read share
+   * the next read. Rejects with StoreError if the store is unavailable.
    */
   refresh(): Promise<void> {
     if (this.#reading === undefined) return this.#read();
@@ -132,7 +132,7 @@ export class Definitions {
     });
   }
 
-  /** Puts the kinds of all known definitions into the registry, if that changes anything. */
+  /** Publishes the kinds of all known definitions to the kind registry, if they have changed. */
   async #publish(): Promise<void> {
     const isNew = ({ kinds }: Known) => kinds === undefined;
     if (
@@ -179,9 +179,9 @@ export class Definitions {
 }
 
 function knownOf(object: StoredObject, revision: number, before: Known | undefined): Known {
-  // What stands under this prefix was checked against the definition's descriptors when it was written.
+  // Objects under this prefix were checked against the CustomResourceDefinition schema when they were written.
   const definition = object as unknown as Observed<CustomResourceDefinition>;
-  // New kinds end watches, and are published anew: a condition that changes is no reason.
+  // Publishing new kinds ends their watches, so reuse the kinds if the change does not affect what is served.
   const kinds = before && servesSame(before.definition, definition) ? before.kinds : undefined;
   return { revision, definition, ...(kinds ? { kinds } : {}) };
 }

@@ -1,12 +1,12 @@
 import { parseIpv4 } from "../../../lib/ipv4.ts";
 
-/** Whole numbers from `first` to `last`. */
+/** The integers from `first` to `last`, inclusive. */
 export interface NumberRange {
   readonly first: number;
   readonly last: number;
 }
 
-/** The addresses of an IPv4 network that a Service may have: all but the first (the network) and the last (broadcast). */
+/** The addresses in an IPv4 CIDR that a Service can use: all except the network and broadcast addresses. */
 export function serviceAddresses(cidr: string): NumberRange {
   const [address = "", length = "", ...more] = cidr.split("/");
   const bits = Number(length);
@@ -21,8 +21,8 @@ export function serviceAddresses(cidr: string): NumberRange {
 }
 
 /**
- * The part of a range that is chosen from by itself. The lower part is left to people, who like low numbers, as long as there
- * is room above: a sixteenth (or `divisor`th), at least 16 and at most `most`.
+ * The upper part of a range, used for automatic allocation. The lower part is left for values that users choose, unless
+ * the upper part is full. The lower part is 1/`divisor` of the range, at least 16 values and at most `max`.
  */
 export function dynamicBand(range: NumberRange, divisor: number, most: number): NumberRange {
   const size = range.last - range.first + 1;

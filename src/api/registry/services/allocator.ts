@@ -17,14 +17,14 @@ import { encodeStored } from "../storage/stored_value.ts";
 import { additionalRanges } from "./additional_ranges.ts";
 import { dynamicBand, type NumberRange, serviceAddresses } from "./address_range.ts";
 
-/** The IPAddress object of an address is the claim of it: whoever has it, Services and others, holds this one key. */
+/** An address is claimed by its IPAddress object, so Services and other users of the address compete for one key. */
 const addressPrefix = collectionPrefix({ group: ipAddressKind.group, plural: ipAddressKind.plural });
 const portPrefix = "/claims/nodeports/";
-/** Version 1 of a port's claim: the holder's namespace and name, for people who look into the store. */
+/** Version 1 of a node port claim contains the Service's namespace and name, to help with debugging. */
 const claimVersion = 1;
 const draws = 16;
 
-/** What is said of a Service's address, besides the address. */
+/** The labels and spec of the IPAddress object for a Service's address. */
 export function addressOf(service: { readonly namespace: string; readonly name: string }) {
   const labels = {
     "ipaddress.kubernetes.io/ip-family": "IPv4",
@@ -35,7 +35,10 @@ export function addressOf(service: { readonly namespace: string; readonly name: 
 
 type Spec = DeepReadonly<ServiceSpec>;
 
-/** The network of Services is IPv4 alone. What was stored before may stay, and so may a headless Service without pods of its own. */
+/**
+ * Validates IP families, because the Service network supports only IPv4. Values that are already stored are accepted,
+ * as are headless Services without a selector.
+ */
 function unservedFamilies(spec: Spec, old: Spec | undefined): FieldError[] {
   const { type, clusterIP, clusterIPs = [], ipFamilies = [], ipFamilyPolicy, selector = {} } = spec;
   if (type === "ExternalName" || (clusterIP === "None" && Object.keys(selector).length === 0)) return [];
@@ -53,8 +56,8 @@ function unservedFamilies(spec: Spec, old: Spec | undefined): FieldError[] {
 }
 
 /**
- * Cluster addresses and node ports of Services (DESIGN.md). `plan` chooses what is not given and finds out what is taken; the
- * transaction's compares decide, so a plan that was outrun is simply made again.
+ * Allocates the ClusterIPs and node ports of Services (see DESIGN.md). `plan` picks unset values and checks that
+ * requested values are free. The transaction's comparisons detect races, in which case the caller plans again.
  */
 export class ServiceAllocator implements Claims {
   readonly #store: Store;
@@ -108,7 +111,7 @@ export class ServiceAllocator implements Claims {
     return { apiVersion, kind, metadata: { ...identity, ...metadata }, spec };
   }
 
-  /** Fills in what is open and checks what is given; the claims that the Service then needs. */
+  /** Allocates unset values and validates requested values. Returns the claims that the Service needs. */
   async #settle(
     object: ApiObject,
     held: ReadonlySet<string>,
@@ -158,7 +161,7 @@ export class ServiceAllocator implements Claims {
     }
   }
 
-  /** From --service-cidr. Additional ServiceCIDRs are read only when it is full. */
+  /** Allocates from --service-cidr. Additional ServiceCIDRs are read only if that range is full. */
   async #drawAddress(compare: Compare[]): Promise<string> {
     const text = (number: number) => addressPrefix + formatIpv4(number);
     const drawFrom = async (range: NumberRange) =>
@@ -214,7 +217,7 @@ export class ServiceAllocator implements Claims {
     return Number(claim.slice(portPrefix.length));
   }
 
-  /** A claim that nobody has: a few at random from `band`, then the first free one of the band, then of the range. */
+  /** Finds a free claim. Tries a few random values in `band`, then scans `band`, then scans the entire range. */
   async #draw(
     prefix: string,
     range: NumberRange,
@@ -246,9 +249,9 @@ function rangeIsFull(what: string): StatusError {
   return new StatusError(500, "InternalError", `Internal error occurred: failed to allocate ${what}: range is full`);
 }
 
-/** A copy that may be changed. */
+/** Returns a mutable copy of the spec. */
 function specOf(object: { readonly [field: string]: unknown }): ServiceSpec {
-  // It was checked when it came in; this only gives it its type back.
+  // The request was already checked. This call only restores the static type.
   return structuredClone(checkMessage(Service, { spec: object.spec }).object.spec ?? {});
 }
 
@@ -260,7 +263,7 @@ function needsPorts(spec: Spec): boolean {
   return spec.type === "NodePort" || (spec.type === "LoadBalancer" && spec.allocateLoadBalancerNodePorts !== false);
 }
 
-/** One port over TCP and UDP (as DNS has it) gets one node port. */
+/** Service ports with the same number and different protocols, as DNS uses, share one node port. */
 function sameNumber(spec: Spec, wanted: DeepReadonly<ServicePort>): number | undefined {
   return spec.ports?.find(
     ({ port, protocol, nodePort }) => nodePort && port === wanted.port && protocol !== wanted.protocol,

@@ -9,8 +9,8 @@ import type { ObjectStorage } from "../storage/object_storage.ts";
 const nothing: ClaimPlan = { compare: [], also: [] };
 
 /**
- * An IPAddress object is the claim of its address (DESIGN.md). So it stays as long as a Service has the address: Kubernetes would
- * make it anew, and meanwhile another could take it.
+ * Prevents the deletion of an IPAddress while a Service uses the address, because the IPAddress is the claim (see
+ * DESIGN.md). Kubernetes would re-create the object, but another Service could take the address in the meantime.
  */
 export class IpAddressGuard implements Claims {
   readonly #storage: ObjectStorage;
@@ -36,7 +36,7 @@ export class IpAddressGuard implements Claims {
   }
 }
 
-/** "NAMESPACE/NAME" of the Service that the address says it belongs to. */
+/** "NAMESPACE/NAME" of the Service in the IPAddress's parentRef. */
 function serviceOf(address: Observed<KubeObject> & { readonly [field: string]: unknown }): string | undefined {
   const parent = isRecord(address.spec) ? address.spec.parentRef : undefined;
   if (!isRecord(parent) || parent.resource !== "services" || (parent.group ?? "") !== "") return undefined;

@@ -16,7 +16,7 @@ describe("a cluster address", () => {
     const ip = String(valueAt(created, "spec.clusterIP"));
     expect(valueAt(created, "spec.clusterIPs")).toEqual([ip]);
     const number = parseIpv4(ip) ?? 0;
-    // The lowest 256 addresses are left to people.
+    // The lowest 256 addresses are left for users to choose.
     expect(number).toBeGreaterThan(parseIpv4("10.43.1.0") ?? 0);
     expect(number).toBeLessThan(parseIpv4("10.43.255.255") ?? 0);
     const replaced = await cluster.update("services", "web", service("web", { ports: [{ port: 81 }] }));
@@ -122,7 +122,7 @@ describe("a cluster address", () => {
   test("is chosen anew when another took it meanwhile", async () => {
     const cluster = await TestCluster.started();
     cluster.store.beforeTxn = async (request) => {
-      // The rival takes the very address that was chosen.
+      // A concurrent write takes the address that was picked.
       const claim = request.success.find(
         (operation) => operation.type === "put" && operation.key[1] === "c".charCodeAt(0),
       );
@@ -145,7 +145,7 @@ describe("a cluster address", () => {
   test("is never given twice, although two servers hand out a small range at once", async () => {
     const serviceCidr = "10.43.0.0/27";
     const one = await TestCluster.started({ serviceCidr });
-    // The same random numbers on purpose: both draw the same addresses.
+    // Both servers use the same random numbers on purpose, so they pick the same addresses.
     const two = new TestCluster({ serviceCidr, store: one.store });
     const creates = Array.from({ length: 30 }, (_, at) =>
       (at % 2 === 0 ? one : two).create("services", service(`web-${at}`)),

@@ -16,14 +16,17 @@ const tagBytes = 16;
 const nameBytes = 4;
 const wrappedBytes = nonceBytes + keyBytes + tagBytes;
 const header = 1 + nameBytes;
-/** Random nonces of 96 bits are safe for some 2^32 values a key (NIST SP 800-38D, 8.3); long before, another one is drawn. */
+/**
+ * Random 96-bit nonces are safe for about 2^32 values per key (NIST SP 800-38D, 8.3). The data key is replaced much
+ * earlier.
+ */
 const valuesPerKey = 2 ** 28;
-/** Data keys of others, unwrapped: one for each start of a server that has written something. */
+/** The maximum number of cached unwrapped data keys. Each server start that writes a value adds one. */
 const keptKeys = 1000;
 
 const wrapping = new TextEncoder().encode("wherry data key");
 
-/** The key of a cluster that was never given one: all of its servers have the authority's. */
+/** Derives the initial cluster key from the CA's private key, which all servers have. */
 export function derivedKey(caKeyPem: string): Uint8Array {
   return new Uint8Array(hkdfSync("sha256", caKeyPem, "", "wherry encryption at rest 1", keyBytes));
 }
@@ -39,14 +42,14 @@ interface ClusterKey {
 
 export class ValueCipher {
   readonly #random: Random;
-  /** Where in the store values are sealed. */
+  /** The store key prefixes whose values are encrypted. */
   readonly prefixes: readonly string[];
   #keys: readonly ClusterKey[] = [];
   #own: { readonly key: Uint8Array; readonly wrapped: Uint8Array } | undefined;
   #encrypted = 0;
   readonly #unwrapped = new Map<string, Uint8Array>();
 
-  /** `keys`: the first seals, all open. */
+  /** The first key in `keys` encrypts. All keys can decrypt. */
   constructor(random: Random, keys: readonly Uint8Array[], prefixes: readonly string[]) {
     this.#random = random;
     this.prefixes = prefixes;
@@ -63,12 +66,12 @@ export class ValueCipher {
     this.#unwrapped.clear();
   }
 
-  /** Whether the value of this key in the store is to be sealed. */
+  /** Whether values under this store key should be encrypted. */
   covers(storeKey: string): boolean {
     return this.prefixes.some((prefix) => storeKey.startsWith(prefix));
   }
 
-  /** Sealed by the newest of the cluster's keys. */
+  /** Whether the value is encrypted with the newest cluster key. */
   isCurrent(value: Uint8Array): boolean {
     return value[0] === encryptedValueVersion && hex(value.subarray(1, header)) === this.#keys[0]?.name;
   }
@@ -91,7 +94,9 @@ export class ValueCipher {
     return value;
   }
 
-  /** Throws EncryptionError: the key is not here, or the value is not what was sealed under this key of the store. */
+  /**
+   * Throws EncryptionError if the cluster key is missing, or if the value is corrupt or belongs to another store key.
+   */
   decrypt(storeKey: string, value: Uint8Array): Uint8Array {
     const name = hex(value.subarray(1, header));
     const clusterKey = this.#keys.find((each) => each.name === name);
@@ -129,7 +134,7 @@ function decrypt(key: Uint8Array, encrypted: Uint8Array, context: Uint8Array): U
   }
 }
 
-/** What a key is called where it must not be told. */
+/** An ID for a key that does not reveal the key. */
 function nameOf(key: Uint8Array): string {
   return createHash("sha256")
     .update("wherry key name")

@@ -4,15 +4,18 @@ import type { Subscription, WatchHub } from "../watch/hub.ts";
 import { collectionPrefix, keyBytes } from "./keys.ts";
 import type { Entry, ObjectStorage, Page } from "./object_storage.ts";
 
-/** By "PLURAL.GROUP": what a node's agents and `kubectl describe` ask for again and again. The first that a selector demands counts. */
+/**
+ * The fields that node agents and `kubectl describe` query frequently, by "PLURAL.GROUP". The first field that a
+ * selector requires is used.
+ */
 const indexed: Readonly<Record<string, readonly string[]>> = {
   "pods.": ["spec.nodeName"],
   "events.": ["involvedObject.uid", "involvedObject.name"],
 };
-/** To look at fewer objects than this is as quick as to keep an index. */
+/** Below this number of objects, a scan is as fast as maintaining an index. */
 const worthwhile = 1000;
 
-/** Finds the field that an index could serve, with the value that the selector demands of it. */
+/** An indexable field and the value that the selector requires. */
 export type IndexedTerm = { readonly field: string; readonly value: string };
 
 export function indexedTermOf(kind: AnyKind, demanded: (field: string) => string | undefined): IndexedTerm | undefined {
@@ -24,9 +27,9 @@ export function indexedTermOf(kind: AnyKind, demanded: (field: string) => string
 }
 
 /**
- * Objects of large collections by the value of a field, so that a node's pods and an object's events are found without looking at
- * all of them. An index is made when a search had to look at many objects, follows the hub from then on, and is dropped when the hub
- * ends. It holds what the cache holds, and a search is as fresh as one in the store.
+ * Indexes large collections by a field, so that a node's pods and an object's events can be listed without a scan. An
+ * index is created after a large scan, is updated from the hub, and is dropped when the hub's watch ends. It shares its
+ * objects with the cache, and its results are as fresh as a read from the store.
  */
 export class FieldIndexes {
   readonly #storage: ObjectStorage;
@@ -38,17 +41,17 @@ export class FieldIndexes {
     this.#hub = hub;
   }
 
-  /** All objects with the value, in the order of their keys; undefined: there is no index. */
+  /** Returns all objects with the value in key order, or undefined if there is no index. */
   async find(kind: AnyKind, { field, value }: IndexedTerm): Promise<Pick<Page, "entries" | "revision"> | undefined> {
     const prefix = collectionPrefix(kind);
     if (!this.#indexes.has(prefix + field)) return undefined;
-    // What anybody was told to be written before this is asked for must be found.
+    // The result must include every write that was acknowledged before this call.
     const { revision } = await this.#storage.store.range({ key: keyBytes(prefix), countOnly: true });
     await this.#hub.reached(revision);
     return this.#indexes.get(prefix + field)?.find(value);
   }
 
-  /** Called after a search without an index that looked at so many objects. */
+  /** Called after a list without an index has scanned `scanned` objects. Creates the index if it is worthwhile. */
   async searched(kind: AnyKind, { field }: IndexedTerm, looked: number): Promise<void> {
     const prefix = collectionPrefix(kind);
     const getter = kind.selectableFields?.[field];

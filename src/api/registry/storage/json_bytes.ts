@@ -5,8 +5,8 @@ import type { JsonBytes } from "../../core.ts";
 const encoder = new TextEncoder();
 
 /**
- * JSON of objects that are shared and frozen: made when first asked for, kept as long as the object is. A list is put
- * together from the bytes of its items.
+ * Returns a JSON serializer that caches the bytes of frozen objects for as long as each object lives. A list is
+ * assembled from the bytes of its items.
  */
 export function createJsonBytes(): JsonBytes {
   const made = new WeakMap<object, Uint8Array>();
@@ -16,14 +16,14 @@ export function createJsonBytes(): JsonBytes {
     if (present) return present;
     if (isList(object)) return listBytes(object, bytesOf);
     const bytes = encoder.encode(stringifyJson(withKindFirst(object)));
-    // Only what cannot change any more may be kept.
+    // Only immutable objects can be cached.
     if (Object.isFrozen(object)) made.set(object, bytes);
     return bytes;
   };
   return bytesOf;
 }
 
-/** As Kubernetes writes it; a list of one kind leaves that beginning out (http/list_stream.ts). */
+/** Puts kind and apiVersion first, as Kubernetes does. Lists strip that prefix (http/streams/list_stream.ts). */
 function withKindFirst(object: object): object {
   if (!isRecord(object) || typeof object.kind !== "string" || typeof object.apiVersion !== "string") return object;
   return { kind: object.kind, apiVersion: object.apiVersion, ...object };

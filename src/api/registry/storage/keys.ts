@@ -2,7 +2,7 @@ import type { ResourceName } from "../../../kinds/meta/status_error.ts";
 import { keyBytes as nameBytes, keyText as nameText } from "../../../store/bytes.ts";
 import type { KeyValue } from "../../../store/store.ts";
 
-/** Where things stand in the store. */
+/** The layout of keys in the store. */
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -15,7 +15,7 @@ export function keyText(key: Uint8Array): string {
   return decoder.decode(key);
 }
 
-/** What the store calls a key: one character a byte. It is the same string as ours, but where an object's name goes beyond ASCII. */
+/** Converts a key to the store's string form, which has one character per byte. Only non-ASCII keys differ. */
 export function storeName(key: string): string {
   return isAscii(key) ? key : nameText(keyBytes(key));
 }
@@ -30,7 +30,7 @@ export function keyOfName(name: string): string {
 
 const isAscii = (text: string) => /^[\0-\x7f]*$/.test(text);
 
-/** Every object of a resource, in whatever version, or those of one namespace, stand under this prefix. */
+/** The key prefix of a resource's objects, optionally in one namespace. It is the same for all versions. */
 export function collectionPrefix(resource: ResourceName, namespace?: string): string {
   const { group, plural } = resource.versions ?? resource;
   const prefix = `/registry/${group === "" ? "core" : group}/${plural}/`;

@@ -3,24 +3,23 @@ import { isRecord } from "../../../lib/record.ts";
 import { deepFreeze, equalJson, type Fields, type StoredObject } from "../object.ts";
 import type { Entry } from "./object_storage.ts";
 
-/** A node's Lease is written this often, whatever the kubelet's rhythm. */
+/** How often a node's Lease is persisted, regardless of how often the kubelet renews it. */
 const persistEveryMs = 10 * 60_000;
 export const nodeLeaseNamespace = "kube-node-lease";
 const leases = "/registry/coordination.k8s.io/leases/";
 const prefix = `${leases}${nodeLeaseNamespace}/`;
 
 interface Renewal {
-  /** The stored revision that the renewal is of: once that changes, the renewal is void. */
+  /** The stored revision that this renewal is based on. The renewal is discarded if the revision changes. */
   readonly modRevision: number;
   readonly persistedAt: number;
   entry: Entry;
 }
 
 /**
- * A node's renewals at another server are that one's: there the connection between the two says the same.
- *
- * Renewals of node leases, kept in memory (DESIGN.md says what follows). What is kept is the stored Lease with a newer
- * spec.renewTime, under the same resourceVersion.
+ * Keeps node Lease renewals in memory (see DESIGN.md for the consequences). A renewal is the stored Lease with a newer
+ * spec.renewTime and the same resourceVersion. Renewals that another server receives are not visible here, so a live
+ * connection to that server counts as a renewal.
  */
 export class LeaseRenewals {
   readonly #clock: Clock;
@@ -28,7 +27,7 @@ export class LeaseRenewals {
 
   readonly #isReachable: (nodeName: string) => boolean;
 
-  /** `isReachable`: whether a node that renews its Lease at another server is heard of. */
+  /** `isReachable` returns whether the node is another server that is connected to this server. */
   constructor(clock: Clock, isReachable: (nodeName: string) => boolean = () => false) {
     this.#clock = clock;
     this.#isReachable = isReachable;
@@ -45,18 +44,18 @@ export class LeaseRenewals {
     return { ...entry, object: deepFreeze({ ...entry.object, spec: { ...(isRecord(spec) ? spec : {}), renewTime } }) };
   }
 
-  /** The same of many of one resource, which are looked at one by one only where they may be such Leases. */
+  /** Applies `current` to entries of one resource. Skips the loop unless the entries are Leases. */
   allCurrent(entries: readonly Entry[]): readonly Entry[] {
     return entries[0]?.key.startsWith(leases) ? entries.map((entry) => this.current(entry)) : entries;
   }
 
-  /** Keeps `desired` in memory when it only renews `stored`; undefined: it has to be written. */
+  /** Keeps `desired` in memory if it only renews `stored`. Returns undefined if it must be persisted. */
   take(stored: Entry, desired: StoredObject): Entry | undefined {
     if (!stored.key.startsWith(prefix)) return undefined;
     if (!equalJson(withoutRenewTime(stored.object), withoutRenewTime(desired))) return undefined;
     const now = this.#clock.monotonicMs();
     const present = this.#renewals.get(stored.key);
-    // What a server finds stored at its start may be old: the first renewal that it sees is written.
+    // The stored Lease may be old when a server starts, so the first renewal is always persisted.
     if (
       present === undefined ||
       present.modRevision !== stored.modRevision ||
@@ -78,7 +77,7 @@ export class LeaseRenewals {
   }
 }
 
-/** Nor does it matter when who renewed it last. */
+/** Also removes managedFields, whose timestamps change with each renewal. */
 function withoutRenewTime(object: StoredObject): Fields {
   const { spec } = object;
   const metadata = { ...object.metadata, managedFields: undefined };

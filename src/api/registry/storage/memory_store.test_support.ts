@@ -18,26 +18,26 @@ import {
 
 interface Version {
   readonly revision: number;
-  /** Absent: deleted. */
+  /** Undefined for a deletion. */
   readonly kv: KeyValue | undefined;
 }
 
-/** Latin-1 text of a key: sorts as the bytes do. */
+/** The key as Latin-1 text, which sorts in the same order as the bytes. */
 function text(key: Uint8Array): string {
   return String.fromCharCode(...key);
 }
 
-/** The store's contract in a few lines, for tests: every version kept, nothing durable. */
+/** A minimal Store for tests. It retains every version in memory. */
 export class MemoryStore implements Store {
   revision = 1;
   compactRevision = 0;
-  /** Transactions that changed something. */
+  /** The number of transactions that changed something. */
   writes = 0;
   readonly leases = new Map<bigint, number>();
   readonly #versions = new Map<string, Version[]>();
   readonly #watches = new Set<{ request: WatchRequest; listener: WatchListener }>();
   #closed = false;
-  /** Called before each transaction; a test puts a rival's write here. */
+  /** Called once, before the next transaction. Tests use it to inject a concurrent write. */
   beforeTxn: ((request: TxnRequest) => Promise<void>) | undefined;
 
   async range(request: RangeRequest): Promise<RangeResponse> {

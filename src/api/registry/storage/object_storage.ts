@@ -15,31 +15,31 @@ import { encryptedValueVersion, type ValueCipher } from "./encryption.ts";
 import { keyBytes, keyOfName, keyText, prefixEnd, storeName, storeNameOf } from "./keys.ts";
 import { decodeStored, encodeStored, StoredValueError } from "./stored_value.ts";
 
-/** An object with what the store knows of it. */
+/** An object with its store metadata. */
 export interface Entry {
   readonly key: string;
   readonly object: StoredObject;
   readonly modRevision: number;
   /** Bytes of the stored value. */
   readonly size: number;
-  /** It was stored in a version that is no longer written: the next update writes it, even one that changes nothing. */
+  /** True if the object is not stored in the current storage version. The next update then writes it, even a no-op. */
   readonly outdated?: boolean;
 }
 
 export interface Page {
   readonly entries: readonly Entry[];
-  /** The revision that the page is of. */
+  /** The revision at which the page was read. */
   readonly revision: number;
   readonly more: boolean;
-  /** Keys in the range from where the page begins. */
+  /** The number of keys from the start of the page to the end of the range. */
   readonly count: number;
 }
 
-/** All keys of a range at one revision, whatever is written, deleted or compacted while its pages are taken. */
+/** A snapshot of a range at one revision. Later writes and compactions do not affect it. */
 export interface Scan {
   readonly revision: number;
   readonly count: number;
-  /** To be taken once. Only then their objects are decoded, and others have their turn in between. */
+  /** Can be iterated once. Objects are decoded lazily, and decoding yields to the event loop between pages. */
   readonly pages: AsyncIterable<readonly Entry[]>;
 }
 
@@ -51,44 +51,44 @@ interface ScanOptions {
 
 export interface ObjectChange {
   readonly key: string;
-  /** The modRevision that the decision was based on; 0: the object must be absent. */
+  /** The expected modRevision, or 0 if the object must not exist. */
   readonly basis: number;
-  /** Absent: the object is deleted. */
+  /** If absent, the object is deleted. */
   readonly put?: ApiObject;
   readonly lease?: bigint;
-  /** What else must hold, and what else is written, in the same transaction. */
+  /** Additional comparisons and operations for the same transaction. */
   readonly compare?: readonly Compare[];
   readonly also?: readonly Operation[];
 }
 
 export type Outcome =
   | { readonly done: true; readonly revision: number; readonly entry: Entry | undefined }
-  /** A compare failed, nothing changed. `present` is the object as it is now. */
+  /** A comparison failed and nothing was written. `present` is the current object. */
   | { readonly done: false; readonly present: Entry | undefined };
 
-/** Objects kept decoded: enough for every object of a small cluster, and a bound for a large one. */
+/** The size of the decoded-object cache. It holds all objects of a small cluster and bounds memory in a large one. */
 const cachedObjects = 20_000;
-/** To find its first key, a Map steps over all the keys that were deleted before it. So evictions share that walk. */
+/** To find its first key, a Map steps over all previously deleted keys. Evicting in batches amortizes that cost. */
 const evictedAtOnce = 200;
-/** One that was never read takes 20 to 30 µs to decode. */
+/** Objects per page. Decoding an uncached object takes 20 to 30 µs. */
 const pageObjects = 250;
-/** Who decodes for longer than this lets others go first, and waits for its turn among those that do the same. */
+/** After decoding for this long, a list yields to the event loop and queues behind other long lists. */
 const turnMs = 5;
 
 /**
- * Objects over the store's bytes. Each revision of an object is decoded once and shared by everyone who reads it, as long
- * as it is among those that changed last.
+ * Reads and writes API objects in the store. Each revision of an object is decoded once and shared by all readers, for
+ * as long as it stays in the cache of recently changed objects.
  */
 export class ObjectStorage {
   readonly store: Store;
   readonly #clock: Clock;
   readonly #cipher: ValueCipher | undefined;
-  /** The newest decoded revision of each key, by the store's name of it, in the order in which they were decoded or written. */
+  /** The newest decoded revision of each key, indexed by `storeName`, in insertion order. */
   readonly #cache: Map<string, Entry>;
   readonly #term: number | undefined;
   readonly #throttle: WorkThrottle;
 
-  /** `cipher`: what encrypts some of the values; without it none are, and none can be read that were. */
+  /** Without `cipher`, values are written in plain text and encrypted values cannot be read. */
   constructor(
     store: Store,
     clock: Clock,
@@ -105,7 +105,7 @@ export class ObjectStorage {
     this.#throttle = throttle;
   }
 
-  /** The same storage, whose writes are refused unless `term` is that of the store's leader. */
+  /** Returns a view of this storage whose writes are rejected unless `term` is the current leader's term. */
   fenced(term: number): ObjectStorage {
     return new ObjectStorage(this.store, this.#clock, this.#cipher, this.#cache, term, this.#throttle);
   }
@@ -128,8 +128,8 @@ export class ObjectStorage {
   }
 
   /**
-   * Keys under `prefix`, from `from` on (default: all), at `revision` (0: the newest). Rejects with StoredValueError for a value that cannot be
-   * read, unless `unreadable` is there to be told of it: then the others are listed.
+   * Lists the keys under `prefix`, starting at `from`, at `revision` (0 for the newest). Rejects with StoredValueError
+   * if a value cannot be decoded. If `unreadable` is given, it is called instead, and the value is skipped.
    */
   async list(
     prefix: string,
@@ -145,7 +145,7 @@ export class ObjectStorage {
     return { entries, revision: found.revision, more: found.more, count: found.count };
   }
 
-  /** As `list`, a page at a time. */
+  /** Like `list`, but decodes one page at a time. */
   async scan(prefix: string, options: ScanOptions = {}): Promise<Scan> {
     const { kvs, revision, count } = await this.#range(prefix, options, 0);
     return { revision, count, pages: this.#decoded(kvs) };
@@ -158,12 +158,12 @@ export class ObjectStorage {
     return revision === 0 ? found : { ...found, revision };
   }
 
-  /** `kvs` are the store's own, which never change: to hold them costs little. */
+  /** `kvs` reference the store's immutable values, so holding them is cheap. */
   async *#decoded(
     kvs: readonly KeyValue[],
     unreadable?: (key: string, error: StoredValueError) => void,
   ): AsyncGenerator<readonly Entry[]> {
-    // More than the cache holds would only push out what others need.
+    // Caching a list that is larger than the cache would only evict objects that other requests need.
     const shouldCache = kvs.length <= cachedObjects - evictedAtOnce;
     const readable = (kv: KeyValue): Entry[] => {
       try {
@@ -174,7 +174,7 @@ export class ObjectStorage {
         return [];
       }
     };
-    // Its own time alone: whoever finds all decoded already has nothing to wait for.
+    // Only decoding time counts, so a list of cached objects does not have to yield.
     let spentMs = 0;
     for (let at = 0; at < kvs.length; at += pageObjects) {
       if (spentMs >= turnMs) {
@@ -189,7 +189,7 @@ export class ObjectStorage {
     }
   }
 
-  /** Carries the change out if the object is still at `basis` and all of `compare` hold. */
+  /** Commits the change if the object's modRevision is still `basis` and all comparisons succeed. */
   async commit(change: ObjectChange): Promise<Outcome> {
     const key = keyBytes(change.key);
     const own: Operation =
@@ -218,7 +218,7 @@ export class ObjectStorage {
       return { done: true, revision: response.revision, entry: undefined };
     }
     const cached = this.#cache.get(name);
-    // The watch may have been faster and decoded it already; then all share that one.
+    // The watch may have decoded this revision already. If so, share that object.
     if (cached && cached.modRevision >= response.revision) {
       if (cached.modRevision === response.revision) return { done: true, revision: response.revision, entry: cached };
     }
@@ -230,7 +230,7 @@ export class ObjectStorage {
     };
   }
 
-  /** The decoded object of a stored value, which is kept for others too unless `shouldCache` is false. Throws StoredValueError. */
+  /** Decodes a stored value, and caches the object unless `shouldCache` is false. Throws StoredValueError. */
   entryOf(kv: KeyValue, shouldCache = true): Entry {
     const name = storeNameOf(kv);
     const cached = this.#cache.get(name);
@@ -249,7 +249,7 @@ export class ObjectStorage {
     return kv !== undefined && !this.#cipher.isCurrent(kv.value);
   }
 
-  /** Seals anew what is not sealed by the newest key, and what lay there in the clear. Resolves with how many values that were. */
+  /** Re-encrypts values that are in plain text or under an earlier key. Resolves to the number of rewritten values. */
   async reseal(): Promise<number> {
     let changed = 0;
     for (const prefix of this.#cipher?.prefixes ?? []) {
@@ -265,7 +265,7 @@ export class ObjectStorage {
     return changed;
   }
 
-  /** One that was changed meanwhile was sealed anew by that. */
+  /** If the comparison fails, a concurrent write has already encrypted the value with the newest key. */
   async #resealOne({ key, value, modRevision, lease }: KeyValue): Promise<boolean> {
     const name = keyText(key);
     if (!this.#cipher || this.#cipher.isCurrent(value)) return false;
@@ -292,10 +292,10 @@ export class ObjectStorage {
     }
   }
 
-  /** What was just written need not be decoded: it becomes the shared object, as the store has it. */
+  /** Caches an object that was just written, so that it does not have to be decoded. */
   #adopt(key: string, written: ApiObject, modRevision: number, size: number): Entry {
     written.metadata.resourceVersion = String(modRevision);
-    // Identity was filled in before it was written, which is all that a StoredObject promises beyond an ApiObject.
+    // Safe: the identity fields, which a StoredObject adds to an ApiObject, were set before the write.
     const entry: Entry = { key, object: deepFreeze(written as StoredObject), modRevision, size };
     this.#addToCache(entry);
     return entry;
@@ -304,7 +304,7 @@ export class ObjectStorage {
   #addToCache(entry: Entry): void {
     const name = storeName(entry.key);
     const cached = this.#cache.get(name);
-    // Old revisions (a list at a revision, history of a watch) do not push the newest out.
+    // An old revision, from a list at a revision or from watch history, must not replace a newer one.
     if (cached && cached.modRevision > entry.modRevision) return;
     this.#cache.delete(name);
     this.#cache.set(name, entry);
@@ -328,8 +328,8 @@ export function isStoreError(error: unknown, code: StoreError["code"]): boolean 
 }
 
 /**
- * What a client is told of a store that cannot answer now. Without a time to try again (Retry-After): for that kubectl and its like repeat any
- * request ten times before they say a word, also a write that may have been carried out.
+ * The 503 for an unavailable store. It omits Retry-After, which would make kubectl and other clients silently retry up
+ * to ten times, even a write that may already have been applied.
  */
 export function storeUnavailable(error: StoreError): StatusError {
   return new StatusError(503, "ServiceUnavailable", error.message, undefined, error);

@@ -4,8 +4,8 @@ import { type ApiObject, deepFreeze, type StoredObject } from "../object.ts";
 import { addNewerDefaults, withoutNewerDefaults } from "./newer_defaults.ts";
 
 /**
- * A stored value: one byte, the format's version, then JSON in UTF-8. resourceVersion is not in it: it is the store's
- * modRevision, which only the store knows.
+ * A stored value is one byte for the format version, followed by UTF-8 JSON. It omits the resourceVersion, which is the
+ * modRevision that the store assigns.
  */
 const formatVersion = 1;
 
@@ -22,7 +22,7 @@ export function encodeStored(object: ApiObject): Uint8Array {
   return encoder.encode(String.fromCharCode(formatVersion) + stringifyJson(withoutNewerDefaults(stored)));
 }
 
-/** Throws StoredValueError: a newer version wrote it, or it is damaged. */
+/** Throws StoredValueError if the value is corrupt or has a newer format. */
 export function decodeStored(key: string, value: Uint8Array, modRevision: number): StoredObject {
   if (value[0] !== formatVersion)
     throw new StoredValueError(
@@ -39,6 +39,6 @@ export function decodeStored(key: string, value: Uint8Array, modRevision: number
     throw new StoredValueError(`Cannot read ${key}: the stored value is not an object with metadata`);
   object.metadata.resourceVersion = String(modRevision);
   addNewerDefaults(object);
-  // Written by encodeStored from an object whose identity was filled in and whose types were checked.
+  // Safe: encodeStored wrote this object after its identity fields were set and its types were checked.
   return deepFreeze(object as unknown as StoredObject);
 }

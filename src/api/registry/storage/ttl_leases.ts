@@ -1,7 +1,7 @@
 import type { Clock } from "../../../env/clock.ts";
 import type { Store } from "../../../store/store.ts";
 
-/** A time to live is cut into so many buckets; all that is written in one shares a lease. */
+/** A TTL is divided into this many time buckets. Objects written in the same bucket share a lease. */
 const buckets = 12;
 
 interface Bucket {
@@ -10,8 +10,8 @@ interface Bucket {
 }
 
 /**
- * Store leases for objects that vanish. Objects written in the same bucket of time share one lease, whose time to live is
- * longer by a bucket, so that none of them lives shorter than it should.
+ * Store leases for objects that expire. Objects written in the same time bucket share one lease. The lease's TTL is one
+ * bucket longer than the objects' TTL, so that no object expires early.
  */
 export class TtlLeases {
   readonly #store: Store;
@@ -31,14 +31,14 @@ export class TtlLeases {
     const granted = this.#store.leaseGrant(timeToLiveSeconds + bucketSeconds);
     const bucket: Bucket = { until: now + bucketSeconds * 1000, lease: granted.then(({ id }) => id) };
     this.#current.set(timeToLiveSeconds, bucket);
-    // Who waits for it sees the error; the next one tries anew.
+    // Current callers receive the error, and the next call requests a new lease.
     bucket.lease.catch(() => {
       if (this.#current.get(timeToLiveSeconds) === bucket) this.#current.delete(timeToLiveSeconds);
     });
     return bucket.lease;
   }
 
-  /** `lease` turned out to be gone (the wall clock jumped, it was revoked): the next call takes a new one. */
+  /** Drops a lease that was revoked or that expired after a clock jump, so that the next call requests a new one. */
   async forget(timeToLiveSeconds: number, lease: bigint): Promise<void> {
     const current = this.#current.get(timeToLiveSeconds);
     if (current && (await current.lease) === lease && this.#current.get(timeToLiveSeconds) === current)

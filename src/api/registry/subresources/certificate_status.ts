@@ -10,12 +10,12 @@ const conditionsOf = ({ status }: Readonly<Fields>): Fields[] => {
 };
 const isApproval = ({ type }: Fields) => typeof type === "string" && approvalTypes.includes(type);
 
-/** certificatesigningrequests/approval: the conditions, and nothing else of the status. `now`: RFC 3339. */
+/** Handles certificatesigningrequests/approval, which changes only the conditions. `now` is an RFC 3339 time. */
 export function withApproval(now: string): Limit {
   return (old, desired) => withConditions(old, desired, conditionsOf(desired), now, draftOf(old).status);
 }
 
-/** certificatesigningrequests/status: the certificate or why there is none, and never what was decided. */
+/** Handles certificatesigningrequests/status, which changes the status except for the approval conditions. */
 export function withCertificate(now: string): Limit {
   return (old, desired) => {
     const decided = conditionsOf(draftOf(old)).filter(isApproval);

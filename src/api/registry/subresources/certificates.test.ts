@@ -32,7 +32,7 @@ describe("a certificate signing request", () => {
     const claimed = { ...spec, username: "root", groups: ["system:masters"] };
     const body = { metadata: { name: "web" }, spec: claimed, status: { certificate: pem("CERTIFICATE") } };
     const created = await cluster.create("certificatesigningrequests", body, { ...nowhere, identity: jane });
-    // Who asks is who they are, whatever they say.
+    // The server replaces the user fields in the spec with the authenticated user.
     expect(created.spec).toEqual({
       ...spec,
       username: "jane",
@@ -96,7 +96,7 @@ describe("a certificate signing request", () => {
     expect((await rejectionOf(create(spec.signerName))).message).toBe(
       'certificatesigningrequests.certificates.k8s.io "eve" is forbidden: use of kubernetes.io/kube-apiserver-client signer with system:masters group is not allowed',
     );
-    // Another signer's certificates mean nothing to this API.
+    // This API server does not trust certificates from other signers.
     await create("example.com/web");
   });
 });

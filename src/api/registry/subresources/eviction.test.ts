@@ -4,7 +4,7 @@ import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 const merge = "application/merge-patch+json";
 const ready = (status: string) => [{ type: "Ready", status }];
 
-/** Pods "a" and "b", running and ready, and a budget over both as the disruption controller would have left it. */
+/** Creates the running and ready pods "a" and "b", and a PodDisruptionBudget for both with an up-to-date status. */
 async function guarded(status: object = {}, spec: object = {}) {
   const cluster = await TestCluster.started();
   for (const name of ["a", "b"]) {

@@ -20,17 +20,18 @@ import { success } from "../verbs/success.ts";
 import { updateObject } from "../verbs/update.ts";
 
 const evictionKind = { group: "policy", version: "v1", kind: "Eviction" };
-/** So often a pod that may go is looked at again when it changes before it is gone. */
+/** The maximum number of attempts if the pod keeps changing between the check and the deletion. */
 const attempts = 20;
-/** Where so many evicted pods wait for the disruption controller's notice, something is wrong with it. */
+/** If this many evictions are unconfirmed, the disruption controller is assumed to be broken. */
 const mostDisrupted = 2000;
 
 /**
- * POST pods/NAME/eviction: a deletion that its PodDisruptionBudget must allow. What is guaranteed:
- * - A disruption that is allowed is spent in the budget's status, by comparison with its version, before the pod is deleted: of two evictions
- *   at once the second sees what the first took. A crash between both costs the disruption, which comes back after two minutes, never a pod.
- * - The pod says who ends it (its condition DisruptionTarget) before it ends.
- * Rejects with 429 TooManyRequests where the client shall try again later.
+ * Handles POST pods/NAME/eviction: a deletion that the pod's PodDisruptionBudget must allow. It guarantees:
+ * - The budget's status is decremented with a compare-and-swap before the pod is deleted, so concurrent evictions
+ *   cannot exceed the budget. After a crash between the two steps, the budget recovers in two minutes.
+ * - The pod gets the DisruptionTarget condition before it is deleted.
+ *
+ * Rejects with 429 TooManyRequests if the client should retry later.
  */
 export async function evictPod(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
   const { body, query } = request;
@@ -46,7 +47,7 @@ export async function evictPod(registry: Registry, subject: Subject, request: Co
   for (let attempt = 1; ; attempt++) {
     const pod = await getObject(registry, subject, name, {});
     const spent = !goesUnasked(pod) && (await spendDisruption(registry, subject, pod, removal));
-    // Who may go because it serves nobody must not have begun to serve meanwhile.
+    // If the budget was not decremented, delete only this revision, because the pod could become ready.
     const { resourceVersion = spent ? undefined : pod.metadata.resourceVersion } = removal;
     try {
       await disrupt(registry, subject, name, { ...removal, resourceVersion });
@@ -54,19 +55,22 @@ export async function evictPod(registry: Registry, subject: Subject, request: Co
     } catch (error) {
       const again = isConflict(error) && !spent && removal.resourceVersion === undefined && attempt < attempts;
       if (!again) throw error;
-      // Another pod of the name is not who was meant.
+      // Do not retry if the pod was replaced by another pod with the same name.
       checkPreconditions(await getObject(registry, subject, name, {}), removal);
     }
   }
 }
 
-/** It has ended, is ending, or has not begun: nobody misses it. */
+/** Pending, terminating and terminated pods can be evicted regardless of budgets. */
 function goesUnasked(pod: StoredObject): boolean {
   const { phase = "Pending" } = podOf(pod).status ?? {};
   return pod.metadata.deletionTimestamp !== undefined || ["Pending", "Succeeded", "Failed"].includes(phase);
 }
 
-/** Resolves to whether the budget has one disruption less now; false where the pod may go without. Rejects where it may not. */
+/**
+ * Resolves to true if the budget was decremented, or to false if the eviction does not count against a budget. Rejects
+ * if the eviction is not allowed.
+ */
 async function spendDisruption(
   registry: Registry,
   { namespace, identity }: Subject,
@@ -160,7 +164,7 @@ function checkPreconditions({ metadata }: StoredObject, { uid, resourceVersion }
     );
 }
 
-/** Says on the pod that it is evicted, then deletes it. */
+/** Sets the pod's DisruptionTarget condition, then deletes the pod. */
 async function disrupt(registry: Registry, subject: Subject, name: string, removal: DeleteRequest): Promise<void> {
   const { object } = await updateObject(registry, subject, {
     name,

@@ -15,7 +15,7 @@ import { updateObject } from "../verbs/update.ts";
 
 const bindings = { group: "", plural: "pods/binding" };
 
-/** POST pods/NAME/binding, and the older POST bindings: gives a pod its node, once. */
+/** Handles POST pods/NAME/binding and the older POST bindings, which assign an unscheduled pod to a node. */
 export async function bindPod(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
   const options = writeOptions(request.query, "CreateOptions", request.userAgent);
   const { object: binding } = checkObject(bindingKind, request.body);
@@ -60,7 +60,7 @@ function bound(old: StoredObject, wanted: ApiObject["metadata"] | undefined, nod
     conditions: [...others, { type: "PodScheduled", status: "True", lastTransitionTime: now }],
   };
   if (wanted?.annotations) draft.metadata.annotations = { ...draft.metadata.annotations, ...wanted.annotations };
-  // Only what a binding names of the pod's revision is a precondition.
+  // The resourceVersion is a precondition only if the Binding specifies it.
   draft.metadata.resourceVersion = wanted?.resourceVersion;
   return draft;
 }
@@ -77,7 +77,7 @@ export function withEphemeralContainers(old: StoredObject, desired: ApiObject): 
   return draft;
 }
 
-/** What an update of pods/NAME/resize makes of the pod: its containers' resources are taken over, nothing else. */
+/** Builds the pod for an update of pods/NAME/resize: only container resources and resize policies are copied. */
 export function withResources(old: StoredObject, desired: ApiObject): ApiObject {
   const draft = draftOf(old);
   const { spec } = typed(draft);
@@ -93,7 +93,7 @@ export function withResources(old: StoredObject, desired: ApiObject): ApiObject 
   return draft;
 }
 
-/** Other containers, or another order, are left for validation to refuse. */
+/** If the containers or their order differ, returns `desired` so that validation rejects the update. */
 function resized(containers: readonly Container[], desired: Container[]): Container[] {
   const same = containers.length === desired.length && containers.every(({ name }, at) => desired[at]?.name === name);
   if (!same) return desired;

@@ -8,7 +8,7 @@ import type { AdmissionView } from "../verbs/update.ts";
 
 type ScaleAccess = NonNullable<AnyKind["scale"]>;
 
-/** The object as autoscaling/v1 Scale shows it. */
+/** The object's autoscaling/v1 Scale. */
 export function scaleOf(access: ScaleAccess, object: StoredObject): StoredObject {
   const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
   return deepFreeze({
@@ -20,7 +20,7 @@ export function scaleOf(access: ScaleAccess, object: StoredObject): StoredObject
   });
 }
 
-/** What an apply configuration of a Scale says of the object itself: its replicas, and the preconditions. */
+/** Converts an apply configuration for a Scale to one for the parent object, with the replicas and preconditions. */
 export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unknown): ApiObject {
   const { apiVersion, kind: said, metadata, spec } = isRecord(body) ? body : {};
   if (apiVersion !== "autoscaling/v1" || said !== "Scale")
@@ -71,7 +71,7 @@ export function scaled(access: ScaleAccess, old: StoredObject, body: unknown): A
   return draft;
 }
 
-/** Admission is shown the Scale, and what it makes of it counts. */
+/** Admission sees the Scale, and its mutations of the replicas are applied to the parent object. */
 export function scaleView(access: ScaleAccess): AdmissionView {
   return {
     kind: { group: "autoscaling", version: "v1", kind: "Scale" },

@@ -18,8 +18,8 @@ const definition = (plural: string, kind: string) => ({
 });
 
 /**
- * As Kubernetes 1.34 responds: which of labels, annotations, finalizers and owner references are stored, and which the
- * writer owns afterwards.
+ * The behavior of Kubernetes 1.34. The letters are the initials of labels, annotations, finalizers and ownerReferences:
+ * `stored` lists the fields that are stored, and `owned` lists the fields that the writer then owns.
  */
 const cases: readonly (readonly [plural: string, stored: string, owned: string, spec: Fields, name?: string])[] = [
   ["pods", "laf", "laf", { containers }],

@@ -1,4 +1,6 @@
-/** Which metadata a write to a status subresource changes. Kubernetes decides this per kind; 1.34 was probed for each. */
+/**
+ * Which metadata a write to a status subresource changes. Kubernetes decides this per kind; 1.34 was probed for each.
+ */
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { type ApiObject, copyJson, type StoredObject, setField } from "../object.ts";
 
@@ -6,7 +8,7 @@ export const writableMetadata = ["labels", "annotations", "finalizers", "ownerRe
 type MetadataField = (typeof writableMetadata)[number];
 
 interface StatusMetadataRule {
-  /** Fields that keep their stored value, whatever the request says. */
+  /** Fields that keep their stored value regardless of the request. */
   readonly reset: readonly MetadataField[];
   /** Fields that the writer does not come to own in managedFields. For a few kinds this differs from `reset`. */
   readonly unowned: readonly MetadataField[];

@@ -11,8 +11,8 @@ import type { ApiObject } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 
 /**
- * Asks admission about what is sent to a subresource and is no part of the object: a Binding, an Eviction, PodExecOptions.
- * Resolves to what plugins have made of it; warnings go to `warnings`. Rejects with StatusError.
+ * Runs admission for a subresource body that has a separate kind, such as a Binding, an Eviction or PodExecOptions.
+ * Resolves to the mutated body and appends to `warnings`. Rejects with StatusError.
  */
 export async function admitSubresource(
   registry: Registry,

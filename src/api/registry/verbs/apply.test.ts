@@ -149,7 +149,7 @@ describe("apply", () => {
     });
     const forced = await apply(cluster, "deployments", deployment({ replicas: 2 }), "two", { force: "true" });
     expect(valueAt(forced.object, "spec.replicas")).toBe(2);
-    // It is the other's no more: leaving it out does not take it away.
+    // "one" no longer owns the field, so omitting it does not remove it.
     const without = await apply(cluster, "deployments", deployment(), "one");
     expect(valueAt(without.object, "spec.replicas")).toBe(2);
   });
@@ -337,7 +337,7 @@ describe("apply", () => {
     expect(
       valueAt((await cluster.send("patch", "deployments", where("scale", "true"), scale)).object, "spec.replicas"),
     ).toBe(5);
-    // kubectl speaks of them no more, and they stay.
+    // kubectl omits the replicas, which another manager now owns, so they are kept.
     expect(valueAt((await apply(cluster, "deployments", deployment())).object, "spec.replicas")).toBe(5);
   });
 

@@ -28,7 +28,9 @@ import { isTrue, writeOptions } from "./query.ts";
 import { yamlDuplicateKeyError } from "./strict_decoding.ts";
 import { updateObject } from "./update.ts";
 
-/** A PATCH of type application/apply-patch+yaml. `part`: what of the object this resource can change. */
+/**
+ * Handles a PATCH of type application/apply-patch+yaml. `part` is the part of the object that the request can change.
+ */
 export async function applyConfiguration(
   registry: Registry,
   subject: Subject,
@@ -69,7 +71,7 @@ export async function applyConfiguration(
     } catch (error) {
       if (!isNotFound(error) || subresource !== undefined) throw error;
     }
-    // The caller was authorized to patch.
+    // So far the client has been authorized only to patch.
     const { identity, namespace } = subject;
     const { group, plural: resource } = kind;
     authorize(registry.authorizer, { identity, verb: "create", group, resource, namespace, name });
@@ -87,7 +89,7 @@ export async function applyConfiguration(
       body.metadata.managedFields = writeEntries(owned);
       return { object: await createObject(registry, subject, body, options, warnings, true), created: true };
     } catch (error) {
-      // Another made it meanwhile.
+      // Another request created the object concurrently, so retry as an update.
       if (!isAlreadyExists(error)) throw error;
     }
   }
@@ -146,7 +148,7 @@ function untypable(
   return new StatusError(500, "", `failed to create typed patch object (${what}): ${list}`);
 }
 
-/** To say null is to own a field and to want it away; the check of types leaves nulls out. */
+/** Restores the nulls that the type check drops. An applied null takes ownership of a field and removes its value. */
 function keepNulls(checked: unknown, body: unknown): void {
   if (Array.isArray(checked) && Array.isArray(body))
     for (const [at, item] of checked.entries()) keepNulls(item, body[at]);
@@ -156,7 +158,7 @@ function keepNulls(checked: unknown, body: unknown): void {
     else if (Object.hasOwn(checked, field)) keepNulls(checked[field], value);
 }
 
-/** What a write to this resource leaves as it is, whatever the configuration says; so nobody owns it by that. */
+/** The fields that this request cannot change. The applier does not own them, even if the configuration has them. */
 function ignoredFields(kind: AnyKind, part: "main" | "status"): FieldSet {
   if (part === "main") return kind.status ? statusField : emptySet;
   const ignored: Record<string, FieldSet> = {};
@@ -170,7 +172,7 @@ async function appliedTo(kind: AnyKind, application: OwnApplication, old: Stored
   const { by, config, ignored, time } = application;
   let owned: readonly Owned[] = readEntries(entriesOf(old)) ?? [];
   if (owned.length === 0) {
-    // Nobody has been recorded: what is there belongs to whoever came before.
+    // No managers are recorded, so a placeholder manager owns the existing fields.
     const before: Manager = { ...by, manager: "before-first-apply", operation: "Update" };
     owned = ownedByCreator(kind, old, before, ignored, time);
   }
@@ -181,7 +183,7 @@ async function appliedTo(kind: AnyKind, application: OwnApplication, old: Stored
     result = await apply(kind, application, live, owned);
   } catch (error) {
     if (!(error instanceof ApplyConflict)) throw error;
-    // What kubectl applied from the client's side is no stranger's.
+    // Fields from kubectl's client-side apply do not conflict with kubectl's server-side apply.
     const conflicts = by.manager === "kubectl" ? lastAppliedOwns(kind, live, error.conflicts) : error.conflicts;
     if (conflicts.length > 0) throw conflictStatus(conflicts);
     result = await apply(kind, { ...application, force: true }, live, owned);
@@ -189,7 +191,7 @@ async function appliedTo(kind: AnyKind, application: OwnApplication, old: Stored
   const object = checkedBody(kind, copyJson(result.object), "Ignore", [], []);
   if (by.manager === "kubectl") withLastApplied(object, config);
   object.metadata.managedFields = writeEntries(result.owned);
-  // A precondition, where the configuration has one.
+  // The configuration's resourceVersion, if any, is a precondition.
   object.metadata.resourceVersion = config.metadata.resourceVersion;
   return object;
 }
@@ -204,7 +206,7 @@ async function apply(kind: AnyKind, application: OwnApplication, live: Readonly<
   }
 }
 
-/** 409 with a cause for each field, in Kubernetes' words. */
+/** A 409 with one cause per field and Kubernetes' message. */
 function conflictStatus(conflicts: readonly Owned[]): StatusError {
   const found = conflicts.map((entry) => ({ who: describe(entry), paths: pathsOf(entry.set) }));
   found.sort((a, b) => (a.who < b.who ? -1 : 1));

@@ -20,12 +20,12 @@ const writes = fc.array(
   { minLength: 1, maxLength: 12 },
 );
 
-/** What Kubernetes' documentation says of field management, for a flat map. */
+/** A model of field management for a flat map, as the Kubernetes documentation describes it. */
 class Model {
   data: Record<string, string> = {};
   readonly owners = new Map<string, Set<string>>();
 
-  /** False: a conflict, and nothing changed. */
+  /** Returns false, and changes nothing, if there is a conflict. */
   write({ how, manager, data }: Write): boolean {
     const me = `${manager} ${how === "update" ? "Update" : "Apply"}`;
     const ownersOf = (key: string) => this.owners.get(key) ?? new Set<string>();
@@ -63,7 +63,7 @@ test("whoever applies and updates, values and owners are those of the model, and
     fc.asyncProperty(writes, async (sequence) => {
       const cluster = await TestCluster.started();
       const model = new Model();
-      // Owned by itself, so that the object always has an owner: one that has none is not tracked.
+      // The "base" manager always owns a label, because an object without managers is not tracked.
       const base = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "web", labels: { kept: "1" } } };
       const query = { fieldManager: "base", force: "true" };
       const type = { name: "web", patchType: "application/apply-patch+yaml" };
@@ -71,7 +71,7 @@ test("whoever applies and updates, values and owners are those of the model, and
       for (const write of sequence) {
         const { how, manager, data } = write;
         const body = { ...base, data: { ...data } };
-        // To say an empty map is to own it, which is another story.
+        // Omit an empty map, because applying it would own the map itself, which the model does not cover.
         const said = Object.keys(data).length === 0 ? {} : { data: { ...data } };
         const config = { apiVersion: "v1", kind: "ConfigMap", ...said };
         const where = { ...type, query: { fieldManager: manager, force: String(how === "force") } };

@@ -10,12 +10,12 @@ export async function findObject(registry: Registry, kind: AnyKind, key: string)
   return entry && convertedEntry(kind, entry);
 }
 
-/** Writes an object, with what it takes of quotas. Rejects with Forbidden for those. */
+/** Writes an object and updates quota usage. Rejects with Forbidden if a quota does not allow the write. */
 export function commitObject(registry: Registry, kind: AnyKind, change: Charge): Promise<Outcome> {
   return registry.quotas.commit(kind, change, (complete) => commitVersion(registry, kind, complete));
 }
 
-/** In the version that is stored; the outcome is in that of `kind`. With a store lease where the kind expires. */
+/** Writes the object in its storage version, and converts the outcome back to the version of `kind`. */
 async function commitVersion(registry: Registry, kind: AnyKind, change: ObjectChange): Promise<Outcome> {
   if (kind.versions === undefined) return commitStored(registry, kind, change);
   const stored = change.put && (await storedForm(kind, change.put));

@@ -12,13 +12,13 @@ import { ensureSpecAndStatus, resolveNamespace } from "./incoming.ts";
 import { ownersOfNew } from "./managed_fields.ts";
 import { admissionOptions, type WriteOptions } from "./query.ts";
 
-/** Kubernetes' length of names that it generates, random tail included. */
+/** The maximum length of a generated name, including the random suffix, as in Kubernetes. */
 const generatedNameLength = 63;
 const attempts = 20;
-/** A node's kubelet registers it with its status; all other kinds start with none. */
+/** A kubelet registers its Node with a status. For all other kinds, the status is cleared on creation. */
 const keepsStatus: readonly string[] = ["nodes"];
 
-/** Stores a new object. Rejects with AlreadyExists, Invalid, Forbidden, or what admission says. */
+/** Stores a new object. Rejects with AlreadyExists, Invalid, Forbidden, or an admission error. */
 export async function createObject(
   registry: Registry,
   subject: Subject,
@@ -29,7 +29,7 @@ export async function createObject(
 ): Promise<StoredObject> {
   const { kind, namespace } = subject;
   const { metadata } = body;
-  // One that is not kept may have it: clients show what they read as if it were new.
+  // A dry run may have a resourceVersion, because clients send objects that they have read.
   if (metadata.resourceVersion !== undefined && metadata.resourceVersion !== "" && !options.dryRun)
     throw new StatusError(500, "", "resourceVersion should not be set on objects to be created");
   resolveNamespace(kind, body, namespace);
@@ -53,7 +53,7 @@ export async function createObject(
 
   const claims = claimsOf(registry, kind);
   for (let attempt = 1; ; attempt++) {
-    // A claim that another was faster to take is chosen anew, from what the user left open.
+    // Allocate on a copy, so that a retry after a lost race picks new values for the unset fields.
     const object = claims ? copyJson(body) : body;
     const admission = admissionRequest(subject, {
       kind,
@@ -88,7 +88,7 @@ export async function createObject(
         continue;
       }
       await registry.quotas.check(kind, { key, put: object, old: undefined });
-      // Identity is filled in but for the resourceVersion, which an object that was never stored has not.
+      // Safe: all identity fields are set except the resourceVersion, which a dry run does not have.
       return deepFreeze(object as StoredObject);
     }
     const outcome = await commitObject(registry, kind, {
@@ -99,7 +99,7 @@ export async function createObject(
       compare: [...admission.conditions, ...(plan?.compare ?? [])],
       also: plan?.also ?? [],
     });
-    // A put always leaves an entry.
+    // A successful put always returns an entry.
     if (outcome.done && outcome.entry) {
       registry.renewals.persisted(outcome.entry);
       return outcome.entry.object;

@@ -22,7 +22,7 @@ import { commitObject, findObject } from "./commit.ts";
 import { isTrue, type Query } from "./query.ts";
 import { completesDeletion, isNamespace } from "./update.ts";
 
-/** What a DELETE may say. */
+/** The parsed options of a DELETE. */
 export interface DeleteRequest {
   readonly gracePeriodSeconds: number | undefined;
   readonly propagationPolicy: "Orphan" | "Background" | "Foreground" | undefined;
@@ -32,13 +32,16 @@ export interface DeleteRequest {
 }
 
 export interface DeleteResult {
-  /** As it was last, at the revision that ended it, or as it is now that its deletion waits for its grace period or its finalizers. */
+  /**
+   * If `gone`, the last state at the deletion's revision. Otherwise the current state of the object, which is waiting
+   * for its grace period or finalizers.
+   */
   readonly object: StoredObject;
   readonly gone: boolean;
 }
 
 const attempts = 50;
-/** A hundred years: beyond some thousand of them a time has no text. */
+/** The grace period is capped at 100 years, because a time in the far future cannot be formatted as RFC 3339. */
 const longestGraceSeconds = 100 * 365 * 86_400;
 const orphan = "orphan";
 const foreground = "foregroundDeletion";
@@ -95,8 +98,9 @@ function numberOf(text: string | undefined): number | undefined {
 }
 
 /**
- * Deletes, or marks for deletion what must wait. Rejects with NotFound, Conflict (preconditions) or Forbidden. `admitted`: admission
- * was asked about the request that this is a part of (an eviction).
+ * Deletes the object, or marks it for deletion if it has a grace period or finalizers. Rejects with NotFound, Conflict
+ * (preconditions) or Forbidden. `admitted` skips admission if the enclosing request, an eviction, has already passed
+ * it.
  */
 export async function deleteObject(
   registry: Registry,
@@ -133,7 +137,7 @@ export async function deleteObject(
     const marked = mark(registry, subject, removal, old);
     const gone = marked === undefined || completesDeletion(kind, marked);
     if (!gone && equalJson(marked, old)) return { object: old, gone: false };
-    // Identity was copied from the stored object.
+    // Safe: the identity fields were copied from the stored object.
     const result = marked as StoredObject | undefined;
     if (removal.dryRun) return { object: deepFreeze(result ?? old), gone };
 
@@ -180,7 +184,7 @@ function checkPreconditions({ kind }: Subject, name: string, removal: DeleteRequ
     );
 }
 
-/** The object as it waits for its end; undefined: it goes at once. */
+/** Returns the object marked for deletion, or undefined if it can be deleted immediately. */
 function mark(registry: Registry, { kind }: Subject, removal: DeleteRequest, old: StoredObject): ApiObject | undefined {
   const draft = draftOf(old);
   const { metadata } = draft;
@@ -196,7 +200,7 @@ function mark(registry: Registry, { kind }: Subject, removal: DeleteRequest, old
   }
 
   const usual = kind.gracePeriodSeconds?.(old) ?? 0;
-  // A kind without grace (or a pod that runs nowhere) goes at once, whatever the caller allows it.
+  // Kinds without graceful deletion, and pods that are not running on a node, ignore the requested grace period.
   const grace = usual === 0 ? 0 : Math.min(removal.gracePeriodSeconds ?? usual, longestGraceSeconds);
   const pending =
     metadata.deletionTimestamp !== undefined ? Number(metadata.deletionGracePeriodSeconds ?? 0) : undefined;
@@ -207,7 +211,7 @@ function mark(registry: Registry, { kind }: Subject, removal: DeleteRequest, old
     if (metadata.generation !== undefined) metadata.generation++;
     return draft;
   }
-  // The grace period of a deletion under way can only get shorter.
+  // The grace period of a deletion in progress can only be shortened.
   const shorter = usual === 0 ? 0 : removal.gracePeriodSeconds;
   if (shorter !== undefined && shorter < pending) {
     const began = Date.parse(metadata.deletionTimestamp ?? "") - pending * 1000;
@@ -218,7 +222,10 @@ function mark(registry: Registry, { kind }: Subject, removal: DeleteRequest, old
   return draft;
 }
 
-/** The garbage collector's finalizers, as the caller wants its dependents treated, or else as the object or its kind says. */
+/**
+ * Sets the garbage collector's finalizers from the request's propagation policy. Without a policy, the object's
+ * existing finalizers or the kind's default apply.
+ */
 function settleFinalizers(metadata: ApiObject["metadata"], { propagationPolicy }: DeleteRequest, kind: AnyKind): void {
   const present = metadata.finalizers ?? [];
   const others = present.filter((finalizer) => finalizer !== orphan && finalizer !== foreground);

@@ -22,7 +22,7 @@ import { getObject, listByPages, listObjects } from "./read.ts";
 import { success } from "./success.ts";
 import { type Change, updateObject } from "./update.ts";
 
-/** Carries out what was authorized. Rejects with StatusError or StoreError. */
+/** Executes an authorized request. Rejects with StatusError or StoreError. */
 export function dispatch(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
   const { kind } = subject;
   if (request.verb === "create") {
@@ -119,7 +119,7 @@ function onSubresource(call: Call, subresource: string): Promise<CoreResponse> {
   throw unknownResource();
 }
 
-/** A subresource that is the object itself, of which a part may be changed. */
+/** Handles a subresource that returns the full object but can change only a part of it. */
 async function onPart(
   call: Call,
   part: Change["part"],
@@ -159,7 +159,7 @@ async function change(
     desiredFrom = (old) => limit(old, patchedObject(subject.kind, old, patch, warnings));
   } else {
     const body = bodyOf(call, options);
-    // A copy each time: what is made of it is changed on the way.
+    // Copy the body for each attempt, because the update mutates it.
     desiredFrom = (old) => limit(old, copyJson(body));
   }
   return (await updateObject(registry, subject, { ...common, desiredFrom })).object;
@@ -213,7 +213,7 @@ async function removeCollection(call: Call): Promise<unknown> {
     try {
       items.push((await deleteObject(registry, itemSubject, metadata.name, removal)).object);
     } catch (error) {
-      // Another was faster.
+      // Another request deleted the object first.
       if (!isNotFound(error)) throw error;
     }
   }
@@ -221,7 +221,7 @@ async function removeCollection(call: Call): Promise<unknown> {
 }
 
 function answer(call: Call, object: unknown, code = 200): CoreResponse {
-  // A patch that was applied anew after a conflict warns but once.
+  // A patch that is retried after a conflict would otherwise repeat its warnings.
   return { code, object, warnings: [...new Set(call.warnings)] };
 }
 
@@ -241,7 +241,7 @@ function optionsKind({ verb }: CoreRequest): string {
   return verb === "patch" ? "PatchOptions" : "UpdateOptions";
 }
 
-/** namespaces/NAME/finalize: only spec.finalizers. */
+/** Handles namespaces/NAME/finalize, which changes only spec.finalizers. */
 function withFinalizers(old: StoredObject, desired: ApiObject): ApiObject {
   const draft = draftOf(old);
   const spec = isRecord(desired.spec) ? desired.spec : {};

@@ -5,7 +5,7 @@ import type { ApiObject } from "../object.ts";
 import type { WriteOptions } from "./query.ts";
 import { strictDecodingError } from "./strict_decoding.ts";
 
-/** Types checked, unknown fields dealt with as `fieldValidation` says; their texts go to `warnings`. */
+/** Checks the body's types and handles unknown fields according to `mode`. Appends to `warnings`. */
 export function checkedBody(
   kind: AnyKind,
   body: unknown,
@@ -24,7 +24,7 @@ export function checkedBody(
 }
 
 function withMetadata(kind: AnyKind, object: KubeObject): ApiObject {
-  // A shallow copy: metadata is ours to change, and the rest of the body was handed over by the caller.
+  // A shallow copy is enough: metadata is copied, and the caller has handed over the rest of the body.
   return {
     ...object,
     apiVersion: kind.apiVersion,
@@ -33,14 +33,17 @@ function withMetadata(kind: AnyKind, object: KubeObject): ApiObject {
   };
 }
 
-/** Kubernetes' structs write spec and status even when nothing is in them; clients rely on it. */
+/** Kubernetes serializes spec and status even if they are empty, and clients rely on that. */
 export function ensureSpecAndStatus(kind: AnyKind, object: ApiObject): void {
   if (kind.custom) return;
   for (const part of ["spec", "status"])
     if (Object.hasOwn(kind.schema.fields, part) && object[part] === undefined) object[part] = {};
 }
 
-/** The namespace of the URL, or the body's when they agree. What belongs to no namespace loses one that it names, as charts often do. */
+/**
+ * Sets the namespace from the URL, and rejects a body with a different one. A cluster-scoped object's namespace, which
+ * Helm charts often set, is dropped.
+ */
 export function resolveNamespace(kind: AnyKind, object: ApiObject, namespace: string | undefined): void {
   const { metadata } = object;
   if (!kind.namespaced) delete metadata.namespace;

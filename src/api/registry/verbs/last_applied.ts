@@ -8,14 +8,14 @@ import type { Owned } from "../../fields/managers.ts";
 import { type ApiObject, copyJson, type Fields } from "../object.ts";
 
 /**
- * The bridge from `kubectl apply` to `kubectl apply --server-side`. Client-side apply keeps what it applied in an annotation:
- * fields that still are as it says are kubectl's, whoever is recorded as their manager, and no conflict.
+ * Supports migrating from `kubectl apply` to `kubectl apply --server-side`. Client-side apply records its configuration
+ * in this annotation. Fields that still match it belong to kubectl and do not conflict, regardless of their manager.
  */
 export const lastApplied = "kubectl.kubernetes.io/last-applied-configuration";
-/** Of all annotations of an object, in bytes. */
+/** The maximum total size of an object's annotations, in bytes. */
 const annotationsLimit = 256 * 1024;
 
-/** The conflicts that remain. */
+/** Returns the conflicts that remain after excluding the fields that match the annotation. */
 export function lastAppliedOwns(kind: AnyKind, live: Readonly<Fields>, conflicts: readonly Owned[]): readonly Owned[] {
   const config = configurationIn(live);
   if (config === undefined || config.apiVersion !== kind.apiVersion) return conflicts;
@@ -34,12 +34,12 @@ function configurationIn({ metadata }: Readonly<Fields>): Fields | undefined {
     const config: unknown = JSON.parse(text);
     return isRecord(config) ? config : undefined;
   } catch {
-    // A person may have written it: then it proves nothing.
+    // A user may have edited the annotation. Ignore it if it is not valid JSON.
     return undefined;
   }
 }
 
-/** Keeps the annotation true, where there is one, so that `kubectl apply` can be used again. */
+/** Updates the annotation, if the object has it, so that client-side `kubectl apply` can be used again. */
 export function withLastApplied(object: ApiObject, config: ApiObject): void {
   const { annotations } = object.metadata;
   if (annotations?.[lastApplied] === undefined) return;

@@ -10,15 +10,15 @@ import { isRecord } from "../../../lib/record.ts";
 import type { Query } from "./query.ts";
 import { integerOf, revisionOf } from "./query.ts";
 
-/** From where, and at which state, a list is read. */
+/** The start key and revision of a list. */
 export interface ListCursor {
-  /** 0: the newest. */
+  /** 0 means the newest revision. */
   readonly revision: number;
   /** The first key, without the collection's prefix. */
   readonly start: string;
-  /** The list must not be older. */
+  /** The minimum revision of the list. */
   readonly atLeast: number;
-  /** Any state will do. */
+  /** True if a stale read is acceptable (resourceVersion=0). */
   readonly any: boolean;
   /** When the first page was served, in seconds since the epoch. Only in a continue token that pins a revision. */
   readonly issuedAt?: number;
@@ -60,7 +60,7 @@ export function parseListCursor(query: Query): ListCursor {
     if (resourceVersion !== 0) throw badRequest("specifying resource version is not allowed when using continue");
     return { ...readToken(token), atLeast: 0, any: false };
   }
-  // A limited list at a revision has always been one of just that revision, so that its pages fit together.
+  // As in Kubernetes, a limit with a resourceVersion implies an exact match, so that the pages are consistent.
   const exact = match === "Exact" || (match === "" && resourceVersion > 0 && (integerOf(query, "limit") ?? 0) > 0);
   if (exact) return { revision: resourceVersion, start: "", atLeast: 0, any: false };
   return { revision: 0, start: "", atLeast: resourceVersion, any: query.resourceVersion === "0" };
@@ -84,7 +84,7 @@ export function checkWatchOptions({
   refuse(errors);
 }
 
-/** Of a token that outlived its revision: the rest of the list as it is now. */
+/** The revision in a token that continues an expired list at the newest revision. */
 const newest = -1;
 
 export function continueToken(revision: number, start: string, issuedAt?: number): string {
@@ -120,7 +120,7 @@ export function resourceVersionTooOld(cursor: ListCursor, cause?: unknown): Stat
   return new StatusError(410, "Expired", text, undefined, cause, { continue: continueToken(newest, cursor.start) });
 }
 
-/** What clients read as "this server is behind, try again": a resourceVersion from the future. */
+/** The error for a future resourceVersion. Clients take it to mean that the server is lagging, and retry. */
 export function resourceVersionTooLarge(wanted: number, present: number): StatusError {
   return new StatusError(504, "Timeout", `Too large resource version: ${wanted}, current: ${present}`, {
     causes: [{ reason: "ResourceVersionTooLarge", message: "Too large resource version" }],

@@ -9,7 +9,7 @@ import { ManualClock, silentLog, TestCluster, valueAt } from "../cluster.test_su
 import { keyBytes, objectKey } from "../storage/keys.ts";
 import { encodeStored } from "../storage/stored_value.ts";
 
-/** More than are kept decoded. */
+/** More objects than the decoded-object cache holds. */
 const count = 20_100;
 const nameOf = (number: number) => `c-${String(number).padStart(5, "0")}`;
 let store: Store;
@@ -37,10 +37,10 @@ beforeAll(async () => {
   }
 });
 
-/** Time passes with each look at it, as if everything took long. */
+/** A clock that advances each time it is read, so that all work appears slow. */
 class BusyClock extends ManualClock {
   pauses = 0;
-  /** Who will go on in the same turn of the event loop. */
+  /** The number of callbacks that will resume in the same event loop tick. */
   waiting = 0;
   mostWaiting = 0;
   override monotonicMs(): number {

@@ -5,7 +5,7 @@ import type { Fields } from "../object.ts";
 const merge = "application/merge-patch+json";
 const configMap = (data: Record<string, string>) => ({ metadata: { name: "web" }, data });
 
-/** "MANAGER OPERATION[/SUBRESOURCE]" to the fields that it owns. */
+/** Maps "MANAGER OPERATION[/SUBRESOURCE]" to the fields that the manager owns. */
 function owners(object: Fields): Record<string, unknown> {
   const entries = valueAt(object, "metadata.managedFields");
   const found: Record<string, unknown> = {};

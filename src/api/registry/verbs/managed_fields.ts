@@ -19,7 +19,7 @@ import type { Registry } from "../registry.ts";
 import { statusMetadataRule } from "../subresources/status_metadata.ts";
 import { inVersionOf } from "../versions.ts";
 
-/** Who writes, as metadata.managedFields will say it. */
+/** The writer, as recorded in metadata.managedFields. */
 export interface FieldManager {
   readonly name: string;
   readonly subresource: string | undefined;
@@ -40,7 +40,7 @@ export function updaterOf(kind: AnyKind, { name, subresource }: FieldManager): M
   return { manager: name, operation: "Update", apiVersion: kind.apiVersion, subresource };
 }
 
-/** The managedFields of a new object: all that is in it is its creator's, defaults included. */
+/** The managedFields of a new object. The creator owns all fields, including defaults. */
 export function ownersOfNew(kind: AnyKind, object: ApiObject, by: FieldManager, nowMs: number): Entries {
   const ignored = kind.status ? statusField : emptySet;
   return writeEntries(ownedByCreator(kind, object, updaterOf(kind, by), ignored, rfc3339(nowMs)));
@@ -59,10 +59,11 @@ export function ownedByCreator(
 }
 
 /**
- * The managedFields of a changed object. `asked` are those that the client sent: they count when they say something; `[]` and `[{}]`
- * mean that nobody shall own anything. An object without them stays without, until it is applied to. The same entries come
- * back as the same object, and a manager who changes what it owns keeps its set: an update that repeats itself, as heartbeats do,
- * costs a comparison and a new time.
+ * The managedFields of an updated object. `requested` has the entries that the client sent. Valid entries replace the
+ * stored ones, and `[]` or `[{}]` clears them. An object without managedFields is not tracked until it is applied.
+ *
+ * Unchanged entries and field sets are reused, so a repeated update such as a heartbeat costs only a comparison and a
+ * new timestamp.
  */
 export async function ownersAfter(
   registry: Registry,
@@ -78,7 +79,7 @@ export async function ownersAfter(
   if (owned.length === 0) return undefined;
 
   const manager = updaterOf(kind, by);
-  // Nothing but status and metadata can have changed through status, which is most of all updates.
+  // Most updates are status updates, which can change only status and metadata.
   const isStatus = by.subresource === "status";
   const unowned = Object.fromEntries(statusMetadataRule(kind).unowned.map((field) => [field, undefined]));
   const seen = (object: ApiObject | StoredObject): Readonly<Fields> =>
@@ -96,7 +97,7 @@ function isReset(entries: readonly ManagedFieldsEntry[]): boolean {
 }
 
 export function entriesOf(object: StoredObject): Entries {
-  // Shared with the stored object, and like it never changed; the type of a draft cannot say so.
+  // The entries are shared with the stored object and must not be modified, which the draft's type cannot express.
   return object.metadata.managedFields as Entries;
 }
 
@@ -104,7 +105,7 @@ export function ownedOf(object: StoredObject): readonly Owned[] {
   return readEntries(entriesOf(object)) ?? [];
 }
 
-/** Whether a change came to nothing: new times of managers alone are not worth a revision. */
+/** Whether the update is a no-op. New timestamps in managedFields do not count as a change. */
 export function isUnchanged(desired: ApiObject, old: StoredObject): boolean {
   const now = desired.metadata.managedFields;
   const was = entriesOf(old);

@@ -18,10 +18,10 @@ export interface Patch {
   readonly decodeProblems: readonly string[];
 }
 
-/** What the patch makes of `old`, types checked. Throws StatusError 400, 415 or 422. */
+/** Applies the patch to `old` and checks the result's types. Throws StatusError 400, 415 or 422. */
 export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, warnings: string[]): ApiObject {
   if (kind.custom && patch.type === "application/strategic-merge-patch+json") throw unknownPatchType(false);
-  // Only a JSON patch reaches into what it is given; the others leave managedFields whole, which is large and shared.
+  // Only a JSON patch mutates nested values in place. The other types can share managedFields, which is large.
   const present = patch.type === "application/json-patch+json" ? copyJson<unknown>(old) : draftOf(old);
   const result = applyPatch(kind.schema, present, patch);
   let object: ApiObject;
@@ -31,17 +31,17 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
     if (!(error instanceof StatusError)) throw error;
     // A newer release may have stored fields that this one does not know. They are not the client's fault.
     const stored = kind.custom ? undefined : checkObject(kind, old);
-    // Sound: the check removes only unknown fields.
+    // Safe: the check removes only unknown fields.
     if (stored?.problems.length) return patchedObject(kind, stored.object as StoredObject, patch, warnings);
     throw invalid(kind, old.metadata.name, [invalidValue("patch", patch.body, error.message)]);
   }
-  // A patch that does not speak of the resourceVersion is for whatever revision there is. One that names the present one
-  // needs no more: should the object change meanwhile, the patch is applied anew and names the wrong one.
+  // A patch without a resourceVersion applies to any revision, so drop the inherited one. This is also safe if the
+  // patch specifies the current version: after a concurrent write, the patch is reapplied and then conflicts.
   if (object.metadata.resourceVersion === old.metadata.resourceVersion) delete object.metadata.resourceVersion;
   return object;
 }
 
-/** `present` belongs to the caller no more. */
+/** May mutate `present`. */
 export function applyPatch(schema: Message, present: unknown, { type, body }: Patch): unknown {
   if (!isRecord(present)) throw badRequest("only an object can be patched");
   try {
@@ -73,7 +73,7 @@ function objectPatch(body: unknown): Fields {
   return body;
 }
 
-/** `strategic`: whether a strategic merge patch would be taken; of a custom resource nobody knows the merge keys. */
+/** `strategic` is whether to list strategic merge patch. Custom resources have no merge keys and do not support it. */
 export function unknownPatchType(strategic = true): StatusError {
   const merges = ["application/merge-patch+json", ...(strategic ? ["application/strategic-merge-patch+json"] : [])];
   return new StatusError(

@@ -15,7 +15,7 @@ import { type IndexedTerm, indexedTermOf } from "../storage/field_index.ts";
 
 export type Query = Readonly<Record<string, string>>;
 
-/** `true` and `1`, as Go's ParseBool has it for query parameters. */
+/** Accepts the same true values as Go's strconv.ParseBool. */
 export function isTrue(value: string | undefined): boolean {
   return value === "true" || value === "1" || value === "True" || value === "TRUE" || value === "t" || value === "T";
 }
@@ -28,7 +28,7 @@ export interface WriteOptions {
   readonly isRestored?: boolean;
 }
 
-/** `optionsKind`: CreateOptions, UpdateOptions, PatchOptions; Kubernetes names it in the error. */
+/** `optionsKind` is CreateOptions, UpdateOptions or PatchOptions. It appears in error messages, as in Kubernetes. */
 export function writeOptions(query: Query, optionsKind: string, userAgent: string | undefined): WriteOptions {
   const errors: FieldError[] = [];
   const dryRun = query.dryRun ?? "";
@@ -47,7 +47,7 @@ export function writeOptions(query: Query, optionsKind: string, userAgent: strin
   };
 }
 
-/** As admission's options have them. */
+/** The options in the form that an AdmissionReview uses. */
 export function admissionOptions({
   dryRun,
   fieldManager,
@@ -56,7 +56,7 @@ export function admissionOptions({
   return { ...(dryRun ? { dryRun: ["All"] } : {}), fieldManager, fieldValidation };
 }
 
-/** The printable part of a User-Agent, as long as a manager's name may be. */
+/** The printable characters of a User-Agent, truncated to the maximum length of a manager name. */
 function managerOf(userAgent: string): string {
   let name = "";
   for (const char of userAgent.replace(/\p{C}/gu, "")) {
@@ -66,12 +66,12 @@ function managerOf(userAgent: string): string {
   return name;
 }
 
-/** What a list or a watch is narrowed to. */
+/** The parsed selectors of a list or a watch. */
 export interface Selection {
-  /** The one name that can match, where the field selector demands one. */
+  /** Set if the field selector requires an exact name. */
   readonly name: string | undefined;
   readonly everything: boolean;
-  /** Where all that match have the same value in a field by which objects can be found. */
+  /** Set if the field selector requires a value of an indexable field. */
   readonly demand: IndexedTerm | undefined;
   matches(object: StoredObject): boolean;
 }
@@ -97,7 +97,7 @@ export function selectionOf(kind: AnyKind, query: Query): Selection {
   }
 }
 
-/** A revision out of a query; undefined when absent or empty. */
+/** Parses a revision parameter. Returns undefined if it is absent or empty. */
 export function revisionOf(text: string | undefined, field = "resourceVersion"): number | undefined {
   if (text === undefined || text === "") return undefined;
   const revision = Number(text);
@@ -108,7 +108,7 @@ export function revisionOf(text: string | undefined, field = "resourceVersion"):
   return revision;
 }
 
-/** A whole number out of a query; undefined when absent or empty. */
+/** Parses an integer parameter. Returns undefined if it is absent or empty. */
 export function integerOf(query: Query, name: string): number | undefined {
   const text = query[name];
   if (text === undefined || text === "") return undefined;

@@ -27,7 +27,7 @@ export interface ObjectList {
   readonly items: readonly StoredObject[];
 }
 
-/** Objects read at once while a selector is applied to a limited list. */
+/** The minimum number of objects per read for a list with both a selector and a limit. */
 const chunk = 500;
 
 export async function getObject(
@@ -39,7 +39,7 @@ export async function getObject(
   const { kind, namespace } = subject;
   const wanted = revisionOf(query.resourceVersion) ?? 0;
   const key = objectKey(kind, namespace, name);
-  // "0" is Kubernetes' word for "any state": this server's own is there without the others.
+  // resourceVersion=0 allows a stale read, which this server can serve without quorum.
   const { entry, revision } = await registry.storage.getAt(key, 0, query.resourceVersion === "0");
   if (wanted > revision) throw resourceVersionTooLarge(wanted, revision);
   if (entry === undefined) throw notFound(kind, name);
@@ -50,16 +50,16 @@ export async function listObjects(registry: Registry, subject: Subject, query: Q
   return (await listByPages(registry, subject, query, Number.POSITIVE_INFINITY)).list;
 }
 
-/** A list up to this long is read whole before a word of it is sent: what is wrong with it can still be told. */
+/** A list up to this length is read completely before the response starts, so that errors can still be reported. */
 const wholeList = 5000;
 
 interface PagedList {
   readonly list: ObjectList;
-  /** What follows the list's items, as of the same revision. */
+  /** The remaining items, at the same revision. */
   readonly rest?: AsyncIterable<readonly StoredObject[]>;
 }
 
-/** There is a rest only where more than `whole` objects have to be looked at, and no webhook may fail to convert them. */
+/** Returns `rest` only if more than `maxBuffered` objects must be scanned and no conversion can fail midway. */
 export async function listByPages(
   registry: Registry,
   subject: Subject,
@@ -150,7 +150,7 @@ async function listAt(
   return { list: listOf(items, scan.revision) };
 }
 
-/** The first `limit` objects that match, and where a client finds the others. */
+/** Returns the first `limit` matching objects, and a continue token if there may be more. */
 async function limited(
   registry: Registry,
   { kind, namespace }: Subject,
@@ -189,12 +189,12 @@ async function* selected(
   }
 }
 
-/** The objects of stored entries as clients see them. */
+/** Converts stored entries to the requested version and applies in-memory Lease renewals. */
 async function shown(registry: Registry, kind: AnyKind, entries: readonly Entry[]): Promise<readonly StoredObject[]> {
   return registry.renewals.allCurrent(await convertedEntries(kind, entries)).map(({ object }) => object);
 }
 
-/** Adds what matches, up to `limit`, and says how many objects that took. */
+/** Appends matching objects to `items`, up to `limit`. Returns the number of objects examined. */
 function collect(objects: readonly StoredObject[], selection: Selection, items: StoredObject[], limit: number): number {
   let taken = 0;
   for (const object of objects) {

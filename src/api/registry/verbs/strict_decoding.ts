@@ -1,11 +1,11 @@
 import { isRecord } from "../../../lib/record.ts";
 
-/** What strict field validation says of a body, in Kubernetes' words. */
+/** The error message for strict field validation, in Kubernetes' format. */
 export function strictDecodingError(
   body: unknown,
-  /** What the decoder noticed: repeated keys, of JSON by their path, of YAML by their line. */
+  /** Duplicate keys that the decoder found, identified by path in JSON and by line in YAML. */
   decodeProblems: readonly string[],
-  /** Fields that nobody knows. */
+  /** Unknown fields. */
   problems: readonly string[],
 ): string {
   const ofYaml = decodeProblems.some((problem) => problem.startsWith("line "));
@@ -15,12 +15,12 @@ export function strictDecodingError(
   return `strict decoding error: ${all.join(", ")}`;
 }
 
-/** Repeated keys of a YAML text, which Go's decoder says in one piece. */
+/** Combines duplicate YAML keys into one error, as Go's decoder does. */
 export function yamlDuplicateKeyError(decodeProblems: readonly string[]): string {
   return `yaml: unmarshal errors:\n${decodeProblems.map((problem) => `  ${problem}`).join("\n")}`;
 }
 
-/** `unknown field "spec.b"` and its like as the fields stand in the body. */
+/** Sorts problems such as `unknown field "spec.b"` by the position of the field in the body. */
 function inOrder(body: unknown, problems: readonly string[]): string[] {
   const positions = new KeyPositions();
   const positioned = problems.map((problem) => {
@@ -35,11 +35,11 @@ function compare(a: readonly number[], b: readonly number[]): number {
   return at < 0 ? a.length - b.length : (a[at] ?? 0) - (b[at] ?? -1);
 }
 
-/** Where fields stand in a body. Each object's keys are counted once, however many paths lead through it. */
+/** Finds the positions of fields in a body. Each object's keys are indexed only once. */
 class KeyPositions {
   readonly #byKey = new WeakMap<object, ReadonlyMap<string, number>>();
 
-  /** Of `spec.containers[0].name`: which entry of the body, which one of that, and so on. A key may have dots. */
+  /** Returns the position at each level of a path such as `spec.containers[0].name`. A key may contain dots. */
   find(value: unknown, path: string): number[] {
     if (path === "") return [];
     if (Array.isArray(value)) {

@@ -1,6 +1,6 @@
 import { deepFreeze } from "../object.ts";
 
-/** metav1.Status for a request that has nothing else to show. Of a create it repeats the code. */
+/** A metav1.Status for a successful request that returns no object. For a create, it includes the status code. */
 export function success(details?: Readonly<Record<string, unknown>>, code?: 201): unknown {
   return deepFreeze({
     kind: "Status",

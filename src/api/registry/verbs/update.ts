@@ -20,7 +20,7 @@ import { ensureSpecAndStatus, resolveNamespace } from "./incoming.ts";
 import { entriesOf, type FieldManager, isUnchanged, ownersAfter } from "./managed_fields.ts";
 import { admissionOptions, type WriteOptions } from "./query.ts";
 
-/** Unconditional changes start again on the newest object this often before they give up. */
+/** The maximum number of attempts for an unconditional update that conflicts with concurrent writes. */
 const attempts = 50;
 export const modified = "the object has been modified; please apply your changes to the latest version and try again";
 
@@ -28,41 +28,46 @@ export interface Change {
   readonly name: string;
   readonly subresource: string | undefined;
   readonly dryRun: boolean;
-  /** What the client said beside the object, for admission. */
+  /** The request's options, which are passed to admission. */
   readonly options?: WriteOptions;
   /**
-   * What the object shall become. Called again on the newest object after a conflict, unless the wish names a
-   * resourceVersion. What it may not change is put back afterwards.
+   * Returns the desired object. Called again with the newest object after a conflict, unless the desired object
+   * specifies a resourceVersion. Fields that the request cannot change are restored afterwards.
    */
   desiredFrom(old: StoredObject): ApiObject | Promise<ApiObject>;
   /**
-   * Which part the caller may change. "main": all but status. "status": status, and the metadata that
-   * status_metadata.ts allows. "exact": the registry's own change of metadata or spec, which the kind does not validate.
+   * The part of the object that the request can change:
+   * - "main": everything except status.
+   * - "status": status, and the metadata that status_metadata.ts allows.
+   * - "exact": a change to metadata or spec that the registry builds itself. It skips the kind's validation.
    */
   readonly part: "main" | "status" | "exact";
-  /** Owns what it changes. "wish": the wish's managedFields say all (apply). Absent: a change that nobody owns (a binding). */
+  /**
+   * The manager that owns the changed fields. "precomputed" keeps the desired object's managedFields (apply). If
+   * absent, no manager is recorded (a binding).
+   */
   readonly manager?: FieldManager | "wish";
   readonly view?: AdmissionView;
-  /** Admission was asked about the request that this is a part of (a binding). */
+  /** Skips admission, because the enclosing request, such as a binding, has already passed it. */
   readonly admitted?: boolean;
   readonly warnings: string[];
 }
 
-/** What admission sees in place of the object, where the subresource has a kind of its own. */
+/** The object that admission sees if the subresource has a separate kind, such as Scale. */
 export interface AdmissionView {
   readonly kind: GroupVersionKind;
   show(object: StoredObject): StoredObject;
-  /** Puts what became of the shown object into the real one. */
+  /** Copies admission's mutations from the view to the real object. */
   take(object: ApiObject, shown: ApiObject): void;
 }
 
 export interface Changed {
   readonly object: StoredObject;
-  /** The change took the last finalizer of an object that was being deleted. */
+  /** True if the update removed the last finalizer and so completed a deletion. */
   readonly removed: boolean;
 }
 
-/** Every change of an existing object. Rejects with NotFound, Conflict, Invalid, or what admission says. */
+/** Performs every update of an existing object. Rejects with NotFound, Conflict, Invalid, or an admission error. */
 export async function updateObject(registry: Registry, subject: Subject, change: Change): Promise<Changed> {
   const { kind, namespace } = subject;
   const key = objectKey(kind, namespace, change.name);
@@ -85,7 +90,7 @@ export async function updateObject(registry: Registry, subject: Subject, change:
       return { object: old, removed: false };
 
     const removed = completesDeletion(kind, desired);
-    // Identity was put back from the stored object.
+    // Safe: the identity fields were restored from the stored object.
     const result = desired as StoredObject;
     if (change.dryRun) {
       await registry.quotas.check(kind, { key, put: desired, old });
@@ -122,7 +127,7 @@ function settled(registry: Registry, key: string, entry: Entry | undefined, last
   return { object: deepFreeze(last), removed: true };
 }
 
-/** True when the wish names a resourceVersion, so that only that revision may be changed. */
+/** Returns true if `object` specifies a resourceVersion, which makes the update conditional. */
 function checkPreconditions(kind: AnyKind, name: string, object: ApiObject, old: StoredObject): boolean {
   const { uid = "", resourceVersion = "" } = object.metadata;
   if (uid !== "" && uid !== old.metadata.uid)
@@ -136,7 +141,7 @@ function checkPreconditions(kind: AnyKind, name: string, object: ApiObject, old:
   return true;
 }
 
-/** Metadata put back, defaults, admission, strategy, validation: `desired` becomes what may be stored. */
+/** Prepares `desired` for storage: restores metadata, then runs defaulting, admission, the strategy and validation. */
 async function prepare(
   registry: Registry,
   subject: Subject,
@@ -165,7 +170,7 @@ async function prepare(
     dryRun: change.dryRun,
     ...(change.options ? { options: admissionOptions(change.options) } : {}),
     ...(view ? { objectKind: view.kind } : {}),
-    // Identity was put back above, which is all that a StoredObject promises beyond an ApiObject.
+    // Safe: the identity fields, which a StoredObject adds to an ApiObject, were restored above.
     object: view ? draftOf(view.show(desired as StoredObject)) : desired,
     old: view ? view.show(old) : old,
     warnings: first ? change.warnings : [],
@@ -191,7 +196,7 @@ async function prepare(
   await validate(registry.admission, admission);
   if (first && change.part === "main") {
     const ofMetadata = metadataWarnings(desired.metadata);
-    // Who applies the same again has heard them.
+    // Do not repeat the warnings for a no-op update.
     if (ofMetadata.length > 0 && !isUnchanged(desired, old)) change.warnings.push(...ofMetadata);
     if (!kind.warnsOfNewGenerationsOnly || desired.metadata.generation !== old.metadata.generation)
       change.warnings.push(...(kind.warnings?.(desired, old) ?? []));
@@ -199,7 +204,7 @@ async function prepare(
   return admission.conditions;
 }
 
-/** What nobody may change by an update. */
+/** Restores the metadata that an update cannot change. */
 function preserveIdentity(desired: ApiObject, old: StoredObject): void {
   const { metadata } = desired;
   metadata.uid = old.metadata.uid;
@@ -222,11 +227,11 @@ function preserveIdentity(desired: ApiObject, old: StoredObject): void {
     if (metadata[field]?.length === 0) delete metadata[field];
 }
 
-/** metadata.generation counts the changes of everything but metadata and status. */
+/** Increments metadata.generation if anything other than metadata and status has changed. */
 function settleGeneration(kind: AnyKind, desired: ApiObject, old: StoredObject): void {
   if (!kind.generation) return;
   const generation = Number(old.metadata.generation ?? 1);
-  // Without a subresource of its own, status is a field like any other.
+  // Without a status subresource, status counts like any other field.
   const apart = kind.status ? { metadata: undefined, status: undefined } : { metadata: undefined };
   const changed = !equalJson({ ...desired, ...apart }, { ...old, ...apart });
   desired.metadata.generation = generation + (changed ? 1 : 0);
@@ -239,7 +244,10 @@ function withStatusOf(kind: AnyKind, object: ApiObject, old: StoredObject): ApiO
   return result;
 }
 
-/** An object on its way out, with no grace left, goes with its last finalizer; a namespace also waits for spec.finalizers. */
+/**
+ * Whether a terminating object can now be removed, because it has no grace period and no finalizers left. A namespace
+ * also waits for spec.finalizers.
+ */
 export function completesDeletion(kind: AnyKind, desired: ApiObject): boolean {
   const { deletionTimestamp, deletionGracePeriodSeconds, finalizers = [] } = desired.metadata;
   if (deletionTimestamp === undefined || finalizers.length > 0) return false;

@@ -2,26 +2,28 @@ import type { Clock, Timer } from "../../../env/clock.ts";
 import type { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { CoreEvent } from "../../core.ts";
 
-/** So much waits for a client at the most, but for what belongs to one revision. */
+/** The queue limits per client. The events of one revision may exceed them. */
 const waitingEvents = 500;
 const waitingBytes = 4 << 20;
-/** Who takes nothing for so long, although something waits, is given up. */
+/** A client with a full queue is dropped if it reads nothing for this long. */
 const stallTimeoutMs = 30_000;
 
 export interface WatchEventQueueOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** 0: no end. */
+  /** 0 means no timeout. */
   readonly timeoutMs: number;
-  /** Called when everything was taken: more may come. */
+  /** Called when the client has consumed all events, so that the producer can resume. */
   emptied(): void;
-  /** Called once, at the end. */
+  /** Called once, when the queue is closed. */
   release(): void;
-  /** The client stands still; what waits is the last that it gets. */
+  /** Called when the client has stalled. It receives only the events that are already queued. */
   dropped(): void;
 }
 
-/** What waits for one client: ended by a signal, a time-out or an error. It does not refuse what is pushed when it is full. */
+/**
+ * The events queued for one client, until an abort, a timeout or an error. `push` accepts events even if it is full.
+ */
 export class WatchEventQueue {
   #events: { readonly event: CoreEvent; readonly size: number }[] = [];
   #bytes = 0;
@@ -64,7 +66,7 @@ export class WatchEventQueue {
     });
   }
 
-  /** Calls `make` for an event once nothing else waits, so that a bookmark never overtakes a change. */
+  /** Calls `create` for a bookmark once the queue is empty, so that a bookmark never overtakes a change. */
   remind(make: () => CoreEvent): void {
     this.#reminder = make;
     this.#serve();
@@ -75,7 +77,7 @@ export class WatchEventQueue {
     this.#serve();
   }
 
-  /** Takes no more: what waits is the last. */
+  /** Stops accepting events. Queued events are still delivered. */
   finish(): void {
     this.#last = true;
     this.#serve();

@@ -5,14 +5,14 @@ import { deepFreeze, type StoredObject } from "../object.ts";
 import { keyBytes, keyText, prefixEnd } from "../storage/keys.ts";
 import type { ObjectStorage } from "../storage/object_storage.ts";
 
-/** One change of one object. For a deletion `object` is its last state, at the deletion's revision. */
+/** A change to one object. For a deletion, `object` is its last state with the deletion's revision. */
 export interface HubEvent {
   readonly type: "put" | "delete";
   readonly revision: number;
   readonly key: string;
   readonly object: StoredObject;
   readonly previous: StoredObject | undefined;
-  /** Bytes that waiting for a slow client costs, about. */
+  /** The approximate number of bytes that queueing the event retains. */
   readonly size: number;
 }
 
@@ -21,7 +21,7 @@ export interface HubListener {
   ended(reason: StoreError): void;
 }
 
-/** A client's place at the hub. */
+/** A listener's registration with the hub. */
 export interface Subscription {
   /** Every change up to here has been delivered. */
   revision(): number;
@@ -43,9 +43,9 @@ interface Feed {
 }
 
 /**
- * One store watch over all objects, begun with the first client, feeds every watch of every client. Objects are decoded once,
- * and only those of resources that somebody watches or has watched. The last events of such a resource are kept for
- * clients that come from a little before now; for those from further back the store's own history is read.
+ * Feeds all client watches from one store watch, which starts with the first client. Objects are decoded once, and only
+ * for resources that have been watched. The recent events of those resources are retained for clients that start at a
+ * recent revision. Clients that start earlier are served from the store's history.
  */
 export class WatchHub {
   readonly #storage: ObjectStorage;
@@ -66,20 +66,20 @@ export class WatchHub {
     this.#log = log;
   }
 
-  /** Begins to keep the events of a resource. A list that is read after this misses nothing that follows. */
+  /** Starts retaining a resource's events. Call this before a list, so that no later event is missed. */
   open(resourcePrefix: string): void {
     this.#feed(resourcePrefix);
   }
 
   /**
-   * Every change after `fromRevision` of the resource under `resourcePrefix` ("/registry/core/pods/"), in order, without gap
-   * or duplicate. What is kept is delivered before this returns.
+   * Delivers every change under `resourcePrefix` ("/registry/core/pods/") after `fromRevision`, in order and without
+   * gaps or duplicates. Retained events are delivered before this returns.
    */
   subscribe(resourcePrefix: string, fromRevision: number, listener: HubListener): Subscription {
     const feed = this.#feed(resourcePrefix);
     if (fromRevision < feed.floor) return this.#readHistory(resourcePrefix, fromRevision, listener);
     for (const event of feed.events) if (event.revision > fromRevision) listener.event(event);
-    // A revision ahead of us: what lies between is not wanted.
+    // `fromRevision` may be ahead of the hub, so skip events up to that revision.
     const later: HubListener = {
       event: (event) => {
         if (event.revision > fromRevision) listener.event(event);
@@ -95,7 +95,7 @@ export class WatchHub {
     if (this.#watch === undefined || this.#revision >= revision) return Promise.resolve();
     return new Promise((resolve) => {
       this.#waiting.add({ revision, resolve });
-      // The last change may be none of ours.
+      // The last write may be outside the watched range and produce no event.
       this.#watch?.requestProgress();
     });
   }
@@ -109,7 +109,7 @@ export class WatchHub {
       }
   }
 
-  /** Ends every watch; clients connect again. */
+  /** Ends every watch, so that clients reconnect. */
   close(): void {
     this.#end(new StoreError("Unavailable", "the server is shutting down"));
   }
@@ -203,7 +203,7 @@ export class WatchHub {
         return { type, revision: kv.modRevision, key, object, previous: before, size };
       }
       this.#storage.forget(kv);
-      // Written and deleted in one revision: nobody has seen it.
+      // The object was created and deleted in one revision, so no client has seen it.
       if (before === undefined) return undefined;
       const object = atRevision(before, kv.modRevision);
       return { type, revision: kv.modRevision, key, object, previous: before, size: previous?.value.length ?? 0 };
@@ -230,7 +230,7 @@ export class WatchHub {
   }
 }
 
-/** "/registry/core/pods/default/web" to "/registry/core/pods/". */
+/** Maps "/registry/core/pods/default/web" to "/registry/core/pods/". */
 function resourceOf(key: Uint8Array): string {
   let slashes = 0;
   for (let at = 0; at < key.length; at++)

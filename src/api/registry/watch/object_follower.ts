@@ -7,9 +7,9 @@ import type { Subscription, WatchHub } from "./hub.ts";
 
 const retryMs = 500;
 
-/** What somebody keeps in memory of objects, told of every change. Calls are synchronous. */
+/** An in-memory view of objects. Its methods are called synchronously for every change. */
 export interface Follower {
-  /** Throws for an object that it cannot use: that one counts as absent, for one bad object must not keep the whole API from starting. */
+  /** May throw for an unusable object, which is then treated as absent. One bad object must not stop the API server. */
   set(object: StoredObject): void;
   /** Must not throw. */
   remove(object: StoredObject): void;
@@ -23,12 +23,12 @@ export interface FollowOptions {
 }
 
 /**
- * Keeps a follower equal to what this server's store holds of some resources, for decisions that cannot wait for a read. The store
- * tells of a change before it answers who made it: what was granted or taken away counts from then on, here. A server that
- * lags behind the others decides by what it has, which is also what it serves from memory.
+ * Keeps a follower in sync with some resources in this server's store, for decisions that cannot wait for a read. The
+ * store notifies watchers before it acknowledges a write, so a granted or revoked permission takes effect on this
+ * server immediately. A lagging server decides from its local state.
  */
 export class ObjectFollower {
-  /** Resolves when everything was read once. */
+  /** Resolves when the initial list is complete. */
   readonly loaded: Promise<void>;
   readonly #options: FollowOptions;
   readonly #follower: Follower;
@@ -53,13 +53,13 @@ export class ObjectFollower {
     this.#subscriptions.clear();
   }
 
-  /** `known`: the last state of each object that the follower was told of. Never rejects. */
+  /** `known` has the last state of each object that was passed to the follower. Never rejects. */
   async #begin(prefix: string, known: Map<string, StoredObject>): Promise<void> {
     const { storage, hub, clock, log } = this.#options;
     while (!this.#stopped)
       try {
         hub.open(prefix);
-        // Whatever this member has: what follows comes by the watch.
+        // A local read is enough, because the watch delivers later changes.
         const { entries, revision } = await storage.list(prefix, {
           serializable: true,
           unreadable: (key, error) => this.#passedOver(key, error),
@@ -111,7 +111,7 @@ export class ObjectFollower {
       },
       ended: () => {
         this.#subscriptions.delete(subscription);
-        // Until it is read again the last state counts, as with every client that watches.
+        // The last known state stays in effect until the relist, as in an informer.
         if (!this.#stopped) this.#options.clock.schedule(retryMs, () => void this.#begin(prefix, known));
       },
     });

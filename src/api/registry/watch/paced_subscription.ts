@@ -1,14 +1,14 @@
 import type { HubEvent, HubListener, Subscription, WatchHub } from "./hub.ts";
 
 export interface PacedListener extends HubListener {
-  /** Enough waits for this client: no more until `resume`. Changes of the same revision come all the same. */
+  /** Whether to pause delivery until `resume`. Further events of the current revision are still delivered. */
   isFull(): boolean;
 }
 
 /**
- * A place at the hub of a client who takes his time. Who is full is left alone; once he resumes, he is told what he missed out of the store's
- * history, as much as he takes at a time. So no client is too slow for its changes, however many they are, and none costs memory for what it has not
- * asked for yet. Only a history that is compacted meanwhile ends it.
+ * A hub subscription with backpressure. Delivery pauses while the listener is full. On `resume`, it continues from the
+ * hub's retained events or the store's history. A slow client therefore receives every change, and undelivered changes
+ * use no memory. The subscription fails only if the history has been compacted.
  */
 export class PacedSubscription implements Subscription {
   readonly #hub: WatchHub;
@@ -16,7 +16,7 @@ export class PacedSubscription implements Subscription {
   readonly #listener: PacedListener;
   #delivered: number;
   #subscription: Subscription | undefined;
-  /** Counts the places at the hub: what is still told to one that was given up is not heard. */
+  /** Incremented for each hub subscription, so that events for an abandoned subscription are ignored. */
   #generation = 0;
   #isPaused = false;
   #isOver = false;
@@ -37,7 +37,7 @@ export class PacedSubscription implements Subscription {
     return this.#isPaused ? this.#delivered : Math.max(this.#delivered, this.#subscription?.revision() ?? 0);
   }
 
-  /** Goes on behind what was told last. */
+  /** Continues after the last delivered revision. */
   resume(): void {
     if (!this.#isPaused || this.#isOver) return;
     this.#isPaused = false;
@@ -60,7 +60,7 @@ export class PacedSubscription implements Subscription {
         if (generation === this.#generation) this.#listener.ended(reason);
       },
     });
-    // What the hub keeps is told before it returns, and may have been enough.
+    // The hub delivers retained events synchronously, so the subscription may already be paused.
     if (generation === this.#generation) this.#subscription = subscription;
     else subscription.cancel();
   }

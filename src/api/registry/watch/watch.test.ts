@@ -27,7 +27,7 @@ describe("a watch", () => {
     const resourceVersion = String(valueAt(first, "metadata.resourceVersion"));
     await cluster.create("configmaps", labelled("b", "x"));
     await cluster.delete("configmaps", "a");
-    // Nobody has watched yet: this one is served from the store.
+    // The resource has not been watched yet, so this watch is served from the store.
     const old = cluster.watch("configmaps", { resourceVersion });
     expect(await old.names(2)).toEqual(["ADDED b", "DELETED a"]);
     const later = await cluster.create("configmaps", labelled("c", "x"));

@@ -16,23 +16,23 @@ import { atRevision, type HubEvent } from "./hub.ts";
 import { PacedSubscription } from "./paced_subscription.ts";
 
 const bookmarkEveryMs = 60_000;
-/** So many events are converted ahead of a client, each perhaps by a webhook. */
+/** The maximum number of pending conversions per client. Each may be a webhook call. */
 const convertedAhead = 100;
 const initialEventsEnd = "k8s.io/initial-events-end";
 
 export interface WatchPlan {
   readonly selection: Selection;
-  /** The same, as a list is asked for it. */
+  /** The selectors as query parameters, for the initial list. */
   readonly selectors: Query;
-  /** undefined: from the present state on. */
+  /** If undefined, the watch starts at the current revision. */
   readonly from: number | undefined;
-  /** The present objects first, as ADDED. */
+  /** Whether to send the existing objects first, as ADDED events. */
   readonly initial: boolean;
-  /** A bookmark that says so when they are all sent. */
+  /** Whether to send a bookmark after the initial events. */
   readonly marksEnd: boolean;
   readonly atLeast: number;
   readonly bookmarks: boolean;
-  /** 0: no end. */
+  /** 0 means no timeout. */
   readonly timeoutMs: number;
 }
 
@@ -58,7 +58,7 @@ export function watchPlan(subject: Subject, query: Query): WatchPlan {
   };
 }
 
-/** A watch of one client. Yields until `signal` aborts or the time is over; throws StatusError 410 or 503. */
+/** One client's watch. Yields events until `signal` aborts or the timeout passes. Throws StatusError 410 or 503. */
 export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   readonly #registry: Registry;
   readonly #subject: Subject;
@@ -66,7 +66,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   readonly #inbox: WatchEventQueue;
   #begun: Promise<void> | undefined;
   #live = false;
-  /** The present state, which comes before every change. */
+  /** The initial events, which are sent before any change. */
   #initial: CoreEvent[] = [];
   #sent = 0;
   #subscription: PacedSubscription | undefined;
@@ -146,7 +146,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     const take = (event: HubEvent) => {
       const shown = translate(event, selection);
       if (shown) this.#inbox.push(shown, event.size);
-      // The last one that was converted ahead may have been none for this client, who then waits for nothing.
+      // If the last converted event was filtered out, the client's queue stays empty and would not trigger a resume.
       if (conversion?.waiting === 1) this.#subscription?.resume();
     };
     const failed = (error: unknown) => this.#inbox.fail(error instanceof StatusError ? error : conversionFailed(error));
@@ -172,7 +172,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     this.#bookmarkTimer = clock.schedule(bookmarkEveryMs, remind);
   }
 
-  /** A definition that changes shows its objects differently: who watches them connects again, and goes on from there. */
+  /** Ends the watch if the definition changes, so that the client reconnects and gets objects with the new schema. */
   #endWith(kind: AnyKind): void {
     const { kinds } = this.#registry;
     const look = () => {
@@ -198,7 +198,7 @@ function bookmarkOf(kind: AnyKind, revision: number, end: boolean): CoreEvent {
   return { type: "BOOKMARK", object: deepFreeze({ kind: kind.kind, apiVersion: kind.apiVersion, metadata }) };
 }
 
-/** What a client with this selection sees of a change. */
+/** Converts a change to the event that a client with this selection receives, if any. */
 export function translate(event: HubEvent, selection: Selection): CoreEvent | undefined {
   const { type, object, previous, revision } = event;
   const before = previous !== undefined && (selection.everything || selection.matches(previous));
@@ -206,7 +206,7 @@ export function translate(event: HubEvent, selection: Selection): CoreEvent | un
   const now = selection.everything || selection.matches(object);
   if (now) return { type: before ? "MODIFIED" : "ADDED", object };
   if (!before || previous === undefined) return undefined;
-  // It left the selection: its last state inside, at the revision that took it out.
+  // The object left the selection. Send its last matching state with the revision of this change.
   return { type: "DELETED", object: atRevision(previous, revision) satisfies StoredObject };
 }
 

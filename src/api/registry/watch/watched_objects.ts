@@ -8,19 +8,19 @@ type Objects = Map<string, StoredObject>;
 const none: ReadonlyMap<string, StoredObject> = new Map();
 
 /**
- * Every object of a resource, kept at hand for what each write must look at (webhooks, quotas, limits). Read from the store at the
- * first use and followed from then on. It may lag behind another server's writes by a moment: a decision that may not rest on an
- * old state adds a condition to the write.
+ * An in-memory cache of a resource that every write consults, such as webhooks, quotas or limit ranges. It is loaded on
+ * first use and then updated by a watch. It can briefly lag behind another server's writes, so a decision that requires
+ * fresh state must add a comparison to its transaction.
  */
 export class WatchedObjects {
   readonly #storage: ObjectStorage;
   readonly #hub: WatchHub;
   readonly #prefix: string;
-  /** By namespace ("" for what has none), then by name. */
+  /** Keyed by namespace ("" if cluster-scoped), then by name. */
   #objects: Map<string, Objects> | undefined;
   #loading: Promise<void> | undefined;
   #subscription: Subscription | undefined;
-  /** Another number after each change: what is derived from the objects is good as long as it stays. */
+  /** Incremented on each change, so that callers can cache values derived from the objects. */
   version = 0;
 
   constructor(storage: ObjectStorage, hub: WatchHub, resource: ResourceName) {
@@ -29,7 +29,7 @@ export class WatchedObjects {
     this.#prefix = collectionPrefix(resource);
   }
 
-  /** Nothing to wait for, mostly: then undefined, which costs a write nothing. */
+  /** Loads the cache. Returns undefined if it is already loaded, so that writes do not need to await. */
   ready(): Promise<void> | undefined {
     if (this.#objects) return undefined;
     this.#loading ??= this.#load().finally(() => {
@@ -38,7 +38,7 @@ export class WatchedObjects {
     return this.#loading;
   }
 
-  /** Those of one namespace, or of none for a resource of the cluster. Call `ready` before. */
+  /** The objects in a namespace, or the cluster-scoped objects by default. Call `ready` first. */
   in(namespace = ""): ReadonlyMap<string, StoredObject> {
     return this.#objects?.get(namespace) ?? none;
   }
