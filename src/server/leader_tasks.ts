@@ -34,9 +34,9 @@ export function startReencryption(
   { log }: ServerEnv,
   lifecycle: Lifecycle,
 ): void {
-  const reseal = async () => {
+  const reencrypt = async () => {
     try {
-      const rewritten = await core.reseal();
+      const rewritten = await core.reencrypt();
       if (rewritten > 0) log.info("encrypted existing values in the store", { rewritten });
     } catch (error) {
       log.warn("some values in the store may not be encrypted yet; the next leader will retry", {
@@ -44,7 +44,7 @@ export function startReencryption(
       });
     }
   };
-  lifecycle.run("encryption", runWhileLeader(store, lifecycle.stopSignal, reseal));
+  lifecycle.run("encryption", runWhileLeader(store, lifecycle.stopSignal, reencrypt));
 }
 
 /** Takes backups according to the cluster's backup schedule, if there is one. */

@@ -89,7 +89,7 @@ export interface RunningApiCore extends ApiCore {
   /** The authorizer that `call` and `watch` use. It evaluates the roles in the store. */
   readonly authorizer: Authorizer;
   /** See `ObjectStorage.reencrypt`. */
-  reseal(): Promise<number>;
+  reencrypt(): Promise<number>;
   /**
    * Resolves when `kinds` has every custom resource whose definition was established at the time of the call. Rejects
    * with StoreError if the store is unavailable.
@@ -174,14 +174,15 @@ class Core implements RunningApiCore {
     return this.#registry.authorizer;
   }
 
-  reseal(): Promise<number> {
-    return this.#registry.storage.reseal();
+  reencrypt(): Promise<number> {
+    return this.#registry.storage.reencrypt();
   }
 
   async call(request: CoreRequest): Promise<CoreResponse> {
     try {
-      const own = this.#registry;
-      const registry = request.term === undefined ? own : { ...own, storage: own.storage.fenced(request.term) };
+      const shared = this.#registry;
+      const registry =
+        request.term === undefined ? shared : { ...shared, storage: shared.storage.fenced(request.term) };
       const { authorizer } = registry;
       if (authorizer.loading) await authorizer.loading;
       // Authorize first, so that an unauthorized client cannot even learn which resources exist.

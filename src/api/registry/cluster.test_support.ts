@@ -71,7 +71,7 @@ export const silentLog: Log = {
   with: () => silentLog,
 };
 
-type Where = Partial<Omit<CoreRequest, "verb" | "body">>;
+type RequestOptions = Partial<Omit<CoreRequest, "verb" | "body">>;
 
 /** An API core on an in-memory store, with helpers for requests. A resource's group is looked up by its plural. */
 export class TestCluster {
@@ -100,7 +100,7 @@ export class TestCluster {
     return cluster;
   }
 
-  request(verb: CoreRequest["verb"], plural: string, where: Where = {}, body?: unknown): CoreRequest {
+  request(verb: CoreRequest["verb"], plural: string, where: RequestOptions = {}, body?: unknown): CoreRequest {
     const kind = this.kinds.kinds.find((each) => each.plural === plural);
     if (kind === undefined) throw new Error(`no kind has the plural ${plural}`);
     const { group, version } = kind;
@@ -115,37 +115,48 @@ export class TestCluster {
     };
   }
 
-  async send(verb: CoreRequest["verb"], plural: string, where: Where = {}, body?: unknown): Promise<TestResponse> {
+  async send(
+    verb: CoreRequest["verb"],
+    plural: string,
+    where: RequestOptions = {},
+    body?: unknown,
+  ): Promise<TestResponse> {
     const response = await this.core.call(this.request(verb, plural, where, body));
-    if (!isRecord(response.object)) throw new Error("the answer is no object");
+    if (!isRecord(response.object)) throw new Error("the response is not an object");
     return { ...response, object: response.object };
   }
 
-  async create(plural: string, body: unknown, where: Where = {}): Promise<Fields> {
+  async create(plural: string, body: unknown, where: RequestOptions = {}): Promise<Fields> {
     return (await this.send("create", plural, where, body)).object;
   }
-  async get(plural: string, name: string, where: Where = {}): Promise<Fields> {
+  async get(plural: string, name: string, where: RequestOptions = {}): Promise<Fields> {
     return (await this.send("get", plural, { name, ...where })).object;
   }
-  async update(plural: string, name: string, body: unknown, where: Where = {}): Promise<Fields> {
+  async update(plural: string, name: string, body: unknown, where: RequestOptions = {}): Promise<Fields> {
     return (await this.send("update", plural, { name, ...where }, body)).object;
   }
-  async delete(plural: string, name: string, body?: unknown, where: Where = {}): Promise<Fields> {
+  async delete(plural: string, name: string, body?: unknown, where: RequestOptions = {}): Promise<Fields> {
     return (await this.send("delete", plural, { name, ...where }, body)).object;
   }
-  async list(plural: string, query: Record<string, string> = {}, where: Where = {}): Promise<Fields[]> {
+  async list(plural: string, query: Record<string, string> = {}, where: RequestOptions = {}): Promise<Fields[]> {
     const { object } = await this.send("list", plural, { ...where, query });
-    if (!Array.isArray(object.items)) throw new Error("the answer is no list");
+    if (!Array.isArray(object.items)) throw new Error("the response is not a list");
     return object.items;
   }
-  async patch(plural: string, name: string, patchType: string, body: unknown, where: Where = {}): Promise<Fields> {
+  async patch(
+    plural: string,
+    name: string,
+    patchType: string,
+    body: unknown,
+    where: RequestOptions = {},
+  ): Promise<Fields> {
     return (await this.send("patch", plural, { name, patchType, ...where }, body)).object;
   }
 
   watch(
     plural: string,
     query: Record<string, string> = {},
-    { dropped, ...where }: Where & Pick<CoreWatchRequest, "dropped"> = {},
+    { dropped, ...where }: RequestOptions & Pick<CoreWatchRequest, "dropped"> = {},
   ): WatchedEvents {
     const abort = new AbortController();
     const { resource, namespace, identity } = this.request("list", plural, where);
@@ -212,5 +223,5 @@ export async function rejectionOf(promise: Promise<unknown>): Promise<StatusErro
     if (error instanceof StatusError) return error;
     throw error;
   }
-  throw new Error("the request was not refused");
+  throw new Error("the request was not rejected");
 }

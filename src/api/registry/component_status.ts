@@ -12,19 +12,19 @@ import { keyBytes } from "./storage/keys.ts";
  */
 async function componentStatuses({ storage }: Registry): Promise<ComponentStatus[]> {
   const { store } = storage;
-  let fault: string | undefined;
+  let storeError: string | undefined;
   try {
     await store.range({ key: keyBytes("/registry/"), keysOnly: true, limit: 1 });
-    fault = store.status().alarm;
+    storeError = store.status().alarm;
   } catch (error) {
-    fault = describeError(error);
+    storeError = describeError(error);
   }
   const { isLeader, leaderId } = store.status();
-  const leaderless = isLeader || leaderId !== 0n ? fault : "no leader";
+  const leaderError = isLeader || leaderId !== 0n ? storeError : "no leader";
   return [
-    componentStatus("scheduler", leaderless),
-    componentStatus("controller-manager", leaderless),
-    componentStatus("etcd-0", fault),
+    componentStatus("scheduler", leaderError),
+    componentStatus("controller-manager", leaderError),
+    componentStatus("etcd-0", storeError),
   ];
 }
 

@@ -20,7 +20,7 @@ const lease = (second: number, holderIdentity = "n1") => ({
 });
 
 describe("a node's lease", () => {
-  test("is renewed in memory, under the same resourceVersion, and read back renewed", async () => {
+  test("is renewed in memory without a new resourceVersion, and reads return the renewal", async () => {
     const cluster = await withLease();
     const first = await cluster.get("leases", "n1", nodeLeases);
     const { writes } = cluster.store;
@@ -63,7 +63,7 @@ describe("a node's lease", () => {
     expect(cluster.store.writes).toBe(writes + 2);
   });
 
-  test("of another namespace is always written: it is somebody's lock", async () => {
+  test("is always written outside kube-node-lease, where it may be a lock", async () => {
     const cluster = await withLease();
     await cluster.create("leases", lease(0));
     const { writes } = cluster.store;
@@ -80,7 +80,7 @@ describe("events", () => {
     type: "Normal",
   });
 
-  test("share a store lease while they are of one time, and vanish with it", async () => {
+  test("share a store lease within one time bucket, and expire with the lease", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("events", event("a"));
     await cluster.create("events", event("b"));
@@ -92,7 +92,7 @@ describe("events", () => {
     expect((await cluster.list("events")).map((item) => valueAt(item, "metadata.name"))).toEqual(["c"]);
   });
 
-  test("are written although the lease of their time is gone", async () => {
+  test("are written even if their bucket's lease was revoked", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("events", event("a"));
     await cluster.store.leaseRevoke(1n);
@@ -101,7 +101,7 @@ describe("events", () => {
     expect(await cluster.list("events")).toHaveLength(1);
   });
 
-  test("are found by what they are about", async () => {
+  test("can be selected by involvedObject", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("events", event("a"));
     const fieldSelector = "involvedObject.name=web,involvedObject.kind=Pod";
@@ -116,7 +116,7 @@ describe("a pod's service account", () => {
     spec: { containers: [{ name: "c", image: "nginx" }], serviceAccountName },
   });
 
-  test("must exist, but for the default one", async () => {
+  test("must exist, unless it is the default service account", async () => {
     const cluster = await TestCluster.started();
     expect(valueAt(await cluster.create("pods", pod()), "spec.serviceAccountName")).toBe("default");
     await cluster.delete("pods", "web");

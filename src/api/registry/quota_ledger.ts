@@ -25,7 +25,7 @@ type Quotas = readonly StoredObject[];
 const uncounted = ["events"];
 /** Resources whose quota usage can change on update. Other resources are charged only on creation and deletion. */
 const varying = ["pods", "services", "persistentvolumeclaims"];
-const attempts = 50;
+const maxAttempts = 50;
 
 /**
  * Enforces ResourceQuotas transactionally (see DESIGN.md). A write that consumes or releases quota updates
@@ -85,7 +85,8 @@ export class QuotaLedger {
         compare: [...(charge.compare ?? []), noneNewer(namespace, quotas)],
         also: [...(charge.also ?? []), ...puts],
       });
-      if (outcome.done || (outcome.present?.modRevision ?? 0) !== charge.basis || attempt === attempts) return outcome;
+      if (outcome.done || (outcome.present?.modRevision ?? 0) !== charge.basis || attempt === maxAttempts)
+        return outcome;
       const now = await this.#read(namespace);
       // The quotas are unchanged, so a different comparison failed.
       if (newest(now) === newest(quotas)) return outcome;
@@ -108,13 +109,13 @@ export class QuotaLedger {
       const quotaKey = objectKey(resourceQuotaKind, stored.metadata.namespace, stored.metadata.name);
       if (quotaKey === key) continue;
       const quota = checkObject(resourceQuotaKind, stored).object;
-      const taken = difference(kind, quota, put, old);
+      const delta = difference(kind, quota, put, old);
       const { hard = {}, used = {} } = quota.status ?? {};
-      if (put && old === undefined) checkSaid(kind, quota, put);
-      if (![...Object.keys(hard), ...Object.keys(quota.spec?.hard ?? {})].some((name) => taken.has(name))) continue;
-      if (put) this.#settle(kind, quota, put, taken);
+      if (put && old === undefined) checkRequiredResources(kind, quota, put);
+      if (![...Object.keys(hard), ...Object.keys(quota.spec?.hard ?? {})].some((name) => delta.has(name))) continue;
+      if (put) this.#checkLimits(kind, quota, put, delta);
       const draft = draftOf(stored);
-      const after = Object.entries(used).map(([name, text]) => [name, sum(text, taken.get(name))] as const);
+      const after = Object.entries(used).map(([name, text]) => [name, sum(text, delta.get(name))] as const);
       // Write the quota even if its usage is not known yet, so that a recount in progress conflicts and restarts.
       draft.status = { ...quota.status, ...(after.length > 0 ? { used: Object.fromEntries(after) } : {}) };
       operations.push({ type: "put", key: keyBytes(quotaKey), value: encodeStored(draft) });
@@ -123,39 +124,39 @@ export class QuotaLedger {
   }
 
   /** Throws Forbidden, with Kubernetes' message, unless the quota allows the additional usage. */
-  #settle(kind: AnyKind, quota: ResourceQuota, put: ApiObject, taken: Quantities): void {
+  #checkLimits(kind: AnyKind, quota: ResourceQuota, put: ApiObject, delta: Quantities): void {
     const { hard = {}, used = {} } = quota.status ?? {};
     const name = quota.metadata?.name ?? "";
-    const refuse = forbiddenFor(kind, put);
+    const forbidden = forbiddenFor(kind, put);
     const limited = Object.keys(hard)
-      .filter((each) => taken.has(each))
+      .filter((each) => delta.has(each))
       .sort();
     const unknown = limited.filter((each) => used[each] === undefined);
-    if (unknown.length > 0) throw refuse(`status unknown for quota: ${name}, resources: ${unknown.join(",")}`);
+    if (unknown.length > 0) throw forbidden(`status unknown for quota: ${name}, resources: ${unknown.join(",")}`);
     const limits = quantitiesOf(hard);
     const exceeded = limited.filter((each) => {
-      const more = taken.get(each) ?? zero;
+      const more = delta.get(each) ?? zero;
       const total = addQuantities(quantitiesOf(used).get(each) ?? zero, more);
       return more.nanos > 0n && compareQuantities(total, limits.get(each) ?? zero) > 0;
     });
     if (exceeded.length === 0) return;
     const list = (of: (name: string) => string) => exceeded.map((each) => `${each}=${of(each)}`).join(",");
-    throw refuse(
-      `exceeded quota: ${name}, requested: ${list((each) => formatQuantity(taken.get(each) ?? zero))}, used: ${list((each) => used[each] ?? "0")}, limited: ${list((each) => hard[each] ?? "0")}`,
+    throw forbidden(
+      `exceeded quota: ${name}, requested: ${list((each) => formatQuantity(delta.get(each) ?? zero))}, used: ${list((each) => used[each] ?? "0")}, limited: ${list((each) => hard[each] ?? "0")}`,
     );
   }
 
   async #withLock<T>(namespace: string, work: () => Promise<T>): Promise<T> {
-    const mine = (this.#locks.get(namespace) ?? Promise.resolve()).then(work);
-    const over = mine.then(
+    const result = (this.#locks.get(namespace) ?? Promise.resolve()).then(work);
+    const settled = result.then(
       () => undefined,
       () => undefined,
     );
-    this.#locks.set(namespace, over);
+    this.#locks.set(namespace, settled);
     try {
-      return await mine;
+      return await result;
     } finally {
-      if (this.#locks.get(namespace) === over) this.#locks.delete(namespace);
+      if (this.#locks.get(namespace) === settled) this.#locks.delete(namespace);
     }
   }
 }
@@ -165,13 +166,13 @@ function forbiddenFor(kind: AnyKind, put: ApiObject) {
 }
 
 /** Throws Forbidden if a new pod does not specify a request or limit that the quota constrains. */
-function checkSaid(kind: AnyKind, { metadata, spec = {}, status }: ResourceQuota, put: ApiObject): void {
+function checkRequiredResources(kind: AnyKind, { metadata, spec = {}, status }: ResourceQuota, put: ApiObject): void {
   if (kind.plural !== "pods" || kind.group !== "" || !isInScope(spec, kind, put)) return;
-  const unsaid = missingQuotaResources(
+  const missing = missingQuotaResources(
     Object.keys(status?.hard ?? {}),
     checkMessage(Pod, put).object.spec ?? { containers: [] },
   );
-  if (unsaid !== undefined) throw forbiddenFor(kind, put)(`failed quota: ${metadata?.name ?? ""}: ${unsaid}`);
+  if (missing !== undefined) throw forbiddenFor(kind, put)(`failed quota: ${metadata?.name ?? ""}: ${missing}`);
 }
 
 function isCounted({ group, plural }: AnyKind, { put, old }: Pick<Charge, "put" | "old">): boolean {

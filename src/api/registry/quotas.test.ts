@@ -23,7 +23,7 @@ const pod = (name: string, requests?: object, spec: object = {}): Fields => ({
 });
 
 describe("a quota", () => {
-  test("is charged by what is created, and gets it back when that goes", async () => {
+  test("is charged on creation and released on deletion", async () => {
     const cluster = await withQuota({ pods: "2", "requests.memory": "1Gi", "count/configmaps": "5" });
     await cluster.create("pods", pod("a", { memory: "300Mi" }));
     await cluster.create("pods", pod("b", { memory: "100Mi" }));
@@ -33,7 +33,7 @@ describe("a quota", () => {
     expect(await used(cluster)).toEqual({ pods: "1", "requests.memory": "100Mi", "count/configmaps": "1" });
   });
 
-  test("refuses what is too much, in Kubernetes' words", async () => {
+  test("rejects excess usage with Kubernetes' message", async () => {
     const cluster = await withQuota({ pods: "1", "requests.cpu": "500m" });
     const requests = { cpu: "1" };
     expect((await rejectionOf(cluster.create("pods", pod("a", requests)))).message).toBe(
@@ -47,7 +47,7 @@ describe("a quota", () => {
     expect(await used(cluster)).toEqual({ pods: "0", "requests.cpu": "0" });
   });
 
-  test("on what pods ask for refuses those that ask for nothing, and leaves others alone", async () => {
+  test("on requests or limits rejects pods that omit them, and ignores objects outside its scope", async () => {
     for (const limited of ["cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"]) {
       const cluster = await withQuota({ [limited]: "1" });
       expect((await rejectionOf(cluster.create("pods", pod("p")))).message).toBe(
@@ -61,7 +61,7 @@ describe("a quota", () => {
     await elsewhere.create("pods", pod("p"));
   });
 
-  test("whose status is not known for all that it limits refuses", async () => {
+  test("rejects writes while the usage of a limited resource is unknown", async () => {
     const cluster = await withQuota({ pods: "1" });
     const quota = await cluster.get("resourcequotas", "q");
     const status = { hard: { pods: "1" }, used: {} };
@@ -71,7 +71,7 @@ describe("a quota", () => {
     );
   });
 
-  test("takes no part in what its scopes leave out", async () => {
+  test("ignores objects outside its scopes", async () => {
     const cluster = await withQuota({ pods: "1" }, { scopes: ["BestEffort"] });
     await cluster.create("pods", pod("a", { cpu: "1" }));
     await cluster.create("pods", pod("b"));
@@ -79,16 +79,16 @@ describe("a quota", () => {
     await rejectionOf(cluster.create("pods", pod("c")));
   });
 
-  test("gets a pod back when that has ended, and once only", async () => {
+  test("releases a pod exactly once when the pod terminates", async () => {
     const cluster = await withQuota({ pods: "1", "count/pods": "9" });
-    const made = await cluster.create("pods", pod("a"));
-    await cluster.update("pods", "a", { ...made, status: { phase: "Succeeded" } }, { subresource: "status" });
+    const created = await cluster.create("pods", pod("a"));
+    await cluster.update("pods", "a", { ...created, status: { phase: "Succeeded" } }, { subresource: "status" });
     expect(await used(cluster)).toEqual({ pods: "0", "count/pods": "1" });
     await cluster.delete("pods", "a");
     expect(await used(cluster)).toEqual({ pods: "0", "count/pods": "0" });
   });
 
-  test("counts the devices that a claim may be given at most, by class", async () => {
+  test("counts the maximum number of devices that a claim can be allocated, by class", async () => {
     const devices = (name: string) => `${name}.deviceclass.resource.k8s.io/devices`;
     const cluster = await withQuota({ [devices("gpu")]: "40", [devices("disk")]: "9" });
     const claim = (name: string, ...requests: object[]) =>
@@ -106,7 +106,7 @@ describe("a quota", () => {
     expect((await rejectionOf(claim("c", all))).message).toContain(`requested: ${devices("gpu")}=32`);
   });
 
-  test("limits what an update asks for", async () => {
+  test("limits the additional usage of an update", async () => {
     const cluster = await withQuota({ "services.nodeports": "1" });
     const service = (type: string, ...ports: number[]) => ({
       metadata: { name: "s" },
@@ -119,7 +119,7 @@ describe("a quota", () => {
     expect(await used(cluster)).toEqual({ "services.nodeports": "1" });
   });
 
-  test("is charged by what a pod is resized to", async () => {
+  test("is charged when a pod is resized", async () => {
     const cluster = await withQuota({ "requests.memory": "1Gi" });
     await cluster.create("pods", pod("a", { memory: "300Mi" }));
     const resize = (memory: string) =>
@@ -134,7 +134,7 @@ describe("a quota", () => {
     expect(await used(cluster)).toEqual({ "requests.memory": "500Mi" });
   });
 
-  test("that is not counted yet is written with each object, so that a count under way starts again", async () => {
+  test("that is not counted yet is written with each object, so that a count in progress restarts", async () => {
     const cluster = await TestCluster.started();
     const quota = await cluster.create("resourcequotas", { metadata: { name: "q" }, spec: { hard: { pods: "1" } } });
     await cluster.create("pods", pod("a"));
@@ -143,7 +143,7 @@ describe("a quota", () => {
     expect((await rejectionOf(stale)).reason).toBe("Conflict");
   });
 
-  test("that another server made just now counts", async () => {
+  test("that another server has just created is enforced", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", { metadata: { name: "first" } });
     const other = new TestCluster({ store: cluster.store });

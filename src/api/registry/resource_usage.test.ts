@@ -5,32 +5,32 @@ import { KindRegistry } from "../../kinds/registry.ts";
 import type { KubeletLink } from "../kubelet_link.ts";
 import { admin, rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 
-const looked = { atMs: Date.parse("2026-01-02T03:04:00Z"), windowMs: 15_250 };
+const sample = { atMs: Date.parse("2026-01-02T03:04:00Z"), windowMs: 15_250 };
 const report = (name: string): UsageReport => ({
-  node: { ...looked, cpuNanoCores: 250_000_000, memoryBytes: 1 << 30 },
+  node: { ...sample, cpuNanoCores: 250_000_000, memoryBytes: 1 << 30 },
   pods: [
     {
       namespace: "default",
       name,
-      ...looked,
+      ...sample,
       containers: [{ name: "nginx", cpuNanoCores: 1_234_567, memoryBytes: 5 << 20 }],
     },
   ],
 });
 
-const kubeletThat = (report: UsageReport | undefined): KubeletLink => {
-  const refuse = () => Promise.reject(new Error("nobody asks for this here"));
+const fakeKubelet = (report: UsageReport | undefined): KubeletLink => {
+  const unexpected = () => Promise.reject(new Error("unexpected call"));
   const serve = async () => {
     if (report === undefined) throw new Error("no route to host");
     return Response.json(report);
   };
-  return { logs: refuse, exec: refuse, attach: refuse, portForward: refuse, serve };
+  return { logs: unexpected, exec: unexpected, attach: unexpected, portForward: unexpected, serve };
 };
 
 /** Creates two nodes with one pod each. The returned `read` function queries metrics.k8s.io. */
 async function clusterWith(far: UsageReport | undefined) {
   const kinds = new KindRegistry([...allKinds, ...fallbackKinds]);
-  const kubelets = (nodeName: string) => kubeletThat(nodeName === "near" ? report("web-near") : far);
+  const kubelets = (nodeName: string) => fakeKubelet(nodeName === "near" ? report("web-near") : far);
   const cluster = await TestCluster.started({ kinds, kubelets });
   for (const name of ["near", "far"]) {
     const metadata = { labels: { place: name } };
@@ -51,7 +51,7 @@ async function clusterWith(far: UsageReport | undefined) {
 
 const namesOf = (list: unknown) => Object(list).items.map((item: unknown) => valueAt(item, "metadata.name"));
 
-test("pods and nodes of all servers have their use, in the form of metrics-server", async () => {
+test("serves metrics for the pods and nodes of all servers, in metrics-server's format", async () => {
   const { read } = await clusterWith(report("web-far"));
   expect(await read("pods", {}, "web-far")).toEqual({
     kind: "PodMetrics",
@@ -73,7 +73,7 @@ test("pods and nodes of all servers have their use, in the form of metrics-serve
   expect(namesOf(await read("nodes", { fieldSelector: "metadata.name=far" }))).toEqual(["far"]);
 });
 
-test("a node that does not answer takes nothing from the others", async () => {
+test("an unresponsive node does not affect the metrics of other nodes", async () => {
   const { read } = await clusterWith(undefined);
   expect(namesOf(await read("nodes"))).toEqual(["near"]);
   const unknown = await rejectionOf(read("pods", {}, "web-far"));
@@ -81,7 +81,7 @@ test("a node that does not answer takes nothing from the others", async () => {
   expect((await rejectionOf(read("pods", {}, "nobody"))).message).toBe('pods "nobody" not found');
 });
 
-test("while another server has the group only those in this process are answered by this one", async () => {
+test("if an aggregated server replaces the group, the built-in metrics remain available only to in-process clients", async () => {
   const { kinds, read } = await clusterWith(report("web-far"));
   expect(kinds.byResource("metrics.k8s.io", "v1beta1", "pods")).toBeDefined();
   kinds.setReplaced(new Set(["metrics.k8s.io/v1beta1"]));

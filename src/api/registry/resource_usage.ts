@@ -15,7 +15,7 @@ import { deepFreeze } from "./object.ts";
 import type { Registry, Subject } from "./registry.ts";
 import { getObject, listObjects } from "./verbs/read.ts";
 
-const answerLimitMs = 5000;
+const requestTimeoutMs = 5000;
 
 export function isResourceUsage({ group }: AnyKind): boolean {
   return group === "metrics.k8s.io";
@@ -25,17 +25,17 @@ export function isResourceUsage({ group }: AnyKind): boolean {
 export async function readResourceUsage(registry: Registry, subject: Subject, request: CoreRequest): Promise<object> {
   const { kind, namespace } = subject;
   const { name, query } = request;
-  const ofPods = kind.plural === podKind.plural;
-  const target = { ...subject, kind: ofPods ? podKind : nodeKind };
+  const isPods = kind.plural === podKind.plural;
+  const target = { ...subject, kind: isPods ? podKind : nodeKind };
   const { labelSelector = "", fieldSelector = "" } = query;
-  const looked =
+  const objects =
     name === undefined
       ? (await listObjects(registry, target, { labelSelector, fieldSelector })).items
       : [await getObject(registry, target, name, {})];
   // Safe: the store holds objects of the requested kind.
-  const found = ofPods
-    ? await podUsage(registry, looked as readonly Observed<Pod>[])
-    : await nodeUsage(registry, looked as readonly Observed<Node>[]);
+  const found = isPods
+    ? await podUsage(registry, objects as readonly Observed<Pod>[])
+    : await nodeUsage(registry, objects as readonly Observed<Node>[]);
   const items = found.map((item) => ({ kind: kind.kind, apiVersion: kind.apiVersion, ...item }));
   if (name === undefined)
     return deepFreeze({ kind: listKindOf(kind), apiVersion: kind.apiVersion, metadata: {}, items });
@@ -54,7 +54,7 @@ async function podUsage(registry: Registry, pods: readonly Observed<Pod>[]): Pro
     const pod = used.get(`${metadata.namespace}/${metadata.name}`);
     if (pod === undefined) return [];
     const containers = pod.containers.map((container) => ({ name: container.name, usage: usageOf(container) }));
-    return [{ metadata: metadataOf(registry, metadata), ...lookedAt(pod), containers }];
+    return [{ metadata: metadataOf(registry, metadata), ...sampleWindow(pod), containers }];
   });
 }
 
@@ -64,15 +64,15 @@ async function nodeUsage(registry: Registry, nodes: readonly Observed<Node>[]): 
     const node = reports.get(metadata.name)?.node;
     return node === undefined
       ? []
-      : [{ metadata: metadataOf(registry, metadata), ...lookedAt(node), usage: usageOf(node) }];
+      : [{ metadata: metadataOf(registry, metadata), ...sampleWindow(node), usage: usageOf(node) }];
   });
 }
 
 /** Fetches the nodes' usage reports, keyed by node name. */
 async function reportsOf(registry: Registry, nodeNames: ReadonlySet<string>): Promise<Map<string, UsageReport>> {
   const { clock, kubelets, log } = registry;
-  const limit = abortAfter(clock, answerLimitMs);
-  const ask = async (nodeName: string) => {
+  const limit = abortAfter(clock, requestTimeoutMs);
+  const fetchReport = async (nodeName: string) => {
     try {
       const response = await kubelets(nodeName)?.serve("GET", usageReportPath, limit.signal);
       if (response?.ok) return [[nodeName, UsageReport.parse(await response.json())] as const];
@@ -82,7 +82,7 @@ async function reportsOf(registry: Registry, nodeNames: ReadonlySet<string>): Pr
     return [];
   };
   try {
-    return new Map((await Promise.all([...nodeNames].map(ask))).flat());
+    return new Map((await Promise.all([...nodeNames].map(fetchReport))).flat());
   } finally {
     limit.cancel();
   }
@@ -97,7 +97,7 @@ function metadataOf({ clock }: Registry, { name, namespace, labels }: Observed<P
   };
 }
 
-function lookedAt({ atMs, windowMs }: { readonly atMs: number; readonly windowMs: number }): object {
+function sampleWindow({ atMs, windowMs }: { readonly atMs: number; readonly windowMs: number }): object {
   return { timestamp: rfc3339(atMs), window: goDuration(windowMs) };
 }
 

@@ -21,7 +21,7 @@ test("a new cluster gets its namespaces and the Service kubernetes", async () =>
   });
 });
 
-test("a second start writes nothing, a new address is written", async () => {
+test("a restart writes nothing unless a server address has changed", async () => {
   const cluster = new TestCluster();
   await ensureSystemObjects(cluster.core, options);
   const { writes } = cluster.store;
@@ -31,7 +31,7 @@ test("a second start writes nothing, a new address is written", async () => {
   expect(valueAt(await cluster.get("endpointslices", "kubernetes"), "endpoints.0.addresses.0")).toBe("192.0.2.7");
 });
 
-test("the cluster's own PriorityClasses are there and stay", async () => {
+test("the system PriorityClasses exist and cannot be deleted", async () => {
   const cluster = new TestCluster();
   await ensureSystemObjects(cluster.core, options);
   expect(await cluster.get("priorityclasses", "system-node-critical")).toMatchObject({
@@ -45,7 +45,7 @@ test("the cluster's own PriorityClasses are there and stay", async () => {
   ]);
 });
 
-test("the ServiceCIDR says where addresses come from, and each address whose it is", async () => {
+test("the ServiceCIDR shows the Service range, and each IPAddress refers to its Service", async () => {
   const cluster = new TestCluster();
   await ensureSystemObjects(cluster.core, options);
   expect(await cluster.get("servicecidrs", "kubernetes")).toMatchObject({
@@ -57,7 +57,7 @@ test("the ServiceCIDR says where addresses come from, and each address whose it 
   });
 });
 
-test("an address that an older version gave out without an IPAddress gets one at the start", async () => {
+test("an address that an older version allocated gets its IPAddress at startup", async () => {
   const cluster = new TestCluster();
   await ensureSystemObjects(cluster.core, options);
   const key = new TextEncoder().encode("/registry/networking.k8s.io/ipaddresses/10.43.0.1");

@@ -35,8 +35,8 @@ async function versioned(options?: ConstructorParameters<typeof TestCluster>[0])
   return cluster;
 }
 
-describe("an event of two groups", () => {
-  test("is one object: written through one group, read through the other", async () => {
+describe("an Event served by two groups", () => {
+  test("can be written through one group and read through the other", async () => {
     const cluster = await versioned();
     const created = await cluster.create("events", reported, newer);
     expect(created).toMatchObject({ apiVersion: "events.k8s.io/v1", note: "hello" });
@@ -57,21 +57,21 @@ describe("an event of two groups", () => {
     expect(gone.message).toBe('events "web.1" not found');
   });
 
-  test("is seen by the watches of both, in their versions", async () => {
+  test("is delivered to watches of both groups, each in its own version", async () => {
     const cluster = await versioned();
     const watches = [core, newer].map((where) => cluster.watch("events", {}, where));
     const first = watches.map((watch) => watch.next());
     await cluster.create("events", reported, newer);
-    const [old, young] = await Promise.all(first);
+    const [old, recent] = await Promise.all(first);
     expect(old).toMatchObject({ type: "ADDED", object: { apiVersion: "v1", message: "hello" } });
-    expect(young).toMatchObject({ type: "ADDED", object: { apiVersion: "events.k8s.io/v1", note: "hello" } });
+    expect(recent).toMatchObject({ type: "ADDED", object: { apiVersion: "events.k8s.io/v1", note: "hello" } });
     const last = watches.map((watch) => watch.next());
     await cluster.delete("events", "web.1", undefined, core);
     for (const event of await Promise.all(last)) expect(event?.type).toBe("DELETED");
     for (const watch of watches) watch.abort();
   });
 
-  test("is held to the rules of the group that it is written through", async () => {
+  test("is validated by the rules of the group that it is written through", async () => {
     const cluster = await versioned();
     const plain = { metadata: { name: "old" }, involvedObject: { kind: "Pod", namespace: "default" } };
     await cluster.create("events", plain, core);
@@ -82,7 +82,7 @@ describe("an event of two groups", () => {
   });
 });
 
-describe("an autoscaler of two versions", () => {
+describe("an autoscaler served in two versions", () => {
   const at = (version: string) => ({
     resource: { group: "autoscaling", version, plural: "horizontalpodautoscalers" },
   });
@@ -98,7 +98,7 @@ describe("an autoscaler of two versions", () => {
     conditions: [{ type: "AbleToScale", status: "True", lastTransitionTime: "2026-11-23T21:00:00Z" }],
   };
 
-  test("loses no status by an update, and no metric by a status, that a client of v1 sends without the annotations", async () => {
+  test("keeps its status and metrics when a v1 client omits the round-trip annotations", async () => {
     const cluster = await versioned();
     const spec = { scaleTargetRef, maxReplicas: 5, metrics };
     const created = await cluster.create(plural, { metadata: { name: "web" }, spec }, at("v2"));
@@ -116,8 +116,8 @@ describe("an autoscaler of two versions", () => {
       { ...bare, spec: { scaleTargetRef, maxReplicas: 5 } },
       { ...at("v1"), subresource: "status" },
     );
-    const told = await cluster.get(plural, "web", at("v2"));
-    expect(told).toMatchObject({ spec: { metrics }, status: { currentReplicas: 2 } });
+    const stored = await cluster.get(plural, "web", at("v2"));
+    expect(stored).toMatchObject({ spec: { metrics }, status: { currentReplicas: 2 } });
 
     await cluster.update(plural, "web", { metadata: { name: "web" }, status, spec }, at("v2"));
     await cluster.update(
@@ -137,7 +137,7 @@ describe("an autoscaler of two versions", () => {
   });
 });
 
-test("who applied through one version is asked before another changes the same through the other", async () => {
+test("an apply through one version conflicts with the same field applied through another version", async () => {
   const cluster = await versioned();
   const plural = "horizontalpodautoscalers";
   const scaleTargetRef = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
@@ -188,8 +188,8 @@ function boats(storedVersion: string, convert: () => Promise<void>): KindRegistr
       return objects.map((object) => {
         const boat: Infer<typeof Boat> = structuredClone(object) as Infer<typeof Boat>;
         const paint = boat.colour ?? boat.hull;
-        const said = apiVersion === "example.com/v1" ? { colour: paint } : { hull: paint };
-        return { apiVersion, kind: "Boat", metadata: boat.metadata, ...said };
+        const fields = apiVersion === "example.com/v1" ? { colour: paint } : { hull: paint };
+        return { apiVersion, kind: "Boat", metadata: boat.metadata, ...fields };
       });
     },
   };
@@ -215,8 +215,8 @@ const at = (version: string) => ({
   namespace: undefined,
 });
 
-describe("a kind whose conversion takes time", () => {
-  test("shows each watch every change in its order, and no bookmark before them", async () => {
+describe("a kind with asynchronous conversion", () => {
+  test("delivers watch events in order, and no bookmark before them", async () => {
     const waiting: (() => void)[] = [];
     let slow = false;
     const kinds = boats("example.com/v2", () =>
@@ -242,7 +242,7 @@ describe("a kind whose conversion takes time", () => {
     }
     await all;
     cluster.clock.advance(61_000);
-    for (let turn = 0; turn < 100; turn++) {
+    for (let tick = 0; tick < 100; tick++) {
       waiting.pop()?.();
       await Promise.resolve();
     }
@@ -253,10 +253,10 @@ describe("a kind whose conversion takes time", () => {
     watch.abort();
   });
 
-  test("answers with the error of who converts, and asks anew the next time", async () => {
+  test("returns the converter's error, and retries the conversion on the next request", async () => {
     let fails = false;
-    const refuses = new StatusError(500, "InternalError", "conversion webhook failed");
-    const kinds = boats("example.com/v2", () => (fails ? Promise.reject(refuses) : Promise.resolve()));
+    const failure = new StatusError(500, "InternalError", "conversion webhook failed");
+    const kinds = boats("example.com/v2", () => (fails ? Promise.reject(failure) : Promise.resolve()));
     const cluster = await versioned({ kinds });
     await cluster.create("events", { metadata: { name: "a" }, colour: "red" }, at("v2"));
     fails = true;
@@ -265,7 +265,7 @@ describe("a kind whose conversion takes time", () => {
     expect(await cluster.get("events", "a", at("v1"))).toMatchObject({ apiVersion: "example.com/v1" });
   });
 
-  test("is written in the newly stored version by an update that changes nothing", async () => {
+  test("is rewritten in the new storage version by a no-op update", async () => {
     const before = await versioned({ kinds: boats("example.com/v1", () => Promise.resolve()) });
     await before.create("events", { metadata: { name: "a" }, colour: "red" }, at("v1"));
     const after = new Versioned({ store: before.store, kinds: boats("example.com/v2", () => Promise.resolve()) });

@@ -7,7 +7,7 @@ import type { HubEvent } from "./watch/hub.ts";
 export type MaybePromise<T> = T | Promise<T>;
 
 /** Cached conversions, by kind. A changed definition creates new kinds, which invalidates the cache. */
-const known = new WeakMap<AnyKind, WeakMap<StoredObject, MaybePromise<StoredObject>>>();
+const conversions = new WeakMap<AnyKind, WeakMap<StoredObject, MaybePromise<StoredObject>>>();
 
 /**
  * Converts stored objects to the version of `kind`. Each object is converted once, and the result is shared. If the
@@ -15,27 +15,27 @@ const known = new WeakMap<AnyKind, WeakMap<StoredObject, MaybePromise<StoredObje
  */
 export function converted(kind: AnyKind, objects: readonly StoredObject[]): MaybePromise<readonly StoredObject[]> {
   if (kind.versions === undefined) return objects;
-  const made = known.get(kind) ?? new WeakMap<StoredObject, MaybePromise<StoredObject>>();
-  known.set(kind, made);
-  const missing = objects.filter((object) => !made.has(object));
+  const cache = conversions.get(kind) ?? new WeakMap<StoredObject, MaybePromise<StoredObject>>();
+  conversions.set(kind, cache);
+  const missing = objects.filter((object) => !cache.has(object));
   if (missing.length > 0) {
     const results = kind.versions.convert(missing, kind.apiVersion);
     for (const [index, object] of missing.entries()) {
       if (!(results instanceof Promise)) {
-        made.set(object, adopted(results, index));
+        cache.set(object, adopted(results, index));
         continue;
       }
       const result = results.then((all) => adopted(all, index));
-      made.set(object, result);
+      cache.set(object, result);
       result.then(
-        (value) => made.set(object, value),
+        (value) => cache.set(object, value),
         // Current callers receive the error, and the next call retries.
-        () => made.delete(object),
+        () => cache.delete(object),
       );
     }
   }
   const found: StoredObject[] = [];
-  const all = objects.map((object) => made.get(object) ?? object);
+  const all = objects.map((object) => cache.get(object) ?? object);
   for (const object of all) {
     if (object instanceof Promise) return Promise.all(all);
     found.push(object);
@@ -123,7 +123,7 @@ export class ConvertedEvents {
     // The error is handled when this event reaches the head of the queue.
     later.catch(() => undefined);
     this.#waiting.push({ revision, event: later });
-    if (this.#waiting.length === 1) this.#passOn().catch((error: unknown) => this.#listener.failed(error));
+    if (this.#waiting.length === 1) this.#forward().catch((error: unknown) => this.#listener.failed(error));
   }
 
   /** The number of queued events. */
@@ -137,7 +137,7 @@ export class ConvertedEvents {
     return first === undefined ? delivered : Math.min(delivered, first.revision - 1);
   }
 
-  async #passOn(): Promise<void> {
+  async #forward(): Promise<void> {
     for (let first = this.#waiting[0]; first !== undefined; first = this.#waiting[0]) {
       this.#listener.event(await first.event);
       this.#waiting.shift();

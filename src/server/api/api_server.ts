@@ -126,7 +126,7 @@ export async function openApiServer(
     return new Client(requests.instrument(failover.transport(local, { name, group }, fieldManagerOf(name))));
   };
   const encryption = new KeyRing(
-    { credentials, cipher, callServers: rpc.callServers, reseal: () => core.reseal(), log },
+    { credentials, cipher, callServers: rpc.callServers, reencrypt: () => core.reencrypt(), log },
     encryptionKeys,
   );
   rpc.handlers.handle(adoptEncryptionKeys, (keys) => encryption.adopt(keys).then(() => ({})));

@@ -49,7 +49,7 @@ export interface KeyRingOptions {
   /** Calls all other servers, including those that are down. */
   readonly callServers: GroupCall;
   /** Re-encrypts every value that does not use the newest key. Resolves with the number of values rewritten. */
-  readonly reseal: () => Promise<number>;
+  readonly reencrypt: () => Promise<number>;
   readonly log: Log;
 }
 
@@ -88,7 +88,7 @@ export class KeyRing {
       const old = this.#keys;
       await this.#distribute([...old, added]);
       await this.#distribute([added, ...old]);
-      const rewritten = await this.#options.reseal();
+      const rewritten = await this.#options.reencrypt();
       await this.#distribute([added]);
       this.#options.log.info("the encryption key was rotated", { rewritten });
       return rewritten;

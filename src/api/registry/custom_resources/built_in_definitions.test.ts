@@ -11,13 +11,13 @@ async function started(): Promise<TestCluster> {
   return cluster;
 }
 
-test("Kinds of a built-in definition are there without one in the store, with its defaults, patterns and rules", async () => {
+test("a built-in definition is served without being stored, with its defaults, patterns and rules", async () => {
   const cluster = await started();
   const { items } = await cluster.get("customresourcedefinitions", "").catch(() => ({ items: [] }));
   expect(items).toEqual([]);
   const route = { metadata: { name: "web" }, spec: { rules: [{ backendRefs: [{ name: "web", port: 80 }] }] } };
-  const made = await cluster.create("httproutes", route);
-  expect(valueAt(made, "spec.rules")).toMatchObject([
+  const created = await cluster.create("httproutes", route);
+  expect(valueAt(created, "spec.rules")).toMatchObject([
     { matches: [{ path: { type: "PathPrefix", value: "/" } }], backendRefs: [{ kind: "Service", weight: 1 }] },
   ]);
   const bad = { metadata: { name: "bad" }, spec: { rules: [{ matches: [{ path: { type: "Exact", value: "x" } }] }] } };
@@ -25,7 +25,7 @@ test("Kinds of a built-in definition are there without one in the store, with it
   expect((await rejectionOf(cluster.create("gatewayclasses", classOf("x", "no path")))).code).toBe(422);
 });
 
-test("Who installs a definition of that name has its own, over the same objects, until it is deleted", async () => {
+test("a stored definition replaces the built-in definition of the same name and serves the existing objects", async () => {
   const cluster = await started();
   await cluster.create("gatewayclasses", classOf("mine", "example.com/x"));
   const published = (await loadGatewayDefinitions()).find(({ spec }) => spec.names.kind === "GatewayClass");

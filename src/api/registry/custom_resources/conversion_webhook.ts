@@ -35,10 +35,10 @@ export function conversionWebhook(
     const uid = uuid(random);
     const apiVersion = `apiextensions.k8s.io/${version}`;
     const review = { kind: "ConversionReview", apiVersion, request: { uid, desiredAPIVersion, objects } };
-    const answer = await client.post(config, review, timeoutSeconds);
-    const converted = convertedObjects(answer, version === "v1" ? { apiVersion, uid } : undefined);
+    const body = await client.post(config, review, timeoutSeconds);
+    const converted = convertedObjects(body, version === "v1" ? { apiVersion, uid } : undefined);
     if (converted.length !== objects.length)
-      throw new WrongAnswer(`returned ${converted.length} objects, expected ${objects.length}`);
+      throw new InvalidConversion(`returned ${converted.length} objects, expected ${objects.length}`);
     return objects.map((object, index) => checked(object, converted[index], desiredAPIVersion, index));
   };
   return async (objects, apiVersion) => {
@@ -49,7 +49,7 @@ export function conversionWebhook(
       } catch (error) {
         const { apiVersion: from = "", kind = "" } = batch[0] ?? {};
         const reason = error instanceof Error ? error.message : String(error);
-        const what = error instanceof WrongAnswer ? reason : `failed: ${reason}`;
+        const what = error instanceof InvalidConversion ? reason : `failed: ${reason}`;
         throw new StatusError(500, "", `conversion webhook for ${from}, Kind=${kind} ${what}`, {}, error);
       }
     return results;
@@ -57,8 +57,8 @@ export function conversionWebhook(
 }
 
 /** The webhook responded, but the converted objects are invalid. */
-class WrongAnswer extends Error {
-  override readonly name = "WrongAnswer";
+class InvalidConversion extends Error {
+  override readonly name = "InvalidConversion";
 }
 
 function* batches(objects: readonly Shared[]): Generator<readonly Shared[]> {
@@ -78,11 +78,8 @@ function* batches(objects: readonly Shared[]): Generator<readonly Shared[]> {
 }
 
 /** `expected` has the values that a v1 response must echo. */
-function convertedObjects(
-  answer: unknown,
-  expected: { readonly apiVersion: string; readonly uid: string } | undefined,
-) {
-  const review: Fields = isRecord(answer) ? answer : {};
+function convertedObjects(body: unknown, expected: { readonly apiVersion: string; readonly uid: string } | undefined) {
+  const review: Fields = isRecord(body) ? body : {};
   const { response } = review;
   if (expected !== undefined && (review.apiVersion !== expected.apiVersion || review.kind !== "ConversionReview"))
     throw new Error(
@@ -102,26 +99,28 @@ function convertedObjects(
 }
 
 function checked(before: Shared, after: unknown, apiVersion: string, index: number): Shared {
-  const refuse = (why: string) => new WrongAnswer(`returned invalid converted object at index ${index}: ${why}`);
-  if (!isRecord(after) || !isRecord(after.metadata)) throw refuse("it has no metadata");
+  const invalidObject = (why: string) =>
+    new InvalidConversion(`returned invalid converted object at index ${index}: ${why}`);
+  if (!isRecord(after) || !isRecord(after.metadata)) throw invalidObject("it has no metadata");
   if (after.apiVersion !== apiVersion)
-    throw refuse(`invalid groupVersion (expected ${apiVersion}, received ${String(after.apiVersion ?? "")})`);
+    throw invalidObject(`invalid groupVersion (expected ${apiVersion}, received ${String(after.apiVersion ?? "")})`);
   if (after.kind !== before.kind)
-    throw refuse(`invalid kind (expected ${before.kind}, received ${String(after.kind ?? "")})`);
+    throw invalidObject(`invalid kind (expected ${before.kind}, received ${String(after.kind ?? "")})`);
   const { metadata } = after;
   for (const field of ["name", "namespace", "uid"] as const) {
-    const [was, is] = [before.metadata?.[field] ?? "", metadata[field] ?? ""];
-    if (was !== is) throw refuse(`must have the same ${field === "uid" ? "UID" : field}: ${was} != ${String(is)}`);
+    const [expected, actual] = [before.metadata?.[field] ?? "", metadata[field] ?? ""];
+    if (expected !== actual)
+      throw invalidObject(`must have the same ${field === "uid" ? "UID" : field}: ${expected} != ${String(actual)}`);
   }
-  const own: Record<string, Record<string, string>> = {};
+  const labelsAndAnnotations: Record<string, Record<string, string>> = {};
   for (const field of ["labels", "annotations"] as const) {
     const values = metadata[field];
     if (values === undefined || values === null) continue;
     if (!isRecord(values) || Object.values(values).some((value) => typeof value !== "string"))
-      throw new WrongAnswer(`returned invalid metadata in object at index ${index}: ${field} must be strings`);
+      throw new InvalidConversion(`returned invalid metadata in object at index ${index}: ${field} must be strings`);
     // The type was checked above.
-    own[field] = values as Record<string, string>;
+    labelsAndAnnotations[field] = values as Record<string, string>;
   }
   const { labels: _labels, annotations: _annotations, ...kept } = before.metadata ?? {};
-  return { ...after, apiVersion, kind: before.kind, metadata: { ...kept, ...own } };
+  return { ...after, apiVersion, kind: before.kind, metadata: { ...kept, ...labelsAndAnnotations } };
 }

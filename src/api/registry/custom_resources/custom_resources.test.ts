@@ -47,7 +47,7 @@ async function withBoats(version?: Fields): Promise<TestCluster> {
 }
 
 describe("a custom resource", () => {
-  test("is served when its definition's names are accepted, and not before", async () => {
+  test("is served only after its definition's names are accepted", async () => {
     const cluster = await TestCluster.started();
     const list = {
       ...cluster.request("list", "pods"),
@@ -60,7 +60,7 @@ describe("a custom resource", () => {
     expect(object).toMatchObject({ kind: "BoatList", apiVersion: "example.com/v1", items: [] });
   });
 
-  test("is pruned and given defaults; nothing is filled in that nobody wrote", async () => {
+  test("is pruned and defaulted, and an absent spec stays absent", async () => {
     const cluster = await withBoats();
     const body = { metadata: { name: "ark" }, spec: { name: "Ark", sail: 1 }, status: { afloat: true } };
     const { object, warnings } = await cluster.send("create", "boats", {}, body);
@@ -74,7 +74,7 @@ describe("a custom resource", () => {
     expect(await cluster.create("boats", { metadata: { name: "raft" } })).not.toHaveProperty("spec");
   });
 
-  test("has its status written through its subresource only", async () => {
+  test("accepts status changes only through the status subresource", async () => {
     const cluster = await withBoats();
     await cluster.create("boats", { metadata: { name: "ark" }, spec: {} });
     const where = { subresource: "status" };
@@ -87,7 +87,7 @@ describe("a custom resource", () => {
     expect(again).toMatchObject({ spec: { oars: 4 }, status: { afloat: true }, metadata: { generation: 2 } });
   });
 
-  test("is applied by server-side apply, and takes no strategic merge patch", async () => {
+  test("supports server-side apply but not strategic merge patch", async () => {
     const cluster = await withBoats();
     const config = { apiVersion: "example.com/v1", kind: "Boat", metadata: { name: "ark" }, spec: { name: "Ark" } };
     const where = { query: { fieldManager: "me" } };
@@ -97,7 +97,7 @@ describe("a custom resource", () => {
     expect(await rejectionOf(strategic)).toMatchObject({ code: 415 });
   });
 
-  test("has lists that appliers own by their keys, where the schema says so", async () => {
+  test("tracks list ownership by key if the schema declares a map list", async () => {
     const port = {
       type: "object",
       properties: { name: { type: "string" }, port: { type: "integer" } },
@@ -130,7 +130,7 @@ describe("a custom resource", () => {
     );
   });
 
-  test("is seen by a watch", async () => {
+  test("can be watched", async () => {
     const cluster = await withBoats();
     const events = cluster.watch("boats");
     await cluster.create("boats", { metadata: { name: "ark" } });
@@ -140,13 +140,13 @@ describe("a custom resource", () => {
     events.abort();
   });
 
-  test("cannot be created of a definition that is on its way out, but read and deleted", async () => {
+  test("can be read and deleted, but not created, while its definition is terminating", async () => {
     const cluster = await withBoats();
     await cluster.create("boats", { metadata: { name: "ark" } });
-    const going = await cluster.delete("customresourcedefinitions", "boats.example.com");
-    expect(going.metadata).toMatchObject({ finalizers: ["customresourcecleanup.apiextensions.k8s.io"] });
-    const refused = await rejectionOf(cluster.create("boats", { metadata: { name: "raft" } }));
-    expect(refused).toMatchObject({
+    const terminating = await cluster.delete("customresourcedefinitions", "boats.example.com");
+    expect(terminating.metadata).toMatchObject({ finalizers: ["customresourcecleanup.apiextensions.k8s.io"] });
+    const rejection = await rejectionOf(cluster.create("boats", { metadata: { name: "raft" } }));
+    expect(rejection).toMatchObject({
       code: 405,
       message: "create not allowed while custom resource definition is terminating",
     });
@@ -155,7 +155,7 @@ describe("a custom resource", () => {
   });
 });
 
-test("another server on the same store serves a definition that it was not told of", async () => {
+test("another server on the same store serves a definition that was not created through it", async () => {
   const cluster = await withBoats();
   const other = new TestCluster({ store: cluster.store });
   const list = { ...cluster.request("list", "boats") };

@@ -17,16 +17,16 @@ function definition(versions: Fields[], conversion?: Fields): Fields {
 
 async function clusterWith(body: Fields, httpClient?: HttpClient): Promise<TestCluster> {
   const cluster = await TestCluster.started(httpClient ? { httpClient } : {});
-  const made = await cluster.create("customresourcedefinitions", body);
+  const created = await cluster.create("customresourcedefinitions", body);
   const status = {
-    acceptedNames: valueAt(made, "spec.names"),
+    acceptedNames: valueAt(created, "spec.names"),
     conditions: [{ type: "NamesAccepted", status: "True" }],
-    storedVersions: valueAt(made, "status.storedVersions"),
+    storedVersions: valueAt(created, "status.storedVersions"),
   };
   await cluster.update(
     "customresourcedefinitions",
     "boats.example.com",
-    { ...made, status },
+    { ...created, status },
     { subresource: "status" },
   );
   await cluster.core.refreshKinds();
@@ -34,7 +34,12 @@ async function clusterWith(body: Fields, httpClient?: HttpClient): Promise<TestC
 }
 
 /** Gets or creates the boat "ark" in the given version. */
-async function through(cluster: TestCluster, version: string, verb: "get" | "create", body?: Fields): Promise<Fields> {
+async function callVersion(
+  cluster: TestCluster,
+  version: string,
+  verb: "get" | "create",
+  body?: Fields,
+): Promise<Fields> {
   const request = cluster.request(verb, "boats", verb === "get" ? { name: "ark" } : {}, body);
   const { object } = await cluster.core.call({ ...request, resource: { ...request.resource, version } });
   return object as Fields;
@@ -46,27 +51,30 @@ describe("a custom resource in two versions", () => {
     { name: "v2", served: true, storage: false, schema: schema({ name: text, sail: { ...text, default: "none" } }) },
   ];
 
-  test("is one object, pruned by the schema of the version that is asked for", async () => {
+  test("is one object, pruned by the schema of the requested version", async () => {
     const cluster = await clusterWith(definition(versions));
-    const made = await through(cluster, "v1", "create", { metadata: { name: "ark" }, spec: { name: "Ark", oars: 4 } });
-    const other = await through(cluster, "v2", "get");
-    expect(other).toMatchObject({ apiVersion: "example.com/v2", metadata: made.metadata, spec: { name: "Ark" } });
+    const created = await callVersion(cluster, "v1", "create", {
+      metadata: { name: "ark" },
+      spec: { name: "Ark", oars: 4 },
+    });
+    const other = await callVersion(cluster, "v2", "get");
+    expect(other).toMatchObject({ apiVersion: "example.com/v2", metadata: created.metadata, spec: { name: "Ark" } });
     expect(other.spec).not.toHaveProperty("oars");
   });
 
-  test("is given the defaults that its stored version has gained since", async () => {
+  test("gets defaults that were added to the storage version after it was written", async () => {
     const [v1, v2] = versions;
     const cluster = await clusterWith(definition([{ ...v1, schema: schema({ name: text }) }, v2 ?? {}]));
-    await through(cluster, "v1", "create", { metadata: { name: "ark" }, spec: { name: "Ark" } });
-    expect((await through(cluster, "v1", "get")).spec).toEqual({ name: "Ark" });
+    await callVersion(cluster, "v1", "create", { metadata: { name: "ark" }, spec: { name: "Ark" } });
+    expect((await callVersion(cluster, "v1", "get")).spec).toEqual({ name: "Ark" });
     const merge = "application/merge-patch+json";
     await cluster.patch("customresourcedefinitions", "boats.example.com", merge, { spec: { versions } });
     await cluster.core.refreshKinds();
-    expect((await through(cluster, "v1", "get")).spec).toEqual({ name: "Ark", oars: 2 });
+    expect((await callVersion(cluster, "v1", "get")).spec).toEqual({ name: "Ark", oars: 2 });
   });
 });
 
-test("a watch ends when the definition changes, after what it has still to say, and not before", async () => {
+test("a watch delivers its queued events and ends when the definition's spec changes, but not its conditions", async () => {
   const versions = (properties: Fields) => [{ name: "v1", served: true, storage: true, schema: schema(properties) }];
   const cluster = await clusterWith(definition(versions({ name: text })));
   const merge = "application/merge-patch+json";
@@ -104,7 +112,7 @@ describe("a conversion webhook", () => {
   };
 
   /** A webhook that joins and splits addresses. `corrupt` modifies its response. */
-  function webhook(spoil: (response: Fields) => Fields = (response) => response) {
+  function webhook(corrupt: (response: Fields) => Fields = (response) => response) {
     const seen: Fields[] = [];
     const fetch: HttpClient["fetch"] = async (_, init) => {
       const review = JSON.parse(String(init?.body));
@@ -116,31 +124,31 @@ describe("a conversion webhook", () => {
         const spec = apiVersion === "example.com/v2" ? { address: `${host}:${port}` } : { host: toHost, port: toPort };
         return { ...object, apiVersion, spec };
       });
-      const response = spoil({ uid, result: { status: "Success" }, convertedObjects });
+      const response = corrupt({ uid, result: { status: "Success" }, convertedObjects });
       return Response.json({ apiVersion: "apiextensions.k8s.io/v1", kind: "ConversionReview", response });
     };
     return { seen, httpClient: { fetch } };
   }
 
-  test("converts there and back, once for each revision", async () => {
+  test("converts in both directions, once per revision", async () => {
     const { seen, httpClient } = webhook();
     const cluster = await clusterWith(definition(versions, conversion), httpClient);
     const body = { metadata: { name: "ark" }, spec: { address: "example.com:80" } };
-    expect(await through(cluster, "v2", "create", body)).toMatchObject({
+    expect(await callVersion(cluster, "v2", "create", body)).toMatchObject({
       apiVersion: "example.com/v2",
       spec: body.spec,
     });
-    expect((await through(cluster, "v1", "get")).spec).toEqual({ host: "example.com", port: "80" });
+    expect((await callVersion(cluster, "v1", "get")).spec).toEqual({ host: "example.com", port: "80" });
     const calls = seen.length;
-    await through(cluster, "v2", "get");
-    await through(cluster, "v2", "get");
+    await callVersion(cluster, "v2", "get");
+    await callVersion(cluster, "v2", "get");
     expect(seen.length).toBe(calls);
   });
 
   const wrong: [string, (response: Fields) => Fields, string][] = [
     ["another uid", (response) => ({ ...response, uid: "x" }), "failed: expected response.uid="],
     [
-      "a refusal",
+      "a failure",
       (response) => ({ ...response, result: { status: "Failure", message: "no idea" } }),
       "conversion webhook for example.com/v2, Kind=Boat failed: no idea",
     ],
@@ -154,10 +162,10 @@ describe("a conversion webhook", () => {
       "must have the same name: ark != x",
     ],
   ];
-  for (const [what, spoil, message] of wrong)
-    test(`is not believed when it answers with ${what}`, async () => {
-      const cluster = await clusterWith(definition(versions, conversion), webhook(spoil).httpClient);
-      const created = through(cluster, "v2", "create", { metadata: { name: "ark" }, spec: { address: "a:1" } });
+  for (const [what, corrupt, message] of wrong)
+    test(`fails the request if it responds with ${what}`, async () => {
+      const cluster = await clusterWith(definition(versions, conversion), webhook(corrupt).httpClient);
+      const created = callVersion(cluster, "v2", "create", { metadata: { name: "ark" }, spec: { address: "a:1" } });
       const error = await rejectionOf(created);
       expect(error.code).toBe(500);
       expect(error.message).toContain(message);

@@ -115,17 +115,17 @@ export class Definitions {
       },
       ended: () => {
         this.#subscription = undefined;
-        this.#again();
+        this.#scheduleRetry();
       },
     });
   }
 
   #failed(error: unknown): void {
     this.#options.log.warn("cannot read the CustomResourceDefinitions", { error: describeError(error) });
-    this.#again();
+    this.#scheduleRetry();
   }
 
-  #again(): void {
+  #scheduleRetry(): void {
     if (this.#closed) return;
     this.#options.clock.schedule(retryMs, () => {
       if (!this.#closed) this.refresh().catch((error: unknown) => this.#failed(error));
@@ -142,11 +142,13 @@ export class Definitions {
       this.#engine = await loadSchemaCompiler();
     this.#builtIn ??= await this.#loadBuiltIn();
     const stored = [...this.#known.values()].flatMap((one) => {
-      one.kinds ??= this.#made(one.definition);
+      one.kinds ??= this.#createKinds(one.definition);
       return one.kinds;
     });
-    const standIns = [...this.#builtIn].flatMap(([key, kinds]) => (this.#known.get(key)?.kinds?.length ? [] : kinds));
-    const kinds = [...stored, ...standIns];
+    const builtInKinds = [...this.#builtIn].flatMap(([key, kinds]) =>
+      this.#known.get(key)?.kinds?.length ? [] : kinds,
+    );
+    const kinds = [...stored, ...builtInKinds];
     const before = this.#published;
     if (kinds.length === before.length && kinds.every((kind, index) => kind === before[index])) return;
     this.#published = kinds;
@@ -163,7 +165,7 @@ export class Definitions {
     );
   }
 
-  #made(definition: Observed<CustomResourceDefinition>): readonly AnyKind[] {
+  #createKinds(definition: Observed<CustomResourceDefinition>): readonly AnyKind[] {
     try {
       const converter = conversionWebhook(definition, this.#options.webhooks, this.#options.random);
       return customKinds(definition, { compiler: this.#engine, converter });

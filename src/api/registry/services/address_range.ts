@@ -24,9 +24,9 @@ export function serviceAddresses(cidr: string): NumberRange {
  * The upper part of a range, used for automatic allocation. The lower part is left for values that users choose, unless
  * the upper part is full. The lower part is 1/`divisor` of the range, at least 16 values and at most `max`.
  */
-export function dynamicBand(range: NumberRange, divisor: number, most: number): NumberRange {
+export function dynamicBand(range: NumberRange, divisor: number, max: number): NumberRange {
   const size = range.last - range.first + 1;
   if (size <= 16) return range;
-  const lower = Math.min(Math.max(16, Math.floor(size / divisor)), most);
+  const lower = Math.min(Math.max(16, Math.floor(size / divisor)), max);
   return lower >= size ? range : { first: range.first + lower, last: range.last };
 }

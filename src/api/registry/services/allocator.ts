@@ -22,7 +22,7 @@ const addressPrefix = collectionPrefix({ group: ipAddressKind.group, plural: ipA
 const portPrefix = "/claims/nodeports/";
 /** Version 1 of a node port claim contains the Service's namespace and name, to help with debugging. */
 const claimVersion = 1;
-const draws = 16;
+const randomAttempts = 16;
 
 /** The labels and spec of the IPAddress object for a Service's address. */
 export function addressOf(service: { readonly namespace: string; readonly name: string }) {
@@ -88,7 +88,7 @@ export class ServiceAllocator implements Claims {
   async plan(object: ApiObject | undefined, old: StoredObject | undefined): Promise<ClaimPlan> {
     const held = old === undefined ? new Set<string>() : claimsOf(specOf(old));
     const compare: Compare[] = [];
-    const wanted = object === undefined ? new Set<string>() : await this.#settle(object, held, old, compare);
+    const wanted = object === undefined ? new Set<string>() : await this.#allocate(object, held, old, compare);
     const also: Operation[] = [];
     const { namespace = "", name = "" } = object?.metadata ?? {};
     const portValue = new Uint8Array([claimVersion, ...keyBytes(`${namespace}/${name}`)]);
@@ -112,7 +112,7 @@ export class ServiceAllocator implements Claims {
   }
 
   /** Allocates unset values and validates requested values. Returns the claims that the Service needs. */
-  async #settle(
+  async #allocate(
     object: ApiObject,
     held: ReadonlySet<string>,
     old: StoredObject | undefined,
@@ -120,21 +120,21 @@ export class ServiceAllocator implements Claims {
   ): Promise<Set<string>> {
     const spec = specOf(object);
     const errors = unservedFamilies(spec, old && specOf(old));
-    if (errors.length === 0 && needsAddress(spec)) await this.#settleAddress(spec, held, errors, compare);
-    if (needsPorts(spec)) await this.#settlePorts(spec, held, errors);
+    if (errors.length === 0 && needsAddress(spec)) await this.#allocateAddress(spec, held, errors, compare);
+    if (needsPorts(spec)) await this.#allocatePorts(spec, held, errors);
     if (errors.length > 0) throw invalid({ group: "", kind: "Service" }, object.metadata.name ?? "", errors);
     object.spec = spec;
     return claimsOf(spec);
   }
 
-  async #settleAddress(
+  async #allocateAddress(
     spec: ServiceSpec,
     held: ReadonlySet<string>,
     errors: FieldError[],
     compare: Compare[],
   ): Promise<void> {
     if (!spec.clusterIP) {
-      spec.clusterIP = await this.#drawAddress(compare);
+      spec.clusterIP = await this.#pickAddress(compare);
       spec.clusterIPs = [spec.clusterIP];
       return;
     }
@@ -145,33 +145,33 @@ export class ServiceAllocator implements Claims {
       if (held.has(addressPrefix + address)) continue;
       const number = parseIpv4(address);
       const isIn = ({ first, last }: NumberRange) => number !== undefined && number >= first && number <= last;
-      const refuse = (detail: string) =>
+      const addError = (detail: string) =>
         errors.push(invalidValue("spec.clusterIPs", addresses, `failed to allocate IP ${address}: ${detail}`));
       if (!isIn(this.#addresses)) {
         const ranges = await additionalRanges(this.#store, this.#storage);
         const range = ranges.find((one) => isIn(one.addresses));
         if (range === undefined) {
           const valid = [this.#cidr, ...ranges.map(({ cidr }) => cidr)].join(", ");
-          refuse(`the provided IP (${address}) is not in the valid range. The range of valid IPs is ${valid}`);
+          addError(`the provided IP (${address}) is not in the valid range. The range of valid IPs is ${valid}`);
           continue;
         }
         compare.push(range.unchanged);
       }
-      if (await this.#isTaken(addressPrefix + address)) refuse("provided IP is already allocated");
+      if (await this.#isTaken(addressPrefix + address)) addError("provided IP is already allocated");
     }
   }
 
   /** Allocates from --service-cidr. Additional ServiceCIDRs are read only if that range is full. */
-  async #drawAddress(compare: Compare[]): Promise<string> {
+  async #pickAddress(compare: Compare[]): Promise<string> {
     const text = (number: number) => addressPrefix + formatIpv4(number);
-    const drawFrom = async (range: NumberRange) =>
-      (await this.#draw(addressPrefix, range, dynamicBand(range, 16, 256), new Set(), text))?.slice(
+    const pickFrom = async (range: NumberRange) =>
+      (await this.#pickFree(addressPrefix, range, dynamicBand(range, 16, 256), new Set(), text))?.slice(
         addressPrefix.length,
       );
-    const preferred = await drawFrom(this.#addresses);
+    const preferred = await pickFrom(this.#addresses);
     if (preferred !== undefined) return preferred;
     for (const { addresses, unchanged } of await additionalRanges(this.#store, this.#storage)) {
-      const address = await drawFrom(addresses);
+      const address = await pickFrom(addresses);
       if (address === undefined) continue;
       compare.push(unchanged);
       return address;
@@ -179,9 +179,9 @@ export class ServiceAllocator implements Claims {
     throw rangeIsFull("a serviceIP");
   }
 
-  async #settlePorts(spec: ServiceSpec, held: ReadonlySet<string>, errors: FieldError[]): Promise<void> {
+  async #allocatePorts(spec: ServiceSpec, held: ReadonlySet<string>, errors: FieldError[]): Promise<void> {
     const { first, last } = this.#ports;
-    const mine = new Set<string>();
+    const reserved = new Set<string>();
     const check = async (field: string, port: number) => {
       const claim = portPrefix + String(port);
       if (port < first || port > last)
@@ -192,9 +192,9 @@ export class ServiceAllocator implements Claims {
             `provided port is not in the valid range. The range of valid ports is ${first}-${last}`,
           ),
         );
-      else if (!held.has(claim) && !mine.has(claim) && (await this.#isTaken(claim)))
+      else if (!held.has(claim) && !reserved.has(claim) && (await this.#isTaken(claim)))
         errors.push(invalidValue(field, port, "provided port is already allocated"));
-      mine.add(claim);
+      reserved.add(claim);
     };
     for (const [at, { nodePort }] of (spec.ports ?? []).entries())
       if (nodePort) await check(`spec.ports[${at}].nodePort`, nodePort);
@@ -202,40 +202,40 @@ export class ServiceAllocator implements Claims {
     if (errors.length > 0) return;
     for (const port of spec.ports ?? []) {
       if (port.nodePort) continue;
-      port.nodePort = sameNumber(spec, port) ?? (await this.#drawPort(mine));
-      mine.add(portPrefix + String(port.nodePort));
+      port.nodePort = sharedNodePort(spec, port) ?? (await this.#pickPort(reserved));
+      reserved.add(portPrefix + String(port.nodePort));
     }
     if (spec.type === "LoadBalancer" && spec.externalTrafficPolicy === "Local")
-      spec.healthCheckNodePort ||= await this.#drawPort(mine);
+      spec.healthCheckNodePort ||= await this.#pickPort(reserved);
   }
 
-  async #drawPort(mine: ReadonlySet<string>): Promise<number> {
+  async #pickPort(reserved: ReadonlySet<string>): Promise<number> {
     const band = dynamicBand(this.#ports, 32, 128);
     const text = (number: number) => portPrefix + String(number);
-    const claim = await this.#draw(portPrefix, this.#ports, band, mine, text);
+    const claim = await this.#pickFree(portPrefix, this.#ports, band, reserved, text);
     if (claim === undefined) throw rangeIsFull("a nodePort");
     return Number(claim.slice(portPrefix.length));
   }
 
   /** Finds a free claim. Tries a few random values in `band`, then scans `band`, then scans the entire range. */
-  async #draw(
+  async #pickFree(
     prefix: string,
     range: NumberRange,
     band: NumberRange,
-    mine: ReadonlySet<string>,
+    reserved: ReadonlySet<string>,
     text: (number: number) => string,
   ): Promise<string | undefined> {
     const size = band.last - band.first + 1;
-    for (let draw = 0; draw < draws; draw++) {
+    for (let attempt = 0; attempt < randomAttempts; attempt++) {
       const claim = text(band.first + Math.floor(this.#random.fraction() * size));
-      if (!mine.has(claim) && !(await this.#isTaken(claim))) return claim;
+      if (!reserved.has(claim) && !(await this.#isTaken(claim))) return claim;
     }
     const { kvs } = await this.#store.range({ key: keyBytes(prefix), end: prefixEnd(prefix), keysOnly: true });
     const taken = new Set(kvs.map(({ key }) => keyText(key)));
     for (const { first, last } of [band, range])
       for (let number = first; number <= last; number++) {
         const claim = text(number);
-        if (!mine.has(claim) && !taken.has(claim)) return claim;
+        if (!reserved.has(claim) && !taken.has(claim)) return claim;
       }
     return undefined;
   }
@@ -264,7 +264,7 @@ function needsPorts(spec: Spec): boolean {
 }
 
 /** Service ports with the same number and different protocols, as DNS uses, share one node port. */
-function sameNumber(spec: Spec, wanted: DeepReadonly<ServicePort>): number | undefined {
+function sharedNodePort(spec: Spec, wanted: DeepReadonly<ServicePort>): number | undefined {
   return spec.ports?.find(
     ({ port, protocol, nodePort }) => nodePort && port === wanted.port && protocol !== wanted.protocol,
   )?.nodePort;

@@ -9,8 +9,8 @@ const service = (name: string, spec: object = {}) => ({
 });
 const merge = "application/merge-patch+json";
 
-describe("a cluster address", () => {
-  test("is chosen in the range, and stays with its Service", async () => {
+describe("a ClusterIP", () => {
+  test("is allocated from the range, and is preserved by updates", async () => {
     const cluster = await TestCluster.started();
     const created = await cluster.create("services", service("web"));
     const ip = String(valueAt(created, "spec.clusterIP"));
@@ -23,7 +23,7 @@ describe("a cluster address", () => {
     expect(valueAt(replaced, "spec.clusterIP")).toBe(ip);
   });
 
-  test("that somebody has is refused in Kubernetes' words, and free again after the delete", async () => {
+  test("that is in use is rejected with Kubernetes' message, and is freed when its Service is deleted", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("services", service("web", { clusterIP: "10.43.0.10" }));
     const error = await rejectionOf(cluster.create("services", service("shop", { clusterIP: "10.43.0.10" })));
@@ -35,18 +35,18 @@ describe("a cluster address", () => {
     await cluster.create("services", service("shop", { clusterIP: "10.43.0.10" }));
   });
 
-  test("of a family that the cluster does not have is refused, but for a headless Service of others' pods", async () => {
+  test("of an unsupported IP family is rejected, except for a headless Service without a selector", async () => {
     const cluster = await TestCluster.started();
-    const refused = async (spec: object) =>
+    const errorFor = async (spec: object) =>
       (await rejectionOf(cluster.create("services", service("six", spec)))).message;
     const none = 'Service "six" is invalid: spec.ipFamilies[0]: Invalid value: "IPv6": not configured on this cluster';
-    expect(await refused({ ipFamilies: ["IPv6"] })).toBe(none);
-    expect(await refused({ ipFamilies: ["IPv6"], clusterIP: "None" })).toBe(none);
-    expect(await refused({ ipFamilies: ["IPv6", "IPv4"], ipFamilyPolicy: "PreferDualStack" })).toBe(none);
-    expect(await refused({ ipFamilyPolicy: "RequireDualStack" })).toBe(
+    expect(await errorFor({ ipFamilies: ["IPv6"] })).toBe(none);
+    expect(await errorFor({ ipFamilies: ["IPv6"], clusterIP: "None" })).toBe(none);
+    expect(await errorFor({ ipFamilies: ["IPv6", "IPv4"], ipFamilyPolicy: "PreferDualStack" })).toBe(none);
+    expect(await errorFor({ ipFamilyPolicy: "RequireDualStack" })).toBe(
       'Service "six" is invalid: spec.ipFamilyPolicy: Invalid value: "RequireDualStack": this cluster is not configured for dual-stack services',
     );
-    expect(await refused({ clusterIP: "fd00::5" })).toBe(
+    expect(await errorFor({ clusterIP: "fd00::5" })).toBe(
       'Service "six" is invalid: spec.clusterIPs[0]: Invalid value: ["fd00::5"]: IPv6 is not configured on this cluster',
     );
     await cluster.create("services", service("one", { ipFamilyPolicy: "PreferDualStack" }));
@@ -71,7 +71,7 @@ describe("a cluster address", () => {
     expect(await watch.names(1)).toEqual(["DELETED 10.43.0.10"]);
   });
 
-  test("that an IPAddress object keeps for something else is given to no Service", async () => {
+  test("that is reserved by another IPAddress object is not allocated to a Service", async () => {
     const cluster = await TestCluster.started();
     const parentRef = { group: "gateway.networking.k8s.io", resource: "gateways", namespace: "default", name: "door" };
     await cluster.create("ipaddresses", { metadata: { name: "10.43.0.10" }, spec: { parentRef } });
@@ -80,7 +80,7 @@ describe("a cluster address", () => {
     await cluster.create("services", service("web", { clusterIP: "10.43.0.10" }));
   });
 
-  test("outside of the range is refused", async () => {
+  test("outside the range is rejected", async () => {
     const cluster = await TestCluster.started();
     const error = await rejectionOf(cluster.create("services", service("web", { clusterIP: "192.168.1.1" })));
     expect(error.message).toContain(
@@ -91,7 +91,7 @@ describe("a cluster address", () => {
     );
   });
 
-  test("is not given to headless and to ExternalName Services, and comes with a change of type", async () => {
+  test("is not allocated to headless or ExternalName Services, and follows a change of type", async () => {
     const cluster = await TestCluster.started();
     const headless = await cluster.create("services", service("web", { clusterIP: "None" }));
     expect(valueAt(headless, "spec.clusterIP")).toBe("None");
@@ -109,17 +109,17 @@ describe("a cluster address", () => {
     await cluster.create("services", service("heir", { clusterIP: ip }));
   });
 
-  test("goes to one of two that ask for it at once", async () => {
+  test("is allocated to only one of two concurrent requests", async () => {
     const cluster = await TestCluster.started();
-    const ask = (name: string) => cluster.create("services", service(name, { clusterIP: "10.43.0.10" }));
+    const create = (name: string) => cluster.create("services", service(name, { clusterIP: "10.43.0.10" }));
     cluster.store.beforeTxn = async () => {
-      await ask("quick");
+      await create("quick");
     };
-    expect((await rejectionOf(ask("slow"))).message).toContain("provided IP is already allocated");
+    expect((await rejectionOf(create("slow"))).message).toContain("provided IP is already allocated");
     expect(await cluster.list("services")).toHaveLength(1);
   });
 
-  test("is chosen anew when another took it meanwhile", async () => {
+  test("is picked again if another request takes it concurrently", async () => {
     const cluster = await TestCluster.started();
     cluster.store.beforeTxn = async (request) => {
       // A concurrent write takes the address that was picked.
@@ -132,7 +132,7 @@ describe("a cluster address", () => {
     expect(await cluster.list("services")).toHaveLength(1);
   });
 
-  test("runs out with a clear error, and not before the last one is given", async () => {
+  test("fails to allocate with a clear error, only after the last address is used", async () => {
     const cluster = await TestCluster.started({ serviceCidr: "10.43.0.0/29" });
     const given = new Set<unknown>();
     for (let at = 0; at < 6; at++)
@@ -142,7 +142,7 @@ describe("a cluster address", () => {
     expect(error.message).toBe("Internal error occurred: failed to allocate a serviceIP: range is full");
   });
 
-  test("is never given twice, although two servers hand out a small range at once", async () => {
+  test("is never allocated twice when two servers share a small range", async () => {
     const serviceCidr = "10.43.0.0/27";
     const one = await TestCluster.started({ serviceCidr });
     // Both servers use the same random numbers on purpose, so they pick the same addresses.
@@ -154,7 +154,7 @@ describe("a cluster address", () => {
     expect(new Set(addresses).size).toBe(30);
   });
 
-  test("is known to a server that starts later", async () => {
+  test("stays allocated for a server that starts later", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("services", service("web", { clusterIP: "10.43.0.10" }));
     const later = new TestCluster({ store: cluster.store });
@@ -163,7 +163,7 @@ describe("a cluster address", () => {
 });
 
 describe("a node port", () => {
-  test("is chosen, kept, given up and refused", async () => {
+  test("is allocated, rejected if it is in use or out of range, and released", async () => {
     const cluster = await TestCluster.started();
     const created = await cluster.create("services", service("web", { type: "NodePort" }));
     const nodePort = Number(valueAt(created, "spec.ports.0.nodePort"));
@@ -181,7 +181,7 @@ describe("a node port", () => {
     await cluster.create("services", taken);
   });
 
-  test("serves TCP and UDP of one port under one number", async () => {
+  test("is shared by TCP and UDP ports with the same number", async () => {
     const cluster = await TestCluster.started();
     const ports = [
       { name: "tcp", port: 53, protocol: "TCP" },
@@ -196,7 +196,7 @@ describe("a node port", () => {
 });
 
 describe("ranges", () => {
-  test("know their addresses", () => {
+  test("are computed from a CIDR", () => {
     const range = serviceAddresses("10.43.0.0/16");
     expect([formatIpv4(range.first), formatIpv4(range.last)]).toEqual(["10.43.0.1", "10.43.255.254"]);
     expect(formatIpv4(dynamicBand(range, 16, 256).first)).toBe("10.43.1.1");

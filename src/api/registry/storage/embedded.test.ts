@@ -19,7 +19,7 @@ const open = () =>
   });
 const system = { serviceCidr: "10.43.0.0/16", addresses: ["192.0.2.1"], port: 6443 };
 
-test("on the real store: writes, watches from history, claims, and all of it after a restart", async () => {
+test("writes, watches from history and claims work on the embedded store, also after a restart", async () => {
   let store = await open();
   let cluster = new TestCluster({ store });
   await ensureSystemObjects(cluster.core, system);
@@ -53,7 +53,7 @@ test("on the real store: writes, watches from history, claims, and all of it aft
   expect((await rejectionOf(cluster.get("configmaps", "a"))).code).toBe(503);
 });
 
-test("what the parts of a deposed leader write is void, and what they read is not", async () => {
+test("writes from a previous leader's term are rejected, and reads are allowed", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(5) });
   const random = new SeededRandom(6);
   const store = await openEmbeddedStore({ disk, clock, random, log: silentLog, directory: "/data" });

@@ -7,7 +7,7 @@ const prefix = "/registry/core/secrets/";
 const [one, two] = [derivedKey("one"), derivedKey("two")];
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-test("what one server seals another opens, under the same key of the store only, and no changed bit passes", () => {
+test("another server decrypts a value only under the same store key and only if no byte has changed", () => {
   const value = new ValueCipher(new CountingRandom(), [one], [prefix]).encrypt(`${prefix}a`, bytes("word"));
   const other = new ValueCipher(new CountingRandom(), [two, one], [prefix]);
   expect(other.decrypt(`${prefix}a`, value)).toEqual(bytes("word"));
@@ -24,7 +24,7 @@ test("what one server seals another opens, under the same key of the store only,
   );
 });
 
-test("Secrets that lie in the clear are sealed by reseal, and once only; other kinds stay as they are", async () => {
+test("reencrypt encrypts plaintext Secrets once, and leaves other kinds unchanged", async () => {
   const plain = await TestCluster.started();
   const { store } = plain;
   await plain.create("secrets", { metadata: { name: "old" }, stringData: { word: "sesame" } });
@@ -34,7 +34,7 @@ test("Secrets that lie in the clear are sealed by reseal, and once only; other k
   const versionOf = async (key: string) => (await store.range({ key: keyBytes(key) })).kvs[0]?.value[0];
   expect(await versionOf(`${prefix}default/old`)).toBe(1);
   expect(valueAt(await cluster.get("secrets", "old"), "data.word")).toBe(btoa("sesame"));
-  expect([await cluster.core.reseal(), await cluster.core.reseal()]).toEqual([1, 0]);
+  expect([await cluster.core.reencrypt(), await cluster.core.reencrypt()]).toEqual([1, 0]);
   expect(await versionOf(`${prefix}default/old`)).toBe(2);
   expect(await versionOf("/registry/core/configmaps/default/old")).toBe(1);
   const later = new TestCluster({ store, cipher });
@@ -50,5 +50,5 @@ test("an empty patch, as a StorageVersionMigration sends it, rewrites a Secret o
   cipher.setKeys([two, one]);
   const rewritten = await patch();
   expect(await patch()).toEqual(rewritten);
-  expect(await cluster.core.reseal()).toBe(0);
+  expect(await cluster.core.reencrypt()).toBe(0);
 });

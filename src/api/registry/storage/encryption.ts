@@ -22,7 +22,7 @@ const header = 1 + nameBytes;
  */
 const valuesPerKey = 2 ** 28;
 /** The maximum number of cached unwrapped data keys. Each server start that writes a value adds one. */
-const keptKeys = 1000;
+const maxCachedKeys = 1000;
 
 const wrapping = new TextEncoder().encode("wherry data key");
 
@@ -45,7 +45,7 @@ export class ValueCipher {
   /** The store key prefixes whose values are encrypted. */
   readonly prefixes: readonly string[];
   #keys: readonly ClusterKey[] = [];
-  #own: { readonly key: Uint8Array; readonly wrapped: Uint8Array } | undefined;
+  #dataKey: { readonly key: Uint8Array; readonly wrapped: Uint8Array } | undefined;
   #encrypted = 0;
   readonly #unwrapped = new Map<string, Uint8Array>();
 
@@ -62,7 +62,7 @@ export class ValueCipher {
         `Cannot encrypt: at least one key is required, and each key must be ${keyBytes} bytes long`,
       );
     this.#keys = keys.map((key) => ({ key, name: nameOf(key) }));
-    this.#own = undefined;
+    this.#dataKey = undefined;
     this.#unwrapped.clear();
   }
 
@@ -79,12 +79,12 @@ export class ValueCipher {
   encrypt(storeKey: string, plain: Uint8Array): Uint8Array {
     const [current] = this.#keys;
     if (!current) throw new EncryptionError("Cannot encrypt: there is no key");
-    if (!this.#own || ++this.#encrypted > valuesPerKey) {
+    if (!this.#dataKey || ++this.#encrypted > valuesPerKey) {
       const key = this.#random.bytes(keyBytes);
-      this.#own = { key, wrapped: this.#encrypt(current.key, key, wrapping) };
+      this.#dataKey = { key, wrapped: this.#encrypt(current.key, key, wrapping) };
       this.#encrypted = 0;
     }
-    const { key, wrapped } = this.#own;
+    const { key, wrapped } = this.#dataKey;
     const encrypted = this.#encrypt(key, plain, new TextEncoder().encode(storeKey));
     const value = new Uint8Array(header + wrappedBytes + encrypted.length);
     value[0] = encryptedValueVersion;
@@ -109,7 +109,7 @@ export class ValueCipher {
     let key = this.#unwrapped.get(id);
     if (!key) {
       key = decrypt(clusterKey.key, wrapped, wrapping);
-      if (this.#unwrapped.size >= keptKeys) this.#unwrapped.clear();
+      if (this.#unwrapped.size >= maxCachedKeys) this.#unwrapped.clear();
       this.#unwrapped.set(id, key);
     }
     return decrypt(key, value.subarray(header + wrappedBytes), new TextEncoder().encode(storeKey));

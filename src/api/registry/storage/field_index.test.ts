@@ -10,17 +10,17 @@ const event = (name: string, uid: string) => ({
   reason: "Started",
 });
 
-test("a search that looked at many objects makes an index; the next ones look at what matches, and miss no change", async () => {
+test("a large scan creates an index, which serves later lists and reflects every change", async () => {
   const cluster = await TestCluster.started();
   await cluster.create("events", event("e0", "u0"));
   const [first] = (await cluster.store.range({ key: keyBytes("/registry/core/events/default/e0") })).kvs;
   if (!first) throw new Error("the event is not there");
   const like = (at: number) => {
-    const made = draftOf(decodeStored("", first.value, 1));
-    made.metadata.name = `e${at}`;
-    made.involvedObject = event("", `u${at}`).involvedObject;
+    const draft = draftOf(decodeStored("", first.value, 1));
+    draft.metadata.name = `e${at}`;
+    draft.involvedObject = event("", `u${at}`).involvedObject;
     const key = keyBytes(`/registry/core/events/default/e${at}`);
-    return { type: "put", key, value: encodeStored(made) } as const;
+    return { type: "put", key, value: encodeStored(draft) } as const;
   };
   const others = Array.from({ length: 1000 }, (_, at) => like(at + 1));
   await cluster.store.txn({ compare: [], success: others, failure: [] });

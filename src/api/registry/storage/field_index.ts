@@ -13,14 +13,17 @@ const indexed: Readonly<Record<string, readonly string[]>> = {
   "events.": ["involvedObject.uid", "involvedObject.name"],
 };
 /** Below this number of objects, a scan is as fast as maintaining an index. */
-const worthwhile = 1000;
+const minIndexedObjects = 1000;
 
 /** An indexable field and the value that the selector requires. */
 export type IndexedTerm = { readonly field: string; readonly value: string };
 
-export function indexedTermOf(kind: AnyKind, demanded: (field: string) => string | undefined): IndexedTerm | undefined {
+export function indexedTermOf(
+  kind: AnyKind,
+  requiredValue: (field: string) => string | undefined,
+): IndexedTerm | undefined {
   for (const field of indexed[`${kind.plural}.${kind.group}`] ?? []) {
-    const value = demanded(field);
+    const value = requiredValue(field);
     if (value !== undefined) return { field, value };
   }
   return undefined;
@@ -52,10 +55,15 @@ export class FieldIndexes {
   }
 
   /** Called after a list without an index has scanned `scanned` objects. Creates the index if it is worthwhile. */
-  async searched(kind: AnyKind, { field }: IndexedTerm, looked: number): Promise<void> {
+  async searched(kind: AnyKind, { field }: IndexedTerm, scanned: number): Promise<void> {
     const prefix = collectionPrefix(kind);
     const getter = kind.selectableFields?.[field];
-    if (looked < worthwhile || getter === undefined || !isStoredVersion(kind) || this.#indexes.has(prefix + field))
+    if (
+      scanned < minIndexedObjects ||
+      getter === undefined ||
+      !isStoredVersion(kind) ||
+      this.#indexes.has(prefix + field)
+    )
       return;
     this.#hub.open(prefix);
     const { entries, revision } = await this.#storage.list(prefix);

@@ -4,7 +4,7 @@ import { createJsonBytes } from "./json_bytes.ts";
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-test("the bytes of a shared object are made once", async () => {
+test("a frozen object is serialized once", async () => {
   const cluster = await TestCluster.started();
   const object = await cluster.create("configmaps", { metadata: { name: "web" }, data: { a: "ü" } });
   const bytesOf = createJsonBytes();
@@ -13,7 +13,7 @@ test("the bytes of a shared object are made once", async () => {
   expect(bytesOf(object)).toBe(bytes);
 });
 
-test("what may still change is made each time", () => {
+test("a mutable object is serialized on every call", () => {
   const bytesOf = createJsonBytes();
   const object = { a: 1 };
   expect(text(bytesOf(object))).toBe('{"a":1}');
@@ -21,7 +21,7 @@ test("what may still change is made each time", () => {
   expect(text(bytesOf(object))).toBe('{"a":2}');
 });
 
-test("a list is put together from its items", async () => {
+test("a list is assembled from its items", async () => {
   const cluster = await TestCluster.started();
   const bytesOf = createJsonBytes();
   const list = async () => (await cluster.send("list", "configmaps")).object;

@@ -9,15 +9,15 @@ const encoder = new TextEncoder();
  * assembled from the bytes of its items.
  */
 export function createJsonBytes(): JsonBytes {
-  const made = new WeakMap<object, Uint8Array>();
+  const cache = new WeakMap<object, Uint8Array>();
   const bytesOf = (object: unknown): Uint8Array => {
     if (typeof object !== "object" || object === null) return encoder.encode(stringifyJson(object) ?? "null");
-    const present = made.get(object);
+    const present = cache.get(object);
     if (present) return present;
     if (isList(object)) return listBytes(object, bytesOf);
     const bytes = encoder.encode(stringifyJson(withKindFirst(object)));
     // Only immutable objects can be cached.
-    if (Object.isFrozen(object)) made.set(object, bytes);
+    if (Object.isFrozen(object)) cache.set(object, bytes);
     return bytes;
   };
   return bytesOf;

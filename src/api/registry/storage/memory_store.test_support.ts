@@ -41,22 +41,22 @@ export class MemoryStore implements Store {
   beforeTxn: ((request: TxnRequest) => Promise<void>) | undefined;
 
   async range(request: RangeRequest): Promise<RangeResponse> {
-    this.#alive();
+    this.#checkOpen();
     return this.#range(request);
   }
 
   async txn(request: TxnRequest): Promise<TxnResponse> {
-    this.#alive();
-    const rival = this.beforeTxn;
+    this.#checkOpen();
+    const hook = this.beforeTxn;
     this.beforeTxn = undefined;
-    await rival?.(request);
+    await hook?.(request);
     const succeeded = request.compare.every((compare) => this.#holds(compare));
     const events: WatchEvent[] = [];
     const results = (succeeded ? request.success : request.failure).map((operation) => this.#run(operation, events));
     if (events.length > 0) {
       this.revision++;
       this.writes++;
-      this.#tell(this.revision, events);
+      this.#notify(this.revision, events);
     }
     return { revision: this.revision, succeeded, results };
   }
@@ -73,8 +73,8 @@ export class MemoryStore implements Store {
       for (const [key, versions] of this.#versions)
         for (const [at, version] of versions.entries())
           if (version.revision === revision) events.push(eventOf(key, version, versions[at - 1]));
-      const mine = events.filter(({ kv }) => inside(text(kv.key), request));
-      if (mine.length > 0) listener.events(revision, mine);
+      const matching = events.filter(({ kv }) => inside(text(kv.key), request));
+      if (matching.length > 0) listener.events(revision, matching);
     }
     const watch = { request, listener };
     this.#watches.add(watch);
@@ -142,7 +142,7 @@ export class MemoryStore implements Store {
     this.#watches.clear();
   }
 
-  #alive(): void {
+  #checkOpen(): void {
     if (this.#closed) throw new StoreError("Unavailable", "closed");
   }
 
@@ -207,10 +207,10 @@ export class MemoryStore implements Store {
     versions.push(version);
   }
 
-  #tell(revision: number, events: readonly WatchEvent[]): void {
+  #notify(revision: number, events: readonly WatchEvent[]): void {
     for (const { request, listener } of [...this.#watches]) {
-      const mine = events.filter(({ kv }) => inside(text(kv.key), request));
-      if (mine.length > 0) listener.events(revision, mine);
+      const matching = events.filter(({ kv }) => inside(text(kv.key), request));
+      if (matching.length > 0) listener.events(revision, matching);
     }
   }
 }

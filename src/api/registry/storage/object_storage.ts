@@ -67,13 +67,13 @@ export type Outcome =
   | { readonly done: false; readonly present: Entry | undefined };
 
 /** The size of the decoded-object cache. It holds all objects of a small cluster and bounds memory in a large one. */
-const cachedObjects = 20_000;
+const maxCachedObjects = 20_000;
 /** To find its first key, a Map steps over all previously deleted keys. Evicting in batches amortizes that cost. */
-const evictedAtOnce = 200;
+const evictionBatchSize = 200;
 /** Objects per page. Decoding an uncached object takes 20 to 30 µs. */
 const pageObjects = 250;
 /** After decoding for this long, a list yields to the event loop and queues behind other long lists. */
-const turnMs = 5;
+const timeSliceMs = 5;
 
 /**
  * Reads and writes API objects in the store. Each revision of an object is decoded once and shared by all readers, for
@@ -164,7 +164,7 @@ export class ObjectStorage {
     unreadable?: (key: string, error: StoredValueError) => void,
   ): AsyncGenerator<readonly Entry[]> {
     // Caching a list that is larger than the cache would only evict objects that other requests need.
-    const shouldCache = kvs.length <= cachedObjects - evictedAtOnce;
+    const shouldCache = kvs.length <= maxCachedObjects - evictionBatchSize;
     const readable = (kv: KeyValue): Entry[] => {
       try {
         return [this.entryOf(kv, shouldCache)];
@@ -177,14 +177,14 @@ export class ObjectStorage {
     // Only decoding time counts, so a list of cached objects does not have to yield.
     let spentMs = 0;
     for (let at = 0; at < kvs.length; at += pageObjects) {
-      if (spentMs >= turnMs) {
+      if (spentMs >= timeSliceMs) {
         await this.#throttle.next("");
         spentMs = 0;
       }
-      const beganMs = this.#clock.monotonicMs();
+      const startMs = this.#clock.monotonicMs();
       const page = kvs.slice(at, at + pageObjects);
       const entries = unreadable ? page.flatMap(readable) : page.map((kv) => this.entryOf(kv, shouldCache));
-      spentMs += this.#clock.monotonicMs() - beganMs;
+      spentMs += this.#clock.monotonicMs() - startMs;
       yield entries;
     }
   }
@@ -236,7 +236,7 @@ export class ObjectStorage {
     const cached = this.#cache.get(name);
     if (cached?.modRevision === kv.modRevision) return cached;
     const key = keyOfName(name);
-    const object = decodeStored(key, this.#opened(key, kv.value), kv.modRevision);
+    const object = decodeStored(key, this.#decrypted(key, kv.value), kv.modRevision);
     const entry: Entry = { key, object, modRevision: kv.modRevision, size: kv.value.length };
     if (shouldCache) this.#addToCache(entry);
     return entry;
@@ -250,13 +250,13 @@ export class ObjectStorage {
   }
 
   /** Re-encrypts values that are in plain text or under an earlier key. Resolves to the number of rewritten values. */
-  async reseal(): Promise<number> {
+  async reencrypt(): Promise<number> {
     let changed = 0;
     for (const prefix of this.#cipher?.prefixes ?? []) {
       let from = keyBytes(prefix);
       for (let more = true; more; ) {
         const page = await this.store.range({ key: from, end: prefixEnd(prefix), limit: 100 });
-        for (const kv of page.kvs) if (await this.#resealOne(kv)) changed++;
+        for (const kv of page.kvs) if (await this.#reencryptValue(kv)) changed++;
         const last = page.kvs.at(-1);
         more = page.more && last !== undefined;
         if (last) from = Uint8Array.of(...last.key, 0);
@@ -266,10 +266,10 @@ export class ObjectStorage {
   }
 
   /** If the comparison fails, a concurrent write has already encrypted the value with the newest key. */
-  async #resealOne({ key, value, modRevision, lease }: KeyValue): Promise<boolean> {
+  async #reencryptValue({ key, value, modRevision, lease }: KeyValue): Promise<boolean> {
     const name = keyText(key);
     if (!this.#cipher || this.#cipher.isCurrent(value)) return false;
-    const encrypted = this.#cipher.encrypt(name, this.#opened(name, value));
+    const encrypted = this.#cipher.encrypt(name, this.#decrypted(name, value));
     const { succeeded } = await this.store.txn({
       compare: [{ key, target: "mod", result: "=", operand: modRevision }],
       success: [{ type: "put", key, value: encrypted, lease }],
@@ -283,7 +283,7 @@ export class ObjectStorage {
     return this.#cipher?.covers(key) ? this.#cipher.encrypt(key, value) : value;
   }
 
-  #opened(key: string, value: Uint8Array): Uint8Array {
+  #decrypted(key: string, value: Uint8Array): Uint8Array {
     if (value[0] !== encryptedValueVersion || !this.#cipher) return value;
     try {
       return this.#cipher.decrypt(key, value);
@@ -308,10 +308,10 @@ export class ObjectStorage {
     if (cached && cached.modRevision > entry.modRevision) return;
     this.#cache.delete(name);
     this.#cache.set(name, entry);
-    if (this.#cache.size <= cachedObjects) return;
+    if (this.#cache.size <= maxCachedObjects) return;
     for (const oldest of this.#cache.keys()) {
       this.#cache.delete(oldest);
-      if (this.#cache.size <= cachedObjects - evictedAtOnce) break;
+      if (this.#cache.size <= maxCachedObjects - evictionBatchSize) break;
     }
   }
 

@@ -33,7 +33,9 @@ function withConditions(
 ): ApiObject {
   const before = conditionsOf(old);
   const timed = conditions.map((condition) => {
-    const same = before.find(({ type, status: said }) => type === condition.type && said === condition.status);
+    const same = before.find(
+      ({ type, status: oldStatus }) => type === condition.type && oldStatus === condition.status,
+    );
     return {
       ...condition,
       lastUpdateTime: condition.lastUpdateTime ?? now,

@@ -2,16 +2,16 @@ import { beforeEach, describe, expect, test } from "bun:test";
 import type { Identity } from "../../core.ts";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
-const nowhere = { namespace: undefined };
+const clusterScope = { namespace: undefined };
 const merge = "application/merge-patch+json";
 const jane: Identity = { name: "jane", uid: "7", groups: ["clerks", "system:authenticated"], extra: { a: ["b"] } };
-const pem = (words: string) => btoa(`-----BEGIN ${words}-----\nMA==\n-----END ${words}-----\n`);
+const pem = (label: string) => btoa(`-----BEGIN ${label}-----\nMA==\n-----END ${label}-----\n`);
 
 describe("a certificate signing request", () => {
   let cluster: TestCluster;
   const patch = (subresource: string, body: object, identity?: Identity) =>
     cluster.patch("certificatesigningrequests", "web", merge, body, {
-      ...nowhere,
+      ...clusterScope,
       subresource,
       ...(identity ? { identity } : {}),
     });
@@ -24,14 +24,14 @@ describe("a certificate signing request", () => {
       resources: ["certificatesigningrequests", "certificatesigningrequests/*"],
     };
     const rules = [rule, { ...rule, resources: ["*/approval", "*/status"] }];
-    await cluster.create("clusterroles", { metadata: { name: "csr" }, rules }, nowhere);
+    await cluster.create("clusterroles", { metadata: { name: "csr" }, rules }, clusterScope);
     const roleRef = { kind: "ClusterRole", name: "csr" };
     const subjects = [{ kind: "User", name: "jane" }];
-    await cluster.create("clusterrolebindings", { metadata: { name: "csr" }, roleRef, subjects }, nowhere);
+    await cluster.create("clusterrolebindings", { metadata: { name: "csr" }, roleRef, subjects }, clusterScope);
     const spec = { request: pem("CERTIFICATE REQUEST"), signerName: "example.com/web", usages: ["server auth"] };
     const claimed = { ...spec, username: "root", groups: ["system:masters"] };
     const body = { metadata: { name: "web" }, spec: claimed, status: { certificate: pem("CERTIFICATE") } };
-    const created = await cluster.create("certificatesigningrequests", body, { ...nowhere, identity: jane });
+    const created = await cluster.create("certificatesigningrequests", body, { ...clusterScope, identity: jane });
     // The server replaces the user fields in the spec with the authenticated user.
     expect(created.spec).toEqual({
       ...spec,
@@ -43,7 +43,7 @@ describe("a certificate signing request", () => {
     expect(created.status).toEqual({});
   });
 
-  test("is approved at one place and signed at another, and neither takes back what was said", async () => {
+  test("is approved through /approval and signed through /status, and neither can be undone", async () => {
     const approved = { type: "Approved", status: "True", reason: "Test" };
     await patch("approval", { status: { certificate: pem("CERTIFICATE"), conditions: [approved] } });
     const certificate = pem("CERTIFICATE");
@@ -57,7 +57,7 @@ describe("a certificate signing request", () => {
     expect((await rejectionOf(patch("status", { status: { certificate: btoa("x") } }))).code).toBe(422);
   });
 
-  test("is approved and signed only by who may do that for its signer", async () => {
+  test("can be approved and signed only by users with permission for its signer", async () => {
     const approval = { status: { conditions: [{ type: "Approved", status: "True" }] } };
     expect((await rejectionOf(patch("approval", approval, jane))).message).toBe(
       'certificatesigningrequests.certificates.k8s.io "web" is forbidden: user not permitted to approve requests with signerName "example.com/web"',
@@ -67,14 +67,14 @@ describe("a certificate signing request", () => {
     ).toContain("not permitted to sign");
     const signers = { verbs: ["approve"], apiGroups: ["certificates.k8s.io"], resources: ["signers"] };
     const rules = [{ ...signers, resourceNames: ["example.com/*"] }];
-    await cluster.create("clusterroles", { metadata: { name: "sign" }, rules }, nowhere);
+    await cluster.create("clusterroles", { metadata: { name: "sign" }, rules }, clusterScope);
     const roleRef = { kind: "ClusterRole", name: "sign" };
     const subjects = [{ kind: "User", name: "jane" }];
-    await cluster.create("clusterrolebindings", { metadata: { name: "sign" }, roleRef, subjects }, nowhere);
+    await cluster.create("clusterrolebindings", { metadata: { name: "sign" }, roleRef, subjects }, clusterScope);
     expect(valueAt(await patch("approval", approval, jane), "status.conditions.0.type")).toBe("Approved");
   });
 
-  test("does not ask for the group that may do everything", async () => {
+  test("cannot request a client certificate for system:masters", async () => {
     // openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj "/O=system:masters/CN=eve"
     const lines = [
       "MIHiMIGJAgEAMCcxFzAVBgNVBAoMDnN5c3RlbTptYXN0ZXJzMQwwCgYDVQQDDANl",
@@ -91,7 +91,7 @@ describe("a certificate signing request", () => {
       cluster.create(
         "certificatesigningrequests",
         { metadata: { name: "eve" }, spec: { ...spec, signerName } },
-        nowhere,
+        clusterScope,
       );
     expect((await rejectionOf(create(spec.signerName))).message).toBe(
       'certificatesigningrequests.certificates.k8s.io "eve" is forbidden: use of kubernetes.io/kube-apiserver-client signer with system:masters group is not allowed',

@@ -5,26 +5,26 @@ const merge = "application/merge-patch+json";
 const ready = (status: string) => [{ type: "Ready", status }];
 
 /** Creates the running and ready pods "a" and "b", and a PodDisruptionBudget for both with an up-to-date status. */
-async function guarded(status: object = {}, spec: object = {}) {
+async function clusterWithBudget(status: object = {}, spec: object = {}) {
   const cluster = await TestCluster.started();
   for (const name of ["a", "b"]) {
     await cluster.create("pods", {
       metadata: { name, labels: { app: "web" } },
       spec: { nodeName: "n", containers: [{ name: "c", image: "c" }] },
     });
-    await says(cluster, name, { phase: "Running", conditions: ready("True") });
+    await setPodStatus(cluster, name, { phase: "Running", conditions: ready("True") });
   }
   await cluster.create("poddisruptionbudgets", {
     metadata: { name: "guard" },
     spec: { selector: { matchLabels: { app: "web" } }, minAvailable: 1, ...spec },
   });
-  await counts(cluster, status);
+  await setBudgetStatus(cluster, status);
   return cluster;
 }
-function says(cluster: TestCluster, name: string, status: object) {
+function setPodStatus(cluster: TestCluster, name: string, status: object) {
   return cluster.patch("pods", name, merge, { status }, { subresource: "status" });
 }
-function counts(cluster: TestCluster, status: object) {
+function setBudgetStatus(cluster: TestCluster, status: object) {
   const now = { observedGeneration: 1, disruptionsAllowed: 1, currentHealthy: 2, desiredHealthy: 1, expectedPods: 2 };
   const where = { subresource: "status" };
   return cluster.patch("poddisruptionbudgets", "guard", merge, { status: { ...now, ...status } }, where);
@@ -38,12 +38,12 @@ function evict(cluster: TestCluster, name: string, deleteOptions?: object, query
   };
   return cluster.send("create", "pods", { name, subresource: "eviction", query }, body);
 }
-const isLeaving = async (cluster: TestCluster, name: string) =>
+const isTerminating = async (cluster: TestCluster, name: string) =>
   valueAt(await cluster.get("pods", name), "metadata.deletionTimestamp") !== undefined;
 
 describe("an eviction", () => {
-  test("takes from the budget, and says on the pod who ends it", async () => {
-    const cluster = await guarded();
+  test("decrements the budget and sets the pod's DisruptionTarget condition", async () => {
+    const cluster = await clusterWithBudget();
     expect((await evict(cluster, "a")).code).toBe(201);
     const conditions = valueAt(await cluster.get("pods", "a"), "status.conditions");
     expect(conditions).toMatchObject([
@@ -55,14 +55,14 @@ describe("an eviction", () => {
         message: "Eviction API: evicting",
       },
     ]);
-    expect(await isLeaving(cluster, "a")).toBe(true);
+    expect(await isTerminating(cluster, "a")).toBe(true);
     expect(valueAt(await cluster.get("poddisruptionbudgets", "guard"), "status")).toMatchObject({
       disruptionsAllowed: 0,
       disruptedPods: { a: "2026-01-02T03:04:05Z" },
       conditions: [{ type: "DisruptionAllowed", status: "False", reason: "InsufficientPods" }],
     });
-    const refused = await rejectionOf(evict(cluster, "b"));
-    expect(refused.toStatus()).toEqual({
+    const rejection = await rejectionOf(evict(cluster, "b"));
+    expect(rejection.toStatus()).toEqual({
       kind: "Status",
       apiVersion: "v1",
       metadata: {},
@@ -79,98 +79,98 @@ describe("an eviction", () => {
       },
       code: 429,
     });
-    expect(await isLeaving(cluster, "b")).toBe(false);
+    expect(await isTerminating(cluster, "b")).toBe(false);
   });
 
-  test("of several pods at once passes for as many as the budget allows", async () => {
-    const cluster = await guarded();
-    const answers = await Promise.allSettled(["a", "b"].map((name) => evict(cluster, name)));
-    expect(answers.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);
+  test("of several pods concurrently succeeds only for as many pods as the budget allows", async () => {
+    const cluster = await clusterWithBudget();
+    const results = await Promise.allSettled(["a", "b"].map((name) => evict(cluster, name)));
+    expect(results.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);
   });
 
-  test("waits for the controller to count, and names a budget that cannot be counted", async () => {
-    const cluster = await guarded({ observedGeneration: 0 });
+  test("is rejected while the budget's status is stale or its sync has failed", async () => {
+    const cluster = await clusterWithBudget({ observedGeneration: 0 });
     expect((await rejectionOf(evict(cluster, "a"))).details).toEqual({
       causes: [
         { reason: "DisruptionBudget", message: "The disruption budget guard is still being processed by the server." },
       ],
       retryAfterSeconds: 10,
     });
-    const failed = { type: "DisruptionAllowed", status: "False", reason: "SyncFailed", message: "nobody knows" };
+    const failed = { type: "DisruptionAllowed", status: "False", reason: "SyncFailed", message: "unknown controller" };
     const conditions = [{ ...failed, lastTransitionTime: "2026-01-02T03:04:05Z" }];
-    await counts(cluster, { disruptionsAllowed: 0, conditions });
+    await setBudgetStatus(cluster, { disruptionsAllowed: 0, conditions });
     expect((await rejectionOf(evict(cluster, "a"))).details?.causes?.[0]?.message).toBe(
-      "The disruption budget guard does not allow evicting pods currently because it failed sync: nobody knows",
+      "The disruption budget guard does not allow evicting pods currently because it failed sync: unknown controller",
     );
   });
 
-  test("of a pod that serves nobody passes while enough others are healthy, or where the budget always allows it", async () => {
+  test("of an unready pod succeeds if enough pods are healthy or the policy is AlwaysAllow", async () => {
     const spent = { disruptionsAllowed: 0, currentHealthy: 1, desiredHealthy: 1 };
-    const enough = await guarded(spent);
-    await says(enough, "a", { conditions: ready("False") });
+    const enough = await clusterWithBudget(spent);
+    await setPodStatus(enough, "a", { conditions: ready("False") });
     await evict(enough, "a");
     expect(valueAt(await enough.get("poddisruptionbudgets", "guard"), "status.disruptedPods")).toBeUndefined();
 
     const few = { ...spent, desiredHealthy: 2 };
-    const strict = await guarded(few);
-    await says(strict, "a", { conditions: ready("False") });
+    const strict = await clusterWithBudget(few);
+    await setPodStatus(strict, "a", { conditions: ready("False") });
     expect((await rejectionOf(evict(strict, "a"))).code).toBe(429);
-    const lenient = await guarded(few, { unhealthyPodEvictionPolicy: "AlwaysAllow" });
-    await says(lenient, "a", { conditions: ready("False") });
+    const lenient = await clusterWithBudget(few, { unhealthyPodEvictionPolicy: "AlwaysAllow" });
+    await setPodStatus(lenient, "a", { conditions: ready("False") });
     await evict(lenient, "a");
     expect((await rejectionOf(evict(lenient, "b"))).code).toBe(429);
   });
 
-  test("of a pod that has ended or not begun asks no budget", async () => {
+  test("of a pending or terminated pod ignores the budget", async () => {
     for (const phase of ["Pending", "Succeeded", "Failed"]) {
-      const cluster = await guarded({ disruptionsAllowed: 0 });
-      await says(cluster, "a", { phase });
+      const cluster = await clusterWithBudget({ disruptionsAllowed: 0 });
+      await setPodStatus(cluster, "a", { phase });
       expect((await evict(cluster, "a")).code).toBe(201);
     }
   });
 
-  test("is refused where several budgets protect the pod", async () => {
-    const cluster = await guarded();
+  test("is rejected if several budgets select the pod", async () => {
+    const cluster = await clusterWithBudget();
     await cluster.create("poddisruptionbudgets", {
       metadata: { name: "all" },
       spec: { selector: {}, minAvailable: 0 },
     });
-    const refused = await rejectionOf(evict(cluster, "a"));
-    expect(refused.code).toBe(500);
-    expect(refused.message).toBe(
+    const rejection = await rejectionOf(evict(cluster, "a"));
+    expect(rejection.code).toBe(500);
+    expect(rejection.message).toBe(
       "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.",
     );
   });
 
-  test("that is tried only changes nothing", async () => {
-    const cluster = await guarded();
+  test("with dryRun changes nothing", async () => {
+    const cluster = await clusterWithBudget();
     const before = [await cluster.get("pods", "a"), await cluster.get("poddisruptionbudgets", "guard")];
     await evict(cluster, "a", { dryRun: ["All"] });
     await evict(cluster, "a", undefined, { dryRun: "All" });
     expect([await cluster.get("pods", "a"), await cluster.get("poddisruptionbudgets", "guard")]).toEqual(before);
-    await counts(cluster, { disruptionsAllowed: 0 });
+    await setBudgetStatus(cluster, { disruptionsAllowed: 0 });
     expect((await rejectionOf(evict(cluster, "a", { dryRun: ["All"] }))).code).toBe(429);
   });
 
-  test("of another pod than was meant takes nothing from the budget", async () => {
-    const cluster = await guarded();
+  test("with a failed precondition does not decrement the budget", async () => {
+    const cluster = await clusterWithBudget();
     for (const preconditions of [{ uid: "other" }, { resourceVersion: "1" }]) {
-      const refused = await rejectionOf(evict(cluster, "a", { preconditions }));
-      expect(refused.message).toStartWith('Operation cannot be fulfilled on Pod "a": the ');
+      const rejection = await rejectionOf(evict(cluster, "a", { preconditions }));
+      expect(rejection.message).toStartWith('Operation cannot be fulfilled on Pod "a": the ');
     }
     expect(valueAt(await cluster.get("poddisruptionbudgets", "guard"), "status.disruptionsAllowed")).toBe(1);
-    await says(cluster, "a", { phase: "Pending" });
+    await setPodStatus(cluster, "a", { phase: "Pending" });
     expect((await rejectionOf(evict(cluster, "a", { preconditions: { uid: "other" } }))).code).toBe(409);
     const { resourceVersion } = Object(valueAt(await cluster.get("pods", "a"), "metadata"));
     await evict(cluster, "a", { preconditions: { resourceVersion } });
   });
 
   test("must name the pod", async () => {
-    const cluster = await guarded();
-    const refused = await rejectionOf(
+    const cluster = await clusterWithBudget();
+    const rejection = await rejectionOf(
       cluster.send("create", "pods", { name: "a", subresource: "eviction" }, { metadata: { name: "b" } }),
     );
-    expect(refused.message).toBe("name in URL does not match name in Eviction object");
-    expect(refused.code).toBe(400);
+    expect(rejection.message).toBe("name in URL does not match name in Eviction object");
+    expect(rejection.code).toBe(400);
   });
 });

@@ -21,9 +21,9 @@ import { updateObject } from "../verbs/update.ts";
 
 const evictionKind = { group: "policy", version: "v1", kind: "Eviction" };
 /** The maximum number of attempts if the pod keeps changing between the check and the deletion. */
-const attempts = 20;
+const maxAttempts = 20;
 /** If this many evictions are unconfirmed, the disruption controller is assumed to be broken. */
-const mostDisrupted = 2000;
+const maxDisruptedPods = 2000;
 
 /**
  * Handles POST pods/NAME/eviction: a deletion that the pod's PodDisruptionBudget must allow. It guarantees:
@@ -46,15 +46,15 @@ export async function evictPod(registry: Registry, subject: Subject, request: Co
   await admitSubresource(registry, subject, { ...request, dryRun: removal.dryRun }, "CREATE", evictionKind, warnings);
   for (let attempt = 1; ; attempt++) {
     const pod = await getObject(registry, subject, name, {});
-    const spent = !goesUnasked(pod) && (await spendDisruption(registry, subject, pod, removal));
+    const spent = !ignoresBudgets(pod) && (await spendDisruption(registry, subject, pod, removal));
     // If the budget was not decremented, delete only this revision, because the pod could become ready.
     const { resourceVersion = spent ? undefined : pod.metadata.resourceVersion } = removal;
     try {
       await disrupt(registry, subject, name, { ...removal, resourceVersion });
       return { code: 201, object: success(undefined, 201), warnings };
     } catch (error) {
-      const again = isConflict(error) && !spent && removal.resourceVersion === undefined && attempt < attempts;
-      if (!again) throw error;
+      const shouldRetry = isConflict(error) && !spent && removal.resourceVersion === undefined && attempt < maxAttempts;
+      if (!shouldRetry) throw error;
       // Do not retry if the pod was replaced by another pod with the same name.
       checkPreconditions(await getObject(registry, subject, name, {}), removal);
     }
@@ -62,7 +62,7 @@ export async function evictPod(registry: Registry, subject: Subject, request: Co
 }
 
 /** Pending, terminating and terminated pods can be evicted regardless of budgets. */
-function goesUnasked(pod: StoredObject): boolean {
+function ignoresBudgets(pod: StoredObject): boolean {
   const { phase = "Pending" } = podOf(pod).status ?? {};
   return pod.metadata.deletionTimestamp !== undefined || ["Pending", "Succeeded", "Failed"].includes(phase);
 }
@@ -89,8 +89,8 @@ async function spendDisruption(
     );
   const ready = podOf(pod).status?.conditions?.find(({ type }) => type === "Ready")?.status === "True";
   const { spec, status } = budgetOf(object);
-  const isWhole = status.desiredHealthy > 0 && status.currentHealthy >= status.desiredHealthy;
-  if (!ready && (isWhole || spec.unhealthyPodEvictionPolicy === "AlwaysAllow")) return false;
+  const hasEnoughHealthy = status.desiredHealthy > 0 && status.currentHealthy >= status.desiredHealthy;
+  if (!ready && (hasEnoughHealthy || spec.unhealthyPodEvictionPolicy === "AlwaysAllow")) return false;
   await updateObject(registry, subject, {
     name: object.metadata.name,
     subresource: "status",
@@ -125,7 +125,7 @@ function checkAllowed(object: StoredObject): void {
   const { disruptionsAllowed, disruptedPods = {}, desiredHealthy, currentHealthy } = status;
   if (Number(status.observedGeneration ?? 0) < Number(generation))
     throw tooManyRequests(`The disruption budget ${name} is still being processed by the server.`, 10);
-  if (Object.keys(disruptedPods).length > mostDisrupted)
+  if (Object.keys(disruptedPods).length > maxDisruptedPods)
     throw new StatusError(
       403,
       "Forbidden",

@@ -22,8 +22,8 @@ export function scaleOf(access: ScaleAccess, object: StoredObject): StoredObject
 
 /** Converts an apply configuration for a Scale to one for the parent object, with the replicas and preconditions. */
 export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unknown): ApiObject {
-  const { apiVersion, kind: said, metadata, spec } = isRecord(body) ? body : {};
-  if (apiVersion !== "autoscaling/v1" || said !== "Scale")
+  const { apiVersion, kind: bodyKind, metadata, spec } = isRecord(body) ? body : {};
+  if (apiVersion !== "autoscaling/v1" || bodyKind !== "Scale")
     throw badRequest(
       `Incorrect version specified in apply patch. Specified patch version: ${String(apiVersion)}, expected: autoscaling/v1`,
     );

@@ -37,7 +37,7 @@ describe("a patch", () => {
     expect(valueAt(c, "metadata.generation")).toBe(3);
   });
 
-  test("is applied anew when another wrote meanwhile", async () => {
+  test("is retried after a concurrent write", async () => {
     const cluster = await withDeployment();
     cluster.store.beforeTxn = async () => {
       await cluster.patch("deployments", "web", merge, { metadata: { labels: { rival: "1" } } });
@@ -46,7 +46,7 @@ describe("a patch", () => {
     expect(valueAt(patched, "metadata.labels")).toEqual({ rival: "1", mine: "1" });
   });
 
-  test("that names a resourceVersion holds only for that one", async () => {
+  test("with a resourceVersion applies only to that version", async () => {
     const cluster = await withDeployment();
     const resourceVersion = valueAt(await cluster.get("deployments", "web"), "metadata.resourceVersion");
     const body = { metadata: { resourceVersion, labels: { a: "1" } } };
@@ -58,8 +58,8 @@ describe("a patch", () => {
     cluster.store.beforeTxn = async () => {
       await cluster.patch("deployments", "web", merge, { metadata: { labels: { rival: "1" } } });
     };
-    const outrun = { metadata: { resourceVersion: present, labels: { b: "1" } } };
-    expect((await rejectionOf(cluster.patch("deployments", "web", merge, outrun))).reason).toBe("Conflict");
+    const stale = { metadata: { resourceVersion: present, labels: { b: "1" } } };
+    expect((await rejectionOf(cluster.patch("deployments", "web", merge, stale))).reason).toBe("Conflict");
   });
 
   test("that changes nothing writes nothing", async () => {
@@ -75,7 +75,7 @@ describe("a patch", () => {
     expect(valueAt(patched, "status.replicas")).toBeUndefined();
   });
 
-  test("of a wrong type, with unknown fields or of an unknown media type is refused", async () => {
+  test("with a wrong type, unknown fields or an unknown media type is rejected", async () => {
     const cluster = await withDeployment();
     const typed = await rejectionOf(cluster.patch("deployments", "web", merge, { spec: { replicas: "many" } }));
     expect(typed.code).toBe(422);
@@ -175,7 +175,7 @@ describe("pods", () => {
     ]);
   });
 
-  test("on a node are given time to end; the kubelet's delete with 0 ends it", async () => {
+  test("on a node terminate gracefully, until a delete with a grace period of 0", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
     await cluster.create("pods", bind("n1"), { name: "web", subresource: "binding" });
@@ -197,7 +197,7 @@ describe("pods", () => {
     expect((await rejectionOf(cluster.get("pods", "web"))).code).toBe(404);
   });
 
-  test("of a StatefulSet wait for their node even where they have no time to end, unless somebody forces it", async () => {
+  test("of a StatefulSet wait for their node even with a grace period of 0, unless the deletion is forced", async () => {
     const cluster = await TestCluster.started();
     const owner = { apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "1", controller: true };
     const spec = { ...pod.spec, terminationGracePeriodSeconds: 0 };
@@ -215,7 +215,7 @@ describe("pods", () => {
     expect((await rejectionOf(cluster.get("pods", "db-0"))).code).toBe(404);
   });
 
-  test("may be given longer than the world lasts, and less later", async () => {
+  test("accept the largest int64 grace period, which a later delete can shorten", async () => {
     const cluster = await TestCluster.started();
     const longest = 2n ** 63n - 1n;
     await cluster.create("pods", { ...pod, spec: { ...pod.spec, terminationGracePeriodSeconds: longest } });
@@ -227,7 +227,7 @@ describe("pods", () => {
     expect(valueAt(shorter, "metadata.deletionGracePeriodSeconds")).toBe(10);
   });
 
-  test("without a node, and with gracePeriodSeconds=0, go at once", async () => {
+  test("are deleted immediately if they have no node or gracePeriodSeconds is 0", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
     await cluster.delete("pods", "web");
@@ -247,7 +247,7 @@ describe("pods", () => {
     expect(await cluster.list("pods")).toEqual([]);
   });
 
-  test("take ephemeral containers, and keep those that they have", async () => {
+  test("accept new ephemeral containers, but not the removal of existing ones", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
     const where = { subresource: "ephemeralcontainers" };
@@ -285,41 +285,40 @@ describe("pods", () => {
     );
   });
 
-  test("are resized: of a wish only processor and memory count, and they must make sense", async () => {
+  test("can be resized, which changes only CPU and memory and validates them", async () => {
     const cluster = await TestCluster.started();
     const where = { subresource: "resize" };
     const resources = { requests: { cpu: "100m", memory: "64Mi" }, limits: { memory: "64Mi" } };
     await cluster.create("pods", { ...pod, spec: { containers: [{ name: "nginx", image: "nginx", resources }] } });
-    const resize = (desiredFrom: object, type = strategic) =>
-      cluster.patch("pods", "web", type, { spec: { containers: [{ name: "nginx", ...desiredFrom }] } }, where);
-    const desiredFrom = {
+    const resize = (changes: object, type = strategic) =>
+      cluster.patch("pods", "web", type, { spec: { containers: [{ name: "nginx", ...changes }] } }, where);
+    const changes = {
       image: "other",
       resources: { requests: { cpu: "0.2" }, limits: { cpu: "1", memory: "128Mi" } },
     };
-    const resized = await resize(desiredFrom);
+    const resized = await resize(changes);
     expect(valueAt(resized, "spec.containers.0")).toMatchObject({
       image: "nginx",
       resources: { requests: { cpu: "200m", memory: "64Mi" }, limits: { cpu: "1", memory: "128Mi" } },
     });
     expect(valueAt(resized, "metadata.generation")).toBe(2);
-    expect(valueAt(await resize(desiredFrom), "metadata.generation")).toBe(2);
+    expect(valueAt(await resize(changes), "metadata.generation")).toBe(2);
 
-    const refused = async (desiredFrom: object, type?: string) =>
-      (await rejectionOf(resize(desiredFrom, type))).message;
-    expect(await refused({ resources: { requests: { cpu: "2" } } })).toBe(
+    const errorFor = async (changes: object, type?: string) => (await rejectionOf(resize(changes, type))).message;
+    expect(await errorFor({ resources: { requests: { cpu: "2" } } })).toBe(
       'Pod "web" is invalid: spec.containers[0].resources.requests: Invalid value: "2": must be less than or equal to cpu limit of 1',
     );
-    expect(await refused({ resources: { requests: { cpu: "much" } } })).toContain("quantities must match");
-    expect(await refused({ resources: { requests: { "ephemeral-storage": "1Gi" } } })).toBe(
+    expect(await errorFor({ resources: { requests: { cpu: "much" } } })).toContain("quantities must match");
+    expect(await errorFor({ resources: { requests: { "ephemeral-storage": "1Gi" } } })).toBe(
       'Pod "web" is invalid: spec: Forbidden: only cpu and memory resources are mutable',
     );
     expect(
-      await refused(
+      await errorFor(
         { name: "other", image: "nginx", resources: valueAt(resized, "spec.containers.0.resources") },
         merge,
       ),
     ).toContain("containers may not be renamed or reordered on resize");
-    const main = { spec: { containers: [{ name: "nginx", ...desiredFrom, image: "nginx", resources }] } };
+    const main = { spec: { containers: [{ name: "nginx", ...changes, image: "nginx", resources }] } };
     expect((await rejectionOf(cluster.patch("pods", "web", strategic, main))).code).toBe(422);
   });
 
@@ -327,8 +326,8 @@ describe("pods", () => {
     const cluster = await TestCluster.started();
     const resources = { requests: { cpu: "100m" } };
     await cluster.create("pods", { ...pod, spec: { containers: [{ name: "nginx", image: "nginx", resources }] } });
-    const desiredFrom = { spec: { containers: [{ name: "nginx", resources: { requests: { cpu: "200m" } } }] } };
-    const body = { apiVersion: "v1", kind: "Pod", ...desiredFrom };
+    const changes = { spec: { containers: [{ name: "nginx", resources: { requests: { cpu: "200m" } } }] } };
+    const body = { apiVersion: "v1", kind: "Pod", ...changes };
     const query = { fieldManager: "scaler", force: "true" };
     const type = "application/apply-patch+yaml";
     const resized = await cluster.patch("pods", "web", type, body, { subresource: "resize", query });
@@ -337,7 +336,7 @@ describe("pods", () => {
 });
 
 describe("a namespace", () => {
-  test("is gone when its last finalizer is taken by finalize", async () => {
+  test("is deleted when /finalize removes its last finalizer", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("namespaces", { metadata: { name: "shop" } });
     const waiting = await cluster.delete("namespaces", "shop");
@@ -348,7 +347,7 @@ describe("a namespace", () => {
   });
 });
 
-test("a subresource that is not served here, or not by this method, says so", async () => {
+test("an unknown subresource is 404, and an unsupported method is 405", async () => {
   const cluster = await TestCluster.started();
   expect((await rejectionOf(cluster.get("pods", "web", { subresource: "binding" }))).code).toBe(405);
   expect((await rejectionOf(cluster.get("pods", "web", { subresource: "nothing" }))).code).toBe(404);

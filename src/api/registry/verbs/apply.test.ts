@@ -34,7 +34,7 @@ function apply(
 }
 
 describe("apply", () => {
-  test("of the same again changes nothing and warns of nothing, whatever numbers are in it", async () => {
+  test("of an unchanged configuration writes nothing and does not warn, even with 64-bit integers", async () => {
     const cluster = await TestCluster.started();
     const schema = { type: "object", properties: { size: { type: "integer", maximum: 9223372036854775807n } } };
     const definition = {
@@ -62,7 +62,7 @@ describe("apply", () => {
     }
   });
 
-  test("creates what is absent, and says 201 and who owns what", async () => {
+  test("creates a missing object, returns 201 and records the owner", async () => {
     const cluster = await TestCluster.started();
     const { code, object } = await apply(cluster, "deployments", deployment());
     expect(code).toBe(201);
@@ -95,7 +95,7 @@ describe("apply", () => {
     ]);
   });
 
-  test("of the same again writes nothing", async () => {
+  test("of an unchanged configuration writes nothing", async () => {
     const cluster = await TestCluster.started();
     const first = await apply(cluster, "deployments", deployment());
     const { writes } = cluster.store;
@@ -105,14 +105,14 @@ describe("apply", () => {
     expect(object).toBe(first.object);
   });
 
-  test("takes away what the applier no longer says, and leaves what others wrote", async () => {
+  test("removes fields that the applier omits, and keeps fields of other managers", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "configmaps", configMap({ a: "1", b: "2" }));
     await cluster.patch("configmaps", "web", "application/merge-patch+json", { data: { other: "x" } });
     expect((await apply(cluster, "configmaps", configMap({ b: "3" }))).object.data).toEqual({ b: "3", other: "x" });
   });
 
-  test("merges lists by their keys: items of two appliers stand side by side", async () => {
+  test("merges lists by key, so that items from two appliers coexist", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "deployments", deployment());
     const sidecar = {
@@ -133,7 +133,7 @@ describe("apply", () => {
     expect(names((await apply(cluster, "deployments", empty, "injector")).object)).toEqual(["nginx"]);
   });
 
-  test("of what another applier says differently is a conflict, and force takes it over", async () => {
+  test("conflicts with another applier's different value, and force takes ownership", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "deployments", deployment({ replicas: 1 }), "one");
     const error = await rejectionOf(apply(cluster, "deployments", deployment({ replicas: 2 }), "two"));
@@ -154,7 +154,7 @@ describe("apply", () => {
     expect(valueAt(without.object, "spec.replicas")).toBe(2);
   });
 
-  test("of what another applier says too is shared: it goes with the last who says it", async () => {
+  test("shares a field between appliers with the same value, until the last applier omits it", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "configmaps", configMap({ a: "1" }), "one");
     await apply(cluster, "configmaps", configMap({ a: "1" }), "two");
@@ -162,7 +162,7 @@ describe("apply", () => {
     expect((await apply(cluster, "configmaps", configMap({}), "two")).object.data).toBeUndefined();
   });
 
-  test("with dryRun=All, without a manager, with managedFields, or of another name", async () => {
+  test("supports dryRun, and rejects a missing manager, managedFields, another name and invalid fields", async () => {
     const cluster = await TestCluster.started();
     const { writes } = cluster.store;
     const shown = await apply(cluster, "configmaps", configMap({ a: "1" }), "kubectl", { dryRun: "All" });
@@ -197,7 +197,7 @@ describe("apply", () => {
     );
   });
 
-  test("of what an update wrote is a conflict that says through what and in which version", async () => {
+  test("reports the subresource and version of a conflicting update", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("deployments", deployment({ replicas: 1 }), { userAgent: "kubectl-create" });
     const scale = { subresource: "scale", userAgent: "hpa" };
@@ -218,21 +218,21 @@ describe("apply", () => {
     });
   });
 
-  test("does not take away what an update owns too", async () => {
+  test("does not remove a field that an update also owns", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap({ a: "1", b: "1" }), { userAgent: "one" });
     await apply(cluster, "configmaps", configMap({ a: "1", c: "1" }));
     expect((await apply(cluster, "configmaps", configMap({}))).object.data).toEqual({ a: "1", b: "1" });
   });
 
-  test("after kubectl's own client-side apply is no conflict, and keeps its annotation true", async () => {
+  test("by kubectl does not conflict with client-side apply, and updates the last-applied annotation", async () => {
     const cluster = await TestCluster.started();
     const key = "kubectl.kubernetes.io/last-applied-configuration";
-    const said = deployment({ replicas: 1 });
-    const annotations = { [key]: `${JSON.stringify(said)}\n` };
+    const applied = deployment({ replicas: 1 });
+    const annotations = { [key]: `${JSON.stringify(applied)}\n` };
     await cluster.create(
       "deployments",
-      { ...said, metadata: { name: "web", annotations } },
+      { ...applied, metadata: { name: "web", annotations } },
       { userAgent: "kubectl-client-side-apply" },
     );
     expect((await rejectionOf(apply(cluster, "deployments", deployment({ replicas: 2 }), "flux"))).code).toBe(409);
@@ -242,7 +242,7 @@ describe("apply", () => {
     expect(JSON.parse(String(kept))).toEqual(deployment({ replicas: 2 }));
   });
 
-  test("tells items apart by their keys, with defaults, and refuses two of one key or none", async () => {
+  test("identifies list items by their defaulted keys, and rejects duplicate or missing keys", async () => {
     const cluster = await TestCluster.started();
     const service = (ports: object[]) => ({ apiVersion: "v1", kind: "Service", spec: { selector: { a: "b" }, ports } });
     await apply(
@@ -277,7 +277,7 @@ describe("apply", () => {
     expect(nameless.code).toBe(422);
   });
 
-  test("merges sets by value and replaces atomic lists and maps whole", async () => {
+  test("merges sets by value and replaces atomic lists and maps entirely", async () => {
     const cluster = await TestCluster.started();
     const finalizers = (...names: string[]) => ({ ...configMap({}), metadata: { name: "web", finalizers: names } });
     await apply(cluster, "configmaps", finalizers("a.b/one"), "one");
@@ -297,7 +297,7 @@ describe("apply", () => {
     expect(valueAt(forced.object, "spec.selector")).toEqual({ app: "a" });
   });
 
-  test("of an empty map says nothing that is stored, and is no change the second time", async () => {
+  test("of an empty map stores no map, and is a no-op the second time", async () => {
     const cluster = await TestCluster.started();
     const { object } = await apply(cluster, "configmaps", configMap({}));
     expect([object.data, valueAt(object, "metadata.managedFields.0.fieldsV1")]).toEqual([undefined, { "f:data": {} }]);
@@ -305,7 +305,7 @@ describe("apply", () => {
     expect((await apply(cluster, "configmaps", configMap({}))).object).toBe(object);
   });
 
-  test("of null takes a field away, to its default", async () => {
+  test("of null resets a field to its default", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "deployments", deployment({ replicas: 3 }));
     const { object } = await apply(cluster, "deployments", deployment({ replicas: null }));
@@ -313,7 +313,7 @@ describe("apply", () => {
     expect(valueAt(object, "metadata.managedFields.0.fieldsV1.f:spec.f:replicas")).toEqual({});
   });
 
-  test("through status owns status alone, and through scale the replicas", async () => {
+  test("owns only status through /status, and only the replicas through /scale", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "deployments", deployment({ replicas: 1 }));
     const where = (subresource: string, force = "false") => ({
@@ -341,7 +341,7 @@ describe("apply", () => {
     expect(valueAt((await apply(cluster, "deployments", deployment())).object, "spec.replicas")).toBe(5);
   });
 
-  test("holds to the uid and the resourceVersion that a configuration names", async () => {
+  test("treats the configuration's uid and resourceVersion as preconditions", async () => {
     const cluster = await TestCluster.started();
     const of = (metadata: object) => ({ ...configMap({ a: "2" }), metadata: { name: "web", ...metadata } });
     expect((await rejectionOf(apply(cluster, "configmaps", of({ uid: "u" })))).message).toContain(

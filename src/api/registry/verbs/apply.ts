@@ -47,7 +47,7 @@ export async function applyConfiguration(
       requiredValue("fieldManager", "is required for apply patch"),
     ]);
   const config = configurationOf(kind, request, options.fieldValidation, warnings);
-  const application: OwnApplication = {
+  const application: ObjectApplyRequest = {
     versions: versionsOf(registry, kind),
     by: { manager, operation: "Apply", apiVersion: kind.apiVersion, subresource },
     config,
@@ -63,7 +63,7 @@ export async function applyConfiguration(
         dryRun: options.dryRun,
         options,
         part,
-        manager: "wish",
+        manager: "precomputed",
         warnings,
         desiredFrom: (old) => appliedTo(kind, application, old),
       });
@@ -95,7 +95,7 @@ export async function applyConfiguration(
   }
 }
 
-interface OwnApplication extends ApplyRequest {
+interface ObjectApplyRequest extends ApplyRequest {
   readonly config: ApiObject;
 }
 
@@ -107,13 +107,13 @@ function configurationOf(
 ): ApiObject {
   const { body, name, namespace = "" } = request;
   if (!isRecord(body)) throw badRequest("error decoding YAML: the configuration must be an object");
-  const { apiVersion = "", kind: said = "" } = body;
+  const { apiVersion = "", kind: bodyKind = "" } = body;
   if (apiVersion !== kind.apiVersion)
     throw badRequest(
       `Incorrect version specified in apply patch. Specified patch version: ${String(apiVersion)}, expected: ${kind.apiVersion}`,
     );
-  if (said !== kind.kind)
-    throw badRequest(`the configuration has kind ${JSON.stringify(said)}, but the request is for a ${kind.kind}`);
+  if (bodyKind !== kind.kind)
+    throw badRequest(`the configuration has kind ${JSON.stringify(bodyKind)}, but the request is for a ${kind.kind}`);
   if (isRecord(body.metadata) && (body.metadata.managedFields ?? undefined) !== undefined)
     throw badRequest("metadata.managedFields must be nil");
   const { object, problems, dropped = [] } = checkObject(kind, body, { fillRequired: false });
@@ -121,7 +121,7 @@ function configurationOf(
     const unknown = problems.map(
       (problem) => `.${/"(.*)"/.exec(problem)?.[1] ?? problem}: field not declared in schema`,
     );
-    throw untypable(kind, namespace, name, unknown);
+    throw typedPatchError(kind, namespace, name, unknown);
   }
   const repeated = request.decodeProblems ?? [];
   if (repeated.length > 0 && mode === "Strict")
@@ -136,7 +136,7 @@ function configurationOf(
   return config;
 }
 
-function untypable(
+function typedPatchError(
   kind: AnyKind,
   namespace: string,
   name: string | undefined,
@@ -168,7 +168,7 @@ function ignoredFields(kind: AnyKind, part: "main" | "status"): FieldSet {
   return { ...ignored, "f:metadata": Object.fromEntries(kept.map((field) => [`f:${field}`, member])) };
 }
 
-async function appliedTo(kind: AnyKind, application: OwnApplication, old: StoredObject): Promise<ApiObject> {
+async function appliedTo(kind: AnyKind, application: ObjectApplyRequest, old: StoredObject): Promise<ApiObject> {
   const { by, config, ignored, time } = application;
   let owned: readonly Owned[] = readEntries(entriesOf(old)) ?? [];
   if (owned.length === 0) {
@@ -196,29 +196,29 @@ async function appliedTo(kind: AnyKind, application: OwnApplication, old: Stored
   return object;
 }
 
-async function apply(kind: AnyKind, application: OwnApplication, live: Readonly<Fields>, owned: readonly Owned[]) {
+async function apply(kind: AnyKind, application: ObjectApplyRequest, live: Readonly<Fields>, owned: readonly Owned[]) {
   try {
     return await serverSideApply(application, live, owned);
   } catch (error) {
     if (!(error instanceof ConfigurationError)) throw error;
     const { namespace = "", name } = application.config.metadata;
-    throw untypable(kind, namespace, name, [error.message]);
+    throw typedPatchError(kind, namespace, name, [error.message]);
   }
 }
 
 /** A 409 with one cause per field and Kubernetes' message. */
 function conflictStatus(conflicts: readonly Owned[]): StatusError {
-  const found = conflicts.map((entry) => ({ who: describe(entry), paths: pathsOf(entry.set) }));
-  found.sort((a, b) => (a.who < b.who ? -1 : 1));
-  const causes = found.flatMap(({ who, paths }) =>
-    paths.map((field) => ({ reason: "FieldManagerConflict", message: `conflict with ${who}`, field })),
+  const found = conflicts.map((entry) => ({ owner: describe(entry), paths: pathsOf(entry.set) }));
+  found.sort((a, b) => (a.owner < b.owner ? -1 : 1));
+  const causes = found.flatMap(({ owner, paths }) =>
+    paths.map((field) => ({ reason: "FieldManagerConflict", message: `conflict with ${owner}`, field })),
   );
   const [only] = causes;
   const message =
     causes.length === 1 && only
       ? `Apply failed with 1 conflict: ${only.message}: ${only.field}`
       : `Apply failed with ${causes.length} conflicts: ${found
-          .map(({ who, paths }) => [`conflicts with ${who}:`, ...paths.map((path) => `- ${path}`)].join("\n"))
+          .map(({ owner, paths }) => [`conflicts with ${owner}:`, ...paths.map((path) => `- ${path}`)].join("\n"))
           .join("\n")}`;
   return new StatusError(409, "Conflict", message, { causes });
 }

@@ -58,7 +58,7 @@ function ownersIn(object: unknown): Map<string, Set<string>> {
   return owners;
 }
 
-test("whoever applies and updates, values and owners are those of the model, and to apply again changes nothing", async () => {
+test("values and owners match the model after any sequence of applies and updates, and a repeated write is a no-op", async () => {
   await fc.assert(
     fc.asyncProperty(writes, async (sequence) => {
       const cluster = await TestCluster.started();
@@ -72,8 +72,8 @@ test("whoever applies and updates, values and owners are those of the model, and
         const { how, manager, data } = write;
         const body = { ...base, data: { ...data } };
         // Omit an empty map, because applying it would own the map itself, which the model does not cover.
-        const said = Object.keys(data).length === 0 ? {} : { data: { ...data } };
-        const config = { apiVersion: "v1", kind: "ConfigMap", ...said };
+        const applied = Object.keys(data).length === 0 ? {} : { data: { ...data } };
+        const config = { apiVersion: "v1", kind: "ConfigMap", ...applied };
         const where = { ...type, query: { fieldManager: manager, force: String(how === "force") } };
         const send = () =>
           how === "update"

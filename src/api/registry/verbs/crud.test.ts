@@ -10,7 +10,7 @@ const configMap = (name: string, data: Record<string, string> = {}) => ({
 });
 
 describe("create", () => {
-  test("gives an object its identity and answers with what is stored", async () => {
+  test("sets the identity fields and returns the stored object", async () => {
     const cluster = await TestCluster.started();
     const body = configMap("web", { a: "1" });
     const { code, object } = await cluster.send("create", "configmaps", {}, body);
@@ -26,7 +26,7 @@ describe("create", () => {
     expect(await cluster.get("configmaps", "web")).toBe(object);
   });
 
-  test("refuses a name that is taken", async () => {
+  test("rejects a name that is in use", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("web"));
     const error = await rejectionOf(cluster.create("configmaps", configMap("web")));
@@ -34,7 +34,7 @@ describe("create", () => {
     expect(error.message).toBe('configmaps "web" already exists');
   });
 
-  test("is refused by a store that does not answer, and not to be tried again unasked: it may have been carried out", async () => {
+  test("fails without Retry-After if the store is unavailable, because the write may have been applied", async () => {
     const cluster = await TestCluster.started();
     cluster.store.beforeTxn = () => Promise.reject(new StoreError("Unavailable", "There is no leader"));
     const error = await rejectionOf(cluster.create("configmaps", configMap("web")));
@@ -42,14 +42,14 @@ describe("create", () => {
     expect(error.details?.retryAfterSeconds).toBeUndefined();
   });
 
-  test("takes a name beyond ASCII, and whoever reads the object gets the one that was written", async () => {
+  test("accepts a non-ASCII name, and reads return the written object", async () => {
     const cluster = await TestCluster.started();
     const written = await cluster.create("clusterroles", { metadata: { name: "Prüfer" }, rules: [] });
     expect(await cluster.get("clusterroles", "Prüfer")).toBe(written);
     expect(await cluster.list("clusterroles")).toContain(written);
   });
 
-  test("makes a name from generateName, and another when it is taken", async () => {
+  test("generates a name from generateName, and retries if the name is in use", async () => {
     const cluster = await TestCluster.started();
     const body = { metadata: { generateName: "web-" } };
     const first = valueAt(await cluster.create("configmaps", body), "metadata.name");
@@ -74,7 +74,7 @@ describe("create", () => {
     expect(valueAt(object, "status.loadBalancer.ingress")).toBeUndefined();
   });
 
-  test("refuses a body whose namespace or resourceVersion contradicts the request", async () => {
+  test("rejects a body with a different namespace or with a resourceVersion", async () => {
     const cluster = await TestCluster.started();
     const other = await rejectionOf(cluster.create("configmaps", { metadata: { name: "web", namespace: "other" } }));
     expect(other.code).toBe(400);
@@ -86,33 +86,33 @@ describe("create", () => {
     expect(valueAt(shown, "metadata.resourceVersion")).toBe("5");
   });
 
-  test("takes what belongs to no namespace out of one that its body names", async () => {
+  test("drops the namespace from a cluster-scoped object", async () => {
     const cluster = await TestCluster.started();
     const named = (value: number) => ({ metadata: { name: "high", namespace: "shop" }, value });
     const apply = {
       patchType: "application/apply-patch+yaml",
       query: { fieldManager: "chart", force: "true" },
     } as const;
-    const whole = (name: string) => ({
+    const fullObject = (name: string) => ({
       apiVersion: "scheduling.k8s.io/v1",
       kind: "PriorityClass",
       metadata: { name, namespace: "shop" },
       value: 5,
     });
-    const answers = [
+    const responses = [
       await cluster.create("priorityclasses", named(5)),
       await cluster.update("priorityclasses", "high", { ...named(5), description: "x" }),
       await cluster.patch("priorityclasses", "high", "application/merge-patch+json", named(5)),
-      (await cluster.send("patch", "priorityclasses", { name: "high", ...apply }, whole("high"))).object,
-      (await cluster.send("patch", "priorityclasses", { name: "low", ...apply }, whole("low"))).object,
+      (await cluster.send("patch", "priorityclasses", { name: "high", ...apply }, fullObject("high"))).object,
+      (await cluster.send("patch", "priorityclasses", { name: "low", ...apply }, fullObject("low"))).object,
     ];
-    for (const object of answers) {
+    for (const object of responses) {
       expect(valueAt(object, "value")).toBe(5);
       expect(valueAt(object, "metadata.namespace")).toBeUndefined();
     }
   });
 
-  test("refuses a missing namespace and one that is being terminated", async () => {
+  test("rejects a missing or terminating namespace", async () => {
     const cluster = await TestCluster.started();
     const missing = await rejectionOf(cluster.create("configmaps", configMap("web"), { namespace: "shop" }));
     expect([missing.code, missing.message]).toEqual([404, 'namespaces "shop" not found']);
@@ -127,7 +127,7 @@ describe("create", () => {
     expect(terminating.details?.causes?.[0]?.reason).toBe("NamespaceTerminating");
   });
 
-  test("sees a namespace that turns Terminating between its check and its write", async () => {
+  test("detects a namespace that becomes Terminating between the check and the write", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("namespaces", { metadata: { name: "shop" }, spec: { finalizers: ["kubernetes"] } });
     cluster.store.beforeTxn = async () => {
@@ -138,7 +138,7 @@ describe("create", () => {
     expect(await cluster.list("configmaps", {}, { namespace: "shop" })).toEqual([]);
   });
 
-  test("with dryRun=All answers as if, and stores nothing", async () => {
+  test("with dryRun=All returns the result and stores nothing", async () => {
     const cluster = await TestCluster.started();
     const { writes } = cluster.store;
     const object = await cluster.create("configmaps", configMap("web"), { query: { dryRun: "All" } });
@@ -154,7 +154,7 @@ describe("create", () => {
   });
 });
 
-describe("what is unwise in a pod's spec", () => {
+describe("a warning about a pod spec", () => {
   const metadata = { labels: { app: "web" } };
   const podSpec = (image: string) => ({
     nodeSelector: { "beta.kubernetes.io/os": "linux" },
@@ -177,23 +177,23 @@ describe("what is unwise in a pod's spec", () => {
     pods: (image) => ({ spec: podSpec(image) }),
   };
   for (const [plural, of] of Object.entries(kinds))
-    test(`is said of new ${plural}, ${plural === "pods" ? "and never again" : "and again with a new spec, not with a new label"}`, async () => {
+    test(`is returned for new ${plural}, ${plural === "pods" ? "and never again" : "and for a spec change, but not for a label change"}`, async () => {
       const cluster = await TestCluster.started();
       await cluster.create("serviceaccounts", { metadata: { name: "default" } });
       const where = { name: "web", patchType: "application/strategic-merge-patch+json" };
-      const answers = [
+      const responses = [
         await cluster.send("create", plural, {}, { metadata: { name: "web" }, ...of("a") }),
         await cluster.send("patch", plural, where, { metadata: { labels: { team: "paint" } } }),
         await cluster.send("patch", plural, where, of("b")),
       ];
-      expect(answers.map(({ warnings }) => warnings.length)).toEqual([1, 0, plural === "pods" ? 0 : 1]);
+      expect(responses.map(({ warnings }) => warnings.length)).toEqual([1, 0, plural === "pods" ? 0 : 1]);
     });
 });
 
 describe("field validation", () => {
   const body = { metadata: { name: "web" }, data: {}, dat: {} };
 
-  test("Strict refuses unknown and duplicate fields", async () => {
+  test("Strict rejects unknown and duplicate fields", async () => {
     const cluster = await TestCluster.started();
     const where = { query: { fieldValidation: "Strict" }, decodeProblems: ['duplicate field "data"'] };
     const error = await rejectionOf(cluster.create("configmaps", body, where));
@@ -203,7 +203,7 @@ describe("field validation", () => {
     );
   });
 
-  test("Strict says its reasons as they stand in the text, and of YAML the lines first", async () => {
+  test("Strict lists errors in document order, with YAML duplicate keys first", async () => {
     const cluster = await TestCluster.started();
     const labels = { "a.b/c": "1" };
     const reordered = { dat: {}, metadata: { name: "web", unknown: 1, labels }, data: {}, last: 1 };
@@ -223,7 +223,7 @@ describe("field validation", () => {
     );
   });
 
-  test("Warn warns, Ignore says nothing, and both leave the field out", async () => {
+  test("Warn returns a warning, Ignore does not, and both drop the field", async () => {
     const cluster = await TestCluster.started();
     const warned = await cluster.send("create", "configmaps", {}, body);
     expect(warned.warnings).toEqual(['unknown field "dat"']);
@@ -237,7 +237,7 @@ describe("field validation", () => {
     expect(ignored.warnings).toEqual([]);
   });
 
-  test("an unknown mode is refused", async () => {
+  test("an unknown mode is rejected", async () => {
     const cluster = await TestCluster.started();
     const error = await rejectionOf(cluster.create("configmaps", body, { query: { fieldValidation: "Maybe" } }));
     expect(error.code).toBe(422);
@@ -245,7 +245,7 @@ describe("field validation", () => {
 });
 
 describe("update", () => {
-  test("changes what it may and keeps identity", async () => {
+  test("changes the data and preserves the identity fields", async () => {
     const cluster = await TestCluster.started();
     const old = await cluster.create("configmaps", configMap("web", { a: "1" }));
     const changed = await cluster.update("configmaps", "web", { ...configMap("web", { a: "2" }) });
@@ -256,7 +256,7 @@ describe("update", () => {
     );
   });
 
-  test("of a resourceVersion that is not the newest is a conflict in Kubernetes' words", async () => {
+  test("with a stale resourceVersion is a conflict with Kubernetes' message", async () => {
     const cluster = await TestCluster.started();
     const spec = {
       selector: { matchLabels: { app: "web" } },
@@ -279,7 +279,7 @@ describe("update", () => {
     expect(cluster.store.writes).toBe(writes);
   });
 
-  test("without resourceVersion goes through although another wrote meanwhile", async () => {
+  test("without a resourceVersion succeeds despite a concurrent write", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("web", { a: "1" }));
     cluster.store.beforeTxn = async () => {
@@ -288,7 +288,7 @@ describe("update", () => {
     expect((await cluster.update("configmaps", "web", configMap("web", { a: "2" }))).data).toEqual({ a: "2" });
   });
 
-  test("with another uid or another name is refused", async () => {
+  test("with another uid or another name is rejected", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("web"));
     const uid = await rejectionOf(cluster.update("configmaps", "web", { metadata: { name: "web", uid: "other" } }));
@@ -298,7 +298,7 @@ describe("update", () => {
     expect((await rejectionOf(cluster.update("configmaps", "shop", configMap("shop")))).code).toBe(404);
   });
 
-  test("counts generations of spec, not of metadata", async () => {
+  test("increments the generation for spec changes, but not for metadata changes", async () => {
     const cluster = await TestCluster.started();
     const spec = {
       selector: { matchLabels: { app: "web" } },
@@ -314,7 +314,7 @@ describe("update", () => {
 });
 
 describe("delete", () => {
-  test("answers with a Status that names what is gone", async () => {
+  test("returns a Status that identifies the deleted object", async () => {
     const cluster = await TestCluster.started();
     const object = await cluster.create("configmaps", configMap("web"));
     expect(await cluster.delete("configmaps", "web", { propagationPolicy: "Background" })).toMatchObject({
@@ -325,17 +325,17 @@ describe("delete", () => {
     expect((await rejectionOf(cluster.get("configmaps", "web"))).message).toBe('configmaps "web" not found');
   });
 
-  test("answers with the object itself where Kubernetes' published API says so", async () => {
+  test("returns the object for the kinds where Kubernetes does", async () => {
     const cluster = await TestCluster.started();
     const spec = { containers: [{ name: "web", image: "web:1" }] };
-    const ended = [
+    const created = [
       await cluster.create("pods", { metadata: { name: "web" }, spec }),
       await cluster.create("services", { metadata: { name: "web" }, spec: { ports: [{ port: 80 }] } }),
       await cluster.create("storageclasses", { metadata: { name: "web" }, provisioner: "example.com/disk" }),
     ];
     for (const [index, plural] of ["pods", "services", "storageclasses"].entries()) {
       const shown = await cluster.delete(plural, "web");
-      const last = ended[index];
+      const last = created[index];
       expect(shown).toMatchObject({ kind: valueAt(last, "kind"), metadata: { uid: valueAt(last, "metadata.uid") } });
       expect(Number(valueAt(shown, "metadata.resourceVersion"))).toBeGreaterThan(
         Number(valueAt(last, "metadata.resourceVersion")),
@@ -344,7 +344,7 @@ describe("delete", () => {
     }
   });
 
-  test("waits for finalizers, and ends when the last one is taken away", async () => {
+  test("waits for finalizers, and completes when the last one is removed", async () => {
     const cluster = await TestCluster.started();
     const body = { metadata: { name: "web", finalizers: ["example.com/hold"] } };
     await cluster.create("configmaps", body);
@@ -366,7 +366,7 @@ describe("delete", () => {
     expect(valueAt(orphan, "metadata.finalizers")).toEqual(["orphan"]);
   });
 
-  test("of a Job or a ReplicationController leaves behind what it owns, unless it says otherwise", async () => {
+  test("of a Job or a ReplicationController orphans its dependents by default", async () => {
     const cluster = await TestCluster.started();
     const template = {
       metadata: { labels: { app: "web" } },
@@ -381,13 +381,13 @@ describe("delete", () => {
     expect(left.warnings).toEqual([
       expect.stringMatching(/^child pods are preserved by default when jobs are deleted; /),
     ]);
-    const said = await cluster.send("delete", "jobs", { name: "b" }, { propagationPolicy: "Background" });
-    expect([valueAt(said.object, "kind"), said.warnings]).toEqual(["Status", []]);
+    const explicit = await cluster.send("delete", "jobs", { name: "b" }, { propagationPolicy: "Background" });
+    expect([valueAt(explicit.object, "kind"), explicit.warnings]).toEqual(["Status", []]);
     const silent = await cluster.send("delete", "replicationcontrollers", { name: "a" });
     expect([valueAt(silent.object, "metadata.finalizers"), silent.warnings]).toEqual([["orphan"], []]);
   });
 
-  test("holds to the preconditions", async () => {
+  test("checks preconditions", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("web"));
     const error = await rejectionOf(cluster.delete("configmaps", "web", { preconditions: { uid: "other" } }));
@@ -402,7 +402,7 @@ describe("delete", () => {
     expect(await cluster.get("configmaps", "web")).toBeDefined();
   });
 
-  test("of a collection takes what is selected", async () => {
+  test("of a collection deletes only the selected objects", async () => {
     const cluster = await TestCluster.started();
     for (const name of ["a", "b", "c"])
       await cluster.create("configmaps", { metadata: { name, labels: { keep: String(name === "b") } } });
@@ -410,7 +410,7 @@ describe("delete", () => {
     expect((await cluster.list("configmaps")).map((item) => valueAt(item, "metadata.name"))).toEqual(["b"]);
   });
 
-  test("of a namespace sets it Terminating, of a namespace that the cluster needs is refused", async () => {
+  test("marks a namespace as Terminating, and is rejected for a system namespace", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("namespaces", { metadata: { name: "shop" }, spec: { finalizers: ["kubernetes"] } });
     const waiting = await cluster.delete("namespaces", "shop");
@@ -424,7 +424,7 @@ describe("delete", () => {
 });
 
 describe("list", () => {
-  test("in pages is of one revision, and counts what remains", async () => {
+  test("serves all pages at one revision, and reports remainingItemCount", async () => {
     const cluster = await TestCluster.started();
     for (const name of ["a", "b", "c", "d", "e"]) await cluster.create("configmaps", configMap(name));
     const first = await cluster.send("list", "configmaps", { query: { limit: "2" } });
@@ -441,7 +441,7 @@ describe("list", () => {
     expect(valueAt(last.object, "items.0.metadata.name")).toBe("e");
   });
 
-  test("continued after compaction is 410 Expired, with a token that goes on with what is there now", async () => {
+  test("continued after compaction is 410 Expired, with a token for the remainder at the current revision", async () => {
     const cluster = await TestCluster.started();
     for (const name of ["a", "b", "c"]) await cluster.create("configmaps", configMap(name));
     const first = await cluster.send("list", "configmaps", { query: { limit: "1" } });
@@ -479,12 +479,12 @@ describe("list", () => {
     [{ continue: "x", resourceVersion: "5" }, "specifying resource version is not allowed when using continue"],
     [{ continue: "e30" }, "continue key is not valid: server does not recognize this encoded version"],
     [{ resourceVersionMatch: "Exact", resourceVersion: "999" }, "Too large resource version: 999, current: 2"],
-  ])("with %j is refused", async (query, message) => {
+  ])("with %j is rejected", async (query, message) => {
     const cluster = await TestCluster.started();
     expect((await rejectionOf(cluster.list("configmaps", query))).message).toContain(message);
   });
 
-  test("with a limit and a revision is of just that revision", async () => {
+  test("with a limit and a resourceVersion is served at exactly that revision", async () => {
     const cluster = await TestCluster.started();
     const first = await cluster.create("configmaps", configMap("a"));
     await cluster.create("configmaps", configMap("b"));
@@ -493,7 +493,7 @@ describe("list", () => {
     expect(await cluster.list("configmaps", { resourceVersion })).toHaveLength(2);
   });
 
-  test("narrows by labels and fields, also in pages", async () => {
+  test("filters by labels and fields, also with a limit", async () => {
     const cluster = await TestCluster.started();
     for (const [at, name] of ["a", "b", "c", "d"].entries())
       await cluster.create("configmaps", { metadata: { name, labels: { odd: String(at % 2) } } });
@@ -507,7 +507,7 @@ describe("list", () => {
     expect((await rejectionOf(cluster.list("configmaps", { labelSelector: "a in" }))).code).toBe(400);
   });
 
-  test("at an exact revision shows the past, of the future is refused", async () => {
+  test("serves an exact past revision, and rejects a future revision", async () => {
     const cluster = await TestCluster.started();
     const { resourceVersion } = {
       resourceVersion: String(valueAt(await cluster.create("configmaps", configMap("a")), "metadata.resourceVersion")),
@@ -519,7 +519,7 @@ describe("list", () => {
     expect([error.code, error.message]).toEqual([504, "Too large resource version: 999, current: 4"]);
   });
 
-  test("of every namespace at once", async () => {
+  test("works across all namespaces", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("namespaces", { metadata: { name: "shop" } });
     await cluster.create("configmaps", configMap("a"));
@@ -529,8 +529,8 @@ describe("list", () => {
   });
 });
 
-describe("who may", () => {
-  test("others than administrators are refused in Kubernetes' words", async () => {
+describe("authorization", () => {
+  test("users without permission are rejected with Kubernetes' message", async () => {
     const cluster = await TestCluster.started();
     const identity = { name: "jane", groups: ["system:authenticated"] };
     const error = await rejectionOf(cluster.list("pods", {}, { identity }));

@@ -40,20 +40,20 @@ export interface DeleteResult {
   readonly gone: boolean;
 }
 
-const attempts = 50;
+const maxAttempts = 50;
 /** The grace period is capped at 100 years, because a time in the far future cannot be formatted as RFC 3339. */
-const longestGraceSeconds = 100 * 365 * 86_400;
+const maxGraceSeconds = 100 * 365 * 86_400;
 const orphan = "orphan";
 const foreground = "foregroundDeletion";
 
 /** Reads DeleteOptions leniently, from the body (with or without kind) and from the query. Throws 400 and 422. */
 export function parseDeleteOptions(body: unknown, query: Query): DeleteRequest {
-  const said = bodyOptions(body);
-  const dryRun = said.dryRun?.[0] ?? query.dryRun ?? "";
-  const policy = said.propagationPolicy ?? query.propagationPolicy;
-  const desired = said.gracePeriodSeconds ?? numberOf(query.gracePeriodSeconds);
+  const options = bodyOptions(body);
+  const dryRun = options.dryRun?.[0] ?? query.dryRun ?? "";
+  const policy = options.propagationPolicy ?? query.propagationPolicy;
+  const desired = options.gracePeriodSeconds ?? numberOf(query.gracePeriodSeconds);
   const grace = desired === undefined ? undefined : Number(desired);
-  const orphans = said.orphanDependents ?? (query.orphanDependents ? isTrue(query.orphanDependents) : undefined);
+  const orphans = options.orphanDependents ?? (query.orphanDependents ? isTrue(query.orphanDependents) : undefined);
   const errors: FieldError[] = [];
   if (dryRun !== "" && dryRun !== "All") errors.push(notSupportedValue("dryRun", dryRun, ["All"]));
   if (policy !== undefined && policy !== "Orphan" && policy !== "Background" && policy !== "Foreground")
@@ -73,8 +73,8 @@ export function parseDeleteOptions(body: unknown, query: Query): DeleteRequest {
           : orphans
             ? "Orphan"
             : "Background",
-    uid: said.preconditions?.uid,
-    resourceVersion: said.preconditions?.resourceVersion,
+    uid: options.preconditions?.uid,
+    resourceVersion: options.preconditions?.resourceVersion,
     dryRun: dryRun === "All",
   };
 }
@@ -129,12 +129,12 @@ export async function deleteObject(
       subresource: undefined,
       name,
       dryRun: removal.dryRun,
-      options: saidOptions(removal),
+      options: admissionDeleteOptions(removal),
       object: undefined,
       old,
     });
     if (!admitted) await validate(registry.admission, admission);
-    const marked = mark(registry, subject, removal, old);
+    const marked = markForDeletion(registry, subject, removal, old);
     const gone = marked === undefined || completesDeletion(kind, marked);
     if (!gone && equalJson(marked, old)) return { object: old, gone: false };
     // Safe: the identity fields were copied from the stored object.
@@ -161,12 +161,17 @@ export async function deleteObject(
       return { object: deepFreeze({ ...last, metadata }), gone: true };
     }
     stored = outcome.present;
-    if (attempt >= attempts)
-      throw conflict(kind, name, `the object was modified concurrently ${attempts} times; please try again`);
+    if (attempt >= maxAttempts)
+      throw conflict(kind, name, `the object was modified concurrently ${maxAttempts} times; please try again`);
   }
 }
 
-function saidOptions({ dryRun, uid, resourceVersion, ...removal }: DeleteRequest): Readonly<Record<string, unknown>> {
+function admissionDeleteOptions({
+  dryRun,
+  uid,
+  resourceVersion,
+  ...removal
+}: DeleteRequest): Readonly<Record<string, unknown>> {
   const preconditions = uid === undefined && resourceVersion === undefined ? undefined : { uid, resourceVersion };
   return { ...removal, preconditions, ...(dryRun ? { dryRun: ["All"] } : {}) };
 }
@@ -185,11 +190,16 @@ function checkPreconditions({ kind }: Subject, name: string, removal: DeleteRequ
 }
 
 /** Returns the object marked for deletion, or undefined if it can be deleted immediately. */
-function mark(registry: Registry, { kind }: Subject, removal: DeleteRequest, old: StoredObject): ApiObject | undefined {
+function markForDeletion(
+  registry: Registry,
+  { kind }: Subject,
+  removal: DeleteRequest,
+  old: StoredObject,
+): ApiObject | undefined {
   const draft = draftOf(old);
   const { metadata } = draft;
   const now = registry.clock.now();
-  settleFinalizers(metadata, removal, kind);
+  setPropagationFinalizers(metadata, removal, kind);
   if (metadata.deletionTimestamp === undefined) kind.prepareForDelete?.(draft, now);
   const waits = (metadata.finalizers ?? []).length > 0;
   if (isNamespace(kind)) {
@@ -199,9 +209,9 @@ function mark(registry: Registry, { kind }: Subject, removal: DeleteRequest, old
     return draft;
   }
 
-  const usual = kind.gracePeriodSeconds?.(old) ?? 0;
+  const defaultGrace = kind.gracePeriodSeconds?.(old) ?? 0;
   // Kinds without graceful deletion, and pods that are not running on a node, ignore the requested grace period.
-  const grace = usual === 0 ? 0 : Math.min(removal.gracePeriodSeconds ?? usual, longestGraceSeconds);
+  const grace = defaultGrace === 0 ? 0 : Math.min(removal.gracePeriodSeconds ?? defaultGrace, maxGraceSeconds);
   const pending =
     metadata.deletionTimestamp !== undefined ? Number(metadata.deletionGracePeriodSeconds ?? 0) : undefined;
   if (pending === undefined) {
@@ -212,7 +222,7 @@ function mark(registry: Registry, { kind }: Subject, removal: DeleteRequest, old
     return draft;
   }
   // The grace period of a deletion in progress can only be shortened.
-  const shorter = usual === 0 ? 0 : removal.gracePeriodSeconds;
+  const shorter = defaultGrace === 0 ? 0 : removal.gracePeriodSeconds;
   if (shorter !== undefined && shorter < pending) {
     const began = Date.parse(metadata.deletionTimestamp ?? "") - pending * 1000;
     metadata.deletionTimestamp = rfc3339(began + shorter * 1000);
@@ -226,11 +236,15 @@ function mark(registry: Registry, { kind }: Subject, removal: DeleteRequest, old
  * Sets the garbage collector's finalizers from the request's propagation policy. Without a policy, the object's
  * existing finalizers or the kind's default apply.
  */
-function settleFinalizers(metadata: ApiObject["metadata"], { propagationPolicy }: DeleteRequest, kind: AnyKind): void {
+function setPropagationFinalizers(
+  metadata: ApiObject["metadata"],
+  { propagationPolicy }: DeleteRequest,
+  kind: AnyKind,
+): void {
   const present = metadata.finalizers ?? [];
   const others = present.filter((finalizer) => finalizer !== orphan && finalizer !== foreground);
-  const isSaid = others.length < present.length || kind.leavesDependents === undefined;
-  const policy = propagationPolicy ?? (isSaid ? undefined : "Orphan");
+  const skipsOrphanDefault = others.length < present.length || kind.leavesDependents === undefined;
+  const policy = propagationPolicy ?? (skipsOrphanDefault ? undefined : "Orphan");
   if (policy === undefined) return;
   if (policy === "Orphan") others.push(orphan);
   if (policy === "Foreground") others.push(foreground);

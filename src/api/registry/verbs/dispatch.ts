@@ -28,7 +28,7 @@ export function dispatch(registry: Registry, subject: Subject, request: CoreRequ
   if (request.verb === "create") {
     const procedureKey = `${kind.plural}.${kind.group}${request.subresource === undefined ? "" : `/${request.subresource}`}`;
     const procedure = registry.procedures.get(procedureKey);
-    if (procedure) return answerOf(procedure(registry, subject, request));
+    if (procedure) return procedureResponse(procedure(registry, subject, request));
   }
   const { builtIn } = kind.custom ?? {};
   const isWrite = request.verb === "create" || request.verb === "update" || request.verb === "patch";
@@ -50,7 +50,7 @@ function onKind(registry: Registry, subject: Subject, request: CoreRequest): Pro
   return onObject(call);
 }
 
-async function answerOf(procedure: Promise<object>): Promise<CoreResponse> {
+async function procedureResponse(procedure: Promise<object>): Promise<CoreResponse> {
   return { code: 201, object: await procedure, warnings: [] };
 }
 
@@ -66,15 +66,15 @@ async function onObject(call: Call): Promise<CoreResponse> {
   const { registry, subject, request, name, warnings } = call;
   const { kind } = subject;
   if (kind.group === "" && kind.plural === "componentstatuses")
-    return answer(call, await readComponentStatus(registry, subject, request.name));
-  if (isResourceUsage(kind)) return answer(call, await readResourceUsage(registry, subject, request));
+    return respond(call, await readComponentStatus(registry, subject, request.name));
+  if (isResourceUsage(kind)) return respond(call, await readResourceUsage(registry, subject, request));
   switch (request.verb) {
     case "get":
-      return answer(call, await getObject(registry, subject, name, request.query));
+      return respond(call, await getObject(registry, subject, name, request.query));
     case "list": {
-      if (request.byPages !== true) return answer(call, await listObjects(registry, subject, request.query));
+      if (request.byPages !== true) return respond(call, await listObjects(registry, subject, request.query));
       const { list, rest } = await listByPages(registry, subject, request.query);
-      return { ...answer(call, list), ...(rest ? { rest } : {}) };
+      return { ...respond(call, list), ...(rest ? { rest } : {}) };
     }
     case "create": {
       if (kind.group === "" && kind.plural === "bindings") return bindPod(registry, podsOf(registry, subject), request);
@@ -82,20 +82,20 @@ async function onObject(call: Call): Promise<CoreResponse> {
         throw badRequest("an empty namespace may not be set during creation");
       const options = writeOptions(request.query, "CreateOptions", request.userAgent);
       const body = bodyOf(call, options);
-      return answer(call, await createObject(registry, subject, body, options, warnings), 201);
+      return respond(call, await createObject(registry, subject, body, options, warnings), 201);
     }
     case "update":
     case "patch":
       if (isApply(request)) return apply(call);
-      return answer(call, await change(call, "main"));
+      return respond(call, await change(call, "main"));
     case "delete": {
       const removed = await deleteObject(registry, subject, name, removalOfCall(call));
-      if (!removed.gone || kind.deleteShowsObject) return answer(call, removed.object);
+      if (!removed.gone || kind.deleteShowsObject) return respond(call, removed.object);
       const group = kind.group === "" ? {} : { group: kind.group };
-      return answer(call, success({ name, ...group, kind: kind.plural, uid: removed.object.metadata.uid }));
+      return respond(call, success({ name, ...group, kind: kind.plural, uid: removed.object.metadata.uid }));
     }
     case "deletecollection":
-      return answer(call, await removeCollection(call));
+      return respond(call, await removeCollection(call));
   }
 }
 
@@ -126,10 +126,10 @@ async function onPart(
   limit: (old: StoredObject, desired: ApiObject) => ApiObject,
 ): Promise<CoreResponse> {
   const { registry, subject, request, name } = call;
-  if (request.verb === "get") return answer(call, await getObject(registry, subject, name, request.query));
+  if (request.verb === "get") return respond(call, await getObject(registry, subject, name, request.query));
   if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
   if (part !== "exact" && isApply(request)) return apply(call);
-  return answer(call, await change(call, part, limit));
+  return respond(call, await change(call, part, limit));
 }
 
 function isApply({ verb, patchType }: CoreRequest): boolean {
@@ -140,7 +140,7 @@ async function apply(call: Call): Promise<CoreResponse> {
   const { registry, subject, request, warnings } = call;
   const part = request.subresource === "status" ? "status" : "main";
   const { object, created } = await applyConfiguration(registry, subject, request, part, warnings);
-  return answer(call, object, created ? 201 : 200);
+  return respond(call, object, created ? 201 : 200);
 }
 
 async function change(
@@ -168,12 +168,12 @@ async function change(
 async function onScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promise<CoreResponse> {
   const { registry, subject, request, name, warnings } = call;
   if (request.verb === "get")
-    return answer(call, scaleOf(access, await getObject(registry, subject, name, request.query)));
+    return respond(call, scaleOf(access, await getObject(registry, subject, name, request.query)));
   if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
   if (isApply(request)) {
     const body = scaleConfiguration(subject.kind, access, request.body);
     const { object } = await applyConfiguration(registry, subject, { ...request, body }, "main", warnings);
-    return answer(call, scaleOf(access, object));
+    return respond(call, scaleOf(access, object));
   }
   const options = writeOptions(request.query, optionsKind(request), request.userAgent);
   const patch = patchOf(request, options);
@@ -193,7 +193,7 @@ async function onScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promi
       return draft;
     },
   });
-  return answer(call, scaleOf(access, object));
+  return respond(call, scaleOf(access, object));
 }
 
 function removalOfCall({ subject, request, warnings }: Call): DeleteRequest {
@@ -220,7 +220,7 @@ async function removeCollection(call: Call): Promise<unknown> {
   return deepFreeze({ ...list, items });
 }
 
-function answer(call: Call, object: unknown, code = 200): CoreResponse {
+function respond(call: Call, object: unknown, code = 200): CoreResponse {
   // A patch that is retried after a conflict would otherwise repeat its warnings.
   return { code, object, warnings: [...new Set(call.warnings)] };
 }

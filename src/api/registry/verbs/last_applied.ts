@@ -43,11 +43,11 @@ function configurationIn({ metadata }: Readonly<Fields>): Fields | undefined {
 export function withLastApplied(object: ApiObject, config: ApiObject): void {
   const { annotations } = object.metadata;
   if (annotations?.[lastApplied] === undefined) return;
-  const said = copyJson(config);
-  delete said.metadata.annotations?.[lastApplied];
+  const applied = copyJson(config);
+  delete applied.metadata.annotations?.[lastApplied];
   const others = { ...annotations };
   delete others[lastApplied];
-  const text = `${stringifyJson(said)}\n`;
+  const text = `${stringifyJson(applied)}\n`;
   const size = Object.entries({ ...others, [lastApplied]: text }).reduce(
     (sum, [key, value]) => sum + new TextEncoder().encode(key + value).length,
     0,

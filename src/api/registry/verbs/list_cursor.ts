@@ -32,7 +32,7 @@ export function isTokenExpired({ issuedAt }: ListCursor, nowMs: number): boolean
   return issuedAt !== undefined && Math.floor(nowMs / 1000) - issuedAt > tokenLifetimeSeconds;
 }
 
-function refuse(errors: readonly FieldError[]): void {
+function throwIfInvalid(errors: readonly FieldError[]): void {
   if (errors.length > 0) throw invalid({ group: "meta.k8s.io", kind: "ListOptions" }, "", errors);
 }
 
@@ -53,7 +53,7 @@ export function parseListCursor(query: Query): ListCursor {
   }
   if (query.sendInitialEvents !== undefined)
     errors.push(forbiddenValue("sendInitialEvents", "sendInitialEvents is forbidden for list"));
-  refuse(errors);
+  throwIfInvalid(errors);
 
   const resourceVersion = revisionOf(query.resourceVersion) ?? 0;
   if (token !== "") {
@@ -81,7 +81,7 @@ export function checkWatchOptions({
     if (match !== "NotOlderThan") errors.push(notSupportedValue("resourceVersionMatch", match, ["NotOlderThan"]));
     if ((query.continue ?? "") !== "") forbid("resourceVersionMatch is forbidden when continue is provided");
   }
-  refuse(errors);
+  throwIfInvalid(errors);
 }
 
 /** The revision in a token that continues an expired list at the newest revision. */

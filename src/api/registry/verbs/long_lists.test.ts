@@ -42,7 +42,7 @@ class BusyClock extends ManualClock {
   pauses = 0;
   /** The number of callbacks that will resume in the same event loop tick. */
   waiting = 0;
-  mostWaiting = 0;
+  maxWaiting = 0;
   override monotonicMs(): number {
     this.time += 2;
     return this.time;
@@ -50,7 +50,7 @@ class BusyClock extends ManualClock {
   override schedule(delayMs: number, callback: () => void) {
     if (delayMs === 0) {
       this.pauses++;
-      this.mostWaiting = Math.max(this.mostWaiting, ++this.waiting);
+      this.maxWaiting = Math.max(this.maxWaiting, ++this.waiting);
       queueMicrotask(() => {
         this.waiting--;
         callback();
@@ -60,7 +60,7 @@ class BusyClock extends ManualClock {
   }
 }
 
-test("a very long list comes in pages of one revision, whatever is deleted and compacted meanwhile", async () => {
+test("a very long list is paged at one revision, despite concurrent deletions and compaction", async () => {
   const cluster = new TestCluster({ store });
   const list = { ...cluster.request("list", "configmaps"), byPages: true };
   const { object, rest } = await cluster.core.call(list);
@@ -86,20 +86,20 @@ test("a very long list comes in pages of one revision, whatever is deleted and c
   expect(await cluster.list("configmaps")).toHaveLength(count - 2);
 });
 
-test("who reads a very long list lets others go first now and then, and leaves them what they have decoded", async () => {
+test("a very long list yields to the event loop and does not evict cached objects", async () => {
   const clock = new BusyClock();
   const cluster = new TestCluster({ store, clock });
-  const mine = await cluster.get("configmaps", nameOf(7));
+  const cached = await cluster.get("configmaps", nameOf(7));
   clock.pauses = 0;
   await cluster.list("configmaps");
   expect(clock.pauses).toBeGreaterThan(20);
-  expect(await cluster.get("configmaps", nameOf(7))).toBe(mine);
+  expect(await cluster.get("configmaps", nameOf(7))).toBe(cached);
 });
 
-test("of many who read very long lists one at a time goes on, so that others wait for none but that one", async () => {
+test("concurrent long lists resume one at a time, so that other requests wait for at most one", async () => {
   const clock = new BusyClock();
   const cluster = new TestCluster({ store, clock });
   await Promise.all(Array.from({ length: 5 }, () => cluster.list("configmaps")));
   expect(clock.pauses).toBeGreaterThan(100);
-  expect(clock.mostWaiting).toBe(1);
+  expect(clock.maxWaiting).toBe(1);
 });

@@ -27,7 +27,7 @@ async function withDeployment(): Promise<TestCluster> {
 }
 
 describe("metadata.managedFields", () => {
-  test("give the creator all that is in the object, defaults included, as Kubernetes writes it", async () => {
+  test("assign all fields to the creator, including defaults, in Kubernetes' format", async () => {
     const cluster = await withDeployment();
     const { object } = await cluster.send("get", "deployments", { name: "web" });
     expect(valueAt(object, "metadata.managedFields")).toEqual([
@@ -76,7 +76,7 @@ describe("metadata.managedFields", () => {
     ]);
   });
 
-  test("name a part itself where Go has a pointer to it, and only what is in it where it has not", async () => {
+  test("include a struct itself if it is a pointer in Go, and otherwise only its fields", async () => {
     const cluster = await TestCluster.started();
     const pod = { metadata: { labels: { app: "web" } }, spec: { containers: [{ name: "nginx", image: "nginx" }] } };
     const controller = { metadata: { name: "web" }, spec: { selector: { app: "web" }, template: pod } };
@@ -95,7 +95,7 @@ describe("metadata.managedFields", () => {
     });
   });
 
-  test("give a changed field to who changed it, by the subresource it came through", async () => {
+  test("assign a changed field to its writer and record the subresource", async () => {
     const cluster = await withDeployment();
     await cluster.patch(
       "deployments",
@@ -123,7 +123,7 @@ describe("metadata.managedFields", () => {
     expect(valueAt(found["kubectl-create Update"], "f:spec.f:replicas")).toBeUndefined();
   });
 
-  test("forget what is taken away, and a manager that owns nothing more", async () => {
+  test("drop removed fields, and managers that own nothing", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap({ a: "1" }), { userAgent: "one" });
     await cluster.update("configmaps", "web", configMap({ a: "1", b: "1" }), { userAgent: "two" });
@@ -132,7 +132,7 @@ describe("metadata.managedFields", () => {
     });
   });
 
-  test("keep their time when nothing changes, and a heartbeat keeps its set", async () => {
+  test("keep their time on a no-op, and reuse the field set when only values change", async () => {
     const cluster = await TestCluster.started();
     const before = await cluster.create("configmaps", configMap({ a: "1" }), { userAgent: "one" });
     cluster.clock.advance(60_000);
@@ -144,7 +144,7 @@ describe("metadata.managedFields", () => {
     );
   });
 
-  test("keep ten updaters apart; the oldest of more become ancient-changes", async () => {
+  test("hold at most ten updaters, and merge the oldest into ancient-changes", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap({ k0: "" }), { userAgent: "m0" });
     const data: Record<string, string> = { k0: "" };
@@ -161,7 +161,7 @@ describe("metadata.managedFields", () => {
   });
 
   test.each([[[]], [[{}]]])(
-    "that a client sets to %j are reset, and stay away until an apply",
+    "are cleared if a client sets them to %j, and stay empty until an apply",
     async (managedFields) => {
       const cluster = await TestCluster.started();
       await cluster.create("configmaps", configMap({ a: "1" }));
@@ -177,10 +177,10 @@ describe("metadata.managedFields", () => {
     },
   );
 
-  test("that a client changes count; those that it leaves out or garbles do not", async () => {
+  test("can be edited by a client, and are preserved if the client omits them or sends invalid entries", async () => {
     const cluster = await TestCluster.started();
-    const made = await cluster.create("configmaps", configMap({ a: "1" }), { userAgent: "one" });
-    expect(owners(await cluster.update("configmaps", "web", configMap({ a: "1" })))).toEqual(owners(made));
+    const created = await cluster.create("configmaps", configMap({ a: "1" }), { userAgent: "one" });
+    expect(owners(await cluster.update("configmaps", "web", configMap({ a: "1" })))).toEqual(owners(created));
     const path = "/metadata/managedFields/0/manager";
     const renamed = [{ op: "replace", path, value: "two" }];
     const object = await cluster.patch("configmaps", "web", "application/json-patch+json", renamed);
@@ -189,14 +189,14 @@ describe("metadata.managedFields", () => {
     expect(owners(await cluster.patch("configmaps", "web", merge, { metadata: garbled }))).toEqual(owners(object));
   });
 
-  test("are not to be forced by anything but an apply", async () => {
+  test("cannot be forced by a patch other than apply", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap({ a: "1" }));
     const patch = cluster.patch("configmaps", "web", merge, { data: { a: "2" } }, { query: { force: "true" } });
     expect((await rejectionOf(patch)).message).toEndWith("force: Forbidden: may not be specified for non-apply patch");
   });
 
-  test("do not make a binding the scheduler's", async () => {
+  test("do not record a manager for a binding", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("serviceaccounts", { metadata: { name: "default" } });
     await cluster.create(

@@ -68,13 +68,13 @@ export function ownedByCreator(
 export async function ownersAfter(
   registry: Registry,
   kind: AnyKind,
-  { old, desired, asked }: { readonly old: StoredObject; readonly desired: ApiObject; readonly asked: Entries },
+  { old, desired, requested }: { readonly old: StoredObject; readonly desired: ApiObject; readonly requested: Entries },
   by: FieldManager,
 ): Promise<Entries> {
   const present = entriesOf(old);
-  const own = asked !== undefined && by.subresource === undefined && !equalJson(asked, present);
-  if (own && isReset(asked)) return undefined;
-  const sent = own ? (readEntries(asked) ?? []) : [];
+  const isEdited = requested !== undefined && by.subresource === undefined && !equalJson(requested, present);
+  if (isEdited && isReset(requested)) return undefined;
+  const sent = isEdited ? (readEntries(requested) ?? []) : [];
   const owned = sent.length > 0 ? sent : (readEntries(present) ?? []);
   if (owned.length === 0) return undefined;
 
@@ -85,7 +85,7 @@ export async function ownersAfter(
   const seen = (object: ApiObject | StoredObject): Readonly<Fields> =>
     isStatus ? { metadata: { ...object.metadata, ...unowned }, status: object.status } : object;
   const changes = ownable(changesOf(kind.schema, seen(old), seen(desired)));
-  if (isEmptySet(changes.changed) && isEmptySet(changes.removed)) return own ? writeEntries(owned) : present;
+  if (isEmptySet(changes.changed) && isEmptySet(changes.removed)) return isEdited ? writeEntries(owned) : present;
   const at = [kind.apiVersion, changes] as const;
   const all = await changesByVersion(versionsOf(registry, kind), old, desired, at, owned);
   return writeEntries(afterUpdate(owned, all, manager, rfc3339(registry.clock.now())));

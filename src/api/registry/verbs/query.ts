@@ -72,7 +72,7 @@ export interface Selection {
   readonly name: string | undefined;
   readonly everything: boolean;
   /** Set if the field selector requires a value of an indexable field. */
-  readonly demand: IndexedTerm | undefined;
+  readonly indexedTerm: IndexedTerm | undefined;
   matches(object: StoredObject): boolean;
 }
 
@@ -88,7 +88,7 @@ export function selectionOf(kind: AnyKind, query: Query): Selection {
     return {
       name,
       everything: labels.length === 0 && fields.length === 0,
-      demand: indexedTermOf(kind, (field) => requiredFieldValue(fields, field)),
+      indexedTerm: indexedTermOf(kind, (field) => requiredFieldValue(fields, field)),
       matches: (object) => hasLabels(object.metadata.labels) && matchesFields(object),
     };
   } catch (error) {

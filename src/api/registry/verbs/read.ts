@@ -51,7 +51,7 @@ export async function listObjects(registry: Registry, subject: Subject, query: Q
 }
 
 /** A list up to this length is read completely before the response starts, so that errors can still be reported. */
-const wholeList = 5000;
+const maxBufferedItems = 5000;
 
 interface PagedList {
   readonly list: ObjectList;
@@ -64,7 +64,7 @@ export async function listByPages(
   registry: Registry,
   subject: Subject,
   query: Query,
-  whole = wholeList,
+  maxBuffered = maxBufferedItems,
 ): Promise<PagedList> {
   const cursor = parseListCursor(query);
   if (isTokenExpired(cursor, registry.clock.now())) {
@@ -72,7 +72,7 @@ export async function listByPages(
     throw resourceVersionTooOld(cursor);
   }
   try {
-    return await listAt(registry, subject, query, cursor, whole);
+    return await listAt(registry, subject, query, cursor, maxBuffered);
   } catch (error) {
     if (isStoreError(error, "Compacted")) throw resourceVersionTooOld(cursor, error);
     if (isStoreError(error, "FutureRevision"))
@@ -102,7 +102,7 @@ async function listAt(
   subject: Subject,
   query: Query,
   cursor: ListCursor,
-  whole: number,
+  maxBuffered: number,
 ): Promise<PagedList> {
   const { kind, namespace } = subject;
   const selection = selectionOf(kind, query);
@@ -118,7 +118,7 @@ async function listAt(
   if (selection.name !== undefined && (namespace !== undefined || !kind.namespaced)) {
     const key = objectKey(kind, namespace, selection.name);
     const { entry, revision } = await registry.storage.getAt(key, cursor.revision);
-    const found = await shown(registry, kind, entry ? [entry] : []);
+    const found = await servedObjects(registry, kind, entry ? [entry] : []);
     return { list: listOf(found.filter(selection.matches), revision) };
   }
 
@@ -127,10 +127,10 @@ async function listAt(
     return { list: listOf(items, revision, more) };
   }
 
-  const { demand } = cursor.revision === 0 && cursor.start === "" ? selection : {};
-  const found = demand && (await registry.indexes.find(kind, demand));
+  const { indexedTerm } = cursor.revision === 0 && cursor.start === "" ? selection : {};
+  const found = indexedTerm && (await registry.indexes.find(kind, indexedTerm));
   if (found) {
-    const objects = await shown(
+    const objects = await servedObjects(
       registry,
       kind,
       found.entries.filter(({ key }) => key.startsWith(prefix)),
@@ -139,9 +139,9 @@ async function listAt(
   }
   const { revision, start, any } = cursor;
   const scan = await registry.storage.scan(prefix, { from: prefix + start, revision, serializable: any });
-  if (demand) await registry.indexes.searched(kind, demand, scan.count);
+  if (indexedTerm) await registry.indexes.searched(kind, indexedTerm, scan.count);
   const pages = selected(registry, kind, scan.pages, selection);
-  if (scan.count > whole && kind.versions === undefined) {
+  if (scan.count > maxBuffered && kind.versions === undefined) {
     const first = await pages.next();
     return { list: listOf(first.done ? [] : first.value, scan.revision), rest: pages };
   }
@@ -166,7 +166,7 @@ async function limited(
     const size = selection.everything ? limit : Math.max(limit, chunk);
     const page = await registry.storage.list(prefix, { from, revision, limit: size, serializable: cursor.any });
     revision = page.revision;
-    const taken = collect(await shown(registry, kind, page.entries), selection, items, limit);
+    const taken = collect(await servedObjects(registry, kind, page.entries), selection, items, limit);
     const last = page.entries[taken - 1];
     if (last) from = `${last.key}\0`;
     if (!page.more && taken === page.entries.length) return { items, revision };
@@ -184,13 +184,17 @@ async function* selected(
   selection: Selection,
 ): AsyncGenerator<readonly StoredObject[], undefined> {
   for await (const entries of pages) {
-    const objects = await shown(registry, kind, entries);
+    const objects = await servedObjects(registry, kind, entries);
     yield selection.everything ? objects : objects.filter(selection.matches);
   }
 }
 
 /** Converts stored entries to the requested version and applies in-memory Lease renewals. */
-async function shown(registry: Registry, kind: AnyKind, entries: readonly Entry[]): Promise<readonly StoredObject[]> {
+async function servedObjects(
+  registry: Registry,
+  kind: AnyKind,
+  entries: readonly Entry[],
+): Promise<readonly StoredObject[]> {
   return registry.renewals.allCurrent(await convertedEntries(kind, entries)).map(({ object }) => object);
 }
 

@@ -8,8 +8,8 @@ export function strictDecodingError(
   /** Unknown fields. */
   problems: readonly string[],
 ): string {
-  const ofYaml = decodeProblems.some((problem) => problem.startsWith("line "));
-  const all = ofYaml
+  const isYaml = decodeProblems.some((problem) => problem.startsWith("line "));
+  const all = isYaml
     ? [yamlDuplicateKeyError(decodeProblems), ...problems]
     : inOrder(body, [...decodeProblems, ...problems]);
   return `strict decoding error: ${all.join(", ")}`;

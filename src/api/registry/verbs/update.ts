@@ -21,7 +21,7 @@ import { entriesOf, type FieldManager, isUnchanged, ownersAfter } from "./manage
 import { admissionOptions, type WriteOptions } from "./query.ts";
 
 /** The maximum number of attempts for an unconditional update that conflicts with concurrent writes. */
-const attempts = 50;
+const maxAttempts = 50;
 export const modified = "the object has been modified; please apply your changes to the latest version and try again";
 
 export interface Change {
@@ -46,7 +46,7 @@ export interface Change {
    * The manager that owns the changed fields. "precomputed" keeps the desired object's managedFields (apply). If
    * absent, no manager is recorded (a binding).
    */
-  readonly manager?: FieldManager | "wish";
+  readonly manager?: FieldManager | "precomputed";
   readonly view?: AdmissionView;
   /** Skips admission, because the enclosing request, such as a binding, has already passed it. */
   readonly admitted?: boolean;
@@ -84,7 +84,7 @@ export async function updateObject(registry: Registry, subject: Subject, change:
         `the name of the object (${object.metadata.name}) does not match the name on the URL (${change.name})`,
       );
     const desired = change.part === "status" ? withStatusOf(kind, object, old) : object;
-    if (change.manager === "wish") desired.metadata.managedFields = object.metadata.managedFields;
+    if (change.manager === "precomputed") desired.metadata.managedFields = object.metadata.managedFields;
     const conditions = await prepare(registry, subject, change, desired, old, attempt === 1);
     if (isUnchanged(desired, old) && !stored.outdated && !(await registry.storage.needsNewKey(key)))
       return { object: old, removed: false };
@@ -112,9 +112,9 @@ export async function updateObject(registry: Registry, subject: Subject, change:
       registry.changed?.(subject, old, result);
       return settled(registry, key, outcome.entry, result);
     }
-    const itself = outcome.present?.modRevision !== stored.modRevision;
+    const objectChanged = outcome.present?.modRevision !== stored.modRevision;
     stored = outcome.present;
-    if (stored && ((versioned && itself) || attempt >= attempts)) throw conflict(kind, change.name, modified);
+    if (stored && ((versioned && objectChanged) || attempt >= maxAttempts)) throw conflict(kind, change.name, modified);
   }
 }
 
@@ -152,15 +152,15 @@ async function prepare(
 ): Promise<AdmissionRequest["conditions"]> {
   const { kind } = subject;
   const { view } = change;
-  const asked = desired.metadata.managedFields;
+  const requested = desired.metadata.managedFields;
   preserveIdentity(desired, old);
   if (change.part === "main" && kind.status) desired.status = draftOf(old).status;
   ensureSpecAndStatus(kind, desired);
   kind.defaults?.(desired);
   const { manager } = change;
-  if (manager === "wish") desired.metadata.managedFields = asked;
+  if (manager === "precomputed") desired.metadata.managedFields = requested;
   else if (manager)
-    desired.metadata.managedFields = await ownersAfter(registry, kind, { old, desired, asked }, manager);
+    desired.metadata.managedFields = await ownersAfter(registry, kind, { old, desired, requested }, manager);
   if (change.admitted) return [];
   const admission = admissionRequest(subject, {
     kind,
@@ -184,7 +184,7 @@ async function prepare(
   }
   if (change.part === "main") kind.prepareForUpdate?.(desired, old, registry.clock.now());
   else kind.prepareForStatusUpdate?.(desired, old, registry.clock.now());
-  settleGeneration(kind, desired, old);
+  updateGeneration(kind, desired, old);
   const context = { old, subresource: change.subresource, nowMs: registry.clock.now() };
   const errorsOf = (object: ApiObject) =>
     fieldErrors(() => [
@@ -195,9 +195,9 @@ async function prepare(
   if (errors.length > 0) throw invalid(kind, change.name, errors);
   await validate(registry.admission, admission);
   if (first && change.part === "main") {
-    const ofMetadata = metadataWarnings(desired.metadata);
+    const warnings = metadataWarnings(desired.metadata);
     // Do not repeat the warnings for a no-op update.
-    if (ofMetadata.length > 0 && !isUnchanged(desired, old)) change.warnings.push(...ofMetadata);
+    if (warnings.length > 0 && !isUnchanged(desired, old)) change.warnings.push(...warnings);
     if (!kind.warnsOfNewGenerationsOnly || desired.metadata.generation !== old.metadata.generation)
       change.warnings.push(...(kind.warnings?.(desired, old) ?? []));
   }
@@ -228,12 +228,12 @@ function preserveIdentity(desired: ApiObject, old: StoredObject): void {
 }
 
 /** Increments metadata.generation if anything other than metadata and status has changed. */
-function settleGeneration(kind: AnyKind, desired: ApiObject, old: StoredObject): void {
+function updateGeneration(kind: AnyKind, desired: ApiObject, old: StoredObject): void {
   if (!kind.generation) return;
   const generation = Number(old.metadata.generation ?? 1);
   // Without a status subresource, status counts like any other field.
-  const apart = kind.status ? { metadata: undefined, status: undefined } : { metadata: undefined };
-  const changed = !equalJson({ ...desired, ...apart }, { ...old, ...apart });
+  const ignored = kind.status ? { metadata: undefined, status: undefined } : { metadata: undefined };
+  const changed = !equalJson({ ...desired, ...ignored }, { ...old, ...ignored });
   desired.metadata.generation = generation + (changed ? 1 : 0);
 }
 

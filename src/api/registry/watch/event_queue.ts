@@ -3,8 +3,8 @@ import type { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { CoreEvent } from "../../core.ts";
 
 /** The queue limits per client. The events of one revision may exceed them. */
-const waitingEvents = 500;
-const waitingBytes = 4 << 20;
+const maxQueuedEvents = 500;
+const maxQueuedBytes = 4 << 20;
 /** A client with a full queue is dropped if it reads nothing for this long. */
 const stallTimeoutMs = 30_000;
 
@@ -27,7 +27,7 @@ export interface WatchEventQueueOptions {
 export class WatchEventQueue {
   #events: { readonly event: CoreEvent; readonly size: number }[] = [];
   #bytes = 0;
-  #reminder: (() => CoreEvent) | undefined;
+  #pendingBookmark: (() => CoreEvent) | undefined;
   #ended = false;
   #error: StatusError | undefined;
   #last = false;
@@ -54,7 +54,7 @@ export class WatchEventQueue {
   }
 
   get isFull(): boolean {
-    const isFull = this.#events.length >= waitingEvents || this.#bytes >= waitingBytes;
+    const isFull = this.#events.length >= maxQueuedEvents || this.#bytes >= maxQueuedBytes;
     if (isFull) this.#waitForClient();
     return isFull;
   }
@@ -67,8 +67,8 @@ export class WatchEventQueue {
   }
 
   /** Calls `create` for a bookmark once the queue is empty, so that a bookmark never overtakes a change. */
-  remind(make: () => CoreEvent): void {
-    this.#reminder = make;
+  requestBookmark(create: () => CoreEvent): void {
+    this.#pendingBookmark = create;
     this.#serve();
   }
 
@@ -119,9 +119,9 @@ export class WatchEventQueue {
       this.#bytes -= first.size;
       return first.event;
     }
-    const reminder = this.#isClosing ? undefined : this.#reminder;
-    this.#reminder = undefined;
-    return reminder?.();
+    const bookmark = this.#isClosing ? undefined : this.#pendingBookmark;
+    this.#pendingBookmark = undefined;
+    return bookmark?.();
   }
 
   get #isClosing(): boolean {

@@ -29,10 +29,10 @@ export interface Subscription {
 }
 
 const root = "/registry/";
-const keptEvents = 1_000;
-const keptBytes = 8 << 20;
+const maxRetainedEvents = 1_000;
+const maxRetainedBytes = 8 << 20;
 /** Events are retained for one to two of these periods. kube-apiserver's watch cache aims for the same time. */
-const keptMs = 75_000;
+const retentionMs = 75_000;
 
 interface Feed {
   /** Events after this revision are kept. */
@@ -166,7 +166,7 @@ export class WatchHub {
       if (event === undefined) continue;
       feed.events.push(event);
       feed.bytes += event.size;
-      while (feed.events.length > keptEvents || (feed.bytes > keptBytes && feed.events.length > 1)) {
+      while (feed.events.length > maxRetainedEvents || (feed.bytes > maxRetainedBytes && feed.events.length > 1)) {
         const oldest = feed.events.shift();
         if (oldest === undefined) break;
         feed.bytes -= oldest.size;
@@ -181,7 +181,7 @@ export class WatchHub {
   #expireLater(): void {
     if (this.#expiry !== undefined) return;
     const revision = this.#revision;
-    this.#expiry = this.#clock.schedule(keptMs, () => {
+    this.#expiry = this.#clock.schedule(retentionMs, () => {
       this.#expiry = undefined;
       for (const feed of this.#feeds.values()) {
         const count = feed.events.findLastIndex((event) => event.revision <= revision) + 1;

@@ -62,7 +62,7 @@ export class ObjectFollower {
         // A local read is enough, because the watch delivers later changes.
         const { entries, revision } = await storage.list(prefix, {
           serializable: true,
-          unreadable: (key, error) => this.#passedOver(key, error),
+          unreadable: (key, error) => this.#logSkipped(key, error),
         });
         if (this.#stopped) return;
         const present = new Set(entries.map(({ key }) => key));
@@ -89,11 +89,11 @@ export class ObjectFollower {
       this.#follower.set(object);
     } catch (error) {
       this.#follower.remove(object);
-      this.#passedOver(key, error);
+      this.#logSkipped(key, error);
     }
   }
 
-  #passedOver(key: string, error: unknown): void {
+  #logSkipped(key: string, error: unknown): void {
     this.#options.log.error("cannot decode an object used for access control; treating it as absent", {
       key,
       error: describeError(error),

@@ -19,7 +19,7 @@ export class PacedSubscription implements Subscription {
   /** Incremented for each hub subscription, so that events for an abandoned subscription are ignored. */
   #generation = 0;
   #isPaused = false;
-  #isOver = false;
+  #isCancelled = false;
 
   constructor(hub: WatchHub, resource: string, from: number, listener: PacedListener) {
     this.#hub = hub;
@@ -39,13 +39,13 @@ export class PacedSubscription implements Subscription {
 
   /** Continues after the last delivered revision. */
   resume(): void {
-    if (!this.#isPaused || this.#isOver) return;
+    if (!this.#isPaused || this.#isCancelled) return;
     this.#isPaused = false;
     this.#listen();
   }
 
   cancel(): void {
-    this.#isOver = true;
+    this.#isCancelled = true;
     this.#generation++;
     this.#subscription?.cancel();
   }

@@ -7,7 +7,7 @@ const labelled = (name: string, app: string, data: Record<string, string> = {}) 
 });
 
 describe("a watch", () => {
-  test("without resourceVersion begins with what is there and goes on with changes", async () => {
+  test("without a resourceVersion sends the existing objects, then changes", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", labelled("a", "x"));
     const watch = cluster.watch("configmaps");
@@ -21,7 +21,7 @@ describe("a watch", () => {
     expect(await watch.next()).toBeUndefined();
   });
 
-  test("from a resourceVersion sees what came after it, from memory and from the store's history", async () => {
+  test("from a resourceVersion sends later changes, from memory or from the store's history", async () => {
     const cluster = await TestCluster.started();
     const first = await cluster.create("configmaps", labelled("a", "x"));
     const resourceVersion = String(valueAt(first, "metadata.resourceVersion"));
@@ -39,7 +39,7 @@ describe("a watch", () => {
     expect(await recent.names(1)).toEqual(["ADDED d"]);
   });
 
-  test("shares the object that get returns, and tells a deletion at its own revision", async () => {
+  test("shares the object that get returns, and reports a deletion at the deletion's revision", async () => {
     const cluster = await TestCluster.started();
     const watch = cluster.watch("configmaps");
     const pending = watch.next();
@@ -66,7 +66,7 @@ describe("a watch", () => {
     expect(await watch.names(2)).toEqual(["ADDED a", "MODIFIED a"]);
   });
 
-  test("of one namespace, or of one name, sees nothing else", async () => {
+  test("of one namespace or one name sends no other objects", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("namespaces", { metadata: { name: "shop" } });
     const shop = cluster.watch("configmaps", {}, { namespace: "shop" });
@@ -101,7 +101,7 @@ describe("a watch", () => {
     expect(await pending).toEqual(["ADDED b"]);
   });
 
-  test("sends a bookmark each minute, with the revision that all have seen", async () => {
+  test("sends a bookmark every minute with the hub's current revision", async () => {
     const cluster = await TestCluster.started();
     const watch = cluster.watch("configmaps", { allowWatchBookmarks: "true", resourceVersion: "2" });
     const pending = watch.next();
@@ -151,7 +151,7 @@ describe("a watch", () => {
     for (let at = 0; at < times; at++) await cluster.update("configmaps", "a", labelled("a", "x", { at: String(at) }));
   };
 
-  test("from thousands of changes ago is told them all, in order, by and by", async () => {
+  test("that is thousands of changes behind receives all of them in order", async () => {
     const cluster = await TestCluster.started();
     const first = await cluster.create("configmaps", labelled("a", "x"));
     const quick = cluster.watch("configmaps");
@@ -166,7 +166,7 @@ describe("a watch", () => {
     expect(await pending).toEqual([["DELETED a"], ["DELETED a"]]);
   });
 
-  test("whose history is compacted while it takes its time is 410 Expired", async () => {
+  test("is 410 Expired if the history is compacted while its client is lagging", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", labelled("a", "x"));
     const slow = cluster.watch("configmaps");
@@ -181,7 +181,7 @@ describe("a watch", () => {
     expect([error.code, error.reason]).toEqual([410, "Expired"]);
   });
 
-  test("that nobody reads is given up after half a minute, and the others go on", async () => {
+  test("that is not read is dropped after 30 seconds, without affecting other watches", async () => {
     const cluster = await TestCluster.started();
     let drops = 0;
     const slow = cluster.watch("configmaps", { resourceVersion: "2" }, { dropped: () => drops++ });
@@ -202,7 +202,7 @@ describe("a watch", () => {
     expect(rest).toBe(500);
   });
 
-  test("with a bad query or without rights is refused when it is asked for", async () => {
+  test("with an invalid query or without permission is rejected synchronously", async () => {
     const cluster = await TestCluster.started();
     expect(() => cluster.watch("configmaps", { labelSelector: "a in" })).toThrow("unable to parse requirement");
     expect(() => cluster.watch("configmaps", { sendInitialEvents: "true" })).toThrow(

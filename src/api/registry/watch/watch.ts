@@ -17,7 +17,7 @@ import { PacedSubscription } from "./paced_subscription.ts";
 
 const bookmarkEveryMs = 60_000;
 /** The maximum number of pending conversions per client. Each may be a webhook call. */
-const convertedAhead = 100;
+const maxPendingConversions = 100;
 const initialEventsEnd = "k8s.io/initial-events-end";
 
 export interface WatchPlan {
@@ -63,7 +63,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   readonly #registry: Registry;
   readonly #subject: Subject;
   readonly #plan: WatchPlan;
-  readonly #inbox: WatchEventQueue;
+  readonly #queue: WatchEventQueue;
   #begun: Promise<void> | undefined;
   #live = false;
   /** The initial events, which are sent before any change. */
@@ -77,7 +77,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     this.#registry = registry;
     this.#subject = subject;
     this.#plan = plan;
-    this.#inbox = new WatchEventQueue({
+    this.#queue = new WatchEventQueue({
       clock: registry.clock,
       signal,
       timeoutMs: plan.timeoutMs,
@@ -98,7 +98,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
 
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     // Not a generator or an async function, either of which would add promises for each event and client.
-    return this.isLive ? this.#inbox.next() : this.#nextInitial();
+    return this.isLive ? this.#queue.next() : this.#nextInitial();
   }
 
   async #nextInitial(): Promise<IteratorResult<CoreEvent, undefined>> {
@@ -107,20 +107,20 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
       try {
         await this.#begun;
       } catch (error) {
-        this.#inbox.close();
+        this.#queue.close();
         throw error;
       }
     }
-    if (this.#sent < this.#initial.length && !this.#inbox.ended) {
+    if (this.#sent < this.#initial.length && !this.#queue.ended) {
       const value = this.#initial[this.#sent++];
       if (this.#sent === this.#initial.length) this.#initial = [];
       if (value) return { done: false, value };
     }
-    return this.#inbox.next();
+    return this.#queue.next();
   }
 
   async return(): Promise<IteratorResult<CoreEvent, undefined>> {
-    this.#inbox.close();
+    this.#queue.close();
     return { done: true, value: undefined };
   }
 
@@ -141,45 +141,45 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     }
     const start = from;
     this.#live = true;
-    if (this.#inbox.ended) return;
-    if (kind.custom) this.#endWith(kind);
+    if (this.#queue.ended) return;
+    if (kind.custom) this.#endOnKindChange(kind);
     const take = (event: HubEvent) => {
       const shown = translate(event, selection);
-      if (shown) this.#inbox.push(shown, event.size);
+      if (shown) this.#queue.push(shown, event.size);
       // If the last converted event was filtered out, the client's queue stays empty and would not trigger a resume.
       if (conversion?.waiting === 1) this.#subscription?.resume();
     };
-    const failed = (error: unknown) => this.#inbox.fail(error instanceof StatusError ? error : conversionFailed(error));
+    const failed = (error: unknown) => this.#queue.fail(error instanceof StatusError ? error : conversionFailed(error));
     const conversion = kind.versions === undefined ? undefined : new ConvertedEvents(kind, { event: take, failed });
     const subscription = new PacedSubscription(hub, resource, start, {
-      isFull: () => this.#inbox.isFull || (conversion?.waiting ?? 0) >= convertedAhead,
+      isFull: () => this.#queue.isFull || (conversion?.waiting ?? 0) >= maxPendingConversions,
       event: (event) => {
         if (prefix !== resource && !event.key.startsWith(prefix)) return;
         if (conversion) conversion.event(event);
         else take(event);
       },
-      ended: (reason) => this.#inbox.fail(endOf(reason, start)),
+      ended: (reason) => this.#queue.fail(endOf(reason, start)),
     });
     this.#subscription = subscription;
     if (!bookmarks) return;
-    const remind = () => {
-      this.#inbox.remind(() => {
+    const requestBookmark = () => {
+      this.#queue.requestBookmark(() => {
         const delivered = subscription.revision();
         return bookmarkOf(kind, conversion?.revision(delivered) ?? delivered, false);
       });
-      this.#bookmarkTimer = clock.schedule(bookmarkEveryMs, remind);
+      this.#bookmarkTimer = clock.schedule(bookmarkEveryMs, requestBookmark);
     };
-    this.#bookmarkTimer = clock.schedule(bookmarkEveryMs, remind);
+    this.#bookmarkTimer = clock.schedule(bookmarkEveryMs, requestBookmark);
   }
 
   /** Ends the watch if the definition changes, so that the client reconnects and gets objects with the new schema. */
-  #endWith(kind: AnyKind): void {
+  #endOnKindChange(kind: AnyKind): void {
     const { kinds } = this.#registry;
-    const look = () => {
-      if (kinds.byResource(kind.group, kind.version, kind.plural) !== kind) this.#inbox.finish();
+    const checkKind = () => {
+      if (kinds.byResource(kind.group, kind.version, kind.plural) !== kind) this.#queue.finish();
     };
-    this.#unfollow = kinds.onChange(look);
-    look();
+    this.#unfollow = kinds.onChange(checkKind);
+    checkKind();
   }
 
   #release(): void {
