@@ -20,7 +20,7 @@ const json = "application/json";
 const send = (path: string, method: string, type: string, object: unknown) =>
   server.fetch(path, { method, headers: { "content-type": type }, body: JSON.stringify(object) });
 
-/** An object of every kind, with the path of its collection; all of them are there, and what they need. */
+/** One example of every kind, with its collection path. The examples and their dependencies are created here. */
 const examples = await Promise.all(
   readdirSync(directory, { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith(".yaml"))
@@ -81,7 +81,7 @@ const odd = fc.constantFrom<unknown>(
   ],
 );
 
-/** The object with some of its members changed, left out, doubled or moved. */
+/** Returns a copy of the object with some fields replaced, removed, duplicated or renamed. */
 function changed(
   object: unknown,
   edits: readonly { readonly at: number; readonly how: number; readonly value: unknown }[],
@@ -110,7 +110,7 @@ function changed(
 }
 
 const edits = fc.array(fc.record({ at: fc.nat(), how: fc.nat(8), value: odd }), { maxLength: 3 });
-/** Mostly right: a request that is refused for one thing tells nothing of the others. */
+/** Usually yields the valid value, because a request that fails one check does not reach the later checks. */
 const mostly = <T>(right: T, other: fc.Arbitrary<T>) =>
   fc.oneof({ weight: 6, arbitrary: fc.constant(right) }, { weight: 1, arbitrary: other });
 const words = fc.constantFrom(
@@ -194,7 +194,7 @@ test("every request has an answer of Kubernetes' own", async () => {
     fc.asyncProperty(request, async ({ example, named, tail, method, type, newName, cut, ...rest }) => {
       const path = [example.path, ...(named ? [example.name] : []), ...tail].join("/");
       const search = new URLSearchParams(rest.query.map(([name, value]) => [name, value]));
-      // What is there stays, for the next requests.
+      // Keep the objects for later requests.
       if (method === "DELETE") search.set("dryRun", "All");
       const whole = structuredClone(example.object);
       if (method === "POST" && isRecord(whole.metadata)) whole.metadata.name = newName;
@@ -208,9 +208,9 @@ test("every request has an answer of Kubernetes' own", async () => {
       statuses.add(response.status);
       if (response.status < 500) return void (await response.body?.cancel());
       const text = await response.text();
-      // Nobody is behind a proxy or on a node here, and who asks for the future waits in vain.
+      // Expected: there are no proxy targets or nodes here, and a future resourceVersion times out.
       if (response.status !== 500 && /ServiceUnavailable|Timeout/.test(text)) return;
-      // Kubernetes answers so too, when what is applied does not fit the schema.
+      // Kubernetes also returns this 500 if an apply configuration does not match the schema.
       if (text.includes("failed to create typed patch object")) return;
       expect(`${method} ${path}?${search} ${type}\n${body}\n${response.status} ${text}`).toBe("");
     }),

@@ -1,10 +1,10 @@
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 
-/** One group with its versions, as discovery and OpenAPI walk them. */
+/** An API group and its versions, as discovery and OpenAPI use them. */
 export interface ApiGroup {
   readonly name: string;
-  /** The preferred one first. */
+  /** The preferred version is first. */
   readonly versions: readonly { readonly version: string; readonly kinds: readonly AnyKind[] }[];
 }
 
@@ -41,7 +41,7 @@ export function subresourcesOf(kind: AnyKind): ApiSubresource[] {
   ].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Core first, then by name, as they were registered inside. */
+/** The core group first, then the other groups by name. Each version's kinds are sorted by plural. */
 export function groupsOf(kinds: KindRegistry): ApiGroup[] {
   const groups = new Map<string, Map<string, AnyKind[]>>();
   for (const kind of kinds.kinds) {
@@ -59,7 +59,7 @@ export function groupsOf(kinds: KindRegistry): ApiGroup[] {
     }));
 }
 
-/** Kubernetes' order of versions: v2 over v1 over v1beta2 over v1alpha1. Positive when `a` is preferred. */
+/** Kubernetes' version priority: v2, v1, v1beta2, v1alpha1. Positive if `a` is preferred. */
 function compareVersions(a: string, b: string): number {
   const rank = (text: string): readonly number[] => {
     const match = /^v(\d+)(?:(alpha|beta)(\d+))?$/.exec(text);

@@ -133,12 +133,12 @@ describe("bodies", () => {
     ])
       expect((await server.fetch(...request)).status).toBe(400);
     expect(server.core.calls).toEqual([]);
-    // Half a second of parsing, more on a busy machine.
+    // Parsing takes half a second, and longer on a busy host.
   }, 120_000);
 
   test("a YAML body of very many errors in one line is refused as soon as it is read", async () => {
     const server = testServer();
-    // With an excerpt for each error, minutes would pass.
+    // Building an excerpt for each error would take minutes.
     expect((await server.fetch(...post("&a ".repeat(200_000), "application/yaml"))).status).toBe(400);
   }, 120_000);
 
@@ -356,7 +356,7 @@ describe("watches", () => {
       yield { type: "ADDED", object: pod("a") };
       yield { type: "DELETED", object: pod("a") };
     };
-    // As dashboards ask: the protocol means nothing here, and is repeated all the same.
+    // Dashboards request this subprotocol. It has no effect on a watch, but the server echoes it.
     const protocol = "base64.binary.k8s.io";
     const answer = await server.upgrade(`${pods}?watch=1`, { "sec-websocket-protocol": protocol });
     if (!("protocol" in answer)) throw new Error("the upgrade was refused");
@@ -430,7 +430,7 @@ describe("watches", () => {
     await reader?.cancel();
     expect((await waiting)?.done).toBe(true);
     await until(() => ended, "the watch ends");
-    // What the watch does about its end is done within a few turns.
+    // The watch's cleanup finishes within a few microtasks.
     for (let turn = 0; turn < 10; turn++) await Promise.resolve();
     expect(errors).toEqual([]);
   });

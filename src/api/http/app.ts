@@ -57,16 +57,16 @@ interface Bindings {
   Bindings: RequestContext;
 }
 type Route = (context: Context<Bindings>) => Response | Promise<Response>;
-/** For whoever reads it. */
+/** Indents the response if the client requested it. */
 const shown = ({ env }: Context<Bindings>, answer: Response | Promise<Response>) => prettyPrinted(env.url, answer);
 type SignedInRoute = (context: Context<Bindings>, identity: Identity) => Response | Promise<Response>;
 
-/** Subresources that open a stream to a node: GET and POST with an upgrade, see pod_upgrade.ts. */
+/** Subresources that upgrade a GET or POST to a stream to a node (see streams/pod_upgrade.ts). */
 const streams = new Set(["exec", "attach", "portforward"]);
 
 /**
- * The API server's HTTP face. Paths are Kubernetes'; everything about objects is the core's; what a client may ask of
- * the form of an answer (Table, partial, YAML, aggregated discovery) is made here.
+ * The API server's HTTP handler. It routes Kubernetes' paths and chooses the response format (Table, partial object,
+ * YAML, aggregated discovery). The core implements everything that concerns objects.
  */
 export function createHttpHandler(given: HttpOptions): ApiHandler {
   const options: HttpContext = { ...given, throttle: new WorkThrottle(given.clock) };
@@ -92,14 +92,14 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
     };
     return control.serve(env, raw, identity, serve, caller);
   };
-  // Each route asks by itself: a middleware before all of them would send every request through Hono's slower way.
+  // Each route authenticates separately, because a middleware would put every request on Hono's slower dispatch path.
   const identified =
     (go: (context: Context<Bindings>, caller: Identity | undefined) => Response | Promise<Response>): Route =>
     (context) => {
       const caller = context.env.authenticated ?? options.authenticate(context.req.raw, context.env.peer);
       return caller instanceof Promise ? caller.then((one) => go(context, one)) : go(context, caller);
     };
-  /** To anyone; a wrong credential is refused even here. */
+  /** Allows anonymous requests, but still rejects invalid credentials. */
   const open = (handle: Route): Route =>
     identified((context, caller) => {
       if (caller) return serveCaller(context, caller, () => handle(context));
@@ -111,7 +111,7 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
       if (!caller) throw unauthorized();
       return serveCaller(context, caller, (identity) => handle(context, identity));
     });
-  /** Of a path that is no resource, roles speak by the path itself. */
+  /** Authorizes a non-resource URL by its path. */
   const permitted =
     (handle: SignedInRoute): SignedInRoute =>
     (context, identity) => {
@@ -120,7 +120,7 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
       return handle(context, identity);
     };
   const get = (path: string, handle: SignedInRoute) => app.get(path, signedIn(permitted(handle)));
-  /** What is served, as of the request: whoever was told that a definition is established finds its resource. */
+  /** Refreshes the kinds first, so that a client that has seen an established definition can discover its resource. */
   const getServed = (path: string, handle: SignedInRoute) =>
     get(path, async (context, identity) => {
       await refreshKinds(options);
@@ -213,7 +213,7 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
   get("/.well-known/openid-configuration", (context) => openidConfigResponse(options, context.env.url.host));
   get("/openid/v1/jwks", () => jwksResponse(options));
   const accept = (context: Context<Bindings>) => context.req.header("accept") ?? null;
-  /** Clients ask for it before nearly everything they do. */
+  /** Aggregated discovery gets an ETag, because clients request it before almost every command. */
   const asDiscovered = (context: Context<Bindings>, answer: Response | Promise<Response>) =>
     Promise.resolve(answer).then((made) =>
       made.headers.get("content-type")?.includes("as=") ? withEtag(context.req.raw, made) : shown(context, made),
@@ -306,7 +306,7 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
   };
 }
 
-/** Who may not speak for another is refused as himself, where every refusal is audited. */
+/** Applies impersonation. If it is forbidden, the rejection is returned with the real user, so that it is audited. */
 function speakerOf(
   { authorizer }: HttpOptions,
   request: Request,
@@ -321,7 +321,7 @@ function speakerOf(
 
 const refreshLimitMs = 1_000;
 
-/** Without a store that answers, what is known has to do. */
+/** If the store does not respond in time, the request continues with the kinds that are already known. */
 function refreshKinds({ refreshKinds: refresh, clock, log }: HttpOptions): Promise<void> | undefined {
   if (!refresh) return undefined;
   return new Promise((resolve) => {
@@ -345,12 +345,12 @@ function resourceRequest(
   return kind ? { request, url, path, kind, identity } : undefined;
 }
 
-/** Nothing is served there, which only who has a right to it is told. */
+/** Authorizes a request for an unknown resource, so that only authorized clients learn that it does not exist. */
 function authorizeUnknown(options: HttpOptions, { method }: Request, ctx: RequestContext, identity: Identity): void {
   authorize(options.authorizer, requestAttributes(method, ctx, identity));
 }
 
-/** What this server does not have may be another one's. */
+/** Forwards a request for an unknown resource to the aggregated API server of its group, or returns 404. */
 async function elsewhere(
   options: HttpOptions,
   request: Request,
@@ -361,7 +361,7 @@ async function elsewhere(
   return extension && options.aggregator ? options.aggregator.ask(extension, request, identity, peer) : pathNotFound();
 }
 
-/** Only a request that asked to leave HTTP is answered with a switch, and those come by `upgrade`. */
+/** Narrows the result of a non-upgrade request, which must not be a protocol switch. */
 function unswitched(answer: Response | ProtocolSwitch | undefined): Response {
   if (answer === undefined) return pathNotFound();
   if (answer instanceof Response) return answer;

@@ -12,7 +12,7 @@ const authenticator = (known: () => readonly KnownToken[]) =>
 
 test("a connection that shows another token is somebody else", async () => {
   const authenticate = authenticator(() => [ann, bob]);
-  // At once: no promise.
+  // The result is synchronous.
   expect(authenticate(request("token-of-ann-0123"), peer)).toEqual({
     name: "ann",
     groups: ["devs", "system:authenticated"],

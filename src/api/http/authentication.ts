@@ -6,15 +6,17 @@ import type { Identity } from "../core.ts";
 export const anonymous: Identity = { name: "system:anonymous", groups: ["system:unauthenticated"] };
 
 /**
- * Who a request comes from; undefined: nobody said. Throws, or rejects with, 401 for a credential that is wrong. A promise only where
- * something must be read first: a token that was not seen lately.
+ * Returns the request's user, or undefined if it has no credentials. Throws or rejects with 401 for invalid
+ * credentials. The result is a promise only for a token that is not cached.
  */
 export type Authenticator = (request: Request, peer: Peer) => Identity | undefined | Promise<Identity>;
 
-/** Browsers cannot set headers on a WebSocket: Kubernetes takes the token as a subprotocol of this form. */
+/** Browsers cannot set headers on a WebSocket, so Kubernetes accepts the token as a subprotocol with this prefix. */
 export const webSocketToken = "base64url.bearer.authorization.k8s.io.";
 
-/** Client certificates that our authority signed (the transport has checked that), then bearer tokens. */
+/**
+ * Authenticates by client certificate, which the transport has verified against the cluster CA, then by bearer token.
+ */
 export function createAuthenticator(tokens: Pick<BearerTokens, "identityOf">): Authenticator {
   return (request, peer) => {
     if (peer.certificate) {

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 import { testServer } from "./http.test_support.ts";
 
-/** Two versions of which the older is deprecated; the controller's part is played. */
+/** Serves a custom resource in two versions, with the older one deprecated. The test sets the controller's status. */
 async function serverWithBoats(fields: Readonly<Record<string, unknown>> = {}) {
   const cluster = await TestCluster.started();
   const { core, kinds } = cluster;
@@ -68,7 +68,7 @@ test("discovery and OpenAPI speak of a resource as soon as its definition is est
   expect(patch.parameters.map(({ name }: { name: string }) => name)).toContain("fieldValidation");
   const { properties } = document.components.schemas["com.example.v1.Boat"];
   expect(properties.spec.description).toBe("What is wanted.");
-  // kubectl explain shows these of every kind.
+  // kubectl explain shows these descriptions for every kind.
   expect(properties.apiVersion.description).toStartWith("APIVersion defines the versioned schema");
   expect(properties.metadata.description).toStartWith("Standard object's metadata.");
 });

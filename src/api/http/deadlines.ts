@@ -2,10 +2,12 @@ import type { Clock, Timer } from "../../env/clock.ts";
 
 const tickMs = 250;
 
-/** Tells what takes too long. One timer serves all, and none runs while there is nothing to wait for. */
+/** Request deadlines. They share one timer, which runs only while a deadline is pending. */
 export class Deadlines {
   readonly #clock: Clock;
-  /** In no order, and until the next tick with those that are over. Not a Set, for the reason that `UnderWay` gives. */
+  /**
+   * Unordered. Finished deadlines stay until the next tick. Not a Set, for the reason given in `lib/in_flight_map.ts`.
+   */
   #waiting: Deadline[] = [];
   #timer: Timer | undefined;
 
@@ -13,7 +15,7 @@ export class Deadlines {
     this.#clock = clock;
   }
 
-  /** Calls `late` once, at most a quarter of a second after `untilMs` (monotonic), unless it is cancelled before. */
+  /** Calls `onExpired` once, at most 250 ms after `untilMs` (monotonic), unless it is cancelled first. */
   add(untilMs: number, late: () => void): Timer {
     const deadline = new Deadline(untilMs, late);
     this.#waiting.push(deadline);
@@ -33,7 +35,7 @@ export class Deadlines {
 
 class Deadline implements Timer {
   readonly untilMs: number;
-  /** Goes as soon as it is over, with all that it holds. */
+  /** Cleared on expiry or cancellation, to release what the callback references. */
   late: (() => void) | undefined;
 
   constructor(untilMs: number, late: () => void) {

@@ -69,7 +69,7 @@ test("a resource says in which form it is stored, whatever the version that is a
     const { resources } = await (await server.fetch(path)).json();
     return resources.find((one: { name: string }) => one.name === name)?.storageVersionHash;
   };
-  // As kube-apiserver says it.
+  // The values that kube-apiserver reports.
   expect(await hashOf("/api/v1", "configmaps")).toBe("qFsyl6wFWjQ=");
   expect(await hashOf("/apis/apps/v1", "deployments")).toBe("8aSe+NMegvE=");
   expect(await hashOf("/apis/autoscaling/v1", "horizontalpodautoscalers")).toBe("qwQve8ut294=");

@@ -7,7 +7,7 @@ import { jsonResponse, pathNotFound } from "./respond.ts";
 
 type Aggregated = "v2" | "v2beta1";
 
-/** The form that the client asked for first among those that it takes; plain JSON is the legacy one. */
+/** The client's preferred discovery format. Plain JSON selects legacy discovery. */
 function aggregatedForm(accept: string | null): Aggregated | "legacy" {
   for (const { type, parameters } of parseAccept(accept)) {
     if (type !== "application/json" && type !== "*/*" && type !== "application/*") continue;
@@ -19,8 +19,8 @@ function aggregatedForm(accept: string | null): Aggregated | "legacy" {
 }
 
 /**
- * What the server offers: aggregated (kubectl 1.30 asks for v2, older ones for v2beta1 and break on v2) and legacy, which
- * drain, can-i and other clients still read.
+ * Serves API discovery. kubectl 1.30 requests aggregated discovery v2, and older versions request v2beta1 and cannot
+ * read v2. drain, can-i and other clients still use legacy discovery.
  */
 export class Discovery {
   readonly #kinds: KindRegistry;
@@ -30,14 +30,14 @@ export class Discovery {
     this.#kinds = kinds;
   }
 
-  /** Of the kinds as they are now. */
+  /** The groups of the current kinds, cached until the kinds change. */
   get #groups(): readonly ApiGroup[] {
     const { generation } = this.#kinds;
     if (this.#made?.generation !== generation) this.#made = { generation, groups: groupsOf(this.#kinds) };
     return this.#made.groups;
   }
 
-  /** GET /api. `serverAddress`: as the client called us. */
+  /** GET /api. `serverAddress` is the host that the client used. */
   core(accept: string | null, serverAddress: string): Response {
     const form = aggregatedForm(accept);
     if (form !== "legacy") return this.#aggregated(form, (group) => group.name === "");
@@ -152,7 +152,7 @@ function legacyResources(kind: AnyKind) {
   ];
 }
 
-/** By which migrators see that the form in the store is another one now; Kubernetes' own has the same value for the same form. */
+/** A hash that lets storage migrators detect a change of storage version. It matches Kubernetes' value. */
 function storageVersionHash({ group, version, kind, versions }: AnyKind): string {
   const stored = versions?.storedVersion ?? apiVersionOf(group, version);
   const text = stored.includes("/") ? `${stored}/${kind}` : `/${stored}/${kind}`;

@@ -1,12 +1,12 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 
-/** What clients cache a document by. */
+/** The hash that is used as a document's ETag. */
 export function hashOf(bytes: Uint8Array): string {
   return bytesToHex(sha256(bytes)).toUpperCase();
 }
 
-/** The client has this very form: nothing is sent again. */
+/** Whether the client already has this version of the document. */
 export function matchesEtag(request: Request, hash: string): boolean {
   return request.headers.get("if-none-match") === `"${hash}"`;
 }
@@ -15,7 +15,7 @@ export function notModified(hash: string): Response {
   return new Response(null, { status: 304, headers: { etag: `"${hash}"`, vary: "Accept" } });
 }
 
-/** The answer under a tag by which the client can ask whether it has changed; its type depends on what the client accepts. */
+/** Adds an ETag to a response whose type depends on Accept, or returns 304 if the client's ETag matches. */
 export async function withEtag(request: Request, answer: Response): Promise<Response> {
   const bytes = new Uint8Array(await answer.arrayBuffer());
   const hash = hashOf(bytes);

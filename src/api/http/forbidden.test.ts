@@ -7,7 +7,7 @@ const { core, kinds } = await TestCluster.started();
 const authenticate = () => ({ name: "nobody", groups: [] });
 const server = testServer({ core, kinds, authorizer: core.authorizer, authenticate });
 
-/** What there is, and what there is not; the words in which they differ are taken out of the answers. */
+/** Pairs of an existing and a nonexistent path. The names in which they differ are masked in the responses. */
 const pairs = [
   ["/api/v1/namespaces/default", "/api/v1/namespaces/absent"],
   ["/api/v1/namespaces/a/secrets", "/api/v1/namespaces/a/secretz"],

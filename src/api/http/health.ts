@@ -1,11 +1,13 @@
 import { describeError } from "../../env/log.ts";
 import { textResponse } from "./respond.ts";
 
-/** One named condition of /readyz; with `live` also of /livez and /healthz, where failing means: restart me. */
+/**
+ * A named check of /readyz. With `live`, it is also part of /livez and /healthz, where a failure calls for a restart.
+ */
 export interface HealthCheck {
   readonly name: string;
   readonly live: boolean;
-  /** undefined: well. Otherwise what is wrong, in words. */
+  /** Returns undefined if healthy, otherwise a description of the problem. */
   check(): string | undefined | Promise<string | undefined>;
 }
 
@@ -14,8 +16,8 @@ export type HealthPath = "healthz" | "livez" | "readyz";
 const ping: HealthCheck = { name: "ping", live: true, check: () => undefined };
 
 /**
- * "ok", or with ?verbose or a failure one line a check, as Kubernetes prints them. ?exclude=NAME leaves one out. Anybody may ask: what is
- * wrong is told by `healthCheckResponse`.
+ * Responds with "ok", or with one line per check in Kubernetes' format if a check fails or ?verbose is set.
+ * ?exclude=NAME skips a check. Anonymous clients can call this, so only `healthCheckResponse` reveals reasons.
  */
 export async function healthResponse(path: HealthPath, url: URL, checks: readonly HealthCheck[]): Promise<Response> {
   const excluded = new Set(url.searchParams.getAll("exclude"));
@@ -38,7 +40,7 @@ export async function healthResponse(path: HealthPath, url: URL, checks: readonl
   return textResponse(200, url.searchParams.has("verbose") ? `${text}${path} check passed\n` : "ok");
 }
 
-/** /readyz/NAME, for who may `get` that path. undefined: there is no such check. */
+/** Serves /readyz/NAME to users who can `get` that path. Returns undefined if the check does not exist. */
 export async function healthCheckResponse(
   path: HealthPath,
   name: string,

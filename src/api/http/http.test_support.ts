@@ -13,7 +13,7 @@ import type { HttpOptions } from "./options.ts";
 
 export const token = "a-token-for-tests-only";
 
-/** A core that notes what it is asked and answers what the test says. */
+/** A core that records its requests and returns the responses that the test configures. */
 export class FakeCore implements ApiCore {
   readonly calls: CoreRequest[] = [];
   readonly watches: { readonly request: CoreWatchRequest; readonly signal: AbortSignal }[] = [];
@@ -70,13 +70,13 @@ export function testServer(options: Partial<HttpOptions> = {}) {
   return {
     core,
     handler,
-    /** As an administrator. */
+    /** Sends a request as an administrator. */
     fetch(path: string, init: RequestInit = {}): Promise<Response> {
       const headers = new Headers(init.headers);
       headers.set("authorization", `Bearer ${token}`);
       return answerTo(new Request(url(path), { ...init, headers }));
     },
-    /** With nothing but what `init` says. */
+    /** Sends a request without adding credentials. */
     fetchPlain(path: string, init: RequestInit = {}): Promise<Response> {
       return answerTo(new Request(url(path), init));
     },

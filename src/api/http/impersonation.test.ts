@@ -7,7 +7,7 @@ import { impersonatedIdentity } from "./impersonation.ts";
 
 const ann: Identity = { name: "ann", groups: ["system:authenticated"] };
 
-/** Allows what is in `rights`: "users/jane". Notes what it was asked. */
+/** Allows the entries in `permissions`, such as "users/jane", and records each check. */
 function authorizer(...rights: string[]): Authorizer & { readonly asked: string[] } {
   const asked: string[] = [];
   return {

@@ -10,8 +10,8 @@ const extraPrefix = "impersonate-extra-";
 const serviceAccountName = /^system:serviceaccount:([^:]+):([^:]+)$/;
 
 /**
- * Who the request speaks as: the headers Impersonate-User, -Group, -Uid and -Extra-KEY, as `kubectl --as` sends them. Throws
- * StatusError 403 unless `identity` has the verb `impersonate` on each of them.
+ * Returns the effective user from the Impersonate-User, -Group, -Uid and -Extra-KEY headers that `kubectl --as` sends.
+ * Throws StatusError 403 unless `identity` has the `impersonate` verb for each value.
  */
 export function impersonatedIdentity({ headers }: Request, identity: Identity, authorizer: Authorizer): Identity {
   const user = headers.get("impersonate-user") ?? "";

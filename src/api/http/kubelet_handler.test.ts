@@ -4,7 +4,7 @@ import type { Identity } from "../core.ts";
 import { unauthorized } from "./authentication.ts";
 import { createKubeletHandler } from "./kubelet_handler.ts";
 
-/** People by their tokens, who may do what their names say. */
+/** The token is the user's name, and the name is the user's only permission. */
 const handler = createKubeletHandler({
   nodeName: "boat",
   authenticate: (request) => {

@@ -17,7 +17,7 @@ export interface KubeletHandlerOptions {
   readonly kubelet: () => KubeletLink | undefined;
 }
 
-/** What each path is to the roles; one of them is enough. */
+/** The node subresources that authorize each path. Permission for any one of them is enough. */
 const subresources: readonly (readonly [path: RegExp, subresources: readonly string[]])[] = [
   [/^\/metrics(\/|$)/, ["metrics"]],
   [/^\/stats(\/|$)/, ["stats"]],
@@ -55,7 +55,7 @@ export function createKubeletHandler(options: KubeletHandlerOptions): HttpHandle
     async fetch(request, peer) {
       try {
         const identity = await authenticate(request, peer);
-        // Kubernetes' kubelets have anonymous requests off.
+        // Anonymous requests are disabled, as is usual for kubelets.
         if (identity === undefined || identity.name === anonymous.name) return textResponse(401, "Unauthorized");
         return await answer(request, identity);
       } catch (error) {

@@ -1,7 +1,10 @@
 import type { HttpOptions } from "./options.ts";
 import { jsonResponse, pathNotFound } from "./respond.ts";
 
-/** /.well-known/openid-configuration (OpenID Connect Discovery 1.0), as much of it as checking a ServiceAccount's token needs. */
+/**
+ * /.well-known/openid-configuration (OpenID Connect Discovery 1.0), with the fields needed to verify ServiceAccount
+ * tokens.
+ */
 export function openidConfigResponse({ issuer }: HttpOptions, host: string): Response {
   if (issuer === undefined) return pathNotFound();
   return jsonResponse(200, {

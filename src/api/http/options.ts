@@ -28,57 +28,57 @@ export interface SignedInRoute {
   handle(request: Request, identity: Identity, peer: Peer): Response | Promise<Response>;
 }
 
-/** What the HTTP face is made of. Everything behind it is injected. */
+/** The dependencies of the HTTP handler. */
 export interface HttpOptions {
   readonly core: ApiCore;
   readonly kinds: KindRegistry;
-  /** Brings `kinds` up to date with the definitions of custom resources; absent where there are none. Rejects when the store does not answer. */
+  /** Updates `kinds` from the stored CustomResourceDefinitions. Rejects if the store is unavailable. */
   readonly refreshKinds?: () => Promise<void>;
   readonly authenticate: Authenticator;
-  /** For what HTTP does without the core: logs and streams of pods. */
+  /** Authorizes requests that bypass the core, such as pod logs and streams. */
   readonly authorizer: Authorizer;
   readonly kubelets: KubeletDirectory;
   /** Finds the pod for logs and streams, even while this server's disk is full. Default: through `core`. */
   readonly readPod?: (namespace: string, name: string) => Promise<unknown>;
-  /** Absent: every request is served at once. */
+  /** If absent, requests are never queued. */
   readonly flowControl?: FlowControl;
-  /** Absent: there is no audit log. */
+  /** If absent, there is no audit log. */
   readonly audit?: Audit;
-  /** Absent: no other server adds to this API. */
+  /** If absent, there are no aggregated APIs. */
   readonly aggregator?: Aggregator;
-  /** To pods, Services and extension servers. */
+  /** Sends requests to pods, Services and extension servers. */
   readonly relay: HttpRelay;
-  /** Of ServiceAccount tokens, for those who check them elsewhere. */
+  /** The issuer of ServiceAccount tokens, which is published for external verifiers. */
   readonly issuer?: Pick<Authentication, "issuer" | "keys">;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
   readonly build: BuildInfo;
-  /** Absent where the store is nobody's cluster. */
+  /** If absent, the routes for joining, members and backups return 404. */
   readonly cluster?: ClusterService;
-  /** Absent: nothing is kept longer than Events live. */
+  /** If absent, Events are not available after they expire. */
   readonly history?: HistoryService;
-  /** Of this server's node, once it runs. */
+  /** Returns the image service of this server's node, once the node is running. */
   readonly images?: () => ImageService | undefined;
   readonly upgrades?: UpgradeService | undefined;
   /** Runs an operation on the volumes of any node. */
   readonly volumes?: VolumeService;
-  /** Who calls whom, of the pods in namespaces that are seen. Absent: nobody counts. */
+  /** Returns traffic statistics for the pods in visible namespaces. If absent, the route returns 404. */
   readonly traffic?: (isSeen: (namespace: string) => boolean) => Promise<ClusterTraffic>;
-  /** Absent: nobody keeps one. */
+  /** If absent, the statistics routes return 404. */
   readonly stats?: StatsService;
   /** Routes of other modules. They get every authenticated request, and authorize it themselves. */
   readonly routes?: readonly SignedInRoute[];
-  /** Conditions of /readyz and /livez. */
+  /** The checks of /readyz and /livez. */
   readonly checks?: readonly HealthCheck[];
   /** More lines for /metrics, in Prometheus' text format. */
   readonly metrics?: () => string | Promise<string>;
-  /** JSON of an object that many receive, made once. Default: made each time. */
+  /** A serializer that caches the JSON of shared objects. By default, each response is serialized separately. */
   readonly jsonBytes?: JsonBytes;
 }
 
-/** What serves a request: the options, and what all requests share. */
+/** The options, and the state that all requests share. */
 export interface HttpContext extends HttpOptions {
-  /** Of long bodies. */
+  /** Makes large request bodies decode one at a time. */
   readonly throttle: WorkThrottle;
 }

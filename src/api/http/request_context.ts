@@ -2,32 +2,32 @@ import type { Peer } from "../../env/http.ts";
 import type { ApiCore, Identity } from "../core.ts";
 import type { ResourcePath } from "./request_info.ts";
 
-/** What travels with a request through the routes, and is known of it afterwards. */
+/** Per-request state. The routes fill it in, and metrics, logs and auditing read it. */
 export interface RequestContext {
   readonly peer: Peer;
   readonly url: URL;
-  /** In the header Audit-ID of the answer, in the audit log and in the server's own. */
+  /** The ID in the Audit-ID response header, the audit log and the server log. */
   readonly id: string;
   /** Milliseconds, monotonic. */
   readonly receivedMs: number;
   /** Set for a request from this process, which has no credentials. */
   authenticated?: Identity;
-  /** When it was known who asks. */
+  /** When authentication finished. */
   authenticatedMs?: number;
-  /** When a seat was free for it; absent where it needed none. */
+  /** When flow control admitted the request. Absent if the request was exempt. */
   admittedMs?: number;
-  /** uids of the FlowSchema and the priority level by which it was let in. */
+  /** The UIDs of the FlowSchema and the priority level that admitted the request. */
   flow?: { readonly flowSchema: string; readonly priorityLevel: string };
-  /** Who asks, and whom he speaks for where that is another one. */
+  /** The effective user, after impersonation. */
   identity?: Identity;
-  /** What the path names, if it is that of a resource. */
+  /** The parsed path, if it has the form of a resource path. */
   readonly asked: ResourcePath | undefined;
-  /** The same, once it turned out that there is such a resource. */
+  /** The same path, set once the resource is known to exist. */
   path?: ResourcePath;
-  /** A watch, a followed log, a proxied request: may take as long as it likes. */
+  /** True for a long-running request, such as a watch, a log or a proxied request. It has no timeout. */
   readonly isStream: boolean;
-  /** It was answered with 504: what still comes of it is for nobody. */
+  /** True if a 504 has been sent. The handler's eventual response is discarded. */
   isLate?: boolean;
-  /** In place of the server's: notes what goes in and comes out, for the audit log. */
+  /** Replaces the server's core, to record the request and response objects for the audit log. */
   core?: ApiCore;
 }

@@ -17,9 +17,9 @@ import { errorResponse } from "./respond.ts";
 
 type Upgraded = WebSocketAccept | ProtocolSwitch | Response;
 
-/** As kube-apiserver's --request-timeout. */
+/** The default of kube-apiserver's --request-timeout. */
 const longestMs = 60_000;
-/** A request that took longer is worth a line. */
+/** Requests that take longer are logged. */
 const slowMs = 1000;
 const streams = new Set(["attach", "exec", "log", "portforward", "proxy"]);
 
@@ -36,7 +36,9 @@ export class RequestControl {
     this.#idStart = uuid(options.random).slice(0, -12);
   }
 
-  /** A UUID whose end counts: drawing each anew would cost more than looking the caller up. */
+  /**
+   * A UUID that ends in a counter, because generating a random UUID would cost more than authenticating the request.
+   */
   #nextId(): string {
     this.#ids++;
     return this.#idStart + this.#ids.toString(16).padStart(12, "0");
@@ -52,7 +54,7 @@ export class RequestControl {
     return { peer, url, id, asked, isStream, receivedMs: this.#options.clock.monotonicMs() };
   }
 
-  /** For /metrics: who is served and who waits by priority level, and what this process takes. */
+  /** Flow control and process metrics for /metrics. */
   metricsText(): string {
     const levels = this.#options.flowControl?.metrics() ?? [];
     const { user, system } = process.cpuUsage();
@@ -72,7 +74,7 @@ export class RequestControl {
     return `${lines.join("\n")}\n`;
   }
 
-  /** The answer that `answering` becomes; 504 when that takes too long. */
+  /** Resolves to the handler's response, or to a 504 if it takes too long. */
   respond(ctx: RequestContext, request: Request, answering: Response | Promise<Response>): Promise<Response> {
     return new Promise((resolve, reject) => {
       const late = () => {
@@ -88,7 +90,10 @@ export class RequestControl {
     });
   }
 
-  /** Runs the handler of a request whose caller is known. `caller`: who it is where `identity` is whom he speaks for. */
+  /**
+   * Runs the handler of an authenticated request. With impersonation, `identity` is the effective user and `caller` is
+   * the real user.
+   */
   serve(
     ctx: RequestContext,
     request: Request,
@@ -100,13 +105,13 @@ export class RequestControl {
     ctx.identity = identity;
     ctx.authenticatedMs = this.#options.clock.monotonicMs();
     validateTimeout(ctx);
-    // Administrators are exempt, whatever the FlowSchemas say: they must be able to mend them.
+    // Administrators are exempt regardless of the FlowSchemas, so that they can always repair the configuration.
     const isExempt = flowControl === undefined || isMaster(identity);
     if (isExempt && audit === undefined) return handle();
     return this.#serveWatched(ctx, request, identity, handle, caller, isExempt ? undefined : flowControl);
   }
 
-  /** With a seat to wait for, or traces to leave. */
+  /** The slow path, for requests that need flow control or auditing. */
   async #serveWatched(
     ctx: RequestContext,
     request: Request,
@@ -147,7 +152,7 @@ export class RequestControl {
     }
   }
 
-  /** The same for a request that leaves HTTP, which lasts until its connection ends. */
+  /** Like `serve`, for an upgrade request, which lasts until its connection closes. */
   async serveUpgrade(
     ctx: RequestContext,
     request: Request,
@@ -194,7 +199,7 @@ export class RequestControl {
     }
     const code = isSwitch ? 101 : answer.status;
     const { clock, log } = this.#options;
-    // Who could not prove himself never came as far as `serve`.
+    // A request that failed authentication never reached `serve`, so audit it here.
     if (code === 401 && ctx.identity === undefined && this.#options.audit) {
       const asked = requestAttributes(request.method, ctx, anonymous);
       this.#options.audit.begin(ctx, request, asked, anonymous)?.failed(unauthorized());
@@ -218,7 +223,7 @@ export class RequestControl {
   }
 }
 
-/** Where the time went, in milliseconds. */
+/** The duration of each step, in milliseconds. */
 function stepsOf(
   { receivedMs, authenticatedMs, admittedMs }: RequestContext,
   answeredMs: number,
@@ -239,21 +244,21 @@ function isLong(method: string, url: URL, path: ResourcePath | undefined): boole
   return path.watch || asked;
 }
 
-/** What the request is to roles, FlowSchemas and audit policies. */
+/** The attributes that RBAC, FlowSchemas and audit policies match against. */
 export function requestAttributes(method: string, { url, asked }: RequestContext, identity: Identity): Attributes {
   return asked
     ? attributesOf(asked, method, queryOf(url), identity)
     : { identity, verb: method.toLowerCase(), path: url.pathname };
 }
 
-/** `timeout=32s`: what the client waits for, when that is less. */
+/** The request's timeout. A parameter such as `timeout=32s` can shorten it. */
 function limitOf({ url }: RequestContext): number {
   if (!url.search.includes("timeout=")) return longestMs;
   const wanted = waitMs(url.searchParams.get("timeout") ?? "") ?? 0;
   return wanted === 0 ? longestMs : Math.min(wanted, longestMs);
 }
 
-/** Throws 400 for a `timeout` that cannot be read. */
+/** Throws 400 if the `timeout` parameter is invalid. */
 export function validateTimeout({ url }: RequestContext): void {
   if (!url.search.includes("timeout=")) return;
   const asked = url.searchParams.get("timeout") ?? "";
@@ -264,7 +269,7 @@ function timedOut(): StatusError {
   return new StatusError(504, "Timeout", "Timeout: request did not complete within the allotted timeout", {});
 }
 
-/** undefined: it cannot be read, or lies in the past. */
+/** Returns undefined if the duration is invalid or negative. */
 function waitMs(text: string): number | undefined {
   const ms = durationMs(text);
   return ms !== undefined && ms < 0 ? undefined : ms;

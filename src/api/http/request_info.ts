@@ -6,16 +6,16 @@ export interface ResourcePath {
   readonly namespace: string | undefined;
   readonly name: string | undefined;
   readonly subresource: string | undefined;
-  /** Below the subresource: what pods/proxy passes on. */
+  /** The path after the subresource, which pods/proxy forwards. */
   readonly rest: string;
   /** The deprecated /api/v1/watch/... form. */
   readonly watch: boolean;
 }
 
-/** Subresources of a Namespace; anything else after a namespace's name is a resource inside of it. */
+/** The subresources of a Namespace. Any other segment after a namespace's name is a namespaced resource. */
 const namespaceSubresources = new Set(["status", "finalize"]);
 
-/** undefined: no resource path at all (discovery, an unknown path, a broken escape). */
+/** Returns undefined for discovery paths, unknown paths and invalid escapes. */
 export function parseResourcePath(pathname: string): ResourcePath | undefined {
   const segments: string[] = [];
   for (const segment of pathname.split("/")) {

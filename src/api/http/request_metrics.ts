@@ -1,24 +1,26 @@
 import type { ResourcePath } from "./request_info.ts";
 
-/** HTTP/2 lets anyone, also without a token, make methods up: they share one count, or memory would grow with each. */
+/**
+ * HTTP/2 lets any client send arbitrary methods. Unknown methods share one label, which bounds the number of series.
+ */
 const methods: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]);
 
-/** Seconds, as kube-apiserver has them but for those that no small server needs. */
+/** Histogram buckets in seconds, based on kube-apiserver's. */
 const buckets = [0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60];
 
 const terminations: ReadonlySet<number> = new Set([429, 504]);
 
 interface RequestCounters {
-  /** Answers by their status. */
+  /** Response counts by status code. */
   readonly codes: Map<number, number>;
-  /** Of `buckets`, each count without those of the buckets before it; the last one is beyond all. */
+  /** Non-cumulative counts for `buckets`, followed by the count for +Inf. */
   readonly counts: number[];
   sum: number;
 }
 
-/** Counts for /metrics, under the API server's own names and labels, which dashboards ask for. */
+/** Request metrics for /metrics, with the names and labels of kube-apiserver, which dashboards query. */
 export class RequestMetrics {
-  /** By their labels. */
+  /** Keyed by the formatted labels. */
   readonly #requests = new Map<string, RequestCounters>();
   #inFlight = 0;
 
@@ -26,7 +28,7 @@ export class RequestMetrics {
     this.#inFlight++;
   }
 
-  /** `path`: only of a resource that exists, or anybody could make labels up. */
+  /** Pass `path` only if the resource exists. Otherwise, any client could create arbitrary labels. */
   finished(method: string, path: ResourcePath | undefined, isStream: boolean, code: number, tookMs: number): void {
     this.#inFlight--;
     const labels = labelsOf(methods.has(method) ? method : "other", path, isStream);

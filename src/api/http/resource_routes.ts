@@ -23,7 +23,7 @@ import { watchResponse } from "./streams/watch_stream.ts";
 const encoder = new TextEncoder();
 const lineEnd = encoder.encode("\n");
 
-/** A request for a resource whose path was read, whose kind is known and whose caller is known. */
+/** An authenticated request for a known resource. */
 export interface ResourceRequest {
   readonly request: Request;
   readonly url: URL;
@@ -32,19 +32,19 @@ export interface ResourceRequest {
   readonly identity: Identity;
 }
 
-/** The kind of a path; undefined when nothing is served there. */
+/** The kind that a path refers to, or undefined if the path is not served. */
 export function kindOfPath(options: HttpOptions, path: ResourcePath): AnyKind | undefined {
   const kind = options.kinds.byResource(path.group, path.version, path.plural);
   if (!kind) return undefined;
   if (path.namespace !== undefined && !kind.namespaced) return undefined;
-  // An object of a namespace is named within it; a list may span them all.
+  // A namespaced object needs its namespace in the path. A list may span all namespaces.
   if (path.name !== undefined && kind.namespaced && path.namespace === undefined && !path.watch) return undefined;
   if (path.subresource !== undefined && !subresourcesOf(kind).some(({ name }) => name === path.subresource))
     return undefined;
   return kind;
 }
 
-/** Every verb that the core answers: read the body, call, write the answer in the form that was asked for. */
+/** Serves all verbs that the core implements: reads the body, calls the core, and encodes the response. */
 export async function serveResource(options: HttpContext, resource: ResourceRequest): Promise<Response> {
   const { request, url, path, kind, identity } = resource;
   const query = queryOf(url);
@@ -53,7 +53,7 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
     path.subresource === undefined
       ? verbsOf(kind)
       : (subresourcesOf(kind).find(({ name }) => name === path.subresource)?.verbs ?? []);
-  // A review or an eviction is answered, never kept: it has no columns.
+  // Reviews and evictions are never stored, so they have no table columns.
   const representation = negotiate(request.headers.get("accept"), allowed.includes("get"), kind.custom !== undefined);
   if (!representation) {
     ask();
@@ -63,7 +63,7 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
 
   const verb = verbOf(request.method, path);
   const isServed = verb !== undefined && allowed.includes(verb);
-  // The core asks too; here it is asked before a body is read, and before it is told that there is no such verb.
+  // The core also authorizes. This check runs before the body is read, and before a 405 reveals the supported verbs.
   if (!isServed || (verb !== "get" && verb !== "list")) ask();
   if (!isServed) throw methodNotAllowed();
 
@@ -107,7 +107,7 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
   return prettyPrinted(url, objectResponse(answered.code, shown, format, answered.warnings));
 }
 
-/** Takes milliseconds to be read, as JSON; as YAML tens of them. */
+/** A body of this size takes milliseconds to parse as JSON, and tens of milliseconds as YAML. */
 const longBytes = 64 * 1024;
 
 async function bodyOf(
@@ -136,7 +136,7 @@ async function bodyOf(
   return { body: value, decodeProblems: problems };
 }
 
-/** DELETE without a body: its options may stand in the query. */
+/** A DELETE without a body may have its options in the query. */
 function deleteOptionsOf(query: Readonly<Record<string, string>>): unknown {
   const options: Record<string, unknown> = {};
   if (query.gracePeriodSeconds !== undefined && query.gracePeriodSeconds !== "")
@@ -222,7 +222,7 @@ function serveWatch(
   });
 }
 
-/** What a request is to the roles. */
+/** The authorization attributes of a resource request. */
 export function attributesOf(
   path: ResourcePath,
   method: string,
@@ -256,16 +256,16 @@ function verbOf(method: string, { name, subresource }: ResourcePath): CoreReques
   }
 }
 
-/** Of a repeated parameter the first counts, as in Kubernetes. */
+/** If a parameter is repeated, the first value wins, as in Kubernetes. */
 export function queryOf(url: URL): Record<string, string> {
   const query: Record<string, string> = {};
-  // Most requests have none, and the list of them costs a twentieth of a GET.
+  // Most requests have no query, and creating `searchParams` adds about 5% to a GET.
   if (url.search === "") return query;
   for (const [name, value] of url.searchParams) if (!Object.hasOwn(query, name)) query[name] = value;
   return query;
 }
 
-/** Go's strconv.ParseBool, where a parameter without a value is true. */
+/** Like Go's strconv.ParseBool, except that a parameter without a value is true. */
 export function isTrue(value: string | undefined): boolean {
   return value === "" || value === "1" || value === "t" || value === "T" || /^true$/i.test(value ?? "");
 }

@@ -26,12 +26,12 @@ export function buildResponse({ code, contentType, bytes, headers, warnings = []
   return new Response(bytes, { status: code, headers: all });
 }
 
-/** JSON ends with its line, as Go's encoder writes it: clients compare texts. */
+/** The JSON ends with a newline, as Go's encoder writes it, because some clients compare the text. */
 export function jsonResponse(code: number, object: unknown, contentType = "application/json"): Response {
   return buildResponse({ code, contentType, bytes: encoder.encode(`${stringifyJson(object)}\n`) });
 }
 
-/** JSON whose length nobody knows yet. */
+/** A response of unknown length. */
 export function streamResponse(
   body: ReadableStream<Uint8Array>,
   warnings: readonly string[] = [],
@@ -57,7 +57,9 @@ export function objectResponse(
   return buildResponse({ code, contentType, bytes: encoder.encode(text), warnings });
 }
 
-/** Kubernetes' limits: where all warnings together are longer, each is cut short, and those that do not fit are left out. */
+/**
+ * Kubernetes' limits. If the warnings exceed the total length, each is truncated and any that do not fit are dropped.
+ */
 const longestWarnings = 4096;
 const longestOfMany = 256;
 
@@ -75,7 +77,7 @@ function warningHeaders(warnings: readonly string[]): string[] {
   return told;
 }
 
-/** RFC 9111's warning code 299 and no agent, as Kubernetes writes it. Control characters would break the header. */
+/** Uses warning code 299 and no agent, as Kubernetes does. Control characters would break the header. */
 function warningHeader(text: string): string {
   const printable = [...text].map((char) => (char < " " || char > "~" ? " " : char)).join("");
   return `299 - "${printable.replace(/[\\"]/g, "\\$&")}"`;
@@ -103,7 +105,7 @@ export function errorResponse(error: StatusError, protobufKinds?: KindRegistry):
   });
 }
 
-/** What the API server says to a path that nothing answers. Clients turn it into their own words. */
+/** kube-apiserver's response for an unknown path. Clients translate it into their own message. */
 export function pathNotFound(): Response {
   return textResponse(404, "404 page not found\n");
 }

@@ -8,21 +8,21 @@ export interface BuildInfo {
   readonly gitCommit?: string;
   /** RFC 3339. */
   readonly buildDate?: string;
-  /** What runs us: "bun 1.4.5". */
+  /** The JavaScript runtime, such as "bun 1.4.5". */
   readonly runtime?: string;
   /** Default: that of this process, such as "linux/arm64". */
   readonly platform?: string;
 }
 
-/** The Kubernetes whose API this is. */
+/** The minor version of the Kubernetes API that Wherry implements. */
 export const kubernetesMinor = 37;
 
-/** v1.37.0+wherry.0.2.0.g1a2b3c4d */
+/** For example, "v1.37.0+wherry.0.2.0.g1a2b3c4d". */
 export function gitVersion(build: BuildInfo): string {
   return `v1.${kubernetesMinor}.0+${versionMetadata(build.version)}`;
 }
 
-/** GET /version, over several lines whoever asks: scripts look for `"gitVersion": "v1`. */
+/** GET /version. It is always indented, because scripts search for `"gitVersion": "v1`. */
 export function versionResponse(build: BuildInfo): Response {
   const bytes = new TextEncoder().encode(JSON.stringify(versionInfo(build), null, 2));
   return buildResponse({ code: 200, contentType: "application/json", bytes });

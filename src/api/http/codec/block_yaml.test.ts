@@ -4,7 +4,7 @@ import { stringify } from "yaml";
 import { readBlockYaml } from "./block_yaml.ts";
 import { parseAny, readYaml } from "./yaml_body.ts";
 
-/** What a reader makes of a text: its value with the order of keys, or its error. */
+/** A parser's result as a comparable string: the value, including key order, or the error. */
 function outcome(read: (text: string) => unknown, text: string): string {
   try {
     return JSON.stringify(read(text), (_, value: unknown) =>

@@ -5,12 +5,12 @@
  * produce the same value.
  */
 
-/** What a plain word is: a text, a number, a boolean or null. */
+/** Resolves a plain scalar to a string, a number, a boolean or null. */
 type Resolve = (word: string) => unknown;
 
 export interface BlockYaml {
   readonly value: unknown;
-  /** Keys that occur again in their object, with the place of their value in the text. */
+  /** Duplicate keys, each with the offset of its value in the text. */
   readonly duplicates: readonly { readonly key: string; readonly offset: number }[];
 }
 
@@ -20,7 +20,7 @@ interface Limits {
   readonly duplicates: number;
 }
 
-/** Undefined: the text needs the other reader, if only to say what is wrong, or at which limit it stops. */
+/** Returns undefined if the text needs the full parser, which also reports all errors and exceeded limits. */
 export function readBlockYaml(text: string, resolve: Resolve, limits: Limits): BlockYaml | undefined {
   if (foreign.test(text)) return undefined;
   const reader = new BlockReader(text, resolve, limits);
@@ -34,12 +34,12 @@ export function readBlockYaml(text: string, resolve: Resolve, limits: Limits): B
 
 class Unusual extends Error {}
 
-// biome-ignore lint/suspicious/noControlCharactersInRegex: these are what is looked for.
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern detects control characters.
 const foreign = /[\0-\x08\x0b-\x1f\x7f\ufeff]/;
 const [lineEnd, space, tab, hash, colon, dash] = [0x0a, 0x20, 0x09, 0x23, 0x3a, 0x2d];
-/** Longer ones are no keys in YAML, unless they are marked as such. */
+/** YAML limits the length of implicit keys. */
 const longestKey = 1000;
-/** How a plain text may begin here: there are more ways. What stands behind a mark between documents is none. */
+/** The subset of plain scalar starts that this parser supports. A document marker is not a scalar. */
 const plainStart = /(?!(?:---|\.\.\.) )(?:[\w./$(+~^;\\=<\u0080-\uffff]|-[^\s])/y;
 const plainInFlow = /-{0,2}[\w./$][\w./$=+-]*(?: +[\w./$=+-]+)*/y;
 const blockHeader = /([|>])([1-9]?)([+-]?) *\n/y;
@@ -49,9 +49,9 @@ class BlockReader {
   readonly #resolve: Resolve;
   readonly #limits: Limits;
   readonly duplicates: { key: string; offset: number }[] = [];
-  /** What is read next: never a space, a comment or the end of a line, once a line was entered. */
+  /** The offset of the next character. After `#enterLine`, it is never a space, a comment or a line break. */
   #at = 0;
-  /** Of `#at` in its line; -1 at the end of the text. */
+  /** The column of `#at`, or -1 at the end of the text. */
   #column = 0;
   #objects = 0;
 
@@ -73,7 +73,7 @@ class BlockReader {
     return value;
   }
 
-  /** From the start of a line to the next word, over empty lines and comments. */
+  /** Advances from the start of a line to the next token, skipping empty lines and comments. */
   #enterLine(): void {
     const text = this.#text;
     for (let at = this.#at, start = at; ; ) {
@@ -90,7 +90,7 @@ class BlockReader {
     }
   }
 
-  /** Over what follows a value on its line: nothing, or a comment. */
+  /** Skips the rest of the line after a value, which may contain only a comment. */
   #leaveLine(from: number): void {
     const at = this.#skipSpaces(from);
     const code = this.#text.charCodeAt(at);
@@ -114,7 +114,7 @@ class BlockReader {
     return at;
   }
 
-  /** Whether a mark at this place stands by itself. */
+  /** Whether a space, a line break or the end of the text is at `at`. */
   #endsWord(at: number): boolean {
     const code = this.#text.charCodeAt(at);
     return code === space || code === lineEnd || at >= this.#text.length;
@@ -128,7 +128,7 @@ class BlockReader {
     return this.#endOfKey() !== undefined;
   }
 
-  /** Where the colon stands, if a key stands here. */
+  /** The offset of the colon, if a key starts at the current position. */
   #endOfKey(): number | undefined {
     const quote = this.#text[this.#at];
     const end =
@@ -161,7 +161,7 @@ class BlockReader {
     const quote = this.#text[start];
     if (quote === '"' || quote === "'") return ownKey(this.#quoted(start, this.#endOfQuoted(start)));
     const word = withoutEnd(this.#text.slice(start, end));
-    // Other than texts they have rules of their own, and `<<` merges.
+    // Non-string keys and the merge key `<<` have special rules.
     if (word === "<<" || this.#resolve(word) !== word) throw new Unusual();
     return ownKey(word);
   }
@@ -177,14 +177,14 @@ class BlockReader {
       return this.#scalar(at, column, depth);
     }
     this.#nextLine(at);
-    // A list may stand as far left as the key that it belongs to.
+    // A list may have the same indentation as its key.
     const below = this.#column > column || (this.#column === column && this.#isItem());
     note(below ? this.#at : at - 1);
     if (!below) return null;
     return this.#node(column, depth);
   }
 
-  /** What begins at `#at`, further right than `parent`, but for a list. */
+  /** Parses the node at `#at`. It is indented more than `parent`, unless it is a list. */
   #node(parent: number, depth: number): unknown {
     if (this.#isItem()) return this.#list(this.#column, depth + 1);
     const start = this.#text[this.#at] ?? "";
@@ -211,7 +211,7 @@ class BlockReader {
     return list;
   }
 
-  /** A text, a number, or a list or object on one line; `parent` is the column that its further lines must be right of. */
+  /** Parses a scalar or a single-line flow collection. Continuation lines must be indented more than `parent`. */
   #scalar(start: number, parent: number, depth: number): unknown {
     const first = this.#text[start] ?? "";
     if (first === "|" || first === ">") return this.#blockText(start, parent);
@@ -241,7 +241,7 @@ class BlockReader {
       this.#at = next;
       this.#enterLine();
       if (this.#column <= parent) break;
-      // What goes on below a comment is wrong.
+      // A plain scalar cannot continue after a comment.
       const between = this.#text.slice(next, this.#at);
       if (commented || between.includes("#")) throw new Unusual();
       const empty = between.split("\n").length - 1;
@@ -252,7 +252,7 @@ class BlockReader {
     return lines === 1 ? this.#resolve(value) : value;
   }
 
-  /** The end of the line, or the colon or comment that ends a plain text before. */
+  /** The offset at which a plain scalar ends on this line: a colon, a comment or the line break. */
   #endOfPlain(start: number, first = true): number {
     const text = this.#text;
     plainStart.lastIndex = start;
@@ -266,7 +266,9 @@ class BlockReader {
     }
   }
 
-  /** Behind the closing quote: on the same line, or on one that is further right than `parent`. */
+  /**
+   * The offset after the closing quote. Continuation lines are allowed only if they are indented more than `parent`.
+   */
   #endOfQuoted(start: number, parent?: number): number {
     const quote = this.#text.charCodeAt(start);
     const double = quote === 0x22;
@@ -290,7 +292,7 @@ class BlockReader {
     const whole = raw.includes("\n") ? unfolded(raw, this.#text[start] === '"') : raw;
     if (this.#text[start] === "'") return whole.replaceAll("''", "'");
     if (!whole.includes("\\")) return whole;
-    // YAML has a few escapes more than JSON, which are left to the other reader, but for the space that a fold needs.
+    // Escapes that JSON lacks are left to the full parser, except for the escaped space that line folding needs.
     const json = whole.replace(/\\.|\t/gs, (mark) => (mark === "\\ " ? " " : mark === "\t" ? "\\t" : mark));
     try {
       return String(JSON.parse(`"${json}"`));
@@ -299,7 +301,7 @@ class BlockReader {
     }
   }
 
-  /** `|` and `>`: lines as they are, or folded. */
+  /** Parses a literal (`|`) or folded (`>`) block scalar. */
   #blockText(start: number, parent: number): string {
     blockHeader.lastIndex = start;
     const [header = "", style, indicated, chomp] = blockHeader.exec(this.#text) ?? [];
@@ -313,7 +315,7 @@ class BlockReader {
       const word = this.#skipSpaces(at);
       const column = word - at;
       if (word >= end) {
-        // An empty line that is longer than the text's indentation has spaces that count; before the text it is wrong.
+        // Spaces beyond the indentation of a blank line are content, or an error before the first line.
         if (column > indent && (indent === 0 ? column > parent + 1 : true)) throw new Unusual();
         lines.push("");
       } else {
@@ -333,7 +335,7 @@ class BlockReader {
     return (style === "|" ? kept.join("\n") : folded(kept)) + tail;
   }
 
-  /** A list or an object within brackets, on one line. */
+  /** Parses a value in flow style, on one line. */
   #flow(depth: number): unknown {
     const text = this.#text;
     const first = text[this.#at];
@@ -383,20 +385,23 @@ class BlockReader {
   }
 }
 
-/** As a plain assignment sets it. */
+/** Rejects `__proto__`, which a plain assignment cannot set. */
 function ownKey(key: string): string {
   if (key === "__proto__") throw new Unusual();
   return key;
 }
 
-/** Without the spaces at its end; `trimEnd` takes more than those. */
+/** Removes trailing spaces. `trimEnd` would also remove other whitespace. */
 function withoutEnd(text: string): string {
   let end = text.length;
   while (text.charCodeAt(end - 1) === space) end--;
   return text.slice(0, end);
 }
 
-/** A quoted text on several lines, as one: their ends are spaces, empty lines are line ends, and a backslash takes back the end of its line. */
+/**
+ * Folds a multi-line quoted scalar. A line break becomes a space, an empty line becomes a line break, and a trailing
+ * backslash removes the line break.
+ */
 function unfolded(raw: string, double: boolean): string {
   let text = "";
   let [empty, joined] = [0, true];
@@ -410,13 +415,13 @@ function unfolded(raw: string, double: boolean): string {
       return;
     }
     const escaped = double && !last && /(?<!\\)(?:\\\\)*\\$/.test(end);
-    // What else stands at a line's end or start: tabs, an escaped space.
+    // Tabs or an escaped space next to a line break need the full parser.
     if ((last ? /^\t/ : /^\t|\t$/).test(end) || (joined && empty > 0) || (escaped && end !== start))
       throw new Unusual();
     text += (joined ? "" : "\n".repeat(empty) || " ") + (escaped ? end.slice(0, -1) : end);
     [empty, joined] = [0, escaped];
   });
-  // JSON has no line ends within a text.
+  // JSON strings cannot contain raw line breaks.
   return double ? text.replaceAll("\n", "\\n") : text;
 }
 
@@ -424,7 +429,7 @@ function folded(lines: readonly string[]): string {
   let text = "";
   let empty = 0;
   for (const line of lines) {
-    // Lines that are further right are not folded.
+    // More-indented lines are not folded, which needs the full parser.
     if (line.startsWith(" ") || line.startsWith("\t")) throw new Unusual();
     if (line === "") empty++;
     else {

@@ -26,11 +26,14 @@ test("JSON under YAML's name is read as JSON, repeated keys and all", () => {
     value: { a: { b: 2 }, yes: "no" },
     problems: ['line 2: key "b" already set in map'],
   });
-  // What JSON does not know may still be YAML.
+  // Invalid JSON may still be valid YAML.
   expect(parseYaml("{a: b}").value).toEqual({ a: "b" });
 });
 
-/** Megabytes that a process grows by while it reads `size` bytes that come one by one: one of its own, for what others left behind counts. */
+/**
+ * The RSS growth in megabytes while reading `size` one-byte chunks. Runs in a child process, because garbage from other
+ * tests would distort the measurement.
+ */
 async function grownBy(size: number): Promise<number> {
   const read = async (path: string, size: number) => {
     const { readBody } = await import(path);

@@ -10,16 +10,16 @@ import { decodeMessage, readEnvelope } from "./protobuf.ts";
 import { schemaOf } from "./wire_kinds.ts";
 import { parseYaml, YamlError } from "./yaml_body.ts";
 
-/** Kubernetes' limit of one request's body: 3 MiB. */
+/** Kubernetes' limit for a request body. */
 export const maxBodyBytes = 3 * 1024 * 1024;
 
 export interface DecodedBody {
   readonly value: unknown;
-  /** Repeated keys, for strict field validation. */
+  /** Duplicate keys, for strict field validation. */
   readonly problems: readonly string[];
 }
 
-/** The whole body; 413 as soon as it is too large, without reading on. */
+/** Reads the complete body. Rejects with 413, and stops reading, as soon as the body exceeds the limit. */
 export async function readBody(request: Request, maxBytes = maxBodyBytes): Promise<Uint8Array> {
   const tooLarge = () =>
     new StatusError(413, "RequestEntityTooLarge", `Request entity too large: limit is ${maxBytes}`, {});
@@ -30,7 +30,7 @@ export async function readBody(request: Request, maxBytes = maxBodyBytes): Promi
     throw tooLarge();
   }
   if (!request.body) return new Uint8Array(0);
-  // Put together as it comes: a body of one-byte chunks, each kept by itself, would take a hundred times its length.
+  // Copy into one buffer, because retaining one-byte chunks would take a hundred times the body's size.
   let body: Uint8Array = new Uint8Array(0);
   let size = 0;
   const reader = request.body.getReader();
@@ -55,7 +55,7 @@ export async function readBody(request: Request, maxBytes = maxBodyBytes): Promi
       body.set(value, before);
     }
   }
-  // An HTTP/2 stream that its client gives up may look ended; half of a YAML text is often a whole one.
+  // An HTTP/2 stream that the client aborts can look complete, and truncated YAML is often still valid.
   const said = request.headers.get("content-length");
   if (said !== null && Number(said) !== size)
     throw badRequest(
@@ -67,13 +67,13 @@ export async function readBody(request: Request, maxBytes = maxBodyBytes): Promi
 export interface BodyContext {
   readonly kinds: KindRegistry;
   readonly contentType: string | null;
-  /** What the URL expects, for messages: "Deployment". */
+  /** The kind that the URL implies, such as "Deployment". Used in error messages. */
   readonly expectedKind: string;
-  /** Look for repeated keys (fieldValidation Strict or Warn). */
+  /** Whether to report duplicate keys (fieldValidation Strict or Warn). */
   readonly findDuplicates: boolean;
 }
 
-/** Decodes an object: JSON, YAML or protobuf. 415 for any other type, 400 for what is malformed. */
+/** Decodes an object from JSON, YAML or protobuf. Throws 415 for other media types and 400 for a malformed body. */
 export function decodeObject(body: Uint8Array, context: BodyContext): DecodedBody {
   const { type } = parseMediaRange(context.contentType ?? "application/json");
   switch (type) {
@@ -90,7 +90,7 @@ export function decodeObject(body: Uint8Array, context: BodyContext): DecodedBod
   }
 }
 
-/** Decodes a patch: its type is one of Kubernetes' four. */
+/** Decodes a patch of one of Kubernetes' four patch types. */
 export function decodePatch(body: Uint8Array, context: BodyContext): DecodedBody & { readonly patchType: string } {
   const { type: patchType } = parseMediaRange(context.contentType ?? "");
   switch (patchType) {
@@ -129,7 +129,7 @@ export function unsupportedMediaType(types: readonly string[]): StatusError {
 const decoder = new TextDecoder();
 
 function decodeText(body: Uint8Array): string {
-  // Go replaces broken UTF-8 by U+FFFD as well.
+  // Go also replaces invalid UTF-8 with U+FFFD.
   return decoder.decode(body);
 }
 
@@ -140,7 +140,7 @@ function decodeJson(body: Uint8Array, context: BodyContext): DecodedBody {
 }
 
 function readJson(text: string, findDuplicates: boolean, failed: (fault: string) => StatusError): DecodedBody {
-  // First, and also where repeated keys do not matter: JSON.parse takes texts so deep that whoever walks them runs out of stack.
+  // Always scan first, because JSON.parse accepts nesting deep enough to overflow the stack in later recursive code.
   const { error, duplicates } = scanJson(text);
   if (error !== undefined) throw failed(error);
   const value = parseJson(text);
@@ -178,7 +178,7 @@ function unrecognized(context: BodyContext, fault: string, body: Uint8Array): St
   );
 }
 
-/** The start of a body, as Kubernetes quotes it: text when it looks like JSON, else hexadecimal. */
+/** The start of a body as Kubernetes quotes it: text if it looks like JSON, otherwise hexadecimal. */
 function summary(body: Uint8Array): string {
   if (body.length === 0) return "<empty>";
   const start = body.subarray(0, 30);

@@ -1,25 +1,27 @@
 import { maxPathLength, truncated } from "../../../kinds/machinery/check.ts";
 
-/** What JSON.parse does not say: where a text breaks the grammar, in Go's words, and which keys occur twice. */
+/** Information that JSON.parse does not provide: syntax errors with Go's messages, and duplicate keys. */
 export interface JsonScan {
-  /** As Go's encoding/json says it: `invalid character 'x' looking for beginning of value`. */
+  /** The message of Go's encoding/json, such as `invalid character 'x' looking for beginning of value`. */
   readonly error?: string;
-  /** Keys that occur again in their object, in order. */
+  /** Duplicate keys, in document order. */
   readonly duplicates: readonly RepeatedKey[];
 }
 
 export interface RepeatedKey {
   readonly key: string;
-  /** `spec.containers[0].name` */
+  /** For example, `spec.containers[0].name`. */
   readonly path: string;
-  /** Of the value, in the text, from 0. */
+  /** The zero-based offset of the value in the text. */
   readonly offset: number;
 }
 
-/** Deeper texts are refused, as Go does: they serve only to exhaust a stack. */
+/** Deeper nesting is rejected to prevent stack overflows. Go has a similar limit. */
 const maxDepth = 1000;
 const maxDuplicates = 100;
-/** Objects and lists in one body: three megabytes of empty ones would become gigabytes once their defaults are filled in. */
+/**
+ * The maximum number of objects and lists in a body. 3 MB of empty objects would grow to gigabytes after defaulting.
+ */
 export const maxJsonObjects = 100_000;
 export const tooManyObjects = `more than ${maxJsonObjects} objects and lists`;
 
@@ -43,7 +45,7 @@ export function scanJson(text: string): JsonScan {
       at++;
     }
   };
-  /** The raw text between the quotes; escapes are decoded only where they occur. */
+  /** Reads a string, and decodes it only if it contains escapes. */
   const string = (): string => {
     const start = ++at;
     let escaped = false;

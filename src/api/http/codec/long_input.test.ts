@@ -19,7 +19,7 @@ import { decodeObject } from "./body.ts";
 import { scanJson } from "./json_scan.ts";
 import { parseYaml } from "./yaml_body.ts";
 
-// What counts is the processor's time: the machine may be busy.
+// The tests measure CPU time, so the timeout allows for a busy host.
 setDefaultTimeout(60_000);
 
 const many = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
@@ -123,7 +123,7 @@ test("a body of many empty objects is refused before their defaults are filled i
   expect(decode(`{"spec":{"containers":[${items}]}}`, "application/json")).toThrow(
     "more than 100000 objects and lists",
   );
-  // Field 2 of the envelope: the pod; its field 2: the spec; there field 2 again: a container without anything.
+  // Field 2 is the pod in the envelope, the spec in the pod, and a container in the spec.
   const field = (bytes: Uint8Array): Uint8Array => {
     const size: number[] = [];
     for (let left = bytes.length; left > 0 || size.length === 0; left = Math.floor(left / 128))

@@ -2,15 +2,15 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 
 export const protobufType = "application/vnd.kubernetes.protobuf";
 
-/** One media range of an Accept header, or a Content-Type: compared by its parsed parameters, never as text. */
+/** A parsed media range of an Accept header, or a parsed Content-Type. */
 export interface MediaRange {
   readonly type: string;
   readonly parameters: Readonly<Record<string, string>>;
-  /** 0 to 1. */
+  /** From 0 to 1. */
   readonly quality: number;
 }
 
-/** Best first: by quality, then as written. An absent header accepts everything. */
+/** Sorted by descending quality, then in header order. An absent header accepts everything. */
 export function parseAccept(header: string | null): MediaRange[] {
   if (header === null || header.trim() === "") return [{ type: "*/*", parameters: {}, quality: 1 }];
   return header
@@ -32,15 +32,17 @@ export function parseMediaRange(text: string): MediaRange {
   return { type: type.toLowerCase(), parameters, quality };
 }
 
-/** The form of a response. */
+/** The format of a response. */
 export interface Representation {
   readonly format: "json" | "yaml" | "protobuf";
   readonly as: "object" | "table" | "partial";
-  /** Of meta.k8s.io, for tables and partial objects. */
+  /** The meta.k8s.io version, for tables and partial objects. */
   readonly metaVersion: "v1" | "v1beta1";
 }
 
-/** Undefined when nothing that the client takes can be made: 406. `hasTable`: what is asked for can stand in a table. */
+/**
+ * Returns undefined, which means 406, if no accepted type is supported. `hasTable` is whether the resource has columns.
+ */
 export function negotiate(accept: string | null, hasTable = true, isCustom = false): Representation | undefined {
   const ranges = parseAccept(accept);
   // JSON is stored and needs no encoding, so protobuf is only for clients that accept nothing else.
@@ -48,7 +50,7 @@ export function negotiate(accept: string | null, hasTable = true, isCustom = fal
   if (text !== undefined) return text;
   for (const range of ranges) {
     const form = range.type === protobufType ? firstOf([{ ...range, type: "application/json" }], false) : undefined;
-    // As in Kubernetes, Tables have no protobuf form, and of a custom resource only the metadata has one.
+    // As in Kubernetes, Tables have no protobuf form, and custom resources have one only for their metadata.
     if (form !== undefined && (!isCustom || form.as === "partial")) return { ...form, format: "protobuf" };
   }
   return undefined;

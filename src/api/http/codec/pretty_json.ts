@@ -8,10 +8,10 @@ export function wantsPretty(url: URL): boolean {
   return url.search.includes("pretty") && spoken.test(url.searchParams.get("pretty") ?? "");
 }
 
-/** The answer in the form that its reader likes; anything but JSON as it is. */
+/** Indents a JSON response if the client requested it. Other responses are returned unchanged. */
 export async function prettyPrinted(url: URL, given: Response | Promise<Response>): Promise<Response> {
   const answer = await given;
-  // First, because reading `body` turns the bytes of a response into a stream.
+  // Check this first, because reading `body` turns the bytes of a response into a stream.
   if (!wantsPretty(url)) return answer;
   if (answer.headers.get("content-type") !== "application/json" || answer.body === null) return answer;
   const headers = new Headers(answer.headers);
@@ -32,16 +32,16 @@ const code = (char: string) => char.charCodeAt(0);
 const [quote, backslash, comma, colon, newline, space] = [code('"'), code("\\"), code(","), code(":"), 10, 32];
 const [openObject, closeObject, openList, closeList] = [code("{"), code("}"), code("["), code("]")];
 
-/** Go's json.MarshalIndent by two blanks, of valid JSON that may come in pieces. */
+/** Indents valid JSON by two spaces, like Go's json.MarshalIndent. The input may arrive in chunks. */
 export class JsonIndenter {
   #depth = 0;
-  /** The last thing was an opening bracket. */
+  /** True if the previous token was an opening bracket. */
   #isEmpty = false;
   #isText = false;
   #isEscaped = false;
 
   indent(piece: Uint8Array): Uint8Array<ArrayBuffer> {
-    // A byte becomes two at most, and a line that begins.
+    // Each input byte produces at most two output bytes, apart from line breaks, which grow the buffer.
     let made = new Uint8Array(piece.length * 3);
     let at = 0;
     let from = 0;

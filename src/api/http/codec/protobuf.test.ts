@@ -10,7 +10,7 @@ import { schemaOf } from "./wire_kinds.ts";
 
 const kinds = new KindRegistry(allKinds);
 
-/** What kubectl 1.35.2 sent. */
+/** Request bodies captured from kubectl 1.35.2. */
 const createDeployment =
   "azhzAAoVCgdhcHBzL3YxEgpEZXBsb3ltZW50EsABCiMKBW5naW54EgAaACIAKgAyADgAQgBaDAoDYXBwEgVuZ2lueBKKAQgBEg4KDAoDYXBwEgVuZ2lueBpuCh4KABIAGgAiACoAMgA4AEIAWgwKA2FwcBIFbmdpbngSTBIuCgVuZ2lueBIFbmdpbngqADIKCgAQABhQIgAqAEIAagByAIABAIgBAJABAKIBABoAMgBCAEoAUgBYAGAAaACCAQCKAQCaAQDCAQAiAgoAKAA4ABoMCAAQABgAIAAoADgAGgAiAA==";
 const createSecret = "azhzAAoMCgJ2MRIGU2VjcmV0Eh0KEQoBcxIAGgAiACoAMgA4AEIAEgYKAWESAWIaABoAIgA=";
@@ -81,7 +81,7 @@ test("cut or changed bodies are refused with a MalformedMessage, never with anyt
   expect(() => readEnvelope(new Uint8Array([1, 2, 3, 4]))).toThrow(MalformedMessage);
 });
 
-/** One field: its tag and its bytes. */
+/** Encodes a length-delimited field. */
 function field(number: number, bytes: readonly number[] | Uint8Array): number[] {
   return [(number << 3) | 2, bytes.length, ...bytes];
 }

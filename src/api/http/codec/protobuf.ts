@@ -12,7 +12,7 @@ import { alternativeOf, wireFields } from "./protobuf_alternatives.ts";
 
 const magic = [0x6b, 0x38, 0x73, 0x00];
 const maxDepth = 100;
-/** JSON values in one body; of objects and lists fewer, as in JSON. */
+/** The maximum number of values in a body. Objects and lists have the same lower limit as in JSON. */
 const maxValues = 500_000;
 
 export interface ProtobufEnvelope {
@@ -21,7 +21,7 @@ export interface ProtobufEnvelope {
   readonly raw: Uint8Array;
 }
 
-/** Reads `k8s\0` and runtime.Unknown. */
+/** Reads the `k8s\0` prefix and the runtime.Unknown envelope. */
 export function readEnvelope(body: Uint8Array): ProtobufEnvelope {
   if (magic.some((byte, index) => body[index] !== byte))
     throw new MalformedMessage(
@@ -51,7 +51,9 @@ export function decodeMessage(schema: Message, raw: Uint8Array): Record<string, 
   return new Decoder().message(planOf(schema), new WireReader(raw), {}, 0);
 }
 
-/** A message's fields by number. Where Go inlines a struct, the nested message's fields land in the same JSON object. */
+/**
+ * A message's fields by number. Where Go inlines a struct, the nested message's fields land in the same JSON object.
+ */
 interface Plan {
   readonly schema: string;
   readonly entries: Map<number, { readonly name: string; readonly field: Field } | { readonly inlined: Plan }>;
@@ -141,7 +143,7 @@ class Decoder {
     define(into, key, value);
   }
 
-  /** undefined: absent in JSON. */
+  /** Returns undefined if JSON would omit the value. */
   #value(type: Type, wire: WireType, reader: WireReader, depth: number): unknown {
     if (++this.#values > maxValues) throw new MalformedMessage(`more than ${maxValues} values`);
     if ((type.type === "message" || type.type === "list") && ++this.#objects > maxJsonObjects)
@@ -150,7 +152,7 @@ class Decoder {
       expectWire(wire, 2, type.name);
       return alternativeOf(type, this.message(planOf(type), new WireReader(reader.lengthDelimited()), {}, depth + 1));
     }
-    // A list inside a list or a map travels in a message of its own with field 1, "items".
+    // A list inside a list or a map is wrapped in a message whose field 1 is "items".
     if (type.type === "list") {
       expectWire(wire, 2, "items");
       const inner = new WireReader(reader.lengthDelimited());
@@ -233,7 +235,7 @@ function stringField(bytes: Uint8Array, wanted: number): string {
   return value;
 }
 
-/** Empty is Go's zero time, which JSON writes as null: absent. */
+/** An empty message is Go's zero time. JSON encodes it as null, so it is treated as absent. */
 function timestamp(bytes: Uint8Array, micro: boolean): string | undefined {
   if (bytes.length === 0) return undefined;
   const seconds = numberField(bytes, 1);
@@ -246,7 +248,7 @@ function timestamp(bytes: Uint8Array, micro: boolean): string | undefined {
   return `${whole}.${String(micros).padStart(6, "0")}Z`;
 }
 
-/** Nanoseconds as Go's time.Duration prints them for whole milliseconds and up: "1h0m0s", "1m30s", "1.5s". */
+/** Formats nanoseconds like Go's time.Duration: "1h0m0s", "1m30s", "1.5s". */
 function goDuration(nanoseconds: number): string {
   const total = Math.abs(nanoseconds) / 1e9;
   const hours = Math.floor(total / 3600);
@@ -310,7 +312,7 @@ function own(record: Record<string, unknown>, key: string): unknown {
   return Object.hasOwn(record, key) ? record[key] : undefined;
 }
 
-/** Also for a key called "__proto__", which plain assignment would take for something else. */
+/** Sets an own property, even for the key "__proto__", where an assignment would change the prototype. */
 function define(record: Record<string, unknown>, key: string, value: unknown): void {
   if (key === "__proto__") Object.defineProperty(record, key, { value, enumerable: true, writable: true });
   else record[key] = value;

@@ -3,8 +3,8 @@ import { boolean, type FieldMap, list, type Message, map, message, optional, str
 import { isRecord } from "../../../lib/record.ts";
 
 /**
- * Where the schema of a custom resource may have a schema or something else, JSON has the one or the other, and protobuf a message with a
- * field for each.
+ * Some fields of JSONSchemaProps hold either a schema or another type. JSON has the value directly, whereas protobuf
+ * wraps it in a message with one field per alternative.
  */
 const orSchemas = message("JSONSchemaPropsOrArray", {
   schema: optional(1, JsonSchemaProps),
@@ -20,7 +20,7 @@ const orStrings = message("JSONSchemaPropsOrStringArray", {
 });
 const alternatives: readonly Message[] = [orSchemas, orBoolean, orStrings];
 
-/** The fields of a message as they travel. */
+/** A message's fields in their protobuf form. */
 export function wireFields({ name, fields }: Message): FieldMap {
   const { items, additionalItems, additionalProperties, dependencies } = fields;
   if (name !== JsonSchemaProps.name || !items || !additionalItems || !additionalProperties || !dependencies)
@@ -34,12 +34,12 @@ export function wireFields({ name, fields }: Message): FieldMap {
   };
 }
 
-/** What JSON has in the place of a decoded message. */
+/** Unwraps a decoded alternative to its JSON value. Other messages are returned unchanged. */
 export function alternativeOf(type: Message, decoded: Record<string, unknown>): unknown {
   return alternatives.includes(type) ? (decoded.schema ?? decoded.other) : decoded;
 }
 
-/** The inverse of `alternativeOf`: the fields of the message that carries a JSON value. */
+/** The inverse of `alternativeOf`: wraps a JSON value in the fields of its protobuf message. */
 export function alternativeFields(type: Message, value: unknown): Record<string, unknown> {
   if (!alternatives.includes(type)) return isRecord(value) ? value : {};
   if (!isRecord(value)) return { other: value };

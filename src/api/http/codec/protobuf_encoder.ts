@@ -14,7 +14,7 @@ import { schemaOf } from "./wire_kinds.ts";
 const magic = Uint8Array.of(0x6b, 0x38, 0x73, 0x00);
 const partial = message("PartialObjectMetadata", { metadata: optional(1, ObjectMeta) });
 
-/** `k8s\0` and runtime.Unknown, which names the object's kind. */
+/** Encodes the `k8s\0` prefix and the runtime.Unknown envelope, which specifies the object's kind. */
 export function encodeObject(kinds: KindRegistry, object: unknown): Uint8Array<ArrayBuffer> {
   const [apiVersion, kind] = ["apiVersion", "kind"].map((name) => (isRecord(object) ? stringAt(object, name) : ""));
   const schema = schemaFor(kinds, apiVersion ?? "", kind ?? "");
@@ -23,7 +23,7 @@ export function encodeObject(kinds: KindRegistry, object: unknown): Uint8Array<A
   return concatBytes([magic, field(1, typeMeta), field(2, encodeMessage(schema, object))]);
 }
 
-/** A WatchEvent after its length in four bytes. Only the object inside it has an envelope. */
+/** Encodes a WatchEvent with a four-byte length prefix. Only the object inside it has an envelope. */
 export function encodeWatchFrame(kinds: KindRegistry, type: string, object: unknown): Uint8Array {
   const event = concatBytes([field(1, type), field(2, field(1, encodeObject(kinds, object)))]);
   const length = new Uint8Array(4);

@@ -25,7 +25,7 @@ function double(at: number, value: number): Uint8Array {
   return concatBytes([varint(BigInt((at << 3) | 1)), bytes]);
 }
 
-/** A value as field `at`, the way Go writes it. */
+/** Encodes a value as field number `at`, as Go does. */
 function written(at: number, type: Type, value: unknown): Uint8Array {
   switch (type.type) {
     case "message":
@@ -35,7 +35,7 @@ function written(at: number, type: Type, value: unknown): Uint8Array {
     case "map":
       return concatBytes(
         Object.entries(isRecord(value) ? value : {}).map(([key, member]) => {
-          // A list in a map has a message around it.
+          // A list in a map is wrapped in a message.
           const inner = written(type.value.type === "list" ? 1 : 2, type.value, member);
           return field(at, concatBytes([field(1, key), type.value.type === "list" ? field(2, inner) : inner]));
         }),
@@ -78,21 +78,21 @@ function encoded(message: Message, value: unknown): Uint8Array {
     const [first, ...inner] = of?.number ?? [];
     if (of === undefined || first === undefined) return [];
     const last = inner.pop();
-    // Where Go inlines a struct, a message stands around the field; it may come in pieces.
+    // A field of a struct that Go inlines is wrapped in a message, which may occur several times.
     const bytes = written(last ?? first, fieldType(of), member);
     return [[...(last === undefined ? [] : [first, ...inner])].reduceRight((body, at) => field(at, body), bytes)];
   });
   return concatBytes(parts);
 }
 
-/** As JSON would have it: without what is empty and without the zeroes that say nothing. */
+/** Removes empty containers and the zero values that JSON omits. */
 function said(type: Type, value: unknown): unknown {
   if (type.type === "list") return Array.isArray(value) ? value.map((item) => said(type.item, item)) : value;
   if (!isRecord(value) || (type.type !== "message" && type.type !== "map")) return value;
   const entries = Object.entries(value).flatMap(([name, member]) => {
     const of = type.type === "message" ? type.fields[name] : undefined;
     const inner = type.type === "map" ? type.value : of && fieldType(of);
-    // An object inside of another says apiVersion and kind in JSON only: those have no number.
+    // An embedded object has apiVersion and kind only in JSON, because they have no field number.
     if (!inner || member === null || of?.number.length === 0) return [];
     const zero = member === "" || member === 0 || member === false;
     if (type.type === "message" && zero && !of?.required && omitsZero(type.name, name, inner.type)) return [];
@@ -104,7 +104,7 @@ function said(type: Type, value: unknown): unknown {
 }
 
 describe("what is written in protobuf is read as it was:", () => {
-  // In a definition's schema a field may be one of two things: typed_objects.test.ts has those.
+  // CustomResourceDefinition schemas have union fields, which typed_objects.test.ts covers.
   for (const { schema, apiVersion, kind } of allKinds.filter(({ kind }) => kind !== "CustomResourceDefinition"))
     test(`${apiVersion} ${kind}`, () => {
       fc.assert(

@@ -1,16 +1,16 @@
 import { concatBytes } from "../../../lib/bytes.ts";
 
-/** Protobuf's wire format, written: a message is what its fields are, one after the other. */
+/** Encodes protobuf fields. A message is the concatenation of its fields. */
 const encoder = new TextEncoder();
 const bytesWire = 2;
 
-/** A text, a nested message or a list of strings as field `number`: tag, length, bytes. */
+/** Encodes a string, bytes or a nested message as a length-delimited field. */
 export function field(number: number, value: string | Uint8Array): Uint8Array {
   const bytes = typeof value === "string" ? encoder.encode(value) : value;
   return concatBytes([varint((number << 3) | bytesWire), varint(bytes.length), bytes]);
 }
 
-/** Of a whole number below 2^31. */
+/** `value` must be a non-negative integer below 2^31. */
 function varint(value: number): Uint8Array {
   const bytes: number[] = [];
   let rest = value;

@@ -19,7 +19,7 @@ export interface TableOptions {
   readonly columnDefinitions: boolean;
 }
 
-/** meta.k8s.io Table of an object or a list; a Status (and what is no object) stays as it is. */
+/** Converts an object or a list to a meta.k8s.io Table. A Status or a non-object is returned unchanged. */
 export function toTable(object: unknown, columns: readonly Column<KubeObject>[], options: TableOptions): unknown {
   if (!isRecord(object) || stringAt(object, "kind") === "Status") return object;
   const items = isList(object) ? arrayAt(object, "items") : [object];
@@ -52,7 +52,7 @@ function row(
   columns: readonly Column<KubeObject>[],
   options: TableOptions,
 ): unknown {
-  // Sound: the core returns objects of the kind that the columns are of, checked against its schema; a bookmark has no fields to show.
+  // Safe: the core returns schema-checked objects of the columns' kind. Bookmarks are not passed to the columns.
   const object = item as Observed<KubeObject>;
   const rows = items as readonly Observed<KubeObject>[];
   const live = stringAt(recordAt(item, "metadata"), "name") !== "";
@@ -64,7 +64,7 @@ function row(
   };
 }
 
-/** meta.k8s.io PartialObjectMetadata(List): only what every object has. */
+/** Converts an object or a list to a meta.k8s.io PartialObjectMetadata or PartialObjectMetadataList. */
 export function toPartial(object: unknown, metaVersion: string): unknown {
   if (!isRecord(object) || stringAt(object, "kind") === "Status") return object;
   const apiVersion = `meta.k8s.io/${metaVersion}`;

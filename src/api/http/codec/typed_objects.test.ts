@@ -10,13 +10,13 @@ import { encodeObject } from "./protobuf_encoder.ts";
 import packed from "./testdata/typed_objects.json" with { type: "json" };
 import { schemaOf } from "./wire_kinds.ts";
 
-/** Each kind twice: with something in every field, and with every struct there and nothing in it. */
+/** Each kind appears twice: with every field set, and with every struct present but empty. */
 const objects: unknown = JSON.parse(
   new TextDecoder().decode(brotliDecompressSync(Uint8Array.fromBase64(packed.brotli))),
 );
 const kinds = new KindRegistry(allKinds);
 
-/** Without null, {} and []: absent, for whoever reads them. */
+/** Removes null, {} and [], which clients treat as absent. */
 function withoutNothing(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutNothing);
   if (!isRecord(value)) return value;

@@ -5,7 +5,7 @@ import { Eviction } from "../../../kinds/policy/eviction.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
 import type { Message } from "../../../kinds/schema.ts";
 
-/** Messages that travel in bodies although nothing is stored under their name. */
+/** Kinds that appear in request or response bodies but are never stored. */
 const passing: Readonly<Record<string, Message>> = {
   "autoscaling/v1/Scale": Scale,
   "policy/v1/Eviction": Eviction,
@@ -13,7 +13,7 @@ const passing: Readonly<Record<string, Message>> = {
   "authentication.k8s.io/v1/TokenRequest": TokenRequest,
 };
 
-/** The schema of what a body calls itself; DeleteOptions is registered in every group. */
+/** The schema for a body's apiVersion and kind. DeleteOptions is registered in every group. */
 export function schemaOf(kinds: KindRegistry, apiVersion: string, kind: string): Message | undefined {
   if (kind === "DeleteOptions") return DeleteOptions;
   return kinds.byKind(apiVersion, kind)?.schema ?? passing[`${apiVersion}/${kind}`];

@@ -22,7 +22,7 @@ import { withLineFeeds } from "../../../lib/yaml/text.ts";
 import { readBlockYaml } from "./block_yaml.ts";
 import { maxJsonObjects, scanJson, tooManyObjects } from "./json_scan.ts";
 
-/** Why a YAML text cannot be read, in the words of Kubernetes' converter. */
+/** A YAML parse error, with the message of Kubernetes' converter. */
 export class YamlError extends Error {
   override readonly name = "YamlError";
 }
@@ -32,30 +32,35 @@ const maxProblems = 100;
 
 interface ParsedYaml {
   readonly value: unknown;
-  /** Repeated keys, as Go's YAML says it: `line 9: key "foo" already set in map`. */
+  /** Duplicate keys, in the format of Go's YAML parser: `line 9: key "foo" already set in map`. */
   readonly problems: readonly string[];
 }
 
-/** From so many characters on the library's reader of all YAML takes so long that everybody else would notice: some 15 ms. */
+/** At this length, the full parser blocks the event loop for about 15 ms. */
 const longText = 16 * 1024;
 
-/** YAML as Kubernetes reads it: 1.1 words such as `yes`, merge keys, no timestamps; repeated keys are reported. */
+/**
+ * Parses YAML as Kubernetes does: YAML 1.1 booleans such as `yes`, merge keys and no timestamps. Reports duplicate
+ * keys.
+ */
 export function parseYaml(text: string): ParsedYaml {
   return readYaml(withLineFeeds(text), text.length > longText);
 }
 
-/** `isLong`: by our own reader of plain blocks, if it can. What people write by hand is left to the library. */
+/** If `isLong`, tries the fast block parser before the full parser. */
 export function readYaml(text: string, isLong: boolean): ParsedYaml {
   try {
     return asJson(text) ?? (isLong ? asBlocks(text) : undefined) ?? parseAny(text);
   } catch (cause) {
-    // The parser is recursive, and so is a text that means harm.
+    // The parser is recursive, so deep nesting overflows the stack.
     if (cause instanceof RangeError) throw new YamlError("error converting YAML to JSON: yaml: exceeded max depth");
     throw cause;
   }
 }
 
-/** What clients call YAML is JSON, mostly, which is read a hundred times faster; undefined: it is not, or is wrong. */
+/**
+ * Clients often send JSON as YAML, and JSON parses a hundred times faster. Returns undefined unless it is valid JSON.
+ */
 function asJson(text: string): ParsedYaml | undefined {
   if (!/^\s*[{[]/.test(text)) return undefined;
   const { error, duplicates } = scanJson(text);
@@ -63,18 +68,18 @@ function asJson(text: string): ParsedYaml | undefined {
   return { value: parseJson(text), problems: repetitions(text, duplicates) };
 }
 
-/** What long texts nearly always are: without what makes YAML slow to read. */
+/** Tries the fast block parser, which handles almost all long documents. */
 function asBlocks(text: string): ParsedYaml | undefined {
   const read = readBlockYaml(text, wordReader(), { depth: maxDepth, objects: maxJsonObjects, duplicates: maxProblems });
   return read && { value: read.value, problems: repetitions(text, read.duplicates) };
 }
 
-/** The same rules for words, whichever reader finds them. */
+/** Resolves plain scalars for the fast parser with the full parser's rules. */
 function wordReader(): (word: string) => unknown {
   const { schema, options: resolved } = new Document(null, options);
   const tags = schema.tags.flatMap((tag) => (tag.collection || tag.default !== true || !tag.test ? [] : [tag]));
   return (word) => {
-    // The longest word that is no text, and begins as one, is `false`.
+    // `false` is the longest non-string scalar that starts with a letter.
     if (word.length > 5 && /^[A-Za-z/]/.test(word)) return word;
     const tag = tags.find(({ test }) => test?.test(word));
     if (!tag) return word;
@@ -83,7 +88,7 @@ function wordReader(): (word: string) => unknown {
   };
 }
 
-/** `duplicates` stand in the order of the text. */
+/** Formats duplicate keys with their line numbers. `duplicates` must be in document order. */
 function repetitions(text: string, duplicates: readonly { readonly key: string; readonly offset: number }[]): string[] {
   let line = 1;
   let counted = 0;
@@ -103,7 +108,9 @@ const options: ParseOptions & DocumentOptions & SchemaOptions = {
   customTags: kubernetesTags,
 };
 
-/** Reads all of YAML, and says what is wrong. Slow: only for what the readers above leave to it, and for tests of them. */
+/**
+ * The full YAML parser, which also reports errors. It is slow, so it is only the fallback and the reference in tests.
+ */
 export function parseAny(text: string): ParsedYaml {
   const lines = new LineCounter();
   const composer = new Composer(options);
@@ -132,9 +139,9 @@ export function parseAny(text: string): ParsedYaml {
   }
 }
 
-/** Words, marks and line ends, some 400 kB of them: each takes some microseconds, in which the server does nothing else. */
+/** About 400 kB of input. Each lexeme blocks the event loop for a few microseconds. */
 const mostLexemes = 200_000;
-/** Each alias is looked for in the whole text, and may repeat all of it: so many of them times so many lexemes. */
+/** The limit for aliases times lexemes, because each alias searches the entire document and may expand to all of it. */
 const mostRepeated = 10_000_000;
 
 function* tokensOf(text: string, lines: LineCounter) {
@@ -161,10 +168,10 @@ function first(message: string): string {
   return (message.split("\n")[0] ?? message).replace(/ at line \d+, column \d+:?$/, "");
 }
 
-/** Looks through a document for what has no place in JSON, and for repeated keys. */
+/** Checks a document for duplicate keys, exceeded limits and keys that JSON cannot represent. */
 class Look {
   readonly #repeated: (pair: Pair, key: unknown) => void;
-  /** By name: whether it can be a key. */
+  /** Maps each anchor's name to whether it is a scalar and can therefore be a key. */
   readonly #anchors = new Map<string, boolean>();
   #objects = 0;
 
@@ -192,7 +199,7 @@ class Look {
     if (isNode(node) && !isAlias(node) && node.anchor !== undefined) this.#anchors.set(node.anchor, isScalar(node));
   }
 
-  /** A list or an object would be written out as a text, with all that stands in it, and again for each that holds it. */
+  /** Rejects collections as keys, because each would be serialized to a string again at every nesting level. */
   #keyOf(key: unknown): unknown {
     this.#note(key);
     if (isScalar(key)) return key.value;

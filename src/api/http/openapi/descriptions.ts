@@ -1,15 +1,16 @@
 import { brotliDecompressSync } from "node:zlib";
 
-/** By definition: its own text under "", those of its fields under their names. */
+/** Keyed by definition, then by field name. The key "" holds the definition's own description. */
 export type Descriptions = Readonly<Record<string, Readonly<Record<string, string>> | undefined>>;
 
 /**
- * The published descriptions, for who reads them: `kubectl explain`. They lie compressed in the executable (descriptions.json,
- * which says whose they are; scripts/api_descriptions.ts makes it) and are not kept: unpacked they weigh a megabyte.
+ * Loads Kubernetes' published descriptions for `kubectl explain`. They are embedded compressed in descriptions.json,
+ * which scripts/api_descriptions.ts generates and which contains the license notice. They are not cached, because they
+ * take a megabyte when decompressed.
  */
 export async function loadDescriptions(): Promise<Descriptions> {
   const { default: packed } = await import("./descriptions.json", { with: { type: "json" } });
   const text = new TextDecoder().decode(brotliDecompressSync(Uint8Array.fromBase64(packed.brotli)));
-  // Sound: written by the script from definitions that it checked.
+  // Safe: the script generated this from definitions that it checked.
   return JSON.parse(text) as Descriptions;
 }

@@ -14,7 +14,9 @@ import { openApiDocument } from "./v3.ts";
 
 const encoder = new TextEncoder();
 const json = "application/json";
-/** What clients ask for protobuf by: it is no valid media type, so the answer carries another. */
+/**
+ * The Accept value that clients use for protobuf. It is not a valid media type, so the response uses a different one.
+ */
 const protobufAsked = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
 
 interface GroupVersion {
@@ -25,14 +27,14 @@ interface GroupVersion {
 }
 
 /**
- * /openapi/v2, /openapi/v3 and its documents. A document is made when it is asked for and not kept: clients cache it by its hash, and
- * some hundred kilobytes a group are too much for what is read once.
+ * Serves /openapi/v2, /openapi/v3 and the v3 documents. A v3 document is generated on demand and not cached, because it
+ * takes several hundred kilobytes and clients cache it by its hash.
  */
 export class OpenApiRoutes {
   readonly #kinds: KindRegistry;
   readonly #discovery: Discovery;
   readonly #version: string;
-  /** By the document's path; good as long as the document is of the same kinds. */
+  /** Keyed by the document's path. A hash stays valid while the document's kinds are unchanged. */
   readonly #hashes = new Map<string, { readonly kinds: readonly AnyKind[]; readonly hash: string }>();
   readonly #v2: OpenApiV2Documents;
 
@@ -52,7 +54,7 @@ export class OpenApiRoutes {
     return jsonResponse(200, { paths });
   }
 
-  /** `path`: "api/v1" or "apis/apps/v1". */
+  /** `path` is a group version path, such as "api/v1" or "apis/apps/v1". */
   async document(path: string, request: Request): Promise<Response> {
     const found = this.#groupVersions().find((one) => one.path === path);
     if (!found) return pathNotFound();
@@ -69,13 +71,13 @@ export class OpenApiRoutes {
       headers: {
         etag: `"${hash}"`,
         vary: "Accept",
-        // Immutable only under the address that carries the hash. A year is the longest that RFC 9111 knows.
+        // Only the URL with the hash is immutable. One year is the conventional maximum age.
         "cache-control": asked === hash ? "public, immutable, max-age=31536000" : "no-cache, private",
       },
     });
   }
 
-  /** The only document of version 2, in the form that the client takes; `others` have their definitions in it. */
+  /** Serves the v2 document in the format that the client accepts. `others` are the extension servers' definitions. */
   async v2(request: Request, others: readonly AggregatedDefinitions[] = []): Promise<Response> {
     const form = v2Form(request.headers.get("accept"));
     const known = others.length === 0 ? this.#v2.knownHash(form) : undefined;
@@ -93,7 +95,7 @@ export class OpenApiRoutes {
     }));
   }
 
-  /** Without descriptions, which change with the product's version only: the index asks for all hashes at once. */
+  /** The hash omits descriptions, which change only between releases, because the index needs all hashes at once. */
   #make({ group, version, kinds, path }: GroupVersion) {
     const document = openApiDocument(this.#kinds, group, version, kinds, this.#version);
     const bytes = encoder.encode(stringifyJson(document));

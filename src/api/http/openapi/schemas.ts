@@ -12,18 +12,18 @@ export interface GroupVersionKind {
 }
 
 const apimachinery = "io.k8s.apimachinery.pkg";
-/** Speaks for all kinds of what every object has. */
+/** The definition whose descriptions of apiVersion, kind and metadata are reused for custom resources. */
 export const anyKind = "io.k8s.api.core.v1.ConfigMap";
 
-/** How a version of OpenAPI refers to a definition, and what it says of scalars that have several forms. */
+/** How an OpenAPI version refers to definitions and describes scalars that have several types. */
 export interface OpenApiDialect {
   readonly references: string;
-  /** Version 3 reads nothing beside a $ref: what else is to be said of a field stands beside an allOf. */
+  /** Version 3 ignores siblings of $ref, so a reference with other keywords must be wrapped in allOf. */
   readonly wrapsReferences: boolean;
   readonly quantity: JsonSchema;
   readonly intOrString: JsonSchema;
   readonly any: JsonSchema;
-  /** What is said of a custom resource. */
+  /** The schema of a custom resource. */
   custom(resource: CustomResource, objectFields: JsonSchema): JsonSchema;
 }
 
@@ -37,7 +37,7 @@ export const openApiDialect: OpenApiDialect = {
   custom: (resource, objectFields) => resource.openApi(objectFields, 3),
 };
 
-/** Version 2, which has no oneOf: its readers take a number where a string is named; what has no type may be anything. */
+/** Version 2 has no oneOf. Its clients accept a number for a string, and any value for a schema without a type. */
 export const swaggerDialect: OpenApiDialect = {
   references: "#/definitions/",
   wrapsReferences: false,
@@ -47,7 +47,7 @@ export const swaggerDialect: OpenApiDialect = {
   custom: (resource, objectFields) => resource.openApi(objectFields, 2),
 };
 
-/** Scalars that the published definitions name. */
+/** Scalars that have named definitions in Kubernetes' OpenAPI. */
 function namedScalars({ quantity, intOrString, any }: OpenApiDialect) {
   const named: Readonly<Record<string, readonly [name: string, schema: JsonSchema]>> = {
     quantity: [`${apimachinery}.api.resource.Quantity`, quantity],
@@ -70,16 +70,16 @@ const plain: Readonly<Record<string, JsonSchema>> = {
   bytes: { type: "string", format: "byte" },
 };
 
-/** By definition and field: the only values that there are. */
+/** The enum values, by definition and field. */
 const valuesOf: Readonly<Record<string, Readonly<Record<string, readonly string[]>> | undefined>> = published.values;
 
 /** A descriptor's `required` means that Go always writes the field. What a client must send can differ from that. */
 const requiredOf: Readonly<Record<string, readonly string[] | undefined>> = published.required;
 
-/** A list or a map names the values of its items. */
+/** Adds an enum. For a list or a map, it applies to the elements. */
 function withValues(schema: JsonSchema, values: readonly string[]): JsonSchema {
   for (const inner of ["items", "additionalProperties"]) {
-    // Sound: both are schemas, made below.
+    // Safe: both keywords hold schemas that `SchemaCollection` built.
     if (inner in schema) return { ...schema, [inner]: withValues(schema[inner] as JsonSchema, values) };
   }
   return { ...schema, enum: values };
@@ -91,13 +91,13 @@ function ownRequired({ name, fields }: Message): string[] {
   return Object.entries(fields).flatMap(([field, { required }]) => (required ? [field] : []));
 }
 
-/** A custom resource is called by its group backwards: "com.example.v1.Widget". */
+/** A custom resource's definition is named after its reversed group, such as "com.example.v1.Widget". */
 function definitionName({ custom, schema, group, version, kind }: AnyKind): string {
   if (custom === undefined) return schema.name;
   return [...group.split(".").reverse(), version, kind].join(".");
 }
 
-/** The definitions of one document: grows by every message that is asked for, and by what it refers to. */
+/** The definitions of one document. Adding a message also adds the messages that it refers to. */
 export class SchemaCollection {
   readonly #schemas: Record<string, JsonSchema> = {};
   readonly #dialect: OpenApiDialect;
@@ -114,15 +114,15 @@ export class SchemaCollection {
     return message.name in this.#schemas;
   }
 
-  /** By name. */
+  /** The definitions, sorted by name. */
   sorted(): Record<string, JsonSchema> {
     return Object.fromEntries(Object.entries(this.#schemas).sort(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  /** A reference to the message's schema; `identity` says which objects it describes. */
+  /** Adds a message and returns a reference to it. `identity` lists the kinds that it describes. */
   add(message: Message, identity: readonly GroupVersionKind[] = []): JsonSchema {
     if (!(message.name in this.#schemas)) {
-      // Entered before its fields are walked: a type may refer to itself.
+      // Register the name before visiting the fields, because a type may refer to itself.
       this.#schemas[message.name] = {};
       const properties: Record<string, JsonSchema> = {};
       const required = requiredOf[message.name] ?? ownRequired(message);
@@ -144,7 +144,7 @@ export class SchemaCollection {
     return this.#reference(message.name);
   }
 
-  /** A reference to the schema of the kind's objects. */
+  /** Adds a kind and returns a reference to its schema. */
   addKind(kind: AnyKind): JsonSchema {
     const { group, version, custom, schema } = kind;
     const identity = [{ group, version, kind: kind.kind }];
@@ -157,7 +157,7 @@ export class SchemaCollection {
     return this.#reference(name);
   }
 
-  /** The list kind of a kind: apiVersion, kind, metadata and items. */
+  /** Adds the kind's list type and returns a reference to it. */
   addList(kind: AnyKind): JsonSchema {
     const { group, version } = kind;
     const identity: GroupVersionKind = { group, version, kind: listKindOf(kind) };
@@ -178,7 +178,7 @@ export class SchemaCollection {
     return this.#reference(list);
   }
 
-  /** What every object has, in the words of the published definitions, which say the same of each kind. */
+  /** The fields that every object has, with the published descriptions, which are the same for all kinds. */
   #objectFields(): JsonSchema {
     const field = (name: string, schema: JsonSchema) => this.#beside(schema, this.#described(anyKind, name));
     return {

@@ -4,10 +4,10 @@ import { isRecord } from "../../../lib/record.ts";
 import { decodeMessage } from "../codec/protobuf.ts";
 import { testServer } from "../http.test_support.ts";
 
-/** What kubectl asks by when it validates the items of a List. */
+/** The Accept header that kubectl sends when it validates the items of a List. */
 const accept = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
 
-/** The messages of github.com/google/gnostic-models/openapiv2 that the document has. */
+/** The messages of github.com/google/gnostic-models/openapiv2 that the document uses. */
 const Any = message("Any", { yaml: optional(2, string) });
 const NamedAny = message("NamedAny", { name: optional(1, string), value: optional(2, Any) });
 const Schema: Message = message("Schema", {
@@ -31,7 +31,7 @@ const Document = message("Document", {
   definitions: optional(9, Named),
 });
 
-/** A decoded Schema back in OpenAPI's own words. */
+/** Converts a decoded protobuf Schema to its JSON form. */
 function inWords(schema: unknown): unknown {
   if (!isRecord(schema)) return {};
   const words: Record<string, unknown> = {};
@@ -62,7 +62,7 @@ test("kubectl's protobuf says what the JSON says, of every kind and its list", a
   const { definitions, ...rest } = decodeMessage(Document, new Uint8Array(await response.arrayBuffer()));
   expect(rest).toEqual({ swagger: "2.0", info: asJson.info });
   const decoded = namedInWords(definitions);
-  // A message without fields is written without properties, for its readers would take none at all.
+  // Protobuf omits empty properties, because clients would then reject every field.
   for (const schema of Object.values<Record<string, unknown>>(asJson.definitions))
     if (isRecord(schema.properties) && Object.keys(schema.properties).length === 0) delete schema.properties;
   expect(decoded).toEqual(asJson.definitions);

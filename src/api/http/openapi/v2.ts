@@ -8,8 +8,8 @@ import type { Descriptions } from "./descriptions.ts";
 import { type JsonSchema, SchemaCollection, swaggerDialect } from "./schemas.ts";
 
 /**
- * OpenAPI v2, for what clients of today still read it for: kubectl checks the items of a `kind: List` against its definitions, because
- * no path of v3 is that of a List, and `explain --output plaintext-openapiv2` shows them. It has every kind's definition and no paths.
+ * OpenAPI v2 has the definitions of all kinds, but no paths. Current clients use it for two things: kubectl validates
+ * the items of a `kind: List`, which has no path in v3, and `explain --output plaintext-openapiv2` prints it.
  */
 export type Definitions = Readonly<Record<string, JsonSchema>>;
 
@@ -22,7 +22,7 @@ export function definitionsOf(kinds: readonly AnyKind[], descriptions: Descripti
   return schemas.sorted();
 }
 
-/** One of the two forms of the document. It is put together from definitions that were written apart. */
+/** JSON or protobuf. The document is assembled from sets of definitions that were encoded separately. */
 export interface DocumentEncoding {
   readonly contentType: string;
   write(definitions: Definitions): Uint8Array;
@@ -44,7 +44,7 @@ export const jsonEncoding: DocumentEncoding = {
   },
 };
 
-/** The message openapi.v2.Document (github.com/google/gnostic-models): what kubectl asks for. */
+/** The message openapi.v2.Document (github.com/google/gnostic-models), which kubectl requests. */
 export const protobufEncoding: DocumentEncoding = {
   contentType: "application/com.github.proto-openapi.spec.v2.v1.0+protobuf",
   write: namedSchemas,
@@ -57,7 +57,7 @@ export const protobufEncoding: DocumentEncoding = {
     ]),
 };
 
-/** Definitions and Properties alike: repeated NamedSchema. */
+/** Encodes Definitions or Properties, which are both a repeated NamedSchema. */
 function namedSchemas(schemas: Readonly<Record<string, unknown>>): Uint8Array {
   return concatBytes(
     Object.entries(schemas).map(([name, schema]) =>
@@ -66,7 +66,7 @@ function namedSchemas(schemas: Readonly<Record<string, unknown>>): Uint8Array {
   );
 }
 
-/** openapi.v2.Schema, of the keywords that schemas.ts writes. */
+/** Encodes openapi.v2.Schema, for the keywords that schemas.ts generates. */
 function encodeSchema(schema: unknown): Uint8Array {
   if (!isRecord(schema)) return new Uint8Array(0);
   return concatBytes(Object.entries(schema).flatMap(([keyword, value]) => encodeKeyword(keyword, value)));
@@ -95,7 +95,7 @@ function encodeKeyword(keyword: string, value: unknown): Uint8Array[] {
     case "items":
       return [field(23, field(1, encodeSchema(value)))];
     case "properties":
-      // Present but empty would mean that no field is known; absent it means that any is taken.
+      // Empty properties would allow no field, whereas absent properties allow any field.
       return isRecord(value) && Object.keys(value).length > 0 ? [field(25, namedSchemas(value))] : [];
     default:
       if (judging.has(keyword)) return [];
@@ -104,7 +104,7 @@ function encodeKeyword(keyword: string, value: unknown): Uint8Array[] {
   }
 }
 
-/** Of a custom resource's schema: what judges values, which the server does. Readers of this form look at names and types. */
+/** Validation keywords of custom resources. Protobuf omits them, because its clients check only names and types. */
 const judging: ReadonlySet<string> = new Set(
   "maximum exclusiveMaximum minimum exclusiveMinimum maxLength minLength pattern maxItems minItems uniqueItems multipleOf maxProperties minProperties externalDocs example".split(
     " ",
@@ -115,7 +115,7 @@ const written: ReadonlySet<string> = new Set(
   "$ref format title description default enum required additionalProperties type items properties".split(" "),
 );
 
-/** Whether both forms can have a keyword, of a schema that somebody else wrote. */
+/** Whether both encodings accept a keyword. Used to filter the schemas of extension servers. */
 export function isWritable(keyword: string): boolean {
   return written.has(keyword) || judging.has(keyword) || keyword.startsWith("x-");
 }

@@ -7,13 +7,15 @@ import { type Definitions, isWritable } from "./v2.ts";
 
 const prefix = "#/definitions/";
 const kindsKey = "x-kubernetes-group-version-kind";
-/** Deeper schemas are of no use to anybody. */
+/** Limits recursion into an extension server's schemas. */
 const maxDepth = 100;
 
-/** By name, as its server wrote them. */
+/** An extension server's definitions by name, unmodified. */
 export type AggregatedDefinitions = Readonly<Record<string, unknown>>;
 
-/** The definitions that the paths of one group and version lead to, and no more: a server speaks for what it answers for. */
+/**
+ * Only the definitions that one group version's paths refer to, so that a server describes only the API that it serves.
+ */
 export function definitionsOfVersion(document: unknown, group: string, version: string): AggregatedDefinitions {
   const all = recordAt(document, "definitions");
   const found = new Map<string, unknown>();
@@ -23,7 +25,7 @@ export function definitionsOfVersion(document: unknown, group: string, version: 
   for (let name = left.pop(); name !== undefined; name = left.pop()) {
     const definition = all[name];
     if (found.has(name) || !isRecord(definition)) continue;
-    // Who looks a kind up by this must not find another server's idea of one of ours.
+    // Drop other groups' kinds, so that clients do not find an extension server's definition of a built-in kind.
     const kinds = arrayAt(definition, kindsKey).filter(
       (kind) => isRecord(kind) && kind.group === group && kind.version === version,
     );
@@ -43,7 +45,7 @@ function referencesOf(value: unknown, depth = 0): string[] {
   );
 }
 
-/** All of them under names that nobody has yet: `NAME_v2` where it is taken, as Kubernetes calls them. */
+/** Merges the servers' definitions. As in Kubernetes, a name that is already taken becomes `NAME_v2`. */
 export function withUniqueNames(taken: ReadonlySet<string>, servers: readonly AggregatedDefinitions[]): Definitions {
   const merged: Record<string, JsonSchema> = {};
   for (const definitions of servers) {
@@ -58,7 +60,7 @@ export function withUniqueNames(taken: ReadonlySet<string>, servers: readonly Ag
   return merged;
 }
 
-/** A schema with the keywords that both forms of the document have. */
+/** Rewrites a schema's references to the new names, and drops keywords that cannot be encoded. */
 function renamed(schema: unknown, names: ReadonlyMap<string, string>, depth = 0): JsonSchema {
   if (!isRecord(schema) || depth > maxDepth) return {};
   const below = (value: unknown) => renamed(value, names, depth + 1);

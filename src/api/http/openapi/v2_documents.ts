@@ -6,7 +6,7 @@ import { anyKind } from "./schemas.ts";
 import { type DocumentEncoding, definitionsOf } from "./v2.ts";
 import { type AggregatedDefinitions, withUniqueNames } from "./v2_aggregated.ts";
 
-/** The definitions of the built-in kinds, and what is needed of them to write others. */
+/** The encoded definitions of the built-in kinds, and the data needed to encode other definitions. */
 interface BuiltIn {
   readonly written: Uint8Array;
   readonly hash: string;
@@ -17,8 +17,9 @@ interface BuiltIn {
 const keptMs = 60_000;
 
 /**
- * The document of OpenAPI v2 in its two forms. Nearly all of it are the built-in kinds, which never change and take a tenth of a second to write:
- * who defines resources asks again after each definition, and would hold all others up. They are kept for a minute after somebody asked.
+ * The OpenAPI v2 document in JSON and protobuf. Most of it is the built-in kinds, which never change and take 100 ms to
+ * encode. Clients that install CustomResourceDefinitions fetch the document after each one, so the built-in part is
+ * cached for a minute after each request.
  */
 export class OpenApiV2Documents {
   readonly #kinds: KindRegistry;
@@ -35,14 +36,14 @@ export class OpenApiV2Documents {
     this.#version = version;
   }
 
-  /** Of the document as it is now; undefined: nobody has asked for it yet. */
+  /** The hash of the current document, or undefined if it has not been requested yet. */
   knownHash(form: DocumentEncoding): string | undefined {
     if (this.#generation !== this.#kinds.generation) this.#hashes.clear();
     this.#generation = this.#kinds.generation;
     return this.#hashes.get(form);
   }
 
-  /** `others`: what each extension server defines. */
+  /** `others` has the definitions of each extension server. */
   async document(
     form: DocumentEncoding,
     others: readonly AggregatedDefinitions[] = [],
@@ -51,7 +52,7 @@ export class OpenApiV2Documents {
     const { generation } = this.#kinds;
     const defined = this.#kinds.kinds.filter((kind) => kind.custom !== undefined);
     const all = Object.entries(definitionsOf(defined, descriptions));
-    // They refer to ObjectMeta and its like, which are there already.
+    // Skip shared definitions such as ObjectMeta, which the built-in part already has.
     const custom = Object.fromEntries(all.filter(([name]) => !names.has(name)));
     const foreign = others.length === 0 ? {} : withUniqueNames(new Set([...names, ...Object.keys(custom)]), others);
     const added = form.write({ ...custom, ...foreign });

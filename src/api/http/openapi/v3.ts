@@ -34,7 +34,7 @@ const listParameters = [
   parameter("timeoutSeconds", "integer"),
   parameter("watch", "boolean"),
 ];
-/** kubectl asks the patch operation whether the server knows dryRun and fieldValidation. */
+/** kubectl checks the patch operation to see whether the server supports dryRun and fieldValidation. */
 const writeParameters = [parameter("dryRun"), parameter("fieldManager"), parameter("fieldValidation")];
 const deleteParameters = [
   parameter("dryRun"),
@@ -92,7 +92,7 @@ function operation({ verb, kind, schemas, schema }: OperationOptions): JsonSchem
       return {
         ...base,
         parameters: [...writeParameters, parameter("force", "boolean")],
-        // kubectl apply sends a strategic merge patch wherever this says that it is taken.
+        // kubectl apply sends a strategic merge patch if that type is listed here.
         requestBody: {
           required: true,
           content: content(kind.custom ? customPatchTypes : patchTypes, { type: "object" }),
@@ -115,7 +115,7 @@ function operation({ verb, kind, schemas, schema }: OperationOptions): JsonSchem
   }
 }
 
-/** OpenAPI v3 of one group and version, made of the kinds' descriptors. */
+/** The OpenAPI v3 document of one group version, generated from the kinds' descriptors. */
 export function openApiDocument(
   kinds: KindRegistry,
   group: string,
@@ -167,7 +167,7 @@ export function openApiDocument(
   };
 }
 
-/** The old form of a watch, /api/v1/watch/..., which is still answered. */
+/** The deprecated /api/v1/watch/... paths, which are still served. */
 function watchPaths(kind: AnyKind, root: string, schemas: SchemaCollection): Record<string, JsonSchema> {
   if (!verbsOf(kind).includes("watch")) return {};
   const watch = (action: string) => ({
@@ -195,13 +195,13 @@ function subresourceOperations(kinds: KindRegistry, sub: ApiSubresource, schemas
   const apiVersion = apiVersionOf(sub.group, sub.version);
   const served = kinds.byKind(apiVersion, sub.kind);
   const message = schemaOf(kinds, apiVersion, sub.kind);
-  // Kinds of parameters (PodExecOptions) and kinds that are not served yet have no schema to refer to.
+  // Parameter kinds such as PodExecOptions, and kinds that are not served, have no schema to refer to.
   const schema = served
     ? schemas.addKind(served)
     : message
       ? schemas.add(message, [{ group: sub.group, version: sub.version, kind: sub.kind }])
       : { type: "object" };
-  // PodExecOptions and their like are no objects: what is behind them is connected to, by any method.
+  // Subresources with an options kind, such as PodExecOptions, have the connect action for every method.
   const connects = sub.kind.endsWith("Options") ? { "x-kubernetes-action": "connect" } : {};
   return Object.fromEntries(
     sub.verbs.map((verb) => [

@@ -76,7 +76,7 @@ test.each([
   expect(sent[0]).toMatchObject({ url, method: "DELETE" });
   const headers = Object.fromEntries(sent[0]?.headers ?? []);
   expect(headers).toMatchObject({ "x-own": "1", "x-forwarded-for": "127.0.0.1" });
-  // The administrator's token is not for pods to read.
+  // The administrator's token must not reach the pod.
   for (const name of ["authorization", "x-hop", "connection"]) expect(headers[name]).toBeUndefined();
 });
 

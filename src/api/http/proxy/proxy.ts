@@ -38,7 +38,7 @@ export async function serveProxy(
   const target = await proxyTarget(options, resource, options.random.fraction());
 
   const { prefix, rest } = splitPath(url.pathname, namespace === undefined ? 5 : 7);
-  // "/" must end the address of a page, or its relative links would lead out of the proxy.
+  // A page's URL must end in "/", or its relative links would resolve outside the proxy path.
   if (rest === "" && (request.method === "GET" || request.method === "HEAD") && !wantsUpgrade(request))
     return new Response(null, { status: 301, headers: { location: `${prefix}/${url.search}` } });
   const { group, version } = path;
@@ -58,12 +58,12 @@ export async function serveProxy(
   const context = { prefix, host: new URL(origin).host, askedHost: url.host };
   return reverseProxy(options.relay, request, {
     url: origin + pathAndQuery,
-    // Certificates of pods name nobody whom we could check, as in Kubernetes.
+    // As in Kubernetes, pod certificates are not verified, because there is no known name or CA.
     ...(origin.startsWith("https:") ? { tls: { insecureSkipVerify: true } } : {}),
     clientAddress: peer.address,
     headers: [
       ["x-forwarded-uri", `${prefix}${rest}`],
-      // Links in a page can be changed only while it is plain text.
+      // Links can be rewritten only in an uncompressed page.
       ...(request.headers.get("accept")?.includes("text/html") ? [["accept-encoding", "identity"] as const] : []),
     ],
     rewrite: (answer) => rewriteResponse(answer, context),
@@ -86,7 +86,7 @@ async function askKubelet(
   return kubelet.serve(request.method, pathAndQuery, request.signal);
 }
 
-/** The path up to its `count`th segment, and what follows as the client has escaped it. */
+/** Splits the path after `count` segments, and preserves the client's escaping. */
 function splitPath(pathname: string, count: number): { readonly prefix: string; readonly rest: string } {
   let end = 0;
   for (let segment = 0; segment < count; segment++) {

@@ -5,27 +5,31 @@ import type { HttpRelay, ProtocolSwitch, RelayedRequest, RelayedResponse } from 
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 
 export interface UpstreamRequest {
-  /** Where to, whole: "http://10.42.0.7:8080/a?b=c". */
+  /** The full upstream URL, such as "http://10.42.0.7:8080/a?b=c". */
   readonly url: string;
   readonly tls?: RelayedRequest["tls"];
   /** The client's address. */
   readonly clientAddress: string;
-  /** They replace what the client sent under these names. */
+  /** These replace client headers with the same names. */
   readonly headers?: readonly (readonly [string, string])[];
-  /** Who asks, to a server that believes it: X-Remote-User and its kin, which no client may send on. */
+  /**
+   * The X-Remote-* identity headers for an upstream that trusts them. The client's own X-Remote-* headers are dropped.
+   */
   readonly identity?: Readonly<Record<string, readonly string[]>>;
-  /** Changes an answer that is no switch. */
+  /** Modifies the response, unless it is a protocol switch. */
   readonly rewrite?: (answer: RelayedResponse) => RelayedResponse | Promise<RelayedResponse>;
 }
 
-/** The server's answer. Throws StatusError 503, in Kubernetes' words, when it cannot be reached. */
+/**
+ * Returns the upstream's response. Throws StatusError 503, with Kubernetes' message, if the upstream is unreachable.
+ */
 export async function reverseProxy(
   relays: HttpRelay,
   request: Request,
   upstream: UpstreamRequest,
 ): Promise<Response | ProtocolSwitch> {
   const reads = request.method === "GET" || request.method === "HEAD";
-  // Such a body does not come with the Request; the server behind would wait for what its length promises.
+  // Request does not expose the body of a GET or HEAD, so the upstream would wait for a body that never arrives.
   if (reads && (Number(request.headers.get("content-length") ?? 0) > 0 || request.headers.has("transfer-encoding")))
     throw badRequest(`a ${request.method} request with a body cannot be proxied: send it as a POST`);
   const upgrade = wantsUpgrade(request) ? request.headers.get("upgrade") : null;
@@ -54,7 +58,7 @@ export async function reverseProxy(
   if (switched) return { switchTo: answer.headers, serveRaw: (connection) => splice(connection, switched) };
   const { status, headers: answered, body } = upstream.rewrite ? await upstream.rewrite(answer) : answer;
   withoutHopByHop(answered);
-  // 1xx cannot end an exchange; who sends one where it has no place is broken.
+  // A 1xx status cannot be a final response.
   if (status < 200 || status > 599) {
     await body?.cancel();
     throw new StatusError(502, "InternalError", `error trying to reach service: it responded with status ${status}`);
@@ -66,7 +70,7 @@ export async function reverseProxy(
 function forwardedHeaders(original: Headers, { headers = [], clientAddress }: UpstreamRequest): Headers {
   const passed = new Headers(original);
   withoutHopByHop(passed);
-  // The credential was for this server; whoever it let in is not told to those behind.
+  // Credentials and identity headers are for this server and must not reach the upstream.
   for (const name of [...passed.keys()])
     if (/^(authorization|host|expect|impersonate-.*|x-remote-.*)$/.test(name)) passed.delete(name);
   const protocols = passed.get("sec-websocket-protocol")?.split(",") ?? [];

@@ -6,15 +6,15 @@ import { pipeline, Readable } from "node:stream";
 import { bodyChunks, type RelayedResponse } from "../../../env/http.ts";
 
 export interface RewriteContext {
-  /** "/api/v1/namespaces/default/pods/web/proxy" */
+  /** The proxy path, such as "/api/v1/namespaces/default/pods/web/proxy". */
   readonly prefix: string;
-  /** "10.42.0.7:8080": links to it are links to the page's own host. */
+  /** The upstream host, such as "10.42.0.7:8080". Links to it are rewritten. */
   readonly host: string;
-  /** As the client called this server. */
+  /** The host that the client used to reach this server. */
   readonly askedHost: string;
 }
 
-/** Attributes of HTML that hold an address. */
+/** HTML attributes that contain a URL, by element. */
 const linkAttributes: Readonly<Record<string, readonly string[]>> = {
   a: ["href"],
   area: ["href"],
@@ -51,7 +51,7 @@ export function rewriteLink(link: string, { prefix, host, askedHost }: RewriteCo
 
 export async function rewriteResponse(answer: RelayedResponse, context: RewriteContext): Promise<RelayedResponse> {
   const { headers, body } = answer;
-  // Pages are now of this server's origin: what their own server allows others does not hold for it.
+  // The page is served from this server's origin, so the upstream's CORS headers must not apply.
   for (const name of [...headers.keys()]) if (name.startsWith("access-control-")) headers.delete(name);
   const location = headers.get("location");
   if (location !== null) {
@@ -69,7 +69,7 @@ async function rewriteHtml(
   html: ReadableStream<Uint8Array>,
   context: RewriteContext,
 ): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
-  // Loaded for the first page: few look at pages through the API.
+  // Loaded lazily, because HTML pages are rarely proxied.
   const { RewritingStream } = await import("parse5-html-rewriting-stream");
   const rewriting = new RewritingStream();
   rewriting.on("startTag", (tag, raw) => {
@@ -95,7 +95,7 @@ async function rewriteHtml(
   });
 }
 
-/** A character a byte, and back again: whatever the page's encoding is, its bytes stay as they are. */
+/** Latin-1 maps each byte to one character, so the page's bytes are preserved in any encoding. */
 async function* asLatin1(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {
   for await (const chunk of bodyChunks(body)) yield Buffer.from(chunk).toString("latin1");
 }

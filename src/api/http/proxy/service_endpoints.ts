@@ -3,7 +3,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { ApiCore } from "../../core.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
 
-/** Reads objects of one namespace, and of the cluster. */
+/** Reads Nodes, and the objects of one namespace. */
 export class ObjectReader {
   readonly #core: ApiCore;
   readonly #namespace: string;
@@ -41,13 +41,13 @@ export class ObjectReader {
 export interface ServiceEndpoint {
   readonly address: string;
   readonly port: string;
-  /** The pod that it claims to be, by name. */
+  /** The name of the pod in the endpoint's targetRef. It is not verified. */
   readonly pod: string | undefined;
 }
 
 /**
- * Where the Service's port leads to and is ready, from a random one on, so that load spreads; `port` is a number, a name or "".
- * Throws StatusError 503 when the Service has no such port.
+ * The ready endpoints of a Service port, starting at a random one to spread the load. `port` is a number, a name or "".
+ * Throws StatusError 503 if the Service has no port with that number.
  */
 export async function serviceEndpoints(
   reader: ObjectReader,

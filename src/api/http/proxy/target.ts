@@ -7,7 +7,7 @@ import type { HttpOptions } from "../options.ts";
 import type { ResourceRequest } from "../resource_routes.ts";
 import { noEndpoints, ObjectReader, serviceEndpoints } from "./service_endpoints.ts";
 
-/** What stands in a URL for a name: "web", "web:8080", "https:web:8443"; a Service's port may be a name. */
+/** The name segment of a proxy URL: "web", "web:8080" or "https:web:8443". A Service's port may be a name. */
 export interface ProxyName {
   readonly scheme: "http" | "https";
   readonly name: string;
@@ -22,10 +22,10 @@ export function parseProxyName(text: string): ProxyName | undefined {
   return { scheme: scheme === "https" ? "https" : "http", name, port };
 }
 
-/** "http://10.42.0.7:8080", or the kubelet's own API of a node. */
+/** An origin such as "http://10.42.0.7:8080", or the name of a node whose kubelet API is the target. */
 export type ProxyTarget = { readonly origin: string } | { readonly kubeletOf: string };
 
-/** Throws StatusError, in Kubernetes' words. */
+/** Throws StatusError with Kubernetes' messages. */
 export async function proxyTarget(
   options: HttpOptions,
   { path }: Pick<ResourceRequest, "path">,
@@ -44,7 +44,7 @@ export async function proxyTarget(
   return { origin: originOf(asked.scheme, stringAt(internal, "address"), asked.port) };
 }
 
-/** Without a port the first that a container names; without any, the scheme's own. */
+/** The port defaults to the first container port, and then to the scheme's default port. */
 function podOrigin(pod: unknown, { scheme, port }: ProxyName): ProxyTarget {
   const ports = arrayAt(recordAt(pod, "spec"), "containers").flatMap((container) => arrayAt(container, "ports"));
   const first = recordAt({ port: ports[0] }, "port").containerPort;
@@ -53,8 +53,8 @@ function podOrigin(pod: unknown, { scheme, port }: ProxyName): ProxyTarget {
 }
 
 /**
- * One of the Service's ready pods. Endpoints that somebody wrote by hand are passed over, as Kubernetes does: through them
- * whoever may write endpoints could reach all that this server can.
+ * Picks one of the Service's ready pods. As in Kubernetes, endpoints that do not belong to a pod are skipped.
+ * Otherwise, a user who can write endpoints could reach any address that this server can reach.
  */
 async function serviceOrigin(
   reader: ObjectReader,
@@ -70,10 +70,13 @@ async function serviceOrigin(
   throw noEndpoints(name);
 }
 
-/** Loopback, link-local and multicast addresses are this machine's business: Kubernetes' words for them. */
+/** As in Kubernetes, loopback, link-local, unspecified and multicast addresses are not proxied. */
 const notProxied = /^(127\.|169\.254\.|0\.|22[4-9]\.|23\d\.|255\.|::1?$|fe[89ab]|ff)/;
 
-/** Judged by what it means: "0:0:0:0:0:0:0:1" is loopback too, and "::ffff:127.0.0.1". A name could mean anything. */
+/**
+ * Normalizes the address first, because "0:0:0:0:0:0:0:1" and "::ffff:127.0.0.1" are also loopback. Hostnames are
+ * rejected, because they could resolve to any address.
+ */
 function isProxied(address: string): boolean {
   const ip = parseIp(address);
   if (ip === undefined) return false;

@@ -22,13 +22,13 @@ export interface ChannelOptions {
   readonly stderr: boolean;
 }
 
-/** Copies both ways until the process has ended or the client is gone. */
+/** Copies data in both directions until the process exits or the client disconnects. */
 export async function serveChannels(
   connection: WebSocketConnection,
   stream: ContainerStream,
   options: ChannelOptions,
 ): Promise<void> {
-  // The client's side must not keep us: it ends when the connection is closed.
+  // Input is copied in the background, and stops when the connection closes.
   const input = copyInput(connection, stream, options).then(
     () => stream.close(),
     () => stream.close(),
@@ -47,7 +47,7 @@ export async function serveChannels(
   await input;
 }
 
-/** Tells the client on the error channel why there is no stream. */
+/** Reports on the error channel why the stream could not be opened. */
 export async function failChannels(connection: WebSocketConnection, rejection: StatusError): Promise<void> {
   await sendStatus(connection, rejection.toStatus());
   connection.close(1000);
@@ -110,7 +110,7 @@ export function exitStatus(code: number | undefined): unknown {
   return failure("NonZeroExitCode", undefined, message, [{ reason: "ExitCode", message: String(code) }]);
 }
 
-/** The command could not be run, or was cut off. */
+/** The Status for a command that could not be started or was interrupted. */
 export function failedStatus(message: string): unknown {
   return failure("InternalError", 500, message, []);
 }

@@ -3,7 +3,9 @@ import type { ContainerStream } from "../../kubelet_link.ts";
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (frame: Uint8Array) => new TextDecoder().decode(frame);
 
-/** A process that repeats its input until it ends, in upper case on stderr, and then exits with `code`. */
+/**
+ * A process that reads its input to the end, echoes it to stdout and in upper case to stderr, and exits with `code`.
+ */
 export class EchoProcess implements ContainerStream {
   readonly output: AsyncIterable<{ stream: "stdout" | "stderr"; bytes: Uint8Array }>;
   readonly exitCode: Promise<number | undefined>;

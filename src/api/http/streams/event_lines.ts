@@ -10,17 +10,17 @@ const heads = {
   BOOKMARK: encoder.encode('{"type":"BOOKMARK","object":'),
 };
 
-/** Watchers take an event at about the same time: so many of the last lines serve all of them. */
+/** Watchers receive an event at about the same time, so a small cache of recent lines serves all of them. */
 const keptLines = 64;
 
 interface Line extends CoreEvent {
   readonly bytes: Uint8Array;
 }
 
-/** The newest last. */
+/** Recent lines, oldest first. */
 const linesOf = new WeakMap<JsonBytes, Line[]>();
 
-/** The line of a watch, made once for all who are sent the same event. Not to be changed. */
+/** Encodes a watch event as a JSON line. The bytes are shared by all watchers and must not be modified. */
 export function eventLine({ type, object }: CoreEvent, jsonBytes: JsonBytes): Uint8Array {
   const lines = linesOf.get(jsonBytes) ?? [];
   if (lines.length === 0) linesOf.set(jsonBytes, lines);

@@ -8,7 +8,7 @@ const encoder = new TextEncoder();
 const comma = 0x2c;
 const noBytes = new Uint8Array();
 const end = encoder.encode("]}\n");
-/** Lists with fewer items are sent whole. */
+/** Lists with fewer items are sent in one piece. */
 const streamedItems = 500;
 const chunkBytes = 64 << 10;
 
@@ -20,17 +20,17 @@ export function isItemList(object: unknown): object is ItemList {
   return isRecord(object) && isList(object) && Array.isArray(object.items);
 }
 
-/** `hasMore`: others follow those that are in it. */
+/** `hasMore` is true if more pages follow the items in `object`. */
 export function isLongList(object: unknown, hasMore = false): object is ItemList {
   return isItemList(object) && (hasMore || object.items.length >= streamedItems);
 }
 
-/** Items of a built-in kind do not repeat the kind that their list names. */
+/** Whether each item includes kind and apiVersion. Items of built-in kinds omit them. */
 export interface ListForm {
   readonly namesKinds: boolean;
 }
 
-/** A short list, at once. */
+/** Encodes a short list in one piece. */
 export function encodeList(
   { items, ...rest }: ItemList,
   jsonBytes: JsonBytes,
@@ -41,7 +41,7 @@ export function encodeList(
   return writer.take(end);
 }
 
-/** Copies the items' shared bytes into chunks. It allocates nothing for an item, because that would be most of the cost. */
+/** Copies the items' shared bytes into chunks. It avoids allocating per item, which would dominate the cost. */
 class ListWriter {
   readonly #form: ListForm;
   /** The start of the list, until the first chunk is taken. */
@@ -49,7 +49,7 @@ class ListWriter {
   #items: Uint8Array[] = [];
   #itemBytes = 0;
   #isFirst = true;
-  /** How the last item began: `{"kind":"...","apiVersion":"...",`. */
+  /** The previous item's prefix: `{"kind":"...","apiVersion":"...",`. */
   #kindPrefix: Uint8Array | undefined;
 
   constructor(withoutItems: object, form: ListForm) {
@@ -108,8 +108,8 @@ const longestHead = 200;
 const kindAtStart = /^\{"kind":"[\w.-]*","apiVersion":"[\w./-]*",/;
 
 /**
- * A list as JSON, put together as its reader takes it from the bytes that its items share with everyone: however long it is, no more
- * than a chunk of it is ever made, and others have their turn between two chunks. `more`: the items that follow.
+ * Streams a list as JSON, assembled from its items' shared bytes as the client reads it. Only one chunk is in memory at
+ * a time, and other requests can run between chunks. `more` yields the remaining pages.
  */
 export function listStream(
   list: ItemList,

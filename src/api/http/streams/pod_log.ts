@@ -9,13 +9,13 @@ import { textResponse } from "../respond.ts";
 import { chooseContainer, kubeletOf, type PodTarget, podTarget } from "./pod_target.ts";
 import { pullStream } from "./pull_stream.ts";
 
-/** GET pods/log: text, sent as it is written. */
+/** Serves GET pods/log as streamed text. */
 export async function serveLog(options: HttpOptions, resource: ResourceRequest): Promise<Response> {
   const target = await podTarget(options, resource, "get");
   const parameters = resource.url.searchParams;
   const container = chooseContainer(target, parameters.get("container"));
   const request: LogRequest = { pod: target.ref, container, ...logOptions(target.ref.name, parameters) };
-  // Not scheduled yet: no log, and no error either.
+  // An unscheduled pod has an empty log.
   if (target.nodeName === "") return textResponse(200, "");
 
   const stop = new AbortController();
@@ -96,7 +96,7 @@ function flag(parameters: URLSearchParams, name: string): boolean {
   return value !== null && isTrue(value);
 }
 
-/** Why a container that the kubelet does not know has no log, from the pod's status and in the kubelet's words. */
+/** Uses the pod's status to explain why a container has no log, with the kubelet's messages. */
 function notStarted(target: PodTarget, container: string, previous: boolean): StatusError | undefined {
   const status = recordAt(target.pod, "status");
   const found = ["containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses"]

@@ -11,7 +11,7 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (frame: Uint8Array) => new TextDecoder().decode(frame);
 const framed = (channel: number, payload: string) => new Uint8Array([channel, ...bytes(payload)]);
 
-/** A client's end: sends `frames`, then keeps the connection open until the server closes it. */
+/** A fake client that sends `frames`, then keeps the connection open until the server closes it. */
 function connectionOf(protocol: string, frames: readonly Uint8Array[], hangUp = false) {
   const sent: Uint8Array[] = [];
   const closing = Promise.withResolvers<number>();

@@ -5,11 +5,11 @@ import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
 import type { HttpOptions } from "../options.ts";
 import type { ResourceRequest } from "../resource_routes.ts";
 
-/** A pod that somebody wants a stream of. */
+/** The pod that a log or stream request targets. */
 export interface PodTarget {
   readonly pod: unknown;
   readonly ref: PodRef;
-  /** "" before it is scheduled. */
+  /** Empty if the pod is not scheduled. */
   readonly nodeName: string;
 }
 
@@ -26,14 +26,14 @@ export async function podTarget(options: HttpOptions, resource: ResourceRequest,
     namespace,
     name,
   });
-  // A log can be read without a majority of the servers, by who asks as for any other read.
+  // As for other reads, resourceVersion=0 allows a stale read, so logs are available without quorum.
   const isAnyState = subresource === "log" && resource.url.searchParams.get("resourceVersion") === "0";
   const pod = await readPod(options, namespace, name, isAnyState);
   const uid = stringAt(recordAt(pod, "metadata"), "uid");
   return { pod, ref: { namespace, name, uid }, nodeName: stringAt(recordAt(pod, "spec"), "nodeName") };
 }
 
-/** As the server itself: a user who may read a pod's log need not be allowed to read the pod. */
+/** Reads as the server, because permission for pods/log does not require permission to read the pod. */
 async function readPod(options: HttpOptions, namespace: string, name: string, isAnyState: boolean): Promise<unknown> {
   if (!isAnyState && options.readPod !== undefined) return options.readPod(namespace, name);
   const { object } = await options.core.call({
@@ -61,12 +61,12 @@ export function kubeletOf(options: HttpOptions, { ref, nodeName }: PodTarget): K
   return kubelet;
 }
 
-/** The container that is meant: the one that is named, or the only one. Kubernetes' words otherwise. */
+/** Returns the requested container, or the pod's only container. Otherwise throws with Kubernetes' message. */
 export function chooseContainer({ pod, ref }: PodTarget, wanted: string | null): string {
   const spec = recordAt(pod, "spec");
   const names = (key: string) => arrayAt(spec, key).map((container) => stringAt(container, "name"));
   const containers = names("containers");
-  // In the order in which the API server walks a pod: init containers, containers, ephemeral ones.
+  // The same order as in kube-apiserver.
   const all = [...names("initContainers"), ...containers, ...names("ephemeralContainers")];
   if (wanted !== null && wanted !== "") {
     if (!all.includes(wanted)) throw badRequest(`container ${wanted} is not valid for pod ${ref.name}`);

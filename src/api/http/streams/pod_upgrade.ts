@@ -20,8 +20,8 @@ import { isSpdy, serveSpdyStreams, switchToSpdy } from "./spdy_streams.ts";
 import { acceptChannels, bodyFrames, bodyProtocols, withBase64Forms } from "./websocket_text.ts";
 
 /**
- * exec, attach and port-forward, and logs for who reads them by WebSocket. All that the API itself can refuse is checked before the protocol is: a client whose
- * WebSocket was refused tries SPDY, and prints what that is told.
+ * Upgrades exec, attach, port-forward and WebSocket log requests. The protocol is checked last, because a client whose
+ * WebSocket is rejected falls back to SPDY and prints only the error of that second attempt.
  */
 export async function upgradePod(
   options: HttpOptions,
@@ -49,7 +49,7 @@ export async function upgradePod(
     return value !== null && isTrue(value);
   };
   const tty = flag("tty");
-  // With a terminal there is one output only.
+  // A TTY merges stderr into stdout.
   const wanted = { stdin: flag("stdin"), stdout: flag("stdout"), stderr: flag("stderr") && !tty, tty };
   if (!wanted.stdin && !wanted.stdout && !wanted.stderr)
     throw badRequest("you must specify at least 1 of stdin, stdout, stderr");
@@ -71,13 +71,14 @@ export async function upgradePod(
     const stream = await open();
     return acceptChannels(protocol, (connection) => serveChannels(connection, stream, wanted));
   } catch (error) {
-    // Said inside of the stream: kubectl tries again by SPDY when a handshake fails, and would print that failure instead.
+    // Report the error in the stream. After a failed handshake, kubectl would retry over SPDY and print that error
+    // instead.
     if (!(error instanceof StatusError)) throw error;
     return acceptChannels(protocol, (connection) => failChannels(connection, error));
   }
 }
 
-/** An event a frame, of whatever protocol the client names: it is the same text in all of them, as in Kubernetes. */
+/** Serves a watch with one event per frame. As in Kubernetes, the subprotocol does not affect the frames. */
 export async function upgradeWatch(
   options: HttpContext,
   resource: ResourceRequest,
@@ -90,7 +91,7 @@ export async function upgradeWatch(
   return isProtobuf ? bodyFrames(answer, protocol, "bytes", 4) : bodyFrames(answer, protocol, "text");
 }
 
-/** The text of a GET, a frame for each piece. */
+/** Serves a log with one frame per chunk. */
 async function upgradeLog(options: HttpOptions, resource: ResourceRequest): Promise<WebSocketAccept | Response> {
   const protocol = agreedProtocol(resource.request, bodyProtocols);
   return bodyFrames(await serveLog(options, resource), protocol, "bytes");
@@ -119,7 +120,10 @@ function upgradePortForward(
   return acceptChannels(protocol, (connection) => servePortChannels(connection, ports, dial));
 }
 
-/** The client's subprotocols but its credential; "" stands for none. Throws 400 for a request that is for no WebSocket. */
+/**
+ * The client's subprotocols without its bearer token, or [""] if there are none. Throws 400 unless it requests
+ * WebSocket.
+ */
 function offeredProtocols(request: Request): readonly string[] {
   if (!/^websocket$/i.test(request.headers.get("upgrade") ?? ""))
     throw badRequest(
@@ -130,7 +134,7 @@ function offeredProtocols(request: Request): readonly string[] {
   return offered.length === 0 ? [""] : offered;
 }
 
-/** The first of them that is served here. */
+/** The first offered subprotocol that is supported. */
 function agreedProtocol(request: Request, served: readonly string[]): string {
   const offered = offeredProtocols(request);
   const agreed = offered.find((word) => served.includes(word));

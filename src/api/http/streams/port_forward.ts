@@ -8,19 +8,22 @@ import { SpdySession, type SpdyStream } from "../../../protocols/spdy/session.ts
 import type { ByteStream } from "../../kubelet_link.ts";
 
 export const tunnelProtocol = "SPDY/3.1+portforward.k8s.io";
-/** Of streams above bare SPDY. */
+/** The stream protocol for plain SPDY. */
 export const portStreamProtocol = "portforward.k8s.io";
 export const portChannelProtocol = "v4.channel.k8s.io";
-/** The same, and as in exec the client may close its direction of one: 255, then the channel. Kubernetes has no port-forward by it. */
+/**
+ * Like v4, but the client can half-close a channel by sending [255, channel], as in exec. Kubernetes does not support
+ * port-forward over v5.
+ */
 export const halfClosingPortProtocol = "v5.channel.k8s.io";
 
-/** A connection to a port of the pod. Rejects with words for the person who forwards. */
+/** Connects to a port of the pod. The error message is shown to the user. */
 export type Dial = (port: number) => Promise<ByteStream>;
 
 const encoder = new TextEncoder();
 const maxQueuedBytes = 1 << 20;
 
-/** Serves until the client is gone. `connection`: a WebSocket, or SPDY without one. */
+/** Serves until the client disconnects. `connection` is a WebSocket or a plain SPDY connection. */
 export async function serveTunnel(
   connection: Pick<WebSocketConnection, "send" | "messages" | "close">,
   dial: Dial,
@@ -41,7 +44,7 @@ export async function serveTunnel(
     },
   });
   try {
-    // Copied: a stream may keep what it cannot write yet, and frames share their message's memory.
+    // Copy the message, because frames share its memory and a stream may queue them.
     for await (const message of connection.messages) await session.receive(message.slice());
     connection.close(1000);
   } finally {
@@ -49,9 +52,9 @@ export async function serveTunnel(
   }
 }
 
-/** One connection: both directions, then both streams closed. A failure's words go to the error stream. */
+/** Forwards one connection in both directions, then closes both streams. Errors are written to the error stream. */
 async function forward(data: SpdyStream, errors: SpdyStream | undefined, port: number, dial: Dial): Promise<void> {
-  // Data may come before the connection to the pod is there.
+  // Data may arrive before the connection to the pod is open.
   const opening = dial(port);
   let writing: Promise<unknown> = opening.catch(() => undefined);
   let queuedBytes = 0;
@@ -59,12 +62,12 @@ async function forward(data: SpdyStream, errors: SpdyStream | undefined, port: n
     queuedBytes += bytes.length;
     writing = writing
       .then(async () => (await opening).write(bytes))
-      // The pod's side is gone; the reading below ends, and says so.
+      // The pod closed the connection. The read loop below ends and reports any error.
       .catch(() => undefined)
       .then(() => {
         queuedBytes -= bytes.length;
       });
-    // The session goes on reading for its other connections, until this one has too much on its way.
+    // Apply backpressure to the session, and so to its other connections, only if too much is queued.
     return queuedBytes > maxQueuedBytes ? writing.then(() => undefined) : undefined;
   };
   data.onEnd = (reset) => {
@@ -86,7 +89,10 @@ async function forward(data: SpdyStream, errors: SpdyStream | undefined, port: n
   await errors?.end();
 }
 
-/** Channel 2i carries port i's data, 2i+1 its errors; each starts with the port, two bytes little-endian. */
+/**
+ * Channel 2i has the data of port i, and channel 2i+1 has its errors. Each starts with the port as a little-endian
+ * uint16.
+ */
 export async function servePortChannels(
   connection: WebSocketConnection,
   ports: readonly number[],
@@ -98,10 +104,10 @@ export async function servePortChannels(
     frame.set(bytes, 1);
     return connection.send(frame);
   };
-  // Data may come before the connection to the pod is there.
+  // Data may arrive before the connection to the pod is open.
   const streams = ports.map((port) => {
     const opening = dial(port);
-    // Looked at below, after the ports have been named.
+    // The error is handled below, after the port numbers have been sent.
     opening.catch(() => undefined);
     return opening;
   });
@@ -123,7 +129,7 @@ export async function servePortChannels(
     if (channel === 255 && connection.protocol === halfClosingPortProtocol)
       void streams[(message[1] ?? 0) / 2]?.then((stream) => stream.end()).catch(() => undefined);
     if (channel % 2 === 1) continue;
-    // A connection that failed has said so on its error channel.
+    // A failed connection has already reported the error on its error channel.
     await streams[channel / 2]?.then((stream) => stream.write(message.slice(1))).catch(() => undefined);
   }
   for (const stream of streams) void stream.then((open) => open.close()).catch(() => undefined);

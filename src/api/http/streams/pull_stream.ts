@@ -3,15 +3,15 @@ import { type BodyPump, pumpedStream } from "../../../env/body_pump.ts";
 export interface PullStream<T> {
   readonly source: Pick<AsyncIterator<T>, "next" | "return">;
   encode(value: T): Uint8Array;
-  /** What the source's failure looks like to the client, as the last chunk. Without it the response is cut off. */
+  /** Encodes a source error as the last chunk. If absent, an error aborts the response. */
   lastWords?(error: unknown): Uint8Array;
-  /** Called once, when the source has ended or failed, or the client is gone. */
+  /** Called once, when the source ends or fails, or the client disconnects. */
   release(): void;
 }
 
 /**
- * A body that takes from its source only what its reader asks for. A reader that goes away while the source is being waited
- * for is the ordinary end of a watch and of a followed log: what still comes from the source is then for nobody.
+ * A response body that reads from its source only on demand. A watch or a followed log normally ends with the client
+ * disconnecting during a pending read. The result of that read is discarded.
  */
 export function pullStream<T>({ source, encode, lastWords, release }: PullStream<T>): ReadableStream<Uint8Array> {
   let isOver = false;

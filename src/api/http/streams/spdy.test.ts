@@ -13,13 +13,13 @@ import { serveSpdyStreams } from "./spdy_streams.ts";
 
 const text = (value: string) => new TextEncoder().encode(value);
 
-/** zlib's own deflate with the dictionary, one flushed piece a call, as SPDY clients do. */
+/** Compresses with zlib and the SPDY dictionary, and flushes after each call, as SPDY clients do. */
 function compressor(level: number) {
   const deflate = createDeflate({ dictionary, level });
   return (bytes: Uint8Array) =>
     new Promise<Uint8Array>((resolve, reject) => {
       let made: number[] = [];
-      // A flush ends with an empty stored block; its callback may come before its bytes.
+      // A flush ends with an empty stored block. Its callback may run before its bytes are emitted.
       const collect = (chunk: Buffer) => {
         made = [...made, ...chunk];
         if (made.slice(-4).join() !== "0,0,255,255") return;
@@ -91,13 +91,13 @@ test("headers that claim more than there is are refused", async () => {
   expect(() => reader.read(lying)).toThrow(InflateError);
 });
 
-/** A client's frames. */
+/** Builders for client frames. */
 const synStream = (id: number, block: Uint8Array, flags = 0) =>
   Uint8Array.from([0x80, 3, 0, 1, flags, 0, 0, block.length + 10, ...uint32(id), 0, 0, 0, 0, 0, 0, ...block]);
 const dataFrame = (id: number, payload: string, flags = 0) =>
   Uint8Array.from([...uint32(id), flags, 0, 0, payload.length, ...text(payload)]);
 
-/** What the server sent, frame by frame. */
+/** Parses the server's output into frames. */
 function frames(bytes: readonly Uint8Array[]) {
   const all = Uint8Array.from(bytes.flatMap((part) => [...part]));
   const found: { control: boolean; id: number; type: number; fin: boolean; payload: string }[] = [];
@@ -150,7 +150,7 @@ function clientOf(protocol: string) {
   };
 }
 
-/** Answers each write in upper case, and ends when it is half-closed. */
+/** A connection that echoes each write in upper case, and ends when it is half-closed. */
 function shouting(): ByteStream & { closed: boolean } {
   const queue: Uint8Array[] = [];
   let wake = () => {};
@@ -200,7 +200,7 @@ test("a tunnelled connection is copied both ways and both of its streams are clo
     dataFrame(3, "hello"),
     dataFrame(3, "", 1),
   ];
-  // Cut into single bytes: frames may be split anywhere.
+  // Send single bytes, because frames may be split anywhere.
   for (const byte of opening.flatMap((part) => [...part])) client.say(Uint8Array.from([byte]));
   await until(() => frames(client.sent).filter(({ fin }) => fin).length === 2, "both streams are closed");
   expect(dialled).toEqual([80]);
@@ -323,7 +323,7 @@ test("in the form with channels a client that may do so ends its own direction a
 test("a long frame that comes byte by byte is put together once", async () => {
   const session = new SpdySession({ send: async () => {}, onStream: () => {} });
   const began = process.cpuUsage();
-  // Of data, for a stream that is not there.
+  // The header of a data frame for an unknown stream.
   await session.receive(Uint8Array.of(0, 0, 0, 1, 0, 0x08, 0, 0));
   for (let sent = 0; sent < 0x80000; sent++) await session.receive(Uint8Array.of(0));
   expect(process.cpuUsage(began).user / 1000).toBeLessThan(3000);

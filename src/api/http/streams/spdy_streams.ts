@@ -15,7 +15,7 @@ export function isSpdy(request: Request): boolean {
   return /^spdy\/3\.1$/i.test(request.headers.get("upgrade") ?? "");
 }
 
-/** Answers the upgrade; `served`: the protocols above SPDY, of which the client has offered some. */
+/** Accepts the upgrade. `served` lists the supported stream protocols, and the client must offer one of them. */
 export function switchToSpdy(
   request: Request,
   served: readonly string[],
@@ -40,13 +40,16 @@ export interface ContainerStreamOptions extends ChannelOptions {
 
 const known: readonly string[] = ["error", "stdin", "stdout", "stderr", "resize"];
 
-/** Copies both ways until the process has ended or the client is gone. `open` may reject with what the client is to be told. */
+/**
+ * Copies data in both directions until the process exits or the client disconnects. If `open` rejects, the error is
+ * sent to the client.
+ */
 export async function serveSpdyStreams(
   connection: RawConnection,
   open: Promise<ContainerStream>,
   options: ContainerStreamOptions,
 ): Promise<void> {
-  // Looked at when all streams are there.
+  // The error is handled once all streams are open.
   open.catch(() => undefined);
   const wanted = ["error", ...(["stdin", "stdout", "stderr"] as const).filter((name) => options[name])];
   if (options.tty) wanted.push("resize");
@@ -60,7 +63,7 @@ export async function serveSpdyStreams(
       streams.set(name, stream);
       if (name === "stdin") takeInput(stream, open);
       if (name === "resize") takeSizes(stream, open);
-      // Counted, as Kubernetes does: a client may ask for a terminal, and open a stream for errors instead of one for its size.
+      // Compare only the count, as Kubernetes does: a client with a TTY may open stderr instead of resize.
       if (streams.size === wanted.length) complete.resolve();
     },
   });
@@ -96,7 +99,7 @@ export async function serveSpdyStreams(
 }
 
 function takeInput(stream: SpdyStream, open: Promise<ContainerStream>): void {
-  // A process that has ended wants no more; its exit is told elsewhere.
+  // Writes fail after the process has exited. The exit is reported on the error stream.
   stream.onData = (bytes) => open.then((process) => process.writeStdin(bytes.slice())).catch(() => undefined);
   stream.onEnd = () => void open.then((process) => process.endStdin()).catch(() => undefined);
 }

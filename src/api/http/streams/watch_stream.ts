@@ -7,24 +7,26 @@ import { internalError, streamResponse } from "../respond.ts";
 import { pullStream } from "./pull_stream.ts";
 
 const encoder = new TextEncoder();
-/** How long a watch may take to be refused with a proper HTTP status; after that its headers go out. */
+/** How long the headers are delayed, so that an early error can be returned as an HTTP status. */
 const earlyErrorMs = 5;
-/** Watches end after this time at the latest, so that clients spread over members again. */
+/** The maximum duration of a watch, so that clients are periodically rebalanced across servers. */
 const longestMs = 60 * 60_000;
-/** How long a client may take for the rest of a watch that is over: one that stands still would keep its connection for ever. */
+/**
+ * How long a client may take to read the rest of a finished watch. A stalled client would hold its connection forever.
+ */
 const restMs = 30_000;
 
 export interface WatchStreamOptions {
   readonly clock: Clock;
   readonly log: Log;
-  /** The client's wish, in seconds. */
+  /** The timeout that the client requested. */
   readonly timeoutSeconds: number | undefined;
-  /** Aborted when the client is gone. */
+  /** Aborted when the client disconnects. */
   readonly disconnected: AbortSignal;
   readonly warnings?: readonly string[];
   /** `dropped` is called when the client is too slow. */
   start(signal: AbortSignal, dropped: () => void): AsyncIterable<CoreEvent>;
-  /** One line, with its line end. */
+  /** Encodes one event, including its newline or length prefix. */
   encode(event: CoreEvent): Uint8Array;
   /** Both are absent for JSON. */
   readonly contentType?: string;
@@ -32,8 +34,8 @@ export interface WatchStreamOptions {
 }
 
 /**
- * A watch as JSON lines. Headers go out at once; the next event is taken from the core only when the client has taken
- * the one before, so that the core's bound on a slow watcher holds.
+ * Streams a watch as JSON lines or protobuf frames. The next event is read from the core only after the client has
+ * consumed the previous one, so that the core's limits for slow watchers apply.
  */
 export async function watchResponse(options: WatchStreamOptions): Promise<Response> {
   const { clock, log, disconnected } = options;
@@ -43,7 +45,7 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
   const limitRest = () => {
     if (isOver) return;
     isOver = true;
-    // Where it was written meanwhile, nothing happens.
+    // This has no effect if the response has been completely written by then.
     clock.schedule(restMs, () => response && abortResponse(response));
   };
   const end = () => stop.abort();
@@ -67,8 +69,8 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
     throw error;
   }
   const first = events.next();
-  // A bad request fails before anything was awaited for long. It gets its own HTTP status, not an event in a stream; a history that is gone
-  // is told as an event, for that is where clients look for it.
+  // An invalid request fails quickly and gets an HTTP status. A 410 is sent as an ERROR event instead, because clients
+  // expect it there.
   const refused = first.catch((error: unknown) => {
     if (!(error instanceof StatusError) || error.code !== 410) throw error;
   });

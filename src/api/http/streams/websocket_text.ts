@@ -10,14 +10,14 @@ import {
 } from "../../../env/http.ts";
 
 const base64Protocol = "base64.binary.k8s.io";
-/** Of logs. */
+/** The subprotocols for logs. */
 export const bodyProtocols: readonly string[] = ["binary.k8s.io", base64Protocol, ""];
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const digitZero = 0x30;
 
-/** The answer to a GET as it goes on, a frame for each piece. */
+/** Streams a response body over a WebSocket, with one frame per chunk. */
 export function bodyFrames(answer: Response, protocol: string, form: "bytes" | "text", skipBytes = 0): WebSocketAccept {
   const isBase64 = form === "bytes" && protocol === base64Protocol;
   return {
@@ -26,7 +26,7 @@ export function bodyFrames(answer: Response, protocol: string, form: "bytes" | "
     async serve(connection) {
       setResponseAborter(answer, () => connection.close(1013, "the client is not reading"));
       void ignore(connection.messages);
-      // Ends with the connection, by the request's signal.
+      // When the connection closes, the request's signal ends this loop.
       for await (const chunk of answer.body ?? []) {
         const piece = chunk.subarray(skipBytes);
         await connection.send(isBase64 ? encoder.encode(piece.toBase64()) : piece);
@@ -37,17 +37,19 @@ export function bodyFrames(answer: Response, protocol: string, form: "bytes" | "
   };
 }
 
-/** Unread, they would stop the connection in the end, and nobody would see the client go. */
+/** Drains incoming messages. Otherwise they would stall the connection, and a disconnect would go unnoticed. */
 async function ignore(messages: WebSocketConnection["messages"]): Promise<void> {
   for await (const _ of messages);
 }
 
-/** "v4.base64.channel.k8s.io" is "v4.channel.k8s.io" in another form; undefined for what is no such form. */
+/**
+ * Maps a base64 protocol such as "v4.base64.channel.k8s.io" to its binary form. Returns undefined for other protocols.
+ */
 function binaryForm(protocol: string): string | undefined {
   return protocol.includes("base64.channel.") ? protocol.replace("base64.", "") : undefined;
 }
 
-/** With the base64 form of each of `served`, but for those of v5, which has none. */
+/** Adds the base64 variant of each channel protocol except v5, which has none. */
 export function withBase64Forms(served: readonly string[]): readonly string[] {
   const forms = served.flatMap((protocol) =>
     protocol.endsWith("channel.k8s.io") && !protocol.startsWith("v5.")
@@ -57,7 +59,7 @@ export function withBase64Forms(served: readonly string[]): readonly string[] {
   return [...served, ...forms];
 }
 
-/** `serve` sees the binary form, whichever was agreed on. */
+/** `serve` always sees binary frames, even if a base64 protocol was negotiated. */
 export function acceptChannels(
   protocol: string,
   serve: (connection: WebSocketConnection) => Promise<void>,

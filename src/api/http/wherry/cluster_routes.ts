@@ -9,7 +9,7 @@ import type { HttpOptions } from "../options.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, textResponse } from "../respond.ts";
 import { pullStream } from "../streams/pull_stream.ts";
 
-/** Open to anyone, as k3s has it: a certificate is no secret. */
+/** Serves the public CA certificate without authentication, as k3s does. */
 export function caCertResponse({ cluster }: HttpOptions): Response {
   if (cluster === undefined) return pathNotFound();
   const response = textResponse(200, cluster.caPem);
@@ -17,7 +17,7 @@ export function caCertResponse({ cluster }: HttpOptions): Response {
   return response;
 }
 
-/** A server joins: its token is not one of the API's, and lets it in here only. */
+/** Admits a joining server. Its join token is valid only for this route. */
 export async function serveJoin({ cluster }: HttpOptions, request: Request): Promise<Response> {
   if (cluster === undefined) return pathNotFound();
   const [, token] = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "") ?? [];
@@ -25,7 +25,7 @@ export async function serveJoin({ cluster }: HttpOptions, request: Request): Pro
   return jsonResponse(200, await cluster.admit(token, () => readJson(request, JoiningMember)));
 }
 
-/** POST of a wish: an administrator's affair. */
+/** POST creates a join token. For administrators. */
 export async function serveTokens(options: HttpOptions, identity: Identity, request: Request): Promise<Response> {
   const { cluster, authorizer } = options;
   if (cluster === undefined) return pathNotFound();
@@ -48,7 +48,10 @@ export async function serveEncryptionKeys(
   return jsonResponse(200, { status: "Success" });
 }
 
-/** GET: all of the cluster with its secrets, an administrator's affair. Cut off when it fails on the way: its reader checks it. */
+/**
+ * GET streams a backup of the cluster, including Secrets. For administrators. An error during the transfer truncates
+ * the response, so the client must verify the archive.
+ */
 export async function serveBackup(
   { cluster, authorizer }: HttpOptions,
   identity: Identity,
@@ -61,7 +64,7 @@ export async function serveBackup(
   const source = cluster
     .backup(hasVolumeData === undefined ? undefined : hasVolumeData === "true")
     [Symbol.asyncIterator]();
-  // What fails before it is told as any failure is.
+  // Wait for the first chunk, so that an early error is returned as an HTTP status.
   let first = await source.next().then((result) => (result.done === true ? undefined : result));
   const all: typeof source = {
     next: async () => {
@@ -75,7 +78,7 @@ export async function serveBackup(
   return new Response(body, { headers: { "content-type": "application/x-tar" } });
 }
 
-/** Far more than any of these needs. */
+/** Far more than any request to these routes needs. */
 const maxBytes = 64 * 1024;
 
 export async function readJson<T>(request: Request, schema: z.ZodType<T>): Promise<T> {
@@ -92,7 +95,7 @@ export async function readJson<T>(request: Request, schema: z.ZodType<T>): Promi
   throw new StatusError(400, "BadRequest", `The request body is invalid: ${faults.join("; ")}`, {});
 }
 
-/** To anybody who is signed in; he learns of the namespaces whose pods he may list. */
+/** Any authenticated user gets the traffic of the namespaces in which they can list pods. */
 export async function serveTraffic({ traffic, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
   if (traffic === undefined) return pathNotFound();
   const known = new Map<string, boolean>();
@@ -106,14 +109,14 @@ export async function serveTraffic({ traffic, authorizer }: HttpOptions, identit
   return jsonResponse(200, await traffic(isSeen));
 }
 
-/** Lists the agents, to those who may list the members. */
+/** Lists the agents. Requires the permission to list members. */
 export function serveAgents({ cluster, authorizer }: HttpOptions, identity: Identity): Response {
   if (cluster?.agents === undefined) return pathNotFound();
   authorize(authorizer, { identity, verb: "list", group: "wherry", resource: "members" });
   return jsonResponse(200, { agents: cluster.agents() });
 }
 
-/** GET of all, DELETE of one: an administrator's affair. */
+/** GET lists the members, and DELETE removes one. For administrators. */
 export async function serveMembers(
   options: HttpOptions,
   identity: Identity,

@@ -5,7 +5,7 @@ import type { Identity } from "../../core.ts";
 import type { HttpOptions } from "../options.ts";
 import { jsonResponse, pathNotFound } from "../respond.ts";
 
-/** Past Events for who may list those of now, there; with containers' last lines for who may read their logs. */
+/** Serves past Events to users who can list Events. Containers' last log lines require permission for pods/log. */
 export async function serveHistory(options: HttpOptions, identity: Identity, url: URL): Promise<Response> {
   const { history, authorizer } = options;
   if (history === undefined) return pathNotFound();

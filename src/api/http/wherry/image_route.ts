@@ -6,8 +6,8 @@ import type { HttpOptions } from "../options.ts";
 import { jsonResponse, pathNotFound } from "../respond.ts";
 
 /**
- * Serves this node's images to the other servers, and to an agent if one of its pods uses the image. No role opens it
- * to anybody else, because an image may hold what the readers of its pods may not see.
+ * Serves this node's images to the other servers, and to an agent if one of its pods uses the image. No role grants
+ * access to other users, because an image may contain data that is not visible in its pods.
  */
 export async function serveImage(options: HttpOptions, identity: Identity, request: Request): Promise<Response> {
   const query = new URL(request.url).searchParams;

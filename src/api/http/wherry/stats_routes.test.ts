@@ -6,7 +6,7 @@ import { serveClosedRoutes, serveForecast, serveTimeSeries } from "./stats_route
 
 const identity = { name: "ada", groups: [] };
 
-/** `rights`: "nodes/", "secrets/shop": what may be listed. */
+/** `permissions` lists what can be listed, such as "nodes/" or "secrets/shop". */
 function options(...rights: readonly string[]): HttpOptions {
   const authorizer: Pick<Authorizer, "decide"> = {
     decide: (asked) => ({

@@ -38,7 +38,7 @@ export async function operationResponse(
   try {
     const chunks = await open(done.signal);
     const source = chunks[Symbol.asyncIterator]();
-    // If the node fails, the response ends without its final message, which the caller reports as a cut stream.
+    // If the node fails, the response ends without its final message, and the client reports a truncated stream.
     const stream = pullStream({
       source,
       encode: (chunk: Uint8Array) => chunk,
