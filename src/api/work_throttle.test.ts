@@ -7,7 +7,7 @@ import { WorkThrottle } from "./work_throttle.ts";
 test("a short request is served between long bodies, not after all of them", async () => {
   const { fetch, core } = testServer();
   const done: string[] = [];
-  core.answer = ({ verb }) => {
+  core.respond = ({ verb }) => {
     done.push(verb);
     return { code: 200, object: {}, warnings: [] };
   };

@@ -49,7 +49,7 @@ beforeAll(async () => {
       portForward: (_pod, port) => realDialer.connect("127.0.0.1", port, new AbortController().signal),
     }),
   });
-  core.answer = () => ({ code: 200, object: pod("web"), warnings: [] });
+  core.respond = () => ({ code: 200, object: pod("web"), warnings: [] });
   const pki = realPki(realClock, realRandom);
   const authority = await pki.createCa("old-streams", 1);
   const own = await pki.issue(authority, {

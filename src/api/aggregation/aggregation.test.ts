@@ -116,7 +116,7 @@ function apiService(spec: Partial<APIService["spec"]> = {}): Observed<APIService
 function serverWith(...apiServices: Observed<APIService>[]) {
   const options = { relay: realHttpRelay, random: realRandom, clock: realClock, credentials: async () => credentials };
   const { core } = testServer();
-  core.answer = () => ({
+  core.respond = () => ({
     code: 200,
     object: { spec: { type: "ExternalName", externalName: "127.0.0.1" } },
     warnings: [],
@@ -181,7 +181,7 @@ test("a server that is away takes nothing from the rest", async () => {
 
 test("a server whose Service is gone is away: what it serves is not", async () => {
   const { fetch, extensions } = serverWith(apiService());
-  extensions.core.answer = () => {
+  extensions.core.respond = () => {
     throw new StatusError(404, "NotFound", 'services "boats" not found');
   };
   const refused = await fetch("/apis/boats.example.com/v1/namespaces/a/boats/tern");

@@ -28,21 +28,21 @@ const examples = await Promise.all(
       const documents = parseAllDocuments(readFileSync(join(directory, file), "utf8")).map((each): unknown =>
         each.toJS(),
       );
-      const placed = documents.filter(isRecord).map((object) => {
+      const objects = documents.filter(isRecord).map((object) => {
         const kind = kinds.kinds.find((each) => each.kind === object.kind && each.apiVersion === object.apiVersion);
-        if (kind === undefined) throw new Error(`${file} has an object of no kind`);
+        if (kind === undefined) throw new Error(`${file} has an object of an unknown kind`);
         const root = kind.group === "" ? `/api/${kind.version}` : `/apis/${kind.group}/${kind.version}`;
         const path = `${root}/${kind.namespaced ? "namespaces/default/" : ""}${kind.plural}`;
         return { path, name: isRecord(object.metadata) ? String(object.metadata.name) : "x", object };
       });
-      for (const { path, object } of placed) await send(path, "POST", json, object);
-      const example = placed.at(-1);
+      for (const { path, object } of objects) await send(path, "POST", json, object);
+      const example = objects.at(-1);
       if (example === undefined) throw new Error(`${file} has no object`);
       return example;
     }),
 );
 
-const odd = fc.constantFrom<unknown>(
+const oddValues = fc.constantFrom<unknown>(
   ...[
     null,
     true,
@@ -88,32 +88,32 @@ function changed(
 ) {
   const copy: unknown = structuredClone(object);
   for (const { at, how, value } of edits) {
-    const places: { readonly parent: Fields | unknown[]; readonly key: string }[] = [];
+    const locations: { readonly parent: Fields | unknown[]; readonly key: string }[] = [];
     const walk = (parent: unknown) => {
       if (typeof parent !== "object" || parent === null) return;
       const fields = parent as Fields;
       for (const key of Object.keys(parent)) {
-        places.push({ parent: fields, key });
+        locations.push({ parent: fields, key });
         walk(fields[key]);
       }
     };
     walk(copy);
-    const place = places[at % Math.max(places.length, 1)];
-    if (place === undefined) continue;
-    const fields = place.parent as Fields;
-    if (how === 0) delete fields[place.key];
-    else if (how === 1) fields[place.key] = [fields[place.key], fields[place.key]];
-    else if (how === 2) fields[`${place.key}x`] = fields[place.key];
-    else fields[place.key] = structuredClone(value);
+    const location = locations[at % Math.max(locations.length, 1)];
+    if (location === undefined) continue;
+    const fields = location.parent as Fields;
+    if (how === 0) delete fields[location.key];
+    else if (how === 1) fields[location.key] = [fields[location.key], fields[location.key]];
+    else if (how === 2) fields[`${location.key}x`] = fields[location.key];
+    else fields[location.key] = structuredClone(value);
   }
   return copy;
 }
 
-const edits = fc.array(fc.record({ at: fc.nat(), how: fc.nat(8), value: odd }), { maxLength: 3 });
+const edits = fc.array(fc.record({ at: fc.nat(), how: fc.nat(8), value: oddValues }), { maxLength: 3 });
 /** Usually yields the valid value, because a request that fails one check does not reach the later checks. */
 const mostly = <T>(right: T, other: fc.Arbitrary<T>) =>
   fc.oneof({ weight: 6, arbitrary: fc.constant(right) }, { weight: 1, arbitrary: other });
-const words = fc.constantFrom(
+const segments = fc.constantFrom(
   ..."namespaces default watch status scale log exec proxy eviction binding token approval finalize ephemeralcontainers pods nodes x .. %2F %00 %zz a:b:c v1 apps".split(
     " ",
   ),
@@ -170,7 +170,7 @@ const request = fc.constantFrom("GET", "POST", "PUT", "PUT", "PATCH", "PATCH", "
     method: fc.constant(method),
     example: fc.constantFrom(...examples),
     named: mostly(method !== "POST", fc.boolean()),
-    tail: mostly<string[]>([], fc.array(words, { maxLength: 2 })),
+    tail: mostly<string[]>([], fc.array(segments, { maxLength: 2 })),
     query: mostly<[string, string][]>([], query),
     type: fc
       .constantFrom(...(bodyTypes[method] ?? ["json"]).map((type) => `application/${type}`))
@@ -188,7 +188,7 @@ const jsonPatchOf = (object: unknown, value: unknown) => [
   { op: "copy", from: "/metadata/labels", path: "/metadata/annotations" },
 ];
 
-test("every request has an answer of Kubernetes' own", async () => {
+test("no request causes an internal error", async () => {
   const statuses = new Set<number>();
   await fc.assert(
     fc.asyncProperty(request, async ({ example, named, tail, method, type, newName, cut, ...rest }) => {
@@ -196,9 +196,9 @@ test("every request has an answer of Kubernetes' own", async () => {
       const search = new URLSearchParams(rest.query.map(([name, value]) => [name, value]));
       // Keep the objects for later requests.
       if (method === "DELETE") search.set("dryRun", "All");
-      const whole = structuredClone(example.object);
-      if (method === "POST" && isRecord(whole.metadata)) whole.metadata.name = newName;
-      const object = changed(whole, rest.edits);
+      const original = structuredClone(example.object);
+      if (method === "POST" && isRecord(original.metadata)) original.metadata.name = newName;
+      const object = changed(original, rest.edits);
       const body = JSON.stringify(
         type.includes("json-patch") ? jsonPatchOf(object, rest.edits[0]?.value ?? {}) : object,
       );

@@ -11,8 +11,8 @@ const pods = "/api/v1/namespaces/default/pods";
 const json = { "content-type": "application/json" };
 const table = { accept: "application/json;as=Table;v=v1;g=meta.k8s.io,application/json" };
 
-describe("who may ask", () => {
-  test("anyone may ask for health and version, and nothing else", async () => {
+describe("authentication", () => {
+  test("anonymous clients can read only health and version", async () => {
     const server = testServer();
     for (const path of ["/livez", "/readyz", "/healthz", "/version"])
       expect((await server.fetchPlain(path)).status).toBe(200);
@@ -24,13 +24,13 @@ describe("who may ask", () => {
     expect(server.core.calls).toEqual([]);
   });
 
-  test("a wrong token is refused even where none is needed", async () => {
+  test("an invalid token is rejected even if the path needs no credentials", async () => {
     const server = testServer();
     for (const authorization of [`Bearer ${token}x`, "Bearer", "Basic abc"])
       expect((await server.fetchPlain("/livez", { headers: { authorization } })).status).toBe(401);
   });
 
-  test("a client certificate names the user and its groups", async () => {
+  test("a client certificate specifies the user and its groups", async () => {
     const server = testServer();
     const peer = { address: "::1", certificate: { commonName: "ann", organizations: ["devs"] } };
     await server.handler.fetch(new Request(`https://localhost${pods}`), peer);
@@ -60,7 +60,7 @@ describe("verbs", () => {
     });
   });
 
-  test("a patch carries its type, the query and the client's name", async () => {
+  test("a patch passes its type, query and user agent to the core", async () => {
     const server = testServer();
     await server.fetch(`${pods}/a?dryRun=All&fieldManager=me`, {
       method: "PATCH",
@@ -76,7 +76,7 @@ describe("verbs", () => {
     });
   });
 
-  test("methods that a resource does not have get 405, unknown paths the plain 404", async () => {
+  test("an unsupported method gets 405, and an unknown path gets a plain-text 404", async () => {
     const server = testServer();
     expect((await server.fetch("/api/v1/namespaces/default/bindings")).status).toBe(405);
     expect((await server.fetch(`${pods}/a`, { method: "POST", body: "{}", headers: json })).status).toBe(405);
@@ -87,7 +87,7 @@ describe("verbs", () => {
     }
   });
 
-  test("deletion takes its options from the body, else from the query", async () => {
+  test("a delete takes its options from the body, or otherwise from the query", async () => {
     const server = testServer();
     await server.fetch(`${pods}/a?gracePeriodSeconds=0&propagationPolicy=Orphan`, { method: "DELETE" });
     expect(server.core.last.body).toEqual({ gracePeriodSeconds: 0, propagationPolicy: "Orphan" });
@@ -104,7 +104,7 @@ describe("bodies", () => {
   const post = (body: BodyInit, contentType = "application/json", query = "") =>
     [`${pods}${query}`, { method: "POST", body, headers: { "content-type": contentType } }] as const;
 
-  test("malformed JSON, YAML and protobuf are refused in Kubernetes' words", async () => {
+  test("malformed JSON, YAML and protobuf are rejected with Kubernetes' messages", async () => {
     const server = testServer();
     const message = async (...request: readonly [string, RequestInit]) => {
       const response = await server.fetch(...request);
@@ -121,7 +121,7 @@ describe("bodies", () => {
     expect(server.core.calls).toEqual([]);
   });
 
-  test("bodies nested so deep that walking them would exhaust the stack are refused", async () => {
+  test("bodies nested deeply enough to overflow the stack are rejected", async () => {
     const server = testServer();
     const deep = "[".repeat(100_000);
     const closed = deep + "]".repeat(100_000);
@@ -136,13 +136,13 @@ describe("bodies", () => {
     // Parsing takes half a second, and longer on a busy host.
   }, 120_000);
 
-  test("a YAML body of very many errors in one line is refused as soon as it is read", async () => {
+  test("a YAML body with very many errors on one line is rejected quickly", async () => {
     const server = testServer();
     // Building an excerpt for each error would take minutes.
     expect((await server.fetch(...post("&a ".repeat(200_000), "application/yaml"))).status).toBe(400);
   }, 120_000);
 
-  test("a body of 4 MB is refused with 413, whether or not it says its length", async () => {
+  test("a 4 MB body is rejected with 413, with or without Content-Length", async () => {
     const server = testServer();
     const large = new Uint8Array(4_000_000);
     const [path, init] = post(large);
@@ -159,7 +159,7 @@ describe("bodies", () => {
     expect(server.core.calls).toEqual([]);
   });
 
-  test("an unknown media type gets 415 with the ones that are taken", async () => {
+  test("an unknown media type gets 415 with the accepted types", async () => {
     const server = testServer();
     expect((await server.fetch(...post("x", "text/plain"))).status).toBe(415);
     const patch = { method: "PATCH", body: "{}", headers: { "content-type": "application/json" } };
@@ -168,7 +168,7 @@ describe("bodies", () => {
     expect((await response.json()).message).toContain("application/strategic-merge-patch+json");
   });
 
-  test("YAML is read as Kubernetes reads it, repeated keys are handed on for strict validation", async () => {
+  test("YAML is parsed as in Kubernetes, and duplicate keys are passed on for strict validation", async () => {
     const server = testServer();
     await server.fetch(
       ...post("a: yes\nd: 2026-01-01\nm: &x {k: 1}\nw:\n  <<: *x\n  b: 1\n  b: 2\n", "application/yaml"),
@@ -182,10 +182,10 @@ describe("bodies", () => {
   });
 });
 
-describe("answers", () => {
+describe("responses", () => {
   test("errors are Statuses with their code, details and Retry-After", async () => {
     const server = testServer();
-    server.core.answer = () => {
+    server.core.respond = () => {
       throw notFound({ group: "", plural: "pods" }, "a");
     };
     const response = await server.fetch(`${pods}/a`);
@@ -200,15 +200,15 @@ describe("answers", () => {
       details: { name: "a", kind: "pods" },
       code: 404,
     });
-    server.core.answer = () => {
+    server.core.respond = () => {
       throw new StatusError(429, "TooManyRequests", "later", { retryAfterSeconds: 3 });
     };
     expect((await server.fetch(`${pods}/a`)).headers.get("retry-after")).toBe("3");
   });
 
-  test("a bug becomes a 500 that tells nothing of the inside", async () => {
+  test("an unexpected error becomes a 500 that reveals no details", async () => {
     const server = testServer();
-    server.core.answer = () => {
+    server.core.respond = () => {
       throw new TypeError("undefined is not a secret");
     };
     const response = await server.fetch(`${pods}/a`);
@@ -218,16 +218,16 @@ describe("answers", () => {
 
   test("the core's code and warnings are passed on", async () => {
     const server = testServer();
-    server.core.answer = () => ({ code: 201, object: pod("a"), warnings: ['unknown field "x"', "second\nline"] });
+    server.core.respond = () => ({ code: 201, object: pod("a"), warnings: ['unknown field "x"', "second\nline"] });
     const response = await server.fetch(pods, { method: "POST", body: "{}", headers: json });
     expect(response.status).toBe(201);
     expect(response.headers.get("warning")).toBe('299 - "unknown field \\"x\\"", 299 - "second line"');
   });
 
-  test("every JSON answer is a line, and many lines for who asks for them", async () => {
+  test("every JSON response is one line, or indented with pretty=true", async () => {
     const list = { kind: "PodList", apiVersion: "v1", metadata: { resourceVersion: "9" }, items: [pod("a")] };
     for (const server of [testServer(), testServer({ jsonBytes: createJsonBytes() })]) {
-      server.core.answer = ({ verb, name }) => {
+      server.core.respond = ({ verb, name }) => {
         if (name === "none") throw new StatusError(404, "NotFound", "gone");
         return { code: 200, object: verb === "list" ? list : pod("a"), warnings: [] };
       };
@@ -241,7 +241,7 @@ describe("answers", () => {
     }
   });
 
-  test("a table has the kind's columns, one row an object, and only metadata unless more is asked for", async () => {
+  test("a table has the kind's columns and one row per object, with only metadata by default", async () => {
     const server = testServer();
     const list = {
       kind: "PodList",
@@ -249,7 +249,7 @@ describe("answers", () => {
       metadata: { resourceVersion: "9", continue: "c" },
       items: [pod("a")],
     };
-    server.core.answer = () => ({ code: 200, object: list, warnings: [] });
+    server.core.respond = () => ({ code: 200, object: list, warnings: [] });
     const shown = await (await server.fetch(pods, { headers: table })).json();
     expect(shown).toMatchObject({
       kind: "Table",
@@ -270,7 +270,7 @@ describe("answers", () => {
   test("the table of a Scale has its own columns", async () => {
     const server = testServer();
     const scale = { kind: "Scale", metadata: { name: "web" }, spec: { replicas: 3 }, status: { replicas: 2 } };
-    server.core.answer = () => ({ code: 200, object: scale, warnings: [] });
+    server.core.respond = () => ({ code: 200, object: scale, warnings: [] });
     const path = "/apis/apps/v1/namespaces/default/deployments/web/scale";
     const { columnDefinitions, rows } = await (await server.fetch(path, { headers: table })).json();
     expect(columnDefinitions.map(({ name }: { name: string }) => name)).toEqual([
@@ -282,20 +282,20 @@ describe("answers", () => {
     expect(rows[0].cells.slice(0, 3)).toEqual(["web", 3, 2]);
   });
 
-  test("what cannot be made is refused with 406, and only who may ask is told", async () => {
+  test("an unsupported Accept header gets 406, but only after authorization", async () => {
     const path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
     const accept = "application/json;as=Table;v=v1;g=meta.k8s.io";
     const init = { method: "POST", body: "{}", headers: { ...json, accept } };
     const review = await testServer().fetch(path, init);
     expect([review.status, (await review.json()).reason]).toEqual([406, "NotAcceptable"]);
     const authorizer = { decide: () => ({ allowed: false }), rulesOf: () => ({ rules: [], problems: [] }) };
-    const refused = testServer({ authorizer, authenticate: () => ({ name: "ann", groups: [] }) });
-    expect((await refused.fetch(path, init)).status).toBe(403);
+    const rejected = testServer({ authorizer, authenticate: () => ({ name: "ann", groups: [] }) });
+    expect((await rejected.fetch(path, init)).status).toBe(403);
   });
 
-  test("partial objects and YAML are made when asked for", async () => {
+  test("partial objects and YAML are served on request", async () => {
     const server = testServer();
-    server.core.answer = () => ({ code: 200, object: pod("yes"), warnings: [] });
+    server.core.respond = () => ({ code: 200, object: pod("yes"), warnings: [] });
     const accept = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
     const partial = await (await server.fetch(`${pods}/yes`, { headers: { accept } })).json();
     expect(Object.keys(partial)).toEqual(["kind", "apiVersion", "metadata"]);
@@ -312,7 +312,7 @@ describe("watches", () => {
       .split("\n")
       .map((line) => JSON.parse(line));
 
-  test("events are JSON lines; an error in the middle is the last of them", async () => {
+  test("events are JSON lines, and an error during the watch is the last event", async () => {
     const server = testServer();
     server.core.events = async function* () {
       yield { type: "ADDED", object: pod("a") };
@@ -326,7 +326,7 @@ describe("watches", () => {
     ]);
   });
 
-  test("a bad request gets its own status, not an event", async () => {
+  test("a bad request gets an HTTP status, not an event", async () => {
     const server = testServer();
     // biome-ignore lint/correctness/useYield: this watch never gets as far.
     server.core.events = async function* () {
@@ -339,7 +339,7 @@ describe("watches", () => {
     expect((await server.fetch(`${pods}?watch=1`)).status).toBe(400);
   });
 
-  test("a history that is gone is told as an event, also when nothing came before it", async () => {
+  test("an expired resourceVersion is reported as an event, even as the first one", async () => {
     const server = testServer();
     // biome-ignore lint/correctness/useYield: this watch never gets as far.
     server.core.events = async function* () {
@@ -350,7 +350,7 @@ describe("watches", () => {
     expect(await lines(response)).toMatchObject([{ type: "ERROR", object: { code: 410, reason: "Expired" } }]);
   });
 
-  test("by WebSocket an event is a frame of text, and a refusal an ordinary answer", async () => {
+  test("over WebSocket, each event is a text frame, and a rejection is an HTTP response", async () => {
     const server = testServer();
     server.core.events = async function* () {
       yield { type: "ADDED", object: pod("a") };
@@ -358,21 +358,21 @@ describe("watches", () => {
     };
     // Dashboards request this subprotocol. It has no effect on a watch, but the server echoes it.
     const protocol = "base64.binary.k8s.io";
-    const answer = await server.upgrade(`${pods}?watch=1`, { "sec-websocket-protocol": protocol });
-    if (!("protocol" in answer)) throw new Error("the upgrade was refused");
+    const result = await server.upgrade(`${pods}?watch=1`, { "sec-websocket-protocol": protocol });
+    if (!("protocol" in result)) throw new Error("the upgrade was rejected");
     const frames: { type: string; object: { kind: string } }[] = [];
     const send = async (frame: Uint8Array) => void frames.push(JSON.parse(new TextDecoder().decode(frame)));
     const closed = Promise.withResolvers<number>();
     const connection = { protocol, send, messages: (async function* () {})(), close: closed.resolve };
-    await answer.serve(connection);
-    expect([answer.protocol, answer.sendsText]).toEqual([protocol, true]);
+    await result.serve(connection);
+    expect([result.protocol, result.sendsText]).toEqual([protocol, true]);
     expect(frames.map(({ type, object }) => `${type} ${object.kind}`)).toEqual(["ADDED Pod", "DELETED Pod"]);
     expect(await closed.promise).toBe(1000);
-    const refused = await server.upgrade(`${pods}/a/status?watch=1`);
-    expect(refused instanceof Response && refused.status).toBe(400);
+    const rejected = await server.upgrade(`${pods}/a/status?watch=1`);
+    expect(rejected instanceof Response && rejected.status).toBe(400);
   });
 
-  test("a client that was dropped has half a minute to take the rest, and one that takes all is left alone", async () => {
+  test("a dropped client has 30 seconds to read the rest, and is not disconnected if it does", async () => {
     const clock = new VirtualClock();
     const server = testServer({ clock });
     server.core.events = (signal) => ({
@@ -401,7 +401,7 @@ describe("watches", () => {
     expect(cuts).toBe(1);
   });
 
-  test("headers come before the first event, and a client that goes away ends the core's watch", async () => {
+  test("headers are sent before the first event, and a client disconnect ends the core's watch", async () => {
     const server = testServer();
     let ended = false;
     server.core.events = async function* (signal) {
@@ -415,7 +415,7 @@ describe("watches", () => {
     await until(() => ended, "the watch ends");
   });
 
-  test("a client that goes away while it waits for an event is not worth a line in the log", async () => {
+  test("a client that disconnects while waiting for an event is not logged as an error", async () => {
     const errors: string[] = [];
     const log: Log = { ...silentLog, error: (message) => void errors.push(message), with: () => log };
     const server = testServer({ log });
@@ -435,7 +435,7 @@ describe("watches", () => {
     expect(errors).toEqual([]);
   });
 
-  test("no more is taken from the core than the client reads", async () => {
+  test("events are read from the core only as fast as the client reads them", async () => {
     const server = testServer();
     let made = 0;
     server.core.events = async function* () {
@@ -452,7 +452,7 @@ describe("watches", () => {
     await reader?.cancel();
   });
 
-  test("timeoutSeconds ends it", async () => {
+  test("timeoutSeconds ends the watch", async () => {
     const server = testServer();
     server.core.events = async function* (signal) {
       await new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
@@ -462,7 +462,7 @@ describe("watches", () => {
     expect(await response.text()).toBe("");
   });
 
-  test("a table's columns stand in the first event only", async () => {
+  test("only the first event of a table has column definitions", async () => {
     const server = testServer();
     server.core.events = async function* () {
       yield { type: "ADDED", object: pod("a") };

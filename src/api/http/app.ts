@@ -58,8 +58,8 @@ interface Bindings {
 }
 type Route = (context: Context<Bindings>) => Response | Promise<Response>;
 /** Indents the response if the client requested it. */
-const shown = ({ env }: Context<Bindings>, answer: Response | Promise<Response>) => prettyPrinted(env.url, answer);
-type SignedInRoute = (context: Context<Bindings>, identity: Identity) => Response | Promise<Response>;
+const pretty = ({ env }: Context<Bindings>, response: Response | Promise<Response>) => prettyPrinted(env.url, response);
+type AuthenticatedRoute = (context: Context<Bindings>, identity: Identity) => Response | Promise<Response>;
 
 /** Subresources that upgrade a GET or POST to a stream to a node (see streams/pod_upgrade.ts). */
 const streams = new Set(["exec", "attach", "portforward"]);
@@ -68,8 +68,8 @@ const streams = new Set(["exec", "attach", "portforward"]);
  * The API server's HTTP handler. It routes Kubernetes' paths and chooses the response format (Table, partial object,
  * YAML, aggregated discovery). The core implements everything that concerns objects.
  */
-export function createHttpHandler(given: HttpOptions): ApiHandler {
-  const options: HttpContext = { ...given, throttle: new WorkThrottle(given.clock) };
+export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
+  const options: HttpContext = { ...httpOptions, throttle: new WorkThrottle(httpOptions.clock) };
   const control = new RequestControl(options);
   const { metrics } = control;
   const version = gitVersion(options.build);
@@ -77,51 +77,51 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
   const openApi = new OpenApiRoutes(options.kinds, discovery, version, options.clock);
   const app = new Hono<Bindings>({ strict: false });
 
-  app.onError((error, context) => shown(context, translate(error, options, context.req.header("accept"))));
+  app.onError((error, context) => pretty(context, translate(error, options, context.req.header("accept"))));
 
-  const serveCaller = (
+  const serveUser = (
     { env, req: { raw } }: Context<Bindings>,
     caller: Identity,
     handle: (identity: Identity) => Response | Promise<Response>,
   ) => {
-    const speaker = speakerOf(options, raw, caller);
-    const { identity } = speaker;
+    const effective = effectiveUser(options, raw, caller);
+    const { identity } = effective;
     const serve = () => {
-      if ("rejection" in speaker) throw speaker.rejection;
+      if ("rejection" in effective) throw effective.rejection;
       return handle(identity);
     };
     return control.serve(env, raw, identity, serve, caller);
   };
   // Each route authenticates separately, because a middleware would put every request on Hono's slower dispatch path.
-  const identified =
-    (go: (context: Context<Bindings>, caller: Identity | undefined) => Response | Promise<Response>): Route =>
+  const withIdentity =
+    (next: (context: Context<Bindings>, caller: Identity | undefined) => Response | Promise<Response>): Route =>
     (context) => {
       const caller = context.env.authenticated ?? options.authenticate(context.req.raw, context.env.peer);
-      return caller instanceof Promise ? caller.then((one) => go(context, one)) : go(context, caller);
+      return caller instanceof Promise ? caller.then((one) => next(context, one)) : next(context, caller);
     };
   /** Allows anonymous requests, but still rejects invalid credentials. */
   const open = (handle: Route): Route =>
-    identified((context, caller) => {
-      if (caller) return serveCaller(context, caller, () => handle(context));
+    withIdentity((context, caller) => {
+      if (caller) return serveUser(context, caller, () => handle(context));
       validateTimeout(context.env);
       return handle(context);
     });
-  const signedIn = (handle: SignedInRoute): Route =>
-    identified((context, caller) => {
+  const authenticated = (handle: AuthenticatedRoute): Route =>
+    withIdentity((context, caller) => {
       if (!caller) throw unauthorized();
-      return serveCaller(context, caller, (identity) => handle(context, identity));
+      return serveUser(context, caller, (identity) => handle(context, identity));
     });
   /** Authorizes a non-resource URL by its path. */
   const permitted =
-    (handle: SignedInRoute): SignedInRoute =>
+    (handle: AuthenticatedRoute): AuthenticatedRoute =>
     (context, identity) => {
       const { req, env } = context;
       authorize(options.authorizer, { identity, verb: req.method.toLowerCase(), path: env.url.pathname });
       return handle(context, identity);
     };
-  const get = (path: string, handle: SignedInRoute) => app.get(path, signedIn(permitted(handle)));
+  const get = (path: string, handle: AuthenticatedRoute) => app.get(path, authenticated(permitted(handle)));
   /** Refreshes the kinds first, so that a client that has seen an established definition can discover its resource. */
-  const getServed = (path: string, handle: SignedInRoute) =>
+  const getServed = (path: string, handle: AuthenticatedRoute) =>
     get(path, async (context, identity) => {
       await refreshKinds(options);
       return handle(context, identity);
@@ -144,67 +144,67 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
   app.post("/wherry/v1/join", (context) => serveJoin(options, context.req.raw));
   app.post(
     "/wherry/v1/tokens",
-    signedIn(({ req }, identity) => serveTokens(options, identity, req.raw)),
+    authenticated(({ req }, identity) => serveTokens(options, identity, req.raw)),
   );
   app.all(
     "/wherry/v1/encryption-keys",
-    signedIn(({ req }, identity) => serveEncryptionKeys(options, identity, req.raw)),
+    authenticated(({ req }, identity) => serveEncryptionKeys(options, identity, req.raw)),
   );
   app.get(
     "/wherry/v1/backup",
-    signedIn(({ req }, identity) => serveBackup(options, identity, req.query("hasVolumeData"))),
+    authenticated(({ req }, identity) => serveBackup(options, identity, req.query("hasVolumeData"))),
   );
   app.get(
     "/wherry/v1/agents",
-    signedIn((_, identity) => serveAgents(options, identity)),
+    authenticated((_, identity) => serveAgents(options, identity)),
   );
   app.all(
     "/wherry/v1/members/:name?",
-    signedIn(({ req }, identity) => serveMembers(options, identity, req.method, req.param("name"))),
+    authenticated(({ req }, identity) => serveMembers(options, identity, req.method, req.param("name"))),
   );
 
   app.get(
     imagePath,
-    signedIn(({ req }, identity) => serveImage(options, identity, req.raw)),
+    authenticated(({ req }, identity) => serveImage(options, identity, req.raw)),
   );
   app.post(
     "/wherry/v1/nodes/:node/volumes/:operation",
-    signedIn(({ req }, identity) => {
+    authenticated(({ req }, identity) => {
       const target = { nodeName: req.param("node") ?? "", operation: req.param("operation") ?? "" };
       return serveVolumeOperation(options, identity, req.raw, target);
     }),
   );
-  const upgradeRoute = signedIn(({ req }, identity) => serveUpgrade(options, identity, req.raw));
+  const upgradeRoute = authenticated(({ req }, identity) => serveUpgrade(options, identity, req.raw));
   app.get(upgradePath, upgradeRoute);
   app.post(upgradePath, upgradeRoute);
   app.put(archivePath, upgradeRoute);
   app.get(
     "/wherry/v1/history",
-    signedIn(({ env }, identity) => serveHistory(options, identity, env.url)),
+    authenticated(({ env }, identity) => serveHistory(options, identity, env.url)),
   );
   app.get(
     "/wherry/v1/traffic",
-    signedIn((_, identity) => serveTraffic(options, identity)),
+    authenticated((_, identity) => serveTraffic(options, identity)),
   );
   app.on(
     "GET",
     [forecastPath, legacyForecastPath],
-    signedIn((_, identity) => serveForecast(options, identity)),
+    authenticated((_, identity) => serveForecast(options, identity)),
   );
   app.on(
     "GET",
     [timeSeriesPath, legacyTimeSeriesPath],
-    signedIn(({ env }, identity) => serveTimeSeries(options, identity, env.url)),
+    authenticated(({ env }, identity) => serveTimeSeries(options, identity, env.url)),
   );
   app.get(
     closedRoutesPath,
-    signedIn((_, identity) => serveClosedRoutes(options, identity)),
+    authenticated((_, identity) => serveClosedRoutes(options, identity)),
   );
 
   for (const route of options.routes ?? [])
     app.all(
       route.path,
-      signedIn(({ req, env }, identity) => route.handle(req.raw, identity, env.peer)),
+      authenticated(({ req, env }, identity) => route.handle(req.raw, identity, env.peer)),
     );
 
   get("/metrics", async () =>
@@ -214,27 +214,29 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
   get("/openid/v1/jwks", () => jwksResponse(options));
   const accept = (context: Context<Bindings>) => context.req.header("accept") ?? null;
   /** Aggregated discovery gets an ETag, because clients request it before almost every command. */
-  const asDiscovered = (context: Context<Bindings>, answer: Response | Promise<Response>) =>
-    Promise.resolve(answer).then((made) =>
-      made.headers.get("content-type")?.includes("as=") ? withEtag(context.req.raw, made) : shown(context, made),
+  const discoveryResponse = (context: Context<Bindings>, response: Response | Promise<Response>) =>
+    Promise.resolve(response).then((resolved) =>
+      resolved.headers.get("content-type")?.includes("as=")
+        ? withEtag(context.req.raw, resolved)
+        : pretty(context, resolved),
     );
-  getServed("/api", (context) => asDiscovered(context, discovery.core(accept(context), context.env.url.host)));
+  getServed("/api", (context) => discoveryResponse(context, discovery.core(accept(context), context.env.url.host)));
   const { aggregator } = options;
   getServed("/apis", (context) => {
     const local = discovery.groups(accept(context));
-    return asDiscovered(context, aggregator?.withGroups(local) ?? local);
+    return discoveryResponse(context, aggregator?.withGroups(local) ?? local);
   });
   getServed("/apis/:group", (context) => {
     const name = context.req.param("group") ?? "";
     const local = discovery.group(name);
-    return shown(context, aggregator?.withVersions(name, local) ?? local);
+    return pretty(context, aggregator?.withVersions(name, local) ?? local);
   });
-  get("/api/:version", (context) => shown(context, discovery.resources("", context.req.param("version") ?? "")));
+  get("/api/:version", (context) => pretty(context, discovery.resources("", context.req.param("version") ?? "")));
   getServed("/apis/:group/:version", async (context, identity) => {
     const [group = "", version = ""] = [context.req.param("group"), context.req.param("version")];
     const extension = aggregator?.find(group, version);
-    if (!extension || discovery.kindsOf(group, version)) return shown(context, discovery.resources(group, version));
-    return unswitched(await aggregator?.ask(extension, context.req.raw, identity, context.env.peer));
+    if (!extension || discovery.kindsOf(group, version)) return pretty(context, discovery.resources(group, version));
+    return expectResponse(await aggregator?.ask(extension, context.req.raw, identity, context.env.peer));
   });
   getServed("/openapi/v2", async (context) => openApi.v2(context.req.raw, await aggregator?.definitions()));
   getServed("/openapi/v3", () => aggregator?.withOpenApi(openApi.index()) ?? openApi.index());
@@ -243,10 +245,10 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
     const local = await openApi.document(path, context.req.raw);
     const extension = local.status === 404 ? aggregator?.findDocument(path) : undefined;
     if (!extension) return local;
-    return unswitched(await aggregator?.ask(extension, context.req.raw, identity, context.env.peer));
+    return expectResponse(await aggregator?.ask(extension, context.req.raw, identity, context.env.peer));
   });
-  get("/", (context) => shown(context, jsonResponse(200, { paths: rootPaths(discovery) })));
-  const resources = signedIn(async (context, identity) => {
+  get("/", (context) => pretty(context, jsonResponse(200, { paths: rootPaths(discovery) })));
+  const resources = authenticated(async (context, identity) => {
     const { env, req } = context;
     let found = resourceRequest(options, req.raw, env, identity);
     if (!found) {
@@ -254,30 +256,30 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
       await refreshKinds(options);
       found = resourceRequest(options, req.raw, env, identity);
     }
-    if (!found) return unswitched(await elsewhere(options, req.raw, env, identity));
+    if (!found) return expectResponse(await forwardToAggregator(options, req.raw, env, identity));
     env.path = found.path;
     return serveFound(env.core ? { ...options, core: env.core } : options, found, env.peer);
   });
   app.all("/api/*", resources);
   app.all("/apis/*", resources);
-  app.notFound(signedIn(permitted(pathNotFound)));
+  app.notFound(authenticated(permitted(pathNotFound)));
 
   const upgrade = async (request: Request, ctx: RequestContext) => {
     const { peer } = ctx;
     const caller = await options.authenticate(request, peer);
     if (caller === undefined) throw unauthorized();
-    const speaker = speakerOf(options, request, caller);
-    const { identity } = speaker;
+    const effective = effectiveUser(options, request, caller);
+    const { identity } = effective;
     return control.serveUpgrade(
       ctx,
       request,
       identity,
       async () => {
-        if ("rejection" in speaker) throw speaker.rejection;
+        if ("rejection" in effective) throw effective.rejection;
         const found = resourceRequest(options, request, ctx, identity);
         if (!found) {
           authorizeUnknown(options, request, ctx, identity);
-          return elsewhere(options, request, ctx, identity);
+          return forwardToAggregator(options, request, ctx, identity);
         }
         ctx.path = found.path;
         if (isProxyPath(found.path)) return serveProxy(options, found, peer);
@@ -300,14 +302,14 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
     },
     async upgrade(request, peer): Promise<WebSocketAccept | ProtocolSwitch | Response> {
       const ctx = control.begin(request, peer);
-      const answer = await upgrade(request, ctx).catch((error: unknown) => translate(error, options));
-      return control.finish(ctx, request, answer);
+      const response = await upgrade(request, ctx).catch((error: unknown) => translate(error, options));
+      return control.finish(ctx, request, response);
     },
   };
 }
 
 /** Applies impersonation. If it is forbidden, the rejection is returned with the real user, so that it is audited. */
-function speakerOf(
+function effectiveUser(
   { authorizer }: HttpOptions,
   request: Request,
   caller: Identity,
@@ -319,13 +321,13 @@ function speakerOf(
   }
 }
 
-const refreshLimitMs = 1_000;
+const refreshTimeoutMs = 1_000;
 
 /** If the store does not respond in time, the request continues with the kinds that are already known. */
 function refreshKinds({ refreshKinds: refresh, clock, log }: HttpOptions): Promise<void> | undefined {
   if (!refresh) return undefined;
   return new Promise((resolve) => {
-    const timer = clock.schedule(refreshLimitMs, resolve);
+    const timer = clock.schedule(refreshTimeoutMs, resolve);
     refresh()
       .catch((error: unknown) => log.warn("custom resources may be out of date", { error: describeError(error) }))
       .finally(() => {
@@ -338,7 +340,7 @@ function refreshKinds({ refreshKinds: refresh, clock, log }: HttpOptions): Promi
 function resourceRequest(
   options: HttpOptions,
   request: Request,
-  { url, asked: path }: RequestContext,
+  { url, parsedPath: path }: RequestContext,
   identity: Identity,
 ): ResourceRequest | undefined {
   const kind = path && kindOfPath(options, path);
@@ -351,10 +353,10 @@ function authorizeUnknown(options: HttpOptions, { method }: Request, ctx: Reques
 }
 
 /** Forwards a request for an unknown resource to the aggregated API server of its group, or returns 404. */
-async function elsewhere(
+async function forwardToAggregator(
   options: HttpOptions,
   request: Request,
-  { asked: path, peer }: RequestContext,
+  { parsedPath: path, peer }: RequestContext,
   identity: Identity,
 ): Promise<Response | ProtocolSwitch> {
   const extension = path && options.aggregator?.find(path.group, path.version);
@@ -362,9 +364,9 @@ async function elsewhere(
 }
 
 /** Narrows the result of a non-upgrade request, which must not be a protocol switch. */
-function unswitched(answer: Response | ProtocolSwitch | undefined): Response {
-  if (answer === undefined) return pathNotFound();
-  if (answer instanceof Response) return answer;
+function expectResponse(response: Response | ProtocolSwitch | undefined): Response {
+  if (response === undefined) return pathNotFound();
+  if (response instanceof Response) return response;
   throw new StatusError(
     502,
     "InternalError",
@@ -374,7 +376,7 @@ function unswitched(answer: Response | ProtocolSwitch | undefined): Response {
 
 async function serveFound(options: HttpContext, found: ResourceRequest, peer: Peer): Promise<Response> {
   const { plural, group, subresource } = found.path;
-  if (isProxyPath(found.path)) return unswitched(await serveProxy(options, found, peer));
+  if (isProxyPath(found.path)) return expectResponse(await serveProxy(options, found, peer));
   if (group === "" && plural === "pods" && subresource !== undefined) {
     const { request, path, identity } = found;
     if (subresource === "log" && request.method === "GET") return serveLog(options, found);

@@ -10,7 +10,7 @@ const peer = { address: "127.0.0.1" };
 const authenticator = (known: () => readonly KnownToken[]) =>
   createAuthenticator(new BearerTokens({ known, verifiers: [], audiences: ["wherry"], clock: realClock }));
 
-test("a connection that shows another token is somebody else", async () => {
+test("each request on a connection is authenticated by its own token", async () => {
   const authenticate = authenticator(() => [ann, bob]);
   // The result is synchronous.
   expect(authenticate(request("token-of-ann-0123"), peer)).toEqual({
@@ -22,7 +22,7 @@ test("a connection that shows another token is somebody else", async () => {
   expect(authenticate(new Request("https://localhost/"), peer)).toBeUndefined();
 });
 
-test("a token that is no longer known is refused, also on a connection that has shown it before", async () => {
+test("a removed token is rejected, even on a connection that used it before", async () => {
   let tokens: KnownToken[] = [ann];
   const authenticate = authenticator(() => tokens);
   expect(authenticate(request("token-of-ann-0123"), peer)).toMatchObject({ name: "ann" });
@@ -30,7 +30,7 @@ test("a token that is no longer known is refused, also on a connection that has 
   expect(Promise.resolve(authenticate(request("token-of-ann-0123"), peer))).rejects.toThrow("Unauthorized");
 });
 
-test("a client certificate says who it is, and which one it is", () => {
+test("a client certificate provides the user and a credential ID", () => {
   const certificate = { commonName: "ann", organizations: ["devs"], sha256: "ab12" };
   expect(authenticator(() => [])(request("ignored"), { ...peer, certificate })).toEqual({
     name: "ann",

@@ -10,7 +10,7 @@ async function serverWithBoats(fields: Readonly<Record<string, unknown>> = {}) {
   const spec = { type: "object", description: "What is wanted.", properties: { oars: { type: "integer" }, ...fields } };
   const schema = { openAPIV3Schema: { type: "object", properties: { spec } } };
   const names = { plural: "boats", kind: "Boat", shortNames: ["bt"], categories: ["all"] };
-  const made = await cluster.create("customresourcedefinitions", {
+  const created = await cluster.create("customresourcedefinitions", {
     metadata: { name: "boats.example.com" },
     spec: {
       group: "example.com",
@@ -34,17 +34,17 @@ async function serverWithBoats(fields: Readonly<Record<string, unknown>> = {}) {
   const before = await server.fetch("/apis/example.com/v1");
   expect(before.status).toBe(404);
   const conditions = [{ type: "Established", status: "True" }];
-  const status = { acceptedNames: valueAt(made, "spec.names"), conditions, storedVersions: ["v1"] };
+  const status = { acceptedNames: valueAt(created, "spec.names"), conditions, storedVersions: ["v1"] };
   await cluster.update(
     "customresourcedefinitions",
     "boats.example.com",
-    { ...made, status },
+    { ...created, status },
     { subresource: "status" },
   );
   return { ...server, cluster };
 }
 
-test("discovery and OpenAPI speak of a resource as soon as its definition is established", async () => {
+test("discovery and OpenAPI include a resource as soon as its definition is established", async () => {
   const { fetch } = await serverWithBoats();
   const accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
   const { items } = await (await fetch("/apis", { headers: { accept } })).json();
@@ -73,7 +73,7 @@ test("discovery and OpenAPI speak of a resource as soon as its definition is est
   expect(properties.metadata.description).toStartWith("Standard object's metadata.");
 });
 
-test("a table has the definition's columns, and an old version warns whoever uses it", async () => {
+test("a table has the definition's columns, and a deprecated version returns a warning", async () => {
   const { fetch, cluster } = await serverWithBoats();
   await cluster.core.refreshKinds();
   await cluster.create("boats", { metadata: { name: "ark" }, spec: { oars: 4 } });
@@ -100,19 +100,19 @@ test("OpenAPI v2, which kubectl reads for the items of a List, has the resource 
   expect(properties.kind.description).toStartWith("Kind is a string value");
   expect(definitions).toContainKeys(["com.example.v1.BoatList", "io.k8s.api.core.v1.Pod"]);
 
-  const ask = (etag: string | null) => fetch("/openapi/v2", { headers: { "if-none-match": etag ?? "" } });
-  expect((await ask(first.headers.get("etag"))).status).toBe(304);
+  const fetchV2 = (etag: string | null) => fetch("/openapi/v2", { headers: { "if-none-match": etag ?? "" } });
+  expect((await fetchV2(first.headers.get("etag"))).status).toBe(304);
   const unserved = [{ op: "replace", path: "/spec/versions/0/served", value: false }];
   const where = { name: "boats.example.com", patchType: "application/json-patch+json" };
   await cluster.send("patch", "customresourcedefinitions", where, unserved);
-  const later = await (await ask(first.headers.get("etag"))).json();
+  const later = await (await fetchV2(first.headers.get("etag"))).json();
   const gone = Object.keys(definitions).filter((name) => !(name in later.definitions));
   expect(gone).toEqual(["com.example.v1beta1.Boat", "com.example.v1beta1.BoatList"]);
   const accept = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
   expect((await fetch("/openapi/v2", { headers: { accept } })).status).toBe(200);
 });
 
-test("an integer that no double can hold is the same in the store, in a patch and in each form of the answer", async () => {
+test("an integer above 2^53 is preserved in the store, in patches and in every response format", async () => {
   const { fetch } = await serverWithBoats();
   const path = "/apis/example.com/v1/namespaces/default/boats";
   const send = async (method: string, at: string, type: string, body: string) =>
@@ -136,7 +136,7 @@ test("an integer that no double can hold is the same in the store, in a patch an
   );
 });
 
-test("such integers stand in the owners' record of sets, in refusals, watches and what is published of a schema", async () => {
+test("integers above 2^53 are preserved in managedFields, errors, watches and OpenAPI", async () => {
   const berth = { type: "integer", enum: [9007199254740993n], default: 9007199254740993n };
   const ids = { type: "array", "x-kubernetes-list-type": "set", items: { type: "integer" } };
   const { fetch } = await serverWithBoats({ berth, ids });
@@ -150,9 +150,9 @@ test("such integers stand in the owners' record of sets, in refusals, watches an
     'Unsupported value: 9007199254740995: supported values: \\"9007199254740993\\"',
   );
   expect(await create('{"ids":[9007199254740995,9007199254740995]}')).toContain("Duplicate value: 9007199254740995");
-  const made = await create('{"ids":[9007199254740993,9007199254740995]}');
-  expect(made).toContain('"berth":9007199254740993');
-  expect(made).toContain('"v:9007199254740993":{},"v:9007199254740995":{}');
+  const created = await create('{"ids":[9007199254740993,9007199254740995]}');
+  expect(created).toContain('"berth":9007199254740993');
+  expect(created).toContain('"v:9007199254740993":{},"v:9007199254740995":{}');
 
   const watch = (await fetch(`${path}?watch=1`)).body?.getReader();
   const line = new TextDecoder().decode((await watch?.read())?.value);

@@ -16,8 +16,8 @@ export class Deadlines {
   }
 
   /** Calls `onExpired` once, at most 250 ms after `untilMs` (monotonic), unless it is cancelled first. */
-  add(untilMs: number, late: () => void): Timer {
-    const deadline = new Deadline(untilMs, late);
+  add(untilMs: number, onExpired: () => void): Timer {
+    const deadline = new Deadline(untilMs, onExpired);
     this.#waiting.push(deadline);
     this.#timer ??= this.#clock.schedule(tickMs, () => this.#tick());
     return deadline;
@@ -25,31 +25,31 @@ export class Deadlines {
 
   #tick(): void {
     this.#timer = undefined;
-    this.#waiting = this.#waiting.filter(({ late }) => late !== undefined);
+    this.#waiting = this.#waiting.filter(({ onExpired }) => onExpired !== undefined);
     if (this.#waiting.length === 0) return;
     this.#timer = this.#clock.schedule(tickMs, () => this.#tick());
     const now = this.#clock.monotonicMs();
-    for (const deadline of this.#waiting) if (deadline.untilMs <= now) deadline.pass();
+    for (const deadline of this.#waiting) if (deadline.untilMs <= now) deadline.expire();
   }
 }
 
 class Deadline implements Timer {
   readonly untilMs: number;
   /** Cleared on expiry or cancellation, to release what the callback references. */
-  late: (() => void) | undefined;
+  onExpired: (() => void) | undefined;
 
-  constructor(untilMs: number, late: () => void) {
+  constructor(untilMs: number, onExpired: () => void) {
     this.untilMs = untilMs;
-    this.late = late;
+    this.onExpired = onExpired;
   }
 
-  pass(): void {
-    const { late } = this;
-    this.late = undefined;
-    late?.();
+  expire(): void {
+    const { onExpired } = this;
+    this.onExpired = undefined;
+    onExpired?.();
   }
 
   cancel(): void {
-    this.late = undefined;
+    this.onExpired = undefined;
   }
 }

@@ -3,7 +3,7 @@ import { testServer } from "./http.test_support.ts";
 
 const aggregated = (version: string) => `application/json;g=apidiscovery.k8s.io;v=${version};as=APIGroupDiscoveryList`;
 
-test.each(["v2", "v2beta1"])("aggregated discovery answers in the version that was asked for: %s", async (version) => {
+test.each(["v2", "v2beta1"])("aggregated discovery responds in the requested version: %s", async (version) => {
   const server = testServer();
   const response = await server.fetch("/apis", { headers: { accept: `${aggregated(version)},application/json` } });
   expect(response.headers.get("content-type")).toBe(aggregated(version));
@@ -35,7 +35,7 @@ test("the client's first choice wins, and plain JSON gets the legacy form", asyn
   expect(groups.groups.map((group: { name: string }) => group.name)).not.toContain("");
 });
 
-test("of a group with several versions the newest is preferred, and each has its resources", async () => {
+test("a group with several versions prefers the newest, and lists the resources of each", async () => {
   const server = testServer();
   expect(await (await server.fetch("/apis/autoscaling")).json()).toMatchObject({
     versions: [{ version: "v2" }, { version: "v1" }],
@@ -47,7 +47,7 @@ test("of a group with several versions the newest is preferred, and each has its
   }
 });
 
-test("the legacy list of v1 shows what drain looks for: pods/eviction of policy/v1", async () => {
+test("legacy discovery of v1 lists pods/eviction as policy/v1, which drain requires", async () => {
   const server = testServer();
   const { resources } = await (await server.fetch("/api/v1")).json();
   expect(resources).toContainEqual({
@@ -63,7 +63,7 @@ test("the legacy list of v1 shows what drain looks for: pods/eviction of policy/
   expect(await (await server.fetch("/apis/apps")).json()).toMatchObject({ preferredVersion: { version: "v1" } });
 });
 
-test("a resource says in which form it is stored, whatever the version that is asked for", async () => {
+test("storageVersionHash is the same for every version of a resource", async () => {
   const server = testServer();
   const hashOf = async (path: string, name: string) => {
     const { resources } = await (await server.fetch(path)).json();
@@ -77,7 +77,7 @@ test("a resource says in which form it is stored, whatever the version that is a
   expect(await hashOf("/apis/authentication.k8s.io/v1", "tokenreviews")).toBeUndefined();
 });
 
-test("a client that has what is discovered is told so, until there is another kind", async () => {
+test("aggregated discovery returns 304 only for a matching ETag", async () => {
   const server = testServer();
   const accept = aggregated("v2");
   const first = await server.fetch("/apis", { headers: { accept } });

@@ -24,7 +24,7 @@ function aggregatedForm(accept: string | null): Aggregated | "legacy" {
  */
 export class Discovery {
   readonly #kinds: KindRegistry;
-  #made: { readonly generation: number; readonly groups: readonly ApiGroup[] } | undefined;
+  #cache: { readonly generation: number; readonly groups: readonly ApiGroup[] } | undefined;
 
   constructor(kinds: KindRegistry) {
     this.#kinds = kinds;
@@ -33,8 +33,8 @@ export class Discovery {
   /** The groups of the current kinds, cached until the kinds change. */
   get #groups(): readonly ApiGroup[] {
     const { generation } = this.#kinds;
-    if (this.#made?.generation !== generation) this.#made = { generation, groups: groupsOf(this.#kinds) };
-    return this.#made.groups;
+    if (this.#cache?.generation !== generation) this.#cache = { generation, groups: groupsOf(this.#kinds) };
+    return this.#cache.groups;
   }
 
   /** GET /api. `serverAddress` is the host that the client used. */

@@ -16,13 +16,13 @@ export function notModified(hash: string): Response {
 }
 
 /** Adds an ETag to a response whose type depends on Accept, or returns 304 if the client's ETag matches. */
-export async function withEtag(request: Request, answer: Response): Promise<Response> {
-  const bytes = new Uint8Array(await answer.arrayBuffer());
+export async function withEtag(request: Request, response: Response): Promise<Response> {
+  const bytes = new Uint8Array(await response.arrayBuffer());
   const hash = hashOf(bytes);
   if (matchesEtag(request, hash)) return notModified(hash);
-  const headers = new Headers(answer.headers);
+  const headers = new Headers(response.headers);
   headers.set("etag", `"${hash}"`);
   headers.set("vary", "Accept");
   headers.set("cache-control", "public");
-  return new Response(bytes, { status: answer.status, headers });
+  return new Response(bytes, { status: response.status, headers });
 }

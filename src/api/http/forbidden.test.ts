@@ -16,7 +16,7 @@ const pairs = [
   ["/api/v1/namespaces/a/pods/x/log", "/api/v1/namespaces/a/pods/x/lok"],
   ["/apis/apps/v1/deployments", "/apis/appz/v1/deployments"],
 ] as const;
-const words = /\b(secret[sz]|exe[ck]|lo[gk]|app[sz]|default|absent)\b/g;
+const names = /\b(secret[sz]|exe[ck]|lo[gk]|app[sz]|default|absent)\b/g;
 
 const requests: readonly (readonly [string, RequestInit])[] = [
   ["", {}],
@@ -31,15 +31,15 @@ const requests: readonly (readonly [string, RequestInit])[] = [
   ["", { method: "OPTIONS" }],
 ];
 
-test.each(pairs)("%s is refused as %s is", async (present, absent) => {
+test.each(pairs)("%s is rejected in the same way as %s", async (present, absent) => {
   for (const [query, init] of requests) {
-    const [there, not] = await Promise.all(
+    const [existing, missing] = await Promise.all(
       [present, absent].map(async (path) => {
-        const answer = await server.fetch(path + query, init);
-        return [answer.status, (await answer.text()).replace(words, "*")];
+        const response = await server.fetch(path + query, init);
+        return [response.status, (await response.text()).replace(names, "*")];
       }),
     );
-    expect(there).toEqual(not);
-    expect(there?.[0]).toBe(403);
+    expect(existing).toEqual(missing);
+    expect(existing?.[0]).toBe(403);
   }
 });

@@ -1,32 +1,32 @@
 import { expect, test } from "bun:test";
 import { testServer } from "./http.test_support.ts";
 
-test("readyz fails with the name of what is wrong, while livez looks only at what a restart could mend", async () => {
-  let fault: string | undefined = "not elected yet";
+test("readyz names the failing check, and livez runs only the liveness checks", async () => {
+  let problem: string | undefined = "not elected yet";
   const server = testServer({
     checks: [
       { name: "etcd", live: true, check: async () => undefined },
-      { name: "poststarthook/leader", live: false, check: () => fault },
+      { name: "poststarthook/leader", live: false, check: () => problem },
     ],
   });
-  const ask = async (path: string) => {
+  const get = async (path: string) => {
     const response = await server.fetchPlain(path);
     return [response.status, await response.text()];
   };
   const failed = "[-]poststarthook/leader failed: reason withheld\n";
-  expect(await ask("/readyz")).toEqual([500, `[+]ping ok\n[+]etcd ok\n${failed}readyz check failed\n`]);
-  expect(await ask("/livez")).toEqual([200, "ok"]);
-  expect(await ask("/healthz?verbose")).toEqual([200, "[+]ping ok\n[+]etcd ok\nhealthz check passed\n"]);
-  expect(await ask("/readyz?verbose&exclude=poststarthook/leader&exclude=b&exclude=a")).toEqual([
+  expect(await get("/readyz")).toEqual([500, `[+]ping ok\n[+]etcd ok\n${failed}readyz check failed\n`]);
+  expect(await get("/livez")).toEqual([200, "ok"]);
+  expect(await get("/healthz?verbose")).toEqual([200, "[+]ping ok\n[+]etcd ok\nhealthz check passed\n"]);
+  expect(await get("/readyz?verbose&exclude=poststarthook/leader&exclude=b&exclude=a")).toEqual([
     200,
     "[+]ping ok\n[+]etcd ok\n[+]poststarthook/leader excluded: ok\n" +
       'warn: some health checks cannot be excluded: no matches for "a","b"\nreadyz check passed\n',
   ]);
-  fault = undefined;
-  expect(await ask("/readyz")).toEqual([200, "ok"]);
+  problem = undefined;
+  expect(await get("/readyz")).toEqual([200, "ok"]);
 });
 
-test("one check says why it fails, to whom may know", async () => {
+test("a single check reports why it fails, but only to authenticated users", async () => {
   const check = () => "not elected yet";
   const server = testServer({ checks: [{ name: "poststarthook/leader", live: false, check }] });
   const one = await server.fetch("/readyz/poststarthook/leader");
@@ -37,7 +37,7 @@ test("one check says why it fails, to whom may know", async () => {
   expect((await server.fetchPlain("/readyz/poststarthook/leader")).status).toBe(401);
 });
 
-test("version says which Kubernetes this is, and whose", async () => {
+test("/version reports the Kubernetes version and the Wherry version", async () => {
   const version = await (await testServer().fetchPlain("/version")).json();
   expect(version).toMatchObject({ major: "1", minor: "37", gitVersion: "v1.37.0+wherry.0.1.0" });
 });

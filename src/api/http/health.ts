@@ -28,9 +28,9 @@ export async function healthResponse(path: HealthPath, url: URL, checks: readonl
       text += `[+]${one.name} excluded: ok\n`;
       continue;
     }
-    const isWell = (await faultOf(one)) === undefined;
-    failed ||= !isWell;
-    text += isWell ? `[+]${one.name} ok\n` : `[-]${one.name} failed: reason withheld\n`;
+    const isHealthy = (await problemOf(one)) === undefined;
+    failed ||= !isHealthy;
+    text += isHealthy ? `[+]${one.name} ok\n` : `[-]${one.name} failed: reason withheld\n`;
   }
   if (excluded.size > 0) {
     const names = [...excluded].sort().map((name) => JSON.stringify(name));
@@ -48,14 +48,14 @@ export async function healthCheckResponse(
 ): Promise<Response | undefined> {
   const one = checksOf(path, checks).find((check) => check.name === name);
   if (one === undefined) return undefined;
-  const fault = await faultOf(one);
-  return fault === undefined ? textResponse(200, "ok") : textResponse(500, `internal server error: ${fault}\n`);
+  const problem = await problemOf(one);
+  return problem === undefined ? textResponse(200, "ok") : textResponse(500, `internal server error: ${problem}\n`);
 }
 
 const checksOf = (path: HealthPath, checks: readonly HealthCheck[]) =>
   [ping, ...checks].filter(({ live }) => live || path === "readyz");
 
-async function faultOf(one: HealthCheck): Promise<string | undefined> {
+async function problemOf(one: HealthCheck): Promise<string | undefined> {
   try {
     return await one.check();
   } catch (error) {

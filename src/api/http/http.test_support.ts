@@ -17,12 +17,12 @@ export const token = "a-token-for-tests-only";
 export class FakeCore implements ApiCore {
   readonly calls: CoreRequest[] = [];
   readonly watches: { readonly request: CoreWatchRequest; readonly signal: AbortSignal }[] = [];
-  answer: (request: CoreRequest) => CoreResponse = () => ({ code: 200, object: {}, warnings: [] });
+  respond: (request: CoreRequest) => CoreResponse = () => ({ code: 200, object: {}, warnings: [] });
   events: (signal: AbortSignal) => AsyncIterable<CoreEvent> = async function* () {};
 
   async call(request: CoreRequest): Promise<CoreResponse> {
     this.calls.push(request);
-    return this.answer(request);
+    return this.respond(request);
   }
   watch(request: CoreWatchRequest, signal: AbortSignal): AsyncIterable<CoreEvent> {
     this.watches.push({ request, signal });
@@ -53,7 +53,7 @@ export function testServer(options: Partial<HttpOptions> = {}) {
     ),
     authorizer: mastersAuthorizer,
     kubelets: () => undefined,
-    relay: { send: () => Promise.reject(new Error("nothing is reached from this test")) },
+    relay: { send: () => Promise.reject(new Error("this test has no upstream")) },
     random: new CountingRandom(),
     clock: realClock,
     log: silentLog,
@@ -62,7 +62,7 @@ export function testServer(options: Partial<HttpOptions> = {}) {
   });
   const peer = { address: "127.0.0.1" };
   const url = (path: string) => `https://localhost:6443${path}`;
-  const answerTo = async (request: Request) => {
+  const send = async (request: Request) => {
     const response = await handler.fetch(request, peer);
     notifyWritten(response);
     return response;
@@ -74,11 +74,11 @@ export function testServer(options: Partial<HttpOptions> = {}) {
     fetch(path: string, init: RequestInit = {}): Promise<Response> {
       const headers = new Headers(init.headers);
       headers.set("authorization", `Bearer ${token}`);
-      return answerTo(new Request(url(path), { ...init, headers }));
+      return send(new Request(url(path), { ...init, headers }));
     },
     /** Sends a request without adding credentials. */
     fetchPlain(path: string, init: RequestInit = {}): Promise<Response> {
-      return answerTo(new Request(url(path), init));
+      return send(new Request(url(path), init));
     },
     upgrade(path: string, headers: Record<string, string> = {}) {
       const request = new Request(url(path), {
@@ -100,7 +100,7 @@ export async function until(condition: () => boolean, what: string): Promise<voi
     if (condition()) return;
     await sleep(realClock, 5);
   }
-  throw new Error(`not in time: ${what}`);
+  throw new Error(`timed out waiting until ${what}`);
 }
 
 export function pod(name: string, extra: Record<string, unknown> = {}): Record<string, unknown> {

@@ -8,30 +8,30 @@ import { impersonatedIdentity } from "./impersonation.ts";
 const ann: Identity = { name: "ann", groups: ["system:authenticated"] };
 
 /** Allows the entries in `permissions`, such as "users/jane", and records each check. */
-function authorizer(...rights: string[]): Authorizer & { readonly asked: string[] } {
-  const asked: string[] = [];
+function authorizer(...permissions: string[]): Authorizer & { readonly checked: string[] } {
+  const checked: string[] = [];
   return {
-    asked,
+    checked,
     decide(attributes: Attributes) {
-      if ("path" in attributes || attributes.verb !== "impersonate") throw new Error("it is about impersonation");
+      if ("path" in attributes || attributes.verb !== "impersonate") throw new Error("expected an impersonation check");
       const { resource, subresource, namespace, name } = attributes;
-      const right = [namespace, resource, subresource, name].filter((part) => part !== undefined).join("/");
-      asked.push(right);
-      return { allowed: rights.includes(right) || rights.includes("*") };
+      const permission = [namespace, resource, subresource, name].filter((part) => part !== undefined).join("/");
+      checked.push(permission);
+      return { allowed: permissions.includes(permission) || permissions.includes("*") };
     },
     rulesOf: () => ({ rules: [], problems: [] }),
   };
 }
 
-function as(headers: Record<string, string>, rights: Authorizer): Identity {
-  return impersonatedIdentity(new Request("https://localhost/", { headers }), ann, rights);
+function as(headers: Record<string, string>, permissions: Authorizer): Identity {
+  return impersonatedIdentity(new Request("https://localhost/", { headers }), ann, permissions);
 }
 
-test("without the headers a request speaks for itself", () => {
+test("without impersonation headers, the identity is unchanged", () => {
   expect(as({}, authorizer())).toBe(ann);
 });
 
-test("each thing that is claimed needs its own right", () => {
+test("each impersonated attribute requires a separate permission", () => {
   const all = authorizer("*");
   const headers = {
     "Impersonate-User": "jane",
@@ -45,15 +45,15 @@ test("each thing that is claimed needs its own right", () => {
     uid: "7",
     extra: { "example.com/reason": ["audit"] },
   });
-  expect(all.asked).toEqual([
+  expect(all.checked).toEqual([
     "users/jane",
     "groups/clerks",
     "groups/cn=night, o=shop",
     "userextras/example.com/reason/audit",
     "uids/7",
   ]);
-  for (const missing of all.asked) {
-    const rest = authorizer(...all.asked.filter((right) => right !== missing));
+  for (const missing of all.checked) {
+    const rest = authorizer(...all.checked.filter((permission) => permission !== missing));
     expect(() => as(headers, rest)).toThrow(StatusError);
   }
   expect(() => as({ "impersonate-user": "jane" }, authorizer())).toThrow(
@@ -61,7 +61,7 @@ test("each thing that is claimed needs its own right", () => {
   );
 });
 
-test("a ServiceAccount brings its groups", () => {
+test("an impersonated ServiceAccount gets its groups", () => {
   const headers = { "impersonate-user": "system:serviceaccount:shop:till" };
   expect(as(headers, authorizer("shop/serviceaccounts/till")).groups).toEqual([
     "system:serviceaccounts",
@@ -70,11 +70,11 @@ test("a ServiceAccount brings its groups", () => {
   ]);
 });
 
-test("nobody is a user too, and never signed in", () => {
+test("system:anonymous can be impersonated, and is not in system:authenticated", () => {
   expect(as({ "impersonate-user": "system:anonymous" }, authorizer("*")).groups).toEqual(["system:unauthenticated"]);
 });
 
-test("a group without a user is refused: it would speak for the caller", () => {
+test("impersonating a group, UID or extra without a user is rejected", () => {
   for (const header of ["impersonate-group", "impersonate-uid", "impersonate-extra-scopes"])
     expect(() => as({ [header]: "clerks" }, authorizer("*"))).toThrow("without impersonating a user");
 });

@@ -22,35 +22,36 @@ export function impersonatedIdentity({ headers }: Request, identity: Identity, a
       throw badRequest("requested a group, a uid or extra without impersonating a user: set Impersonate-User too");
     return identity;
   }
-  const ask = (
+  const check = (
     resource: string,
     name: string,
     rest: { group?: string; subresource?: string; namespace?: string } = {},
   ) => authorize(authorizer, { identity, verb: "impersonate", group: "", resource, name, ...rest });
   const [, namespace, account] = serviceAccountName.exec(user) ?? [];
-  if (namespace !== undefined && account !== undefined) ask("serviceaccounts", account, { namespace });
-  else ask("users", user);
+  if (namespace !== undefined && account !== undefined) check("serviceaccounts", account, { namespace });
+  else check("users", user);
   const groups = splitHeaderValues(group);
-  for (const each of groups) ask("groups", each);
+  for (const each of groups) check("groups", each);
   const review = "authentication.k8s.io";
   const extra: Record<string, string[]> = {};
   for (const [header, value] of headers) {
     if (!header.startsWith(extraPrefix)) continue;
     const key = decoded(header.slice(extraPrefix.length));
     extra[key] = [...splitHeaderValues(value)];
-    for (const each of extra[key]) ask("userextras", each, { group: review, subresource: key });
+    for (const each of extra[key]) check("userextras", each, { group: review, subresource: key });
   }
-  if (uid !== null) ask("uids", uid, { group: review });
+  if (uid !== null) check("uids", uid, { group: review });
 
-  const own = group === null && namespace !== undefined ? serviceAccountGroups(namespace) : groups;
-  const spoken: Identity = {
+  const effectiveGroups = group === null && namespace !== undefined ? serviceAccountGroups(namespace) : groups;
+  const impersonated: Identity = {
     name: user,
-    groups: own,
+    groups: effectiveGroups,
     ...(uid === null ? {} : { uid }),
     ...(Object.keys(extra).length === 0 ? {} : { extra }),
   };
-  if (user === anonymous.name) return { ...spoken, groups: [...new Set([...own, ...anonymous.groups])] };
-  return own.includes("system:unauthenticated") ? spoken : withAuthenticated(spoken);
+  if (user === anonymous.name)
+    return { ...impersonated, groups: [...new Set([...effectiveGroups, ...anonymous.groups])] };
+  return effectiveGroups.includes("system:unauthenticated") ? impersonated : withAuthenticated(impersonated);
 }
 
 function decoded(key: string): string {

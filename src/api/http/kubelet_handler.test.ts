@@ -20,35 +20,35 @@ const handler = createKubeletHandler({
     rulesOf: () => ({ rules: [], problems: [] }),
   } satisfies Authorizer,
   kubelet: () => {
-    const refuse = () => Promise.reject(new Error("nobody asks for this here"));
+    const unexpected = () => Promise.reject(new Error("unexpected call"));
     const serve = async (method: string, path: string) => new Response(`${method} ${path}`);
-    return { logs: refuse, exec: refuse, attach: refuse, portForward: refuse, serve };
+    return { logs: unexpected, exec: unexpected, attach: unexpected, portForward: unexpected, serve };
   },
 });
 
-async function ask(path: string, token?: string, method = "GET"): Promise<string> {
+async function send(path: string, token?: string, method = "GET"): Promise<string> {
   const headers: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` };
   const request = new Request(`https://boat:10250${path}`, { method, headers });
-  const answer = await handler.fetch(request, { address: "192.0.2.9" });
-  return `${answer.status} ${(await answer.text()).trim()}`;
+  const response = await handler.fetch(request, { address: "192.0.2.9" });
+  return `${response.status} ${(await response.text()).trim()}`;
 }
 
-test("each path wants its right to the node, and who is nobody is not let in", async () => {
-  expect(await ask("/metrics/cadvisor?a=b", "get-nodes/metrics")).toBe("200 GET /metrics/cadvisor?a=b");
-  expect(await ask("/stats/summary", "get-nodes/stats")).toBe("200 GET /stats/summary");
-  expect(await ask("/healthz", "get-nodes/healthz")).toBe("200 GET /healthz");
-  expect(await ask("/configz", "get-nodes/configz")).toBe("200 GET /configz");
-  expect(await ask("/configz", "get-nodes/proxy")).toBe("200 GET /configz");
-  expect(await ask("/pods", "get-nodes/proxy")).toBe("200 GET /pods");
-  expect(await ask("/metrics")).toBe("401 Unauthorized");
-  expect(await ask("/metrics", "wrong")).toBe("401 Unauthorized");
+test("each path requires its node subresource, and anonymous requests are rejected", async () => {
+  expect(await send("/metrics/cadvisor?a=b", "get-nodes/metrics")).toBe("200 GET /metrics/cadvisor?a=b");
+  expect(await send("/stats/summary", "get-nodes/stats")).toBe("200 GET /stats/summary");
+  expect(await send("/healthz", "get-nodes/healthz")).toBe("200 GET /healthz");
+  expect(await send("/configz", "get-nodes/configz")).toBe("200 GET /configz");
+  expect(await send("/configz", "get-nodes/proxy")).toBe("200 GET /configz");
+  expect(await send("/pods", "get-nodes/proxy")).toBe("200 GET /pods");
+  expect(await send("/metrics")).toBe("401 Unauthorized");
+  expect(await send("/metrics", "wrong")).toBe("401 Unauthorized");
 });
 
-test("who may read metrics may read no more, and is told in the kubelet's words", async () => {
-  expect(await ask("/stats/summary", "get-nodes/metrics")).toBe(
+test("nodes/metrics grants nothing else, and rejections use the kubelet's message", async () => {
+  expect(await send("/stats/summary", "get-nodes/metrics")).toBe(
     "403 Forbidden (user=get-nodes/metrics, verb=get, resource=nodes, subresource(s)=[stats])",
   );
-  expect(await ask("/pods", "get-nodes/metrics")).toContain("subresource(s)=[pods proxy]");
-  expect(await ask("/metrics", "get-nodes/metrics", "POST")).toContain("403");
-  expect(await ask("/run/default/web/nginx", "get-nodes/pods")).toContain("subresource(s)=[proxy]");
+  expect(await send("/pods", "get-nodes/metrics")).toContain("subresource(s)=[pods proxy]");
+  expect(await send("/metrics", "get-nodes/metrics", "POST")).toContain("403");
+  expect(await send("/run/default/web/nginx", "get-nodes/pods")).toContain("subresource(s)=[proxy]");
 });

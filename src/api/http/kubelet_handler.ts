@@ -36,14 +36,14 @@ const verbs: Readonly<Record<string, string>> = {
 
 export function createKubeletHandler(options: KubeletHandlerOptions): HttpHandler {
   const { authenticate, authorizer, nodeName: name, kubelet } = options;
-  const answer = async (request: Request, identity: Identity): Promise<Response> => {
+  const respond = async (request: Request, identity: Identity): Promise<Response> => {
     const url = new URL(request.url);
     const wanted = subresources.find(([path]) => path.test(url.pathname))?.[1] ?? ["proxy"];
     const verb = verbs[request.method] ?? request.method.toLowerCase();
     if (authorizer.loading) await authorizer.loading;
-    const may = (subresource: string) =>
+    const isAllowed = (subresource: string) =>
       authorizer.decide({ identity, verb, group: "", resource: "nodes", subresource, name }).allowed;
-    if (!wanted.some(may)) {
+    if (!wanted.some(isAllowed)) {
       const what = `verb=${verb}, resource=nodes, subresource(s)=[${wanted.join(" ")}]`;
       return textResponse(403, `Forbidden (user=${identity.name}, ${what})\n`);
     }
@@ -57,7 +57,7 @@ export function createKubeletHandler(options: KubeletHandlerOptions): HttpHandle
         const identity = await authenticate(request, peer);
         // Anonymous requests are disabled, as is usual for kubelets.
         if (identity === undefined || identity.name === anonymous.name) return textResponse(401, "Unauthorized");
-        return await answer(request, identity);
+        return await respond(request, identity);
       } catch (error) {
         if (error instanceof StatusError) return textResponse(error.code, error.message);
         throw error;

@@ -22,7 +22,7 @@ import type { Authenticator } from "./authentication.ts";
 import type { HealthCheck } from "./health.ts";
 import type { BuildInfo } from "./version.ts";
 
-export interface SignedInRoute {
+export interface AuthenticatedRoute {
   /** A Hono pattern, such as "/wherry/v1/deploy/:action". */
   readonly path: string;
   handle(request: Request, identity: Identity, peer: Peer): Response | Promise<Response>;
@@ -64,11 +64,11 @@ export interface HttpOptions {
   /** Runs an operation on the volumes of any node. */
   readonly volumes?: VolumeService;
   /** Returns traffic statistics for the pods in visible namespaces. If absent, the route returns 404. */
-  readonly traffic?: (isSeen: (namespace: string) => boolean) => Promise<ClusterTraffic>;
+  readonly traffic?: (isVisible: (namespace: string) => boolean) => Promise<ClusterTraffic>;
   /** If absent, the statistics routes return 404. */
   readonly stats?: StatsService;
   /** Routes of other modules. They get every authenticated request, and authorize it themselves. */
-  readonly routes?: readonly SignedInRoute[];
+  readonly routes?: readonly AuthenticatedRoute[];
   /** The checks of /readyz and /livez. */
   readonly checks?: readonly HealthCheck[];
   /** More lines for /metrics, in Prometheus' text format. */

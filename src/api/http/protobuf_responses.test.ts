@@ -24,14 +24,14 @@ test("a client that accepts only protobuf gets objects, lists and errors as prot
     expect(response.headers.get("content-type")).toBe(protobufType);
     return decode(schema, await response.bytes());
   };
-  server.core.answer = () => ({ code: 200, object: pod, warnings: [] });
+  server.core.respond = () => ({ code: 200, object: pod, warnings: [] });
   expect(await get(`${pods}/web`, podKind.schema)).toEqual({ kind: "Pod", ...content });
   const metadata = { resourceVersion: "7" };
   const object = { apiVersion: "v1", kind: "PodList", metadata, items: [pod] };
-  server.core.answer = () => ({ code: 200, object, warnings: [] });
+  server.core.respond = () => ({ code: 200, object, warnings: [] });
   const podList = message("PodList", { metadata: optional(1, ListMeta), items: optional(2, list(podKind.schema)) });
   expect(await get(pods, podList)).toEqual({ kind: "PodList", metadata, items: [content] });
-  server.core.answer = () => {
+  server.core.respond = () => {
     throw new StatusError(404, "NotFound", "no such pod");
   };
   expect(await get(`${pods}/web`, Status)).toMatchObject({ kind: "Status", code: 404, reason: "NotFound" });
@@ -59,7 +59,7 @@ test("a protobuf watch consists of frames with a length prefix, including its fi
   ]);
 });
 
-test("of a custom resource, only the metadata has a protobuf form", () => {
+test("a custom resource has a protobuf form only for its metadata", () => {
   expect(negotiate(protobufType, true, true)).toBeUndefined();
   expect(negotiate(`${protobufType};as=PartialObjectMetadata;g=meta.k8s.io;v=v1`, true, true)?.format).toBe("protobuf");
 });

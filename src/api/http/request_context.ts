@@ -21,13 +21,13 @@ export interface RequestContext {
   /** The effective user, after impersonation. */
   identity?: Identity;
   /** The parsed path, if it has the form of a resource path. */
-  readonly asked: ResourcePath | undefined;
+  readonly parsedPath: ResourcePath | undefined;
   /** The same path, set once the resource is known to exist. */
   path?: ResourcePath;
   /** True for a long-running request, such as a watch, a log or a proxied request. It has no timeout. */
   readonly isStream: boolean;
   /** True if a 504 has been sent. The handler's eventual response is discarded. */
-  isLate?: boolean;
+  isTimedOut?: boolean;
   /** Replaces the server's core, to record the request and response objects for the audit log. */
   core?: ApiCore;
 }

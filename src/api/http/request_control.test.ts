@@ -12,7 +12,7 @@ import { FakeCore, pod, testServer, token } from "./http.test_support.ts";
 const pods = "/api/v1/namespaces/default/pods";
 const json = { "content-type": "application/json" };
 
-test("every answer carries an id, the client's own if it has one", async () => {
+test("every response has an Audit-ID, which is the client's if it sent a valid one", async () => {
   const { fetch } = testServer();
   expect((await fetch(pods)).headers.get("audit-id")).toMatch(/^[0-9a-f-]{36}$/);
   expect((await fetch(pods, { headers: { "audit-id": "mine-1" } })).headers.get("audit-id")).toBe("mine-1");
@@ -21,7 +21,7 @@ test("every answer carries an id, the client's own if it has one", async () => {
   );
 });
 
-test("a request that takes too long is answered with 504, after the client's own limit when that is shorter", async () => {
+test("a slow request gets 504, after the client's timeout if that is shorter", async () => {
   const clock = new VirtualClock();
   const { fetch, core } = testServer({ clock });
   core.call = () => new Promise(() => undefined);
@@ -43,7 +43,7 @@ test("a request that takes too long is answered with 504, after the client's own
   }
 });
 
-test("who is let in by a FlowSchema is told which, also when he is refused what he wants", async () => {
+test("the response identifies the matching FlowSchema, even if the request is forbidden", async () => {
   const clock = new VirtualClock();
   const meta = (name: string) => ({ name, uid: `uid-${name}` });
   const flowControl = new FlowControl({
@@ -58,24 +58,24 @@ test("who is let in by a FlowSchema is told which, also when he is refused what 
   });
   const version = await fetchPlain("/version");
   expect(version.headers.get("x-kubernetes-pf-flowschema-uid")).toBe("uid-global-default");
-  const refused = await fetchPlain(pods, { method: "DELETE" });
-  expect(refused.status).toBe(403);
-  expect(refused.headers.get("x-kubernetes-pf-flowschema-uid")).toBe("uid-global-default");
-  expect(refused.headers.get("x-kubernetes-pf-prioritylevel-uid")).toBe("uid-global-default");
+  const rejected = await fetchPlain(pods, { method: "DELETE" });
+  expect(rejected.status).toBe(403);
+  expect(rejected.headers.get("x-kubernetes-pf-flowschema-uid")).toBe("uid-global-default");
+  expect(rejected.headers.get("x-kubernetes-pf-prioritylevel-uid")).toBe("uid-global-default");
   const level = flowControl.metrics().find(({ level }) => level === "global-default");
   expect(level).toEqual({ level: "global-default", seats: 49, seated: 0, waiting: 0 });
 });
 
-test("a slow request leaves a line that says where its time went", async () => {
+test("a slow request is logged with the duration of each step", async () => {
   const clock = new VirtualClock();
   const lines: unknown[] = [];
   const log = { ...silentLog, info: (text: string, fields?: object) => void lines.push({ text, ...fields }) };
   const { fetch, core } = testServer({ clock, log });
   core.call = () =>
     new Promise((resolve) => clock.schedule(1500, () => resolve({ code: 200, object: pod("web"), warnings: [] })));
-  const answered = fetch(`${pods}/web`);
+  const pending = fetch(`${pods}/web`);
   await clock.advance(2000);
-  await answered;
+  await pending;
   const steps = { authenticationMs: 0, waitForSeatMs: 0, workMs: 1500 };
   expect(lines).toMatchObject([
     { text: "a request was slow", path: `${pods}/web`, user: "admin", tookMs: 1500, ...steps },
@@ -86,16 +86,16 @@ function audited(policy: object, object: unknown, options: Parameters<typeof tes
   const lines: string[] = [];
   const clock = new VirtualClock();
   const core = new FakeCore();
-  core.answer = () => ({ code: 200, object, warnings: [] });
-  const whole = AuditPolicy.parse({ apiVersion: "audit.k8s.io/v1", kind: "Policy", ...policy });
-  const audit = new Audit({ clock, core, policy: whole, write: (line) => lines.push(line) });
+  core.respond = () => ({ code: 200, object, warnings: [] });
+  const parsed = AuditPolicy.parse({ apiVersion: "audit.k8s.io/v1", kind: "Policy", ...policy });
+  const audit = new Audit({ clock, core, policy: parsed, write: (line) => lines.push(line) });
   const known = () => [knownToken(token, { name: "ann", groups: ["system:masters"] })];
   const authenticate = createAuthenticator(new BearerTokens({ known, verifiers: [], audiences: ["wherry"], clock }));
   const server = testServer({ ...options, core, audit, clock, authenticate });
   return { ...server, events: () => lines.splice(0).map((line) => JSON.parse(line)) };
 }
 
-test("the audit log has what its policy says, and no word more", async () => {
+test("the audit log contains only what its policy specifies", async () => {
   const metadata = { name: "web", managedFields: [{ manager: "x" }] };
   const server = audited(
     {
@@ -121,14 +121,14 @@ test("the audit log has what its policy says, and no word more", async () => {
     metadata: { name: "s" },
     data: { word: "c2VzYW1l" },
   });
-  const made = await fetch("/api/v1/namespaces/default/secrets", { method: "POST", headers: json, body });
+  const created = await fetch("/api/v1/namespaces/default/secrets", { method: "POST", headers: json, body });
   const [secret] = events();
   expect(JSON.stringify(secret)).not.toContain("c2VzYW1l");
   expect(secret).toMatchObject({
     kind: "Event",
     apiVersion: "audit.k8s.io/v1",
     level: "Metadata",
-    auditID: made.headers.get("audit-id"),
+    auditID: created.headers.get("audit-id"),
     stage: "ResponseComplete",
     requestURI: "/api/v1/namespaces/default/secrets",
     verb: "create",
@@ -147,7 +147,7 @@ test("the audit log has what its policy says, and no word more", async () => {
   expect(changed.responseObject.metadata).toEqual({ name: "web" });
 });
 
-test("who tries to speak for another and may not is in the audit log, by his own name", async () => {
+test("a forbidden impersonation is audited under the real user's name", async () => {
   const authorizer = { decide: () => ({ allowed: false }), rulesOf: () => ({ rules: [], problems: [] }) };
   const { fetch, events } = audited(
     { omitStages: ["RequestReceived"], rules: [{ level: "Metadata" }] },
@@ -158,7 +158,7 @@ test("who tries to speak for another and may not is in the audit log, by his own
   expect(events()).toMatchObject([{ user: { username: "ann" }, responseStatus: { code: 403 } }]);
 });
 
-test("no policy brings a secret into the audit log", async () => {
+test("no policy writes Secrets or tokens to the audit log", async () => {
   const { fetch, events } = audited({ rules: [{ level: "RequestResponse" }] }, { word: "c2VzYW1l" });
   const body = JSON.stringify({ word: "c2VzYW1l" });
   for (const path of [

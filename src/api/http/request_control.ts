@@ -18,7 +18,7 @@ import { errorResponse } from "./respond.ts";
 type Upgraded = WebSocketAccept | ProtocolSwitch | Response;
 
 /** The default of kube-apiserver's --request-timeout. */
-const longestMs = 60_000;
+const maxTimeoutMs = 60_000;
 /** Requests that take longer are logged. */
 const slowMs = 1000;
 const streams = new Set(["attach", "exec", "log", "portforward", "proxy"]);
@@ -49,23 +49,23 @@ export class RequestControl {
     const given = request.headers.get("audit-id");
     const id = given !== null && /^[\w-]{1,64}$/.test(given) ? given : this.#nextId();
     const url = new URL(request.url);
-    const asked = url.pathname.startsWith("/api") ? parseResourcePath(url.pathname) : undefined;
-    const isStream = isLong(request.method, url, asked);
-    return { peer, url, id, asked, isStream, receivedMs: this.#options.clock.monotonicMs() };
+    const parsedPath = url.pathname.startsWith("/api") ? parseResourcePath(url.pathname) : undefined;
+    const isStream = isLong(request.method, url, parsedPath);
+    return { peer, url, id, parsedPath, isStream, receivedMs: this.#options.clock.monotonicMs() };
   }
 
   /** Flow control and process metrics for /metrics. */
   metricsText(): string {
     const levels = this.#options.flowControl?.metrics() ?? [];
     const { user, system } = process.cpuUsage();
-    const ofLevels = (name: string, figure: (of: PriorityLevelMetrics) => number) => [
+    const gauge = (name: string, read: (of: PriorityLevelMetrics) => number) => [
       `# TYPE apiserver_flowcontrol_${name} gauge`,
-      ...levels.map((of) => `apiserver_flowcontrol_${name}{priority_level="${of.level}"} ${figure(of)}`),
+      ...levels.map((of) => `apiserver_flowcontrol_${name}{priority_level="${of.level}"} ${read(of)}`),
     ];
     const lines = [
-      ...ofLevels("nominal_limit_seats", ({ seats }) => seats),
-      ...ofLevels("current_executing_requests", ({ seated }) => seated),
-      ...ofLevels("current_inqueue_requests", ({ waiting }) => waiting),
+      ...gauge("nominal_limit_seats", ({ seats }) => seats),
+      ...gauge("current_executing_requests", ({ seated }) => seated),
+      ...gauge("current_inqueue_requests", ({ waiting }) => waiting),
       "# TYPE process_cpu_seconds_total counter",
       `process_cpu_seconds_total ${(user + system) / 1e6}`,
       "# TYPE process_resident_memory_bytes gauge",
@@ -75,15 +75,15 @@ export class RequestControl {
   }
 
   /** Resolves to the handler's response, or to a 504 if it takes too long. */
-  respond(ctx: RequestContext, request: Request, answering: Response | Promise<Response>): Promise<Response> {
+  respond(ctx: RequestContext, request: Request, pending: Response | Promise<Response>): Promise<Response> {
     return new Promise((resolve, reject) => {
-      const late = () => {
-        ctx.isLate = true;
+      const onTimeout = () => {
+        ctx.isTimedOut = true;
         resolve(this.finish(ctx, request, errorResponse(timedOut())));
       };
-      const deadline = ctx.isStream ? undefined : this.#deadlines.add(ctx.receivedMs + limitOf(ctx), late);
-      Promise.resolve(answering).then((response) => {
-        if (ctx.isLate) return void response.body?.cancel();
+      const deadline = ctx.isStream ? undefined : this.#deadlines.add(ctx.receivedMs + timeoutOf(ctx), onTimeout);
+      Promise.resolve(pending).then((response) => {
+        if (ctx.isTimedOut) return void response.body?.cancel();
         deadline?.cancel();
         resolve(this.finish(ctx, request, response));
       }, reject);
@@ -108,11 +108,11 @@ export class RequestControl {
     // Administrators are exempt regardless of the FlowSchemas, so that they can always repair the configuration.
     const isExempt = flowControl === undefined || isMaster(identity);
     if (isExempt && audit === undefined) return handle();
-    return this.#serveWatched(ctx, request, identity, handle, caller, isExempt ? undefined : flowControl);
+    return this.#serveControlled(ctx, request, identity, handle, caller, isExempt ? undefined : flowControl);
   }
 
   /** The slow path, for requests that need flow control or auditing. */
-  async #serveWatched(
+  async #serveControlled(
     ctx: RequestContext,
     request: Request,
     identity: Identity,
@@ -122,18 +122,18 @@ export class RequestControl {
   ): Promise<Response> {
     const { audit } = this.#options;
     const { isStream } = ctx;
-    const asked = requestAttributes(request.method, ctx, identity);
+    const attributes = requestAttributes(request.method, ctx, identity);
     let admitted: Admitted | undefined;
     if (flowControl) {
-      const entrance = flowControl.admit(asked, isStream);
-      admitted = entrance instanceof Promise ? await entrance : entrance;
+      const admission = flowControl.admit(attributes, isStream);
+      admitted = admission instanceof Promise ? await admission : admission;
       ctx.admittedMs = this.#options.clock.monotonicMs();
       ctx.flow = admitted;
     }
-    const record = audit?.begin(ctx, request, asked, caller);
+    const record = audit?.begin(ctx, request, attributes, caller);
     try {
       const response = await handle();
-      if (ctx.isLate) throw timedOut();
+      if (ctx.isTimedOut) throw timedOut();
       if (isStream || record) {
         record?.answered(response.status, isStream);
         const { leave } = admitted ?? {};
@@ -161,55 +161,55 @@ export class RequestControl {
     caller = identity,
   ): Promise<Upgraded> {
     const { flowControl, audit } = this.#options;
-    const asked = requestAttributes(request.method, ctx, identity);
-    const admitted = flowControl && !isMaster(identity) ? await flowControl.admit(asked, true) : undefined;
-    const record = audit?.begin(ctx, request, asked, caller);
-    let answer: Upgraded;
+    const attributes = requestAttributes(request.method, ctx, identity);
+    const admitted = flowControl && !isMaster(identity) ? await flowControl.admit(attributes, true) : undefined;
+    const record = audit?.begin(ctx, request, attributes, caller);
+    let response: Upgraded;
     try {
-      answer = await handle();
+      response = await handle();
     } catch (error) {
       record?.failed(error);
       admitted?.leave();
       throw error;
     }
-    record?.answered(answer instanceof Response ? answer.status : 101, !(answer instanceof Response));
-    const over = () => {
+    record?.answered(response instanceof Response ? response.status : 101, !(response instanceof Response));
+    const complete = () => {
       record?.written();
       admitted?.leave();
     };
-    if (answer instanceof Response) over();
-    else if ("protocol" in answer) {
-      const { serve } = answer;
-      return { ...answer, serve: (connection) => serve(connection).finally(over) };
+    if (response instanceof Response) complete();
+    else if ("protocol" in response) {
+      const { serve } = response;
+      return { ...response, serve: (connection) => serve(connection).finally(complete) };
     } else {
-      const { switchTo, serveRaw } = answer;
-      return { switchTo, serveRaw: (connection) => serveRaw(connection).finally(over) };
+      const { switchTo, serveRaw } = response;
+      return { switchTo, serveRaw: (connection) => serveRaw(connection).finally(complete) };
     }
-    return answer;
+    return response;
   }
 
-  finish<Answer extends Upgraded>(ctx: RequestContext, request: Request, answer: Answer): Answer {
-    const isSwitch = !(answer instanceof Response);
+  finish<Result extends Upgraded>(ctx: RequestContext, request: Request, response: Result): Result {
+    const isSwitch = !(response instanceof Response);
     if (!isSwitch) {
-      answer.headers.set("audit-id", ctx.id);
+      response.headers.set("audit-id", ctx.id);
       if (ctx.flow) {
-        answer.headers.set("x-kubernetes-pf-flowschema-uid", ctx.flow.flowSchema);
-        answer.headers.set("x-kubernetes-pf-prioritylevel-uid", ctx.flow.priorityLevel);
+        response.headers.set("x-kubernetes-pf-flowschema-uid", ctx.flow.flowSchema);
+        response.headers.set("x-kubernetes-pf-prioritylevel-uid", ctx.flow.priorityLevel);
       }
     }
-    const code = isSwitch ? 101 : answer.status;
+    const code = isSwitch ? 101 : response.status;
     const { clock, log } = this.#options;
     // A request that failed authentication never reached `serve`, so audit it here.
     if (code === 401 && ctx.identity === undefined && this.#options.audit) {
-      const asked = requestAttributes(request.method, ctx, anonymous);
-      this.#options.audit.begin(ctx, request, asked, anonymous)?.failed(unauthorized());
+      const attributes = requestAttributes(request.method, ctx, anonymous);
+      this.#options.audit.begin(ctx, request, attributes, anonymous)?.failed(unauthorized());
     }
     const { path, url, receivedMs } = ctx;
     const isStream = isSwitch || ctx.isStream;
     const tookMs = clock.monotonicMs() - receivedMs;
     this.metrics.finished(request.method, path, isStream, code, tookMs);
     log.debug("request", { method: request.method, path: url.pathname, code });
-    if (tookMs < slowMs || isStream) return answer;
+    if (tookMs < slowMs || isStream) return response;
     log.info("a request was slow", {
       method: request.method,
       path: url.pathname,
@@ -219,50 +219,52 @@ export class RequestControl {
       tookMs: Math.round(tookMs),
       ...stepsOf(ctx, receivedMs + tookMs),
     });
-    return answer;
+    return response;
   }
 }
 
 /** The duration of each step, in milliseconds. */
 function stepsOf(
   { receivedMs, authenticatedMs, admittedMs }: RequestContext,
-  answeredMs: number,
+  respondedMs: number,
 ): Record<string, number> {
-  const knownMs = authenticatedMs ?? answeredMs;
-  const startedMs = admittedMs ?? knownMs;
+  const authEndMs = authenticatedMs ?? respondedMs;
+  const startedMs = admittedMs ?? authEndMs;
   return {
-    authenticationMs: Math.round(knownMs - receivedMs),
-    waitForSeatMs: Math.round(startedMs - knownMs),
-    workMs: Math.round(answeredMs - startedMs),
+    authenticationMs: Math.round(authEndMs - receivedMs),
+    waitForSeatMs: Math.round(startedMs - authEndMs),
+    workMs: Math.round(respondedMs - startedMs),
   };
 }
 
 function isLong(method: string, url: URL, path: ResourcePath | undefined): boolean {
   if (path === undefined) return false;
   if (path.subresource !== undefined) return streams.has(path.subresource);
-  const asked = method === "GET" && url.search.includes("watch=") && isTrue(url.searchParams.get("watch") ?? "");
-  return path.watch || asked;
+  const hasWatchParameter =
+    method === "GET" && url.search.includes("watch=") && isTrue(url.searchParams.get("watch") ?? "");
+  return path.watch || hasWatchParameter;
 }
 
 /** The attributes that RBAC, FlowSchemas and audit policies match against. */
-export function requestAttributes(method: string, { url, asked }: RequestContext, identity: Identity): Attributes {
-  return asked
-    ? attributesOf(asked, method, queryOf(url), identity)
+export function requestAttributes(method: string, { url, parsedPath }: RequestContext, identity: Identity): Attributes {
+  return parsedPath
+    ? attributesOf(parsedPath, method, queryOf(url), identity)
     : { identity, verb: method.toLowerCase(), path: url.pathname };
 }
 
 /** The request's timeout. A parameter such as `timeout=32s` can shorten it. */
-function limitOf({ url }: RequestContext): number {
-  if (!url.search.includes("timeout=")) return longestMs;
-  const wanted = waitMs(url.searchParams.get("timeout") ?? "") ?? 0;
-  return wanted === 0 ? longestMs : Math.min(wanted, longestMs);
+function timeoutOf({ url }: RequestContext): number {
+  if (!url.search.includes("timeout=")) return maxTimeoutMs;
+  const wanted = parseTimeoutMs(url.searchParams.get("timeout") ?? "") ?? 0;
+  return wanted === 0 ? maxTimeoutMs : Math.min(wanted, maxTimeoutMs);
 }
 
 /** Throws 400 if the `timeout` parameter is invalid. */
 export function validateTimeout({ url }: RequestContext): void {
   if (!url.search.includes("timeout=")) return;
-  const asked = url.searchParams.get("timeout") ?? "";
-  if (asked !== "" && waitMs(asked) === undefined) throw badRequest("invalid timeout specified in the request URL");
+  const timeout = url.searchParams.get("timeout") ?? "";
+  if (timeout !== "" && parseTimeoutMs(timeout) === undefined)
+    throw badRequest("invalid timeout specified in the request URL");
 }
 
 function timedOut(): StatusError {
@@ -270,7 +272,7 @@ function timedOut(): StatusError {
 }
 
 /** Returns undefined if the duration is invalid or negative. */
-function waitMs(text: string): number | undefined {
+function parseTimeoutMs(text: string): number | undefined {
   const ms = durationMs(text);
   return ms !== undefined && ms < 0 ? undefined : ms;
 }

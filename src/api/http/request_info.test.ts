@@ -36,12 +36,12 @@ test.each([
       rest: "x/y z",
     },
   ],
-])("%s is read", (path, expected) => {
+])("%s is parsed", (path, expected) => {
   expect(parseResourcePath(path)).toEqual(expected);
 });
 
 test.each(["/", "/api", "/api/v1", "/apis/apps", "/apis/apps/v1", "/api/v1/pods/%zz", "/else/v1/pods"])(
-  "%s names no resource",
+  "%s is not a resource path",
   (path) => {
     expect(parseResourcePath(path)).toBeUndefined();
   },

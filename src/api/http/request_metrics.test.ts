@@ -4,7 +4,7 @@ import { RequestMetrics } from "./request_metrics.ts";
 
 const labels = 'group="",version="v1",resource="pods",subresource="",scope="resource",component="apiserver"';
 
-test("methods that a client makes up share one count", () => {
+test("unknown methods share one series", () => {
   const metrics = new RequestMetrics();
   const path = parseResourcePath("/api/v1/namespaces/default/pods/web");
   for (const method of ["GET", "ONE", 'TWO",evil="', "THREE"]) {

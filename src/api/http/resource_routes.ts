@@ -48,7 +48,7 @@ export function kindOfPath(options: HttpOptions, path: ResourcePath): AnyKind | 
 export async function serveResource(options: HttpContext, resource: ResourceRequest): Promise<Response> {
   const { request, url, path, kind, identity } = resource;
   const query = queryOf(url);
-  const ask = () => authorize(options.authorizer, attributesOf(path, request.method, query, identity));
+  const checkAccess = () => authorize(options.authorizer, attributesOf(path, request.method, query, identity));
   const allowed =
     path.subresource === undefined
       ? verbsOf(kind)
@@ -56,7 +56,7 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
   // Reviews and evictions are never stored, so they have no table columns.
   const representation = negotiate(request.headers.get("accept"), allowed.includes("get"), kind.custom !== undefined);
   if (!representation) {
-    ask();
+    checkAccess();
     throw notAcceptable(["application/json", "application/yaml", ...(kind.custom ? [] : [protobufType])]);
   }
   if (isWatch(request.method, path, query)) return serveWatch(options, resource, query, representation);
@@ -64,13 +64,13 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
   const verb = verbOf(request.method, path);
   const isServed = verb !== undefined && allowed.includes(verb);
   // The core also authorizes. This check runs before the body is read, and before a 405 reveals the supported verbs.
-  if (!isServed || (verb !== "get" && verb !== "list")) ask();
+  if (!isServed || (verb !== "get" && verb !== "list")) checkAccess();
   if (!isServed) throw methodNotAllowed();
 
   const { subresource, namespace, name } = path;
   const { format, as } = representation;
   const isJson = format === "json" && as === "object" && options.jsonBytes !== undefined;
-  const answered = await options.core.call({
+  const result = await options.core.call({
     identity,
     verb,
     resource: { group: path.group, version: path.version, plural: path.plural },
@@ -83,28 +83,28 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
     ...(await bodyOf(options, resource, verb, query)),
   });
   if (isJson && options.jsonBytes) {
-    const { object, rest } = answered;
-    const form = { namesKinds: kind.custom !== undefined };
+    const { object, rest } = result;
+    const form = { includesKinds: kind.custom !== undefined };
     if (isLongList(object, rest !== undefined))
       return compressed(
         request,
-        await prettyPrinted(url, streamResponse(listStream(object, options.jsonBytes, form, rest), answered.warnings)),
+        await prettyPrinted(url, streamResponse(listStream(object, options.jsonBytes, form, rest), result.warnings)),
       );
     const bytes = isItemList(object)
       ? encodeList(object, options.jsonBytes, form)
       : concatBytes([options.jsonBytes(object), lineEnd]);
-    const whole = buildResponse({
-      code: answered.code,
+    const response = buildResponse({
+      code: result.code,
       contentType: "application/json",
       bytes,
-      warnings: answered.warnings,
+      warnings: result.warnings,
     });
-    return compressed(request, await prettyPrinted(url, whole));
+    return compressed(request, await prettyPrinted(url, response));
   }
-  const shown = represent(answered.object, resource, options, query, representation);
+  const represented = represent(result.object, resource, options, query, representation);
   if (format === "protobuf")
-    return compressed(request, protobufResponse(options.kinds, answered.code, shown, answered.warnings));
-  return prettyPrinted(url, objectResponse(answered.code, shown, format, answered.warnings));
+    return compressed(request, protobufResponse(options.kinds, result.code, represented, result.warnings));
+  return prettyPrinted(url, objectResponse(result.code, represented, format, result.warnings));
 }
 
 /** A body of this size takes milliseconds to parse as JSON, and tens of milliseconds as YAML. */

@@ -60,21 +60,21 @@ export function objectResponse(
 /**
  * Kubernetes' limits. If the warnings exceed the total length, each is truncated and any that do not fit are dropped.
  */
-const longestWarnings = 4096;
-const longestOfMany = 256;
+const maxWarningsLength = 4096;
+const truncatedWarningLength = 256;
 
 function warningHeaders(warnings: readonly string[]): string[] {
   let length = warnings.reduce((sum, text) => sum + text.length, 0);
-  if (length <= longestWarnings) return warnings.map(warningHeader);
+  if (length <= maxWarningsLength) return warnings.map(warningHeader);
   length = 0;
-  const told: string[] = [];
+  const headers: string[] = [];
   for (const warning of warnings) {
-    const text = warning.slice(0, longestOfMany);
+    const text = warning.slice(0, truncatedWarningLength);
     length += text.length;
-    if (length > longestWarnings) break;
-    told.push(warningHeader(text));
+    if (length > maxWarningsLength) break;
+    headers.push(warningHeader(text));
   }
-  return told;
+  return headers;
 }
 
 /** Uses warning code 299 and no agent, as Kubernetes does. Control characters would break the header. */

@@ -38,7 +38,7 @@ export async function servePolicyPods(client: Client, query: URLSearchParams): P
         event.type === "BOOKMARK"
           ? line(event.type, { metadata: { resourceVersion: event.resourceVersion } })
           : line(event.type, reduced(event.object)),
-      lastWords: (error) => line("ERROR", error instanceof StatusError ? error.toStatus() : {}),
+      encodeError: (error) => line("ERROR", error instanceof StatusError ? error.toStatus() : {}),
       release: () => watch.abort(),
     }),
   );

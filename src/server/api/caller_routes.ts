@@ -1,6 +1,6 @@
 /** Routes that work through the API with the rights of their caller, and never with the server's own. */
 import type { Identity } from "../../api/core.ts";
-import type { SignedInRoute } from "../../api/http/options.ts";
+import type { AuthenticatedRoute } from "../../api/http/options.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Reader } from "../../deploy/read/input.ts";
 import { deployPath } from "../../deploy/route/protocol.ts";
@@ -45,7 +45,7 @@ export function callerRoutes(env: CallerRoutesEnv, lifecycle: Lifecycle): Caller
 const isNotUser = (group: string) => /^system:(unauthenticated|nodes|bootstrappers)(:|$)/.test(group);
 
 /** Admits users and ServiceAccounts, but no nodes, join tokens or anonymous requests. */
-export function actingAsCaller(routes: readonly CallerRoute[], clientAs: ClientAs): SignedInRoute[] {
+export function actingAsCaller(routes: readonly CallerRoute[], clientAs: ClientAs): AuthenticatedRoute[] {
   return routes.map(({ path, handle }) => ({
     path,
     handle: (request, identity, { address, forwardedFor }) => {

@@ -17,7 +17,7 @@ function outcome(read: (text: string) => unknown, text: string): string {
 
 const readLong = (text: string) => readYaml(text, true);
 
-const words = fc.constantFrom(
+const scalars = fc.constantFrom(
   ..."a|yes|No|null|~|1|010|0x1f|1_000|1.5|1e3|-.inf|12:30|2026-11-23|9007199254740993|-v|a: b|a #b|#|it's|'|\"|\\|x\\n|<<".split(
     "|",
   ),
@@ -28,7 +28,7 @@ const words = fc.constantFrom(
   `${"long words that are folded ".repeat(6)}end`,
   `${"say: 'it' ".repeat(12)}\n\tand "more" \\ `.repeat(2),
 );
-const texts = fc.oneof(words, words, fc.string());
+const texts = fc.oneof(scalars, scalars, fc.string());
 const { value: values } = fc.letrec((again) => ({
   value: fc.oneof(
     { maxDepth: 4, withCrossShrink: true },
@@ -47,7 +47,7 @@ const styles = fc.record({
   defaultStringType: fc.constantFrom("PLAIN" as const, "QUOTE_DOUBLE" as const, "QUOTE_SINGLE" as const),
 });
 
-test("YAML that is read fast has the value, the repeated keys and the faults that the reader of all YAML finds", () => {
+test("the fast parser yields the same value, duplicate keys and errors as the full parser", () => {
   const piece = fc.constantFrom(
     "\n",
     " ",
@@ -74,8 +74,8 @@ test("YAML that is read fast has the value, the repeated keys and the faults tha
     fc.property(fc.dictionary(texts, values), styles, fc.array(change, { maxLength: 3 }), (value, style, changes) => {
       const text = changes.reduce(
         (before, { at, drop, piece }) => {
-          const place = at % (before.length + 1);
-          return before.slice(0, place) + piece + before.slice(place + drop);
+          const offset = at % (before.length + 1);
+          return before.slice(0, offset) + piece + before.slice(offset + drop);
         },
         stringify(value, style),
       );
@@ -85,12 +85,12 @@ test("YAML that is read fast has the value, the repeated keys and the faults tha
   );
 });
 
-test("tabs where a quoted text goes on, and marks between documents, are read as YAML has them", () => {
+test("tabs in continued quoted scalars, and document markers, match the full parser", () => {
   const texts = ["a: 'b\n  \tc'\n", 'a: "b\n  \tc"\n', "--- a: 1\n", "a: 1\n--- b: 2\n", "a: 1\n... b: 2\n"];
   for (const text of texts) expect(outcome(readLong, text)).toBe(outcome(parseAny, text));
 });
 
-test("what people and tools write for Kubernetes is read fast", () => {
+test("the fast parser handles typical Kubernetes manifests", () => {
   const text = `---
 # Source: web/templates/config.yaml
 apiVersion: v1

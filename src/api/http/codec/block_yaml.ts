@@ -6,7 +6,7 @@
  */
 
 /** Resolves a plain scalar to a string, a number, a boolean or null. */
-type Resolve = (word: string) => unknown;
+type Resolve = (token: string) => unknown;
 
 export interface BlockYaml {
   readonly value: unknown;
@@ -22,23 +22,23 @@ interface Limits {
 
 /** Returns undefined if the text needs the full parser, which also reports all errors and exceeded limits. */
 export function readBlockYaml(text: string, resolve: Resolve, limits: Limits): BlockYaml | undefined {
-  if (foreign.test(text)) return undefined;
+  if (controlCharacters.test(text)) return undefined;
   const reader = new BlockReader(text, resolve, limits);
   try {
     return { value: reader.document(), duplicates: reader.duplicates };
   } catch (error) {
-    if (error instanceof Unusual) return undefined;
+    if (error instanceof UnsupportedYaml) return undefined;
     throw error;
   }
 }
 
-class Unusual extends Error {}
+class UnsupportedYaml extends Error {}
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern detects control characters.
-const foreign = /[\0-\x08\x0b-\x1f\x7f\ufeff]/;
+const controlCharacters = /[\0-\x08\x0b-\x1f\x7f\ufeff]/;
 const [lineEnd, space, tab, hash, colon, dash] = [0x0a, 0x20, 0x09, 0x23, 0x3a, 0x2d];
 /** YAML limits the length of implicit keys. */
-const longestKey = 1000;
+const maxKeyLength = 1000;
 /** The subset of plain scalar starts that this parser supports. A document marker is not a scalar. */
 const plainStart = /(?!(?:---|\.\.\.) )(?:[\w./$(+~^;\\=<\u0080-\uffff]|-[^\s])/y;
 const plainInFlow = /-{0,2}[\w./$][\w./$=+-]*(?: +[\w./$=+-]+)*/y;
@@ -67,9 +67,9 @@ class BlockReader {
       this.#at += 4;
       this.#enterLine();
     }
-    if (this.#column !== 0) throw new Unusual();
+    if (this.#column !== 0) throw new UnsupportedYaml();
     const value = this.#isItem() ? this.#list(0, 0) : this.#isKey() ? this.#map(0, 0) : undefined;
-    if (value === undefined || this.#at < this.#text.length) throw new Unusual();
+    if (value === undefined || this.#at < this.#text.length) throw new UnsupportedYaml();
     return value;
   }
 
@@ -81,7 +81,7 @@ class BlockReader {
       if (code === space) at++;
       else if (code === lineEnd) start = ++at;
       else if (code === hash) start = at = this.#endOfLine(at) + 1;
-      else if (code === tab) throw new Unusual();
+      else if (code === tab) throw new UnsupportedYaml();
       else {
         this.#at = at;
         this.#column = at >= text.length ? -1 : at - start;
@@ -94,7 +94,7 @@ class BlockReader {
   #leaveLine(from: number): void {
     const at = this.#skipSpaces(from);
     const code = this.#text.charCodeAt(at);
-    if (at < this.#text.length && code !== lineEnd && !(code === hash && at > from)) throw new Unusual();
+    if (at < this.#text.length && code !== lineEnd && !(code === hash && at > from)) throw new UnsupportedYaml();
     this.#nextLine(at);
   }
 
@@ -115,13 +115,13 @@ class BlockReader {
   }
 
   /** Whether a space, a line break or the end of the text is at `at`. */
-  #endsWord(at: number): boolean {
+  #isSeparatorAt(at: number): boolean {
     const code = this.#text.charCodeAt(at);
     return code === space || code === lineEnd || at >= this.#text.length;
   }
 
   #isItem(): boolean {
-    return this.#text.charCodeAt(this.#at) === dash && this.#endsWord(this.#at + 1);
+    return this.#text.charCodeAt(this.#at) === dash && this.#isSeparatorAt(this.#at + 1);
   }
 
   #isKey(): boolean {
@@ -133,13 +133,13 @@ class BlockReader {
     const quote = this.#text[this.#at];
     const end =
       quote === '"' || quote === "'" ? this.#skipSpaces(this.#endOfQuoted(this.#at)) : this.#endOfPlain(this.#at);
-    if (this.#text.charCodeAt(end) !== colon || !this.#endsWord(end + 1)) return undefined;
-    if (end - this.#at > longestKey) throw new Unusual();
+    if (this.#text.charCodeAt(end) !== colon || !this.#isSeparatorAt(end + 1)) return undefined;
+    if (end - this.#at > maxKeyLength) throw new UnsupportedYaml();
     return end;
   }
 
   #enter(depth: number): void {
-    if (depth >= this.#limits.depth || ++this.#objects > this.#limits.objects) throw new Unusual();
+    if (depth >= this.#limits.depth || ++this.#objects > this.#limits.objects) throw new UnsupportedYaml();
   }
 
   #map(column: number, depth: number): unknown {
@@ -147,23 +147,23 @@ class BlockReader {
     const map: Record<string, unknown> = {};
     while (this.#column === column) {
       const end = this.#endOfKey();
-      if (end === undefined) throw new Unusual();
+      if (end === undefined) throw new UnsupportedYaml();
       const key = this.#key(this.#at, end);
       const repeated = Object.hasOwn(map, key);
       const at = this.#skipSpaces(end + 1);
       map[key] = this.#valueOf(at, column, depth, repeated ? key : undefined);
     }
-    if (this.#column > column) throw new Unusual();
+    if (this.#column > column) throw new UnsupportedYaml();
     return map;
   }
 
   #key(start: number, end: number): string {
     const quote = this.#text[start];
     if (quote === '"' || quote === "'") return ownKey(this.#quoted(start, this.#endOfQuoted(start)));
-    const word = withoutEnd(this.#text.slice(start, end));
+    const token = trimTrailingSpaces(this.#text.slice(start, end));
     // Non-string keys and the merge key `<<` have special rules.
-    if (word === "<<" || this.#resolve(word) !== word) throw new Unusual();
-    return ownKey(word);
+    if (token === "<<" || this.#resolve(token) !== token) throw new UnsupportedYaml();
+    return ownKey(token);
   }
 
   #valueOf(at: number, column: number, depth: number, repeated: string | undefined): unknown {
@@ -207,7 +207,7 @@ class BlockReader {
         list.push(this.#node(column, depth));
       }
     }
-    if (this.#column > column) throw new Unusual();
+    if (this.#column > column) throw new UnsupportedYaml();
     return list;
   }
 
@@ -232,10 +232,10 @@ class BlockReader {
 
   #plain(start: number, parent: number): unknown {
     let end = this.#endOfPlain(start);
-    let value = withoutEnd(this.#text.slice(start, end));
+    let value = trimTrailingSpaces(this.#text.slice(start, end));
     let lines = 1;
     for (;;) {
-      if (this.#text.charCodeAt(end) === colon) throw new Unusual();
+      if (this.#text.charCodeAt(end) === colon) throw new UnsupportedYaml();
       const next = this.#endOfLine(end) + 1;
       const commented = end < next - 1;
       this.#at = next;
@@ -243,10 +243,10 @@ class BlockReader {
       if (this.#column <= parent) break;
       // A plain scalar cannot continue after a comment.
       const between = this.#text.slice(next, this.#at);
-      if (commented || between.includes("#")) throw new Unusual();
+      if (commented || between.includes("#")) throw new UnsupportedYaml();
       const empty = between.split("\n").length - 1;
       end = this.#endOfPlain(this.#at, false);
-      value += (empty === 0 ? " " : "\n".repeat(empty)) + withoutEnd(this.#text.slice(this.#at, end));
+      value += (empty === 0 ? " " : "\n".repeat(empty)) + trimTrailingSpaces(this.#text.slice(this.#at, end));
       lines++;
     }
     return lines === 1 ? this.#resolve(value) : value;
@@ -256,12 +256,12 @@ class BlockReader {
   #endOfPlain(start: number, first = true): number {
     const text = this.#text;
     plainStart.lastIndex = start;
-    if (first && !plainStart.test(text)) throw new Unusual();
+    if (first && !plainStart.test(text)) throw new UnsupportedYaml();
     for (let at = start; ; at++) {
       const code = text.charCodeAt(at);
       if (code === lineEnd || at >= text.length) return at;
-      if (code === tab) throw new Unusual();
-      if (code === colon && this.#endsWord(at + 1)) return at;
+      if (code === tab) throw new UnsupportedYaml();
+      if (code === colon && this.#isSeparatorAt(at + 1)) return at;
       if (code === hash && (at === start || text.charCodeAt(at - 1) === space)) return at;
     }
   }
@@ -274,12 +274,12 @@ class BlockReader {
     const double = quote === 0x22;
     for (let at = start + 1; ; at++) {
       const code = this.#text.charCodeAt(at);
-      if (at >= this.#text.length) throw new Unusual();
+      if (at >= this.#text.length) throw new UnsupportedYaml();
       if (double && code === 0x5c && this.#text.charCodeAt(at + 1) !== lineEnd) at++;
       else if (code === lineEnd) {
-        const word = this.#skipSpaces(at + 1);
-        if (parent === undefined || (word - at - 1 <= parent && this.#text.charCodeAt(word) !== lineEnd))
-          throw new Unusual();
+        const token = this.#skipSpaces(at + 1);
+        if (parent === undefined || (token - at - 1 <= parent && this.#text.charCodeAt(token) !== lineEnd))
+          throw new UnsupportedYaml();
       } else if (code === quote) {
         if (double || this.#text.charCodeAt(at + 1) !== quote) return at + 1;
         at++;
@@ -289,15 +289,15 @@ class BlockReader {
 
   #quoted(start: number, end: number): string {
     const raw = this.#text.slice(start + 1, end - 1);
-    const whole = raw.includes("\n") ? unfolded(raw, this.#text[start] === '"') : raw;
-    if (this.#text[start] === "'") return whole.replaceAll("''", "'");
-    if (!whole.includes("\\")) return whole;
+    const joined = raw.includes("\n") ? unfolded(raw, this.#text[start] === '"') : raw;
+    if (this.#text[start] === "'") return joined.replaceAll("''", "'");
+    if (!joined.includes("\\")) return joined;
     // Escapes that JSON lacks are left to the full parser, except for the escaped space that line folding needs.
-    const json = whole.replace(/\\.|\t/gs, (mark) => (mark === "\\ " ? " " : mark === "\t" ? "\\t" : mark));
+    const json = joined.replace(/\\.|\t/gs, (mark) => (mark === "\\ " ? " " : mark === "\t" ? "\\t" : mark));
     try {
       return String(JSON.parse(`"${json}"`));
     } catch {
-      throw new Unusual();
+      throw new UnsupportedYaml();
     }
   }
 
@@ -305,18 +305,18 @@ class BlockReader {
   #blockText(start: number, parent: number): string {
     blockHeader.lastIndex = start;
     const [header = "", style, indicated, chomp] = blockHeader.exec(this.#text) ?? [];
-    if (header === "") throw new Unusual();
+    if (header === "") throw new UnsupportedYaml();
     const text = this.#text;
     const lines: string[] = [];
     let indent = indicated ? Math.max(parent, 0) + Number(indicated) : 0;
     let at = start + header.length;
     while (at < text.length) {
       const end = this.#endOfLine(at);
-      const word = this.#skipSpaces(at);
-      const column = word - at;
-      if (word >= end) {
+      const token = this.#skipSpaces(at);
+      const column = token - at;
+      if (token >= end) {
         // Spaces beyond the indentation of a blank line are content, or an error before the first line.
-        if (column > indent && (indent === 0 ? column > parent + 1 : true)) throw new Unusual();
+        if (column > indent && (indent === 0 ? column > parent + 1 : true)) throw new UnsupportedYaml();
         lines.push("");
       } else {
         if (column < (indent || parent + 1)) break;
@@ -327,7 +327,7 @@ class BlockReader {
     }
     this.#at = at;
     this.#enterLine();
-    if (lines.every((line) => line === "") || (chomp === "+" && at > text.length)) throw new Unusual();
+    if (lines.every((line) => line === "") || (chomp === "+" && at > text.length)) throw new UnsupportedYaml();
     let last = lines.length;
     while (lines[last - 1] === "") last--;
     const tail = chomp === "-" ? "" : chomp === "+" ? "\n".repeat(lines.length - last + 1) : "\n";
@@ -346,10 +346,10 @@ class BlockReader {
     }
     if (first !== "[" && first !== "{") {
       plainInFlow.lastIndex = this.#at;
-      const word = plainInFlow.exec(text)?.[0];
-      if (word === undefined) throw new Unusual();
-      this.#at += word.length;
-      return this.#resolve(word);
+      const token = plainInFlow.exec(text)?.[0];
+      if (token === undefined) throw new UnsupportedYaml();
+      this.#at += token.length;
+      return this.#resolve(token);
     }
     this.#enter(depth);
     const list: unknown[] = [];
@@ -360,13 +360,13 @@ class BlockReader {
       if (first === "[") list.push(this.#flow(depth + 1));
       else {
         const key = this.#flowKey();
-        if (Object.hasOwn(map, key)) throw new Unusual();
+        if (Object.hasOwn(map, key)) throw new UnsupportedYaml();
         map[key] = this.#flow(depth + 1);
         list.push(key);
       }
       this.#at = this.#skipSpaces(this.#at);
       if (text[this.#at] === close) break;
-      if (text[this.#at] !== ",") throw new Unusual();
+      if (text[this.#at] !== ",") throw new UnsupportedYaml();
       this.#at = this.#skipSpaces(this.#at + 1);
     }
     this.#at++;
@@ -375,11 +375,11 @@ class BlockReader {
 
   #flowKey(): string {
     const quoted = /["']/.test(this.#text[this.#at] ?? "");
-    if (/[[{]/.test(this.#text[this.#at] ?? "")) throw new Unusual();
+    if (/[[{]/.test(this.#text[this.#at] ?? "")) throw new UnsupportedYaml();
     const key = this.#flow(0);
     const at = this.#at;
-    if (typeof key !== "string" || this.#text.charCodeAt(at) !== colon) throw new Unusual();
-    if (!quoted && this.#text.charCodeAt(at + 1) !== space) throw new Unusual();
+    if (typeof key !== "string" || this.#text.charCodeAt(at) !== colon) throw new UnsupportedYaml();
+    if (!quoted && this.#text.charCodeAt(at + 1) !== space) throw new UnsupportedYaml();
     this.#at = this.#skipSpaces(at + 1);
     return ownKey(key);
   }
@@ -387,12 +387,12 @@ class BlockReader {
 
 /** Rejects `__proto__`, which a plain assignment cannot set. */
 function ownKey(key: string): string {
-  if (key === "__proto__") throw new Unusual();
+  if (key === "__proto__") throw new UnsupportedYaml();
   return key;
 }
 
 /** Removes trailing spaces. `trimEnd` would also remove other whitespace. */
-function withoutEnd(text: string): string {
+function trimTrailingSpaces(text: string): string {
   let end = text.length;
   while (text.charCodeAt(end - 1) === space) end--;
   return text.slice(0, end);
@@ -409,7 +409,7 @@ function unfolded(raw: string, double: boolean): string {
   lines.forEach((line, at) => {
     const last = at === lines.length - 1;
     const start = at === 0 ? line : line.replace(/^ +/, "");
-    const end = last ? start : withoutEnd(start);
+    const end = last ? start : trimTrailingSpaces(start);
     if (end === "" && at > 0 && !last) {
       empty++;
       return;
@@ -417,7 +417,7 @@ function unfolded(raw: string, double: boolean): string {
     const escaped = double && !last && /(?<!\\)(?:\\\\)*\\$/.test(end);
     // Tabs or an escaped space next to a line break need the full parser.
     if ((last ? /^\t/ : /^\t|\t$/).test(end) || (joined && empty > 0) || (escaped && end !== start))
-      throw new Unusual();
+      throw new UnsupportedYaml();
     text += (joined ? "" : "\n".repeat(empty) || " ") + (escaped ? end.slice(0, -1) : end);
     [empty, joined] = [0, escaped];
   });
@@ -430,7 +430,7 @@ function folded(lines: readonly string[]): string {
   let empty = 0;
   for (const line of lines) {
     // More-indented lines are not folded, which needs the full parser.
-    if (line.startsWith(" ") || line.startsWith("\t")) throw new Unusual();
+    if (line.startsWith(" ") || line.startsWith("\t")) throw new UnsupportedYaml();
     if (line === "") empty++;
     else {
       text += (empty > 0 ? "\n".repeat(empty) : text === "" ? "" : " ") + line;

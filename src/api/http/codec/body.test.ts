@@ -13,7 +13,7 @@ function request(body: string, contentLength: string): Request {
   return new Request("https://host/", { method: "POST", headers: { "content-length": contentLength }, body: bytes });
 }
 
-test("a body that was cut off is refused, though half of it would be a whole YAML text", async () => {
+test("a truncated body is rejected, even if the received part is valid YAML", async () => {
   expect(readBody(request("data:\n  a: b\n", "100"))).rejects.toMatchObject({
     code: 400,
     message: "the request body is truncated: received 13 bytes, but Content-Length is 100; send it again",
@@ -21,7 +21,7 @@ test("a body that was cut off is refused, though half of it would be a whole YAM
   expect(await readBody(request("data:\n  a: b\n", "13"))).toHaveLength(13);
 });
 
-test("JSON under YAML's name is read as JSON, repeated keys and all", () => {
+test("JSON sent as YAML is parsed as JSON, and duplicate keys are reported", () => {
   expect(parseYaml('{"a": {"b": 1,\n "b": 2}, "yes": "no"}')).toEqual({
     value: { a: { b: 2 }, yes: "no" },
     problems: ['line 2: key "b" already set in map'],
@@ -39,7 +39,7 @@ async function grownBy(size: number): Promise<number> {
     const { readBody } = await import(path);
     let sent = 0;
     const pull = (controller: ReadableStreamDefaultController<Uint8Array>) => {
-      for (let turn = 0; turn < 1000; turn++) controller.enqueue(Uint8Array.of(sent++ % 251));
+      for (let index = 0; index < 1000; index++) controller.enqueue(Uint8Array.of(sent++ % 251));
       if (sent === size) controller.close();
     };
     const init = { method: "POST", body: new ReadableStream({ pull }), duplex: "half" } as const;
@@ -54,6 +54,6 @@ async function grownBy(size: number): Promise<number> {
   return Number(await new Response(child.stdout).text());
 }
 
-test("a body that comes byte by byte takes as much memory as it is long, not a hundred times that", async () => {
+test("a body in one-byte chunks uses memory proportional to its length", async () => {
   expect(await grownBy(2_000_000)).toBeLessThan(100);
 }, 120_000);

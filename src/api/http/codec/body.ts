@@ -56,10 +56,10 @@ export async function readBody(request: Request, maxBytes = maxBodyBytes): Promi
     }
   }
   // An HTTP/2 stream that the client aborts can look complete, and truncated YAML is often still valid.
-  const said = request.headers.get("content-length");
-  if (said !== null && Number(said) !== size)
+  const contentLength = request.headers.get("content-length");
+  if (contentLength !== null && Number(contentLength) !== size)
     throw badRequest(
-      `the request body is truncated: received ${size} bytes, but Content-Length is ${said}; send it again`,
+      `the request body is truncated: received ${size} bytes, but Content-Length is ${contentLength}; send it again`,
     );
   return body.subarray(0, size);
 }
@@ -98,7 +98,7 @@ export function decodePatch(body: Uint8Array, context: BodyContext): DecodedBody
     case "application/merge-patch+json":
     case "application/strategic-merge-patch+json": {
       const text = decodeText(body);
-      return { ...readJson(text, context.findDuplicates, (fault) => badRequest(fault)), patchType };
+      return { ...readJson(text, context.findDuplicates, (problem) => badRequest(problem)), patchType };
     }
     case "application/apply-patch+yaml":
       try {
@@ -134,12 +134,12 @@ function decodeText(body: Uint8Array): string {
 }
 
 function decodeJson(body: Uint8Array, context: BodyContext): DecodedBody {
-  return readJson(decodeText(body), context.findDuplicates, (fault) =>
-    unrecognized(context, `couldn't get version/kind; json parse error: ${fault}`, body),
+  return readJson(decodeText(body), context.findDuplicates, (problem) =>
+    unrecognized(context, `couldn't get version/kind; json parse error: ${problem}`, body),
   );
 }
 
-function readJson(text: string, findDuplicates: boolean, failed: (fault: string) => StatusError): DecodedBody {
+function readJson(text: string, findDuplicates: boolean, failed: (problem: string) => StatusError): DecodedBody {
   // Always scan first, because JSON.parse accepts nesting deep enough to overflow the stack in later recursive code.
   const { error, duplicates } = scanJson(text);
   if (error !== undefined) throw failed(error);
@@ -172,9 +172,9 @@ function decodeProtobuf(body: Uint8Array, context: BodyContext): DecodedBody {
   }
 }
 
-function unrecognized(context: BodyContext, fault: string, body: Uint8Array): StatusError {
+function unrecognized(context: BodyContext, problem: string, body: Uint8Array): StatusError {
   return badRequest(
-    `the object provided is unrecognized (must be of type ${context.expectedKind}): ${fault} (${summary(body)})`,
+    `the object provided is unrecognized (must be of type ${context.expectedKind}): ${problem} (${summary(body)})`,
   );
 }
 

@@ -2,13 +2,13 @@ import { expect, test } from "bun:test";
 import { jsonResponse, streamResponse } from "../respond.ts";
 import { compressed } from "./compression.ts";
 
-const asking = (encoding: string) => new Request("http://x/", { headers: { "accept-encoding": encoding } });
+const requestAccepting = (encoding: string) => new Request("http://x/", { headers: { "accept-encoding": encoding } });
 const long = { text: "abc ".repeat(50_000) };
 
-test("a long answer is compressed for who takes gzip, whole or as a stream", async () => {
+test("a long response, buffered or streamed, is compressed if the client accepts gzip", async () => {
   const stream = streamResponse(new Response(JSON.stringify(long)).body ?? new ReadableStream());
-  for (const answer of [jsonResponse(200, long), stream]) {
-    const small = compressed(asking("deflate, gzip;q=0.5"), answer);
+  for (const response of [jsonResponse(200, long), stream]) {
+    const small = compressed(requestAccepting("deflate, gzip;q=0.5"), response);
     expect([small.headers.get("content-encoding"), small.headers.get("content-length")]).toEqual(["gzip", null]);
     const bytes = await small.arrayBuffer();
     expect(bytes.byteLength).toBeLessThan(5_000);
@@ -16,14 +16,14 @@ test("a long answer is compressed for who takes gzip, whole or as a stream", asy
   }
 });
 
-test("a short answer, and one for who does not take gzip, is sent as it is", () => {
+test("a response is not compressed if it is short or the client does not accept gzip", () => {
   for (const [encoding, body] of [
     ["gzip", {}],
     ["br", long],
     ["gzip;q=0", long],
   ] as const) {
-    const answer = jsonResponse(200, body);
-    expect(compressed(asking(encoding), answer)).toBe(answer);
+    const response = jsonResponse(200, body);
+    expect(compressed(requestAccepting(encoding), response)).toBe(response);
   }
 });
 
@@ -31,5 +31,5 @@ test("the console also gets short lists compressed", () => {
   const request = new Request("http://x/", { headers: { "accept-encoding": "gzip", "x-wherry-console": "1" } });
   const encoding = (from: Request) =>
     compressed(from, jsonResponse(200, { text: "abc ".repeat(500) })).headers.get("content-encoding");
-  expect([encoding(request), encoding(asking("gzip"))]).toEqual(["gzip", null]);
+  expect([encoding(request), encoding(requestAccepting("gzip"))]).toEqual(["gzip", null]);
 });

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { scanJson } from "./json_scan.ts";
 
-test("every text that JSON.parse takes is accepted, and every text that it refuses has an error", () => {
+test("the scanner accepts exactly the texts that JSON.parse accepts", () => {
   fc.assert(
     fc.property(
       fc.oneof(
@@ -33,15 +33,15 @@ test.each([
   ["[1 2]", "invalid character '2' after array element"],
   ["{}{}", "invalid character '{' after top-level value"],
   ['"a\nb"', "invalid character '\\n' in string literal"],
-])("%p is refused in Go's words", (text, error) => {
+])("%p is rejected with Go's message", (text, error) => {
   expect(scanJson(text).error).toBe(error);
 });
 
-test("texts that only serve to exhaust the stack are refused", () => {
+test("excessive nesting is rejected", () => {
   expect(scanJson("[".repeat(5000)).error).toBe("exceeded max depth");
 });
 
-test("repeated keys are reported each time, by their path and where their value stands", () => {
+test("each duplicate key is reported with its path and the offset of its value", () => {
   const text = '{"spec":{"a":1,"b":[{"n":1,"n":2,"n":3}],"\\u0061":2},"spec2":{},"metadata":{"x":1}}';
   const { duplicates } = scanJson(text);
   expect(duplicates.map(({ path }) => path)).toEqual(["spec.b[0].n", "spec.b[0].n", "spec.a"]);

@@ -25,18 +25,20 @@ const maxDuplicates = 100;
 export const maxJsonObjects = 100_000;
 export const tooManyObjects = `more than ${maxJsonObjects} objects and lists`;
 
-class SyntaxFault extends Error {}
+class JsonSyntaxError extends Error {}
 
 export function scanJson(text: string): JsonScan {
   const duplicates: RepeatedKey[] = [];
   let at = 0;
   let objects = 0;
 
-  const shown = (char: string): string =>
+  const quoted = (char: string): string =>
     char === "'" ? `'\\''` : char === '"' ? `'"'` : `'${JSON.stringify(char).slice(1, -1)}'`;
-  const fault = (context: string): never => {
-    if (at >= text.length) throw new SyntaxFault("unexpected end of JSON input");
-    throw new SyntaxFault(`invalid character ${shown(String.fromCodePoint(text.codePointAt(at) ?? 0))} ${context}`);
+  const fail = (context: string): never => {
+    if (at >= text.length) throw new JsonSyntaxError("unexpected end of JSON input");
+    throw new JsonSyntaxError(
+      `invalid character ${quoted(String.fromCodePoint(text.codePointAt(at) ?? 0))} ${context}`,
+    );
   };
   const space = () => {
     for (;;) {
@@ -51,16 +53,16 @@ export function scanJson(text: string): JsonScan {
     let escaped = false;
     for (;;) {
       const code = text.charCodeAt(at);
-      if (Number.isNaN(code) || code < 0x20) fault("in string literal");
+      if (Number.isNaN(code) || code < 0x20) fail("in string literal");
       if (code === 0x22) break;
       if (code === 0x5c) {
         escaped = true;
         at++;
-        if (!/["\\/bfnrtu]/.test(text[at] ?? "")) fault("in string escape code");
+        if (!/["\\/bfnrtu]/.test(text[at] ?? "")) fail("in string escape code");
         if (text[at] === "u")
           for (let digit = 0; digit < 4; digit++) {
             at++;
-            if (!/[0-9a-fA-F]/.test(text[at] ?? "")) fault("in \\u hexadecimal character escape");
+            if (!/[0-9a-fA-F]/.test(text[at] ?? "")) fail("in \\u hexadecimal character escape");
           }
       }
       at++;
@@ -70,10 +72,10 @@ export function scanJson(text: string): JsonScan {
   };
   const literal = (word: string) => {
     for (let index = 0; index < word.length; index++, at++)
-      if (text[at] !== word[index]) fault(`in literal ${word} (expecting ${shown(word[index] ?? "")})`);
+      if (text[at] !== word[index]) fail(`in literal ${word} (expecting ${quoted(word[index] ?? "")})`);
   };
   const digits = (context: string) => {
-    if (!/[0-9]/.test(text[at] ?? "")) fault(context);
+    if (!/[0-9]/.test(text[at] ?? "")) fail(context);
     while (/[0-9]/.test(text[at] ?? "")) at++;
   };
   const number = () => {
@@ -100,11 +102,11 @@ export function scanJson(text: string): JsonScan {
     }
     for (;;) {
       space();
-      if (text[at] !== '"') fault("looking for beginning of object key string");
+      if (text[at] !== '"') fail("looking for beginning of object key string");
       const key = string();
       const here = path === "" ? key : `${path}.${key}`;
       space();
-      if (text[at] !== ":") fault("after object key");
+      if (text[at] !== ":") fail("after object key");
       at++;
       if (seen.has(key)) {
         space();
@@ -118,7 +120,7 @@ export function scanJson(text: string): JsonScan {
       else if (char === "}") {
         at++;
         return;
-      } else fault("after object key:value pair");
+      } else fail("after object key:value pair");
     }
   };
   const array = (path: string, depth: number) => {
@@ -136,14 +138,14 @@ export function scanJson(text: string): JsonScan {
       else if (char === "]") {
         at++;
         return;
-      } else fault("after array element");
+      } else fail("after array element");
     }
   };
   const value = (path: string, depth: number): void => {
-    if (depth > maxDepth) throw new SyntaxFault("exceeded max depth");
+    if (depth > maxDepth) throw new JsonSyntaxError("exceeded max depth");
     space();
     const char = text[at];
-    if ((char === "{" || char === "[") && ++objects > maxJsonObjects) throw new SyntaxFault(tooManyObjects);
+    if ((char === "{" || char === "[") && ++objects > maxJsonObjects) throw new JsonSyntaxError(tooManyObjects);
     if (char === "{") object(path, depth + 1);
     else if (char === "[") array(path, depth + 1);
     else if (char === '"') string();
@@ -151,16 +153,16 @@ export function scanJson(text: string): JsonScan {
     else if (char === "f") literal("false");
     else if (char === "n") literal("null");
     else if (char === "-" || (char !== undefined && char >= "0" && char <= "9")) number();
-    else fault("looking for beginning of value");
+    else fail("looking for beginning of value");
   };
 
   try {
     value("", 0);
     space();
-    if (at < text.length) fault("after top-level value");
+    if (at < text.length) fail("after top-level value");
     return { duplicates };
   } catch (error) {
-    if (error instanceof SyntaxFault) return { error: error.message, duplicates };
+    if (error instanceof JsonSyntaxError) return { error: error.message, duplicates };
     throw error;
   }
 }

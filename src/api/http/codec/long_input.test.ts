@@ -29,14 +29,14 @@ const labelled = many(5000, () => ({ a: "x" }));
 
 const inputs: Readonly<Record<string, () => unknown>> = {
   "a quantity of many digits": () => parseQuantity(`0.${"0".repeat(50_000)}x`),
-  "a duration that can be read in many ways": () => durationMs(`${"11h".repeat(5000)}!`),
+  "a duration that causes regex backtracking": () => durationMs(`${"11h".repeat(5000)}!`),
   "a number of many digits": () => parseDouble(`${"9".repeat(200_000)}!`),
   "a path of a role with many stars": () =>
     ruleAllows(
       { verbs: ["get"], nonResourceURLs: [`/${"*".repeat(200_000)}x*`] },
       { identity: admin, verb: "get", path: "/a" },
     ),
-  "a server's frame that promises a hundred million members": () =>
+  "a server's frame that declares 100 million elements": () =>
     expect(() => decodeFrame(Uint8Array.of(1, 8, 1, 0x80, 0xc2, 0xd7, 0x2f))).toThrow("unexpected end of data"),
   "a binding that names one user many times": () => {
     const index = new RoleIndex();
@@ -51,7 +51,7 @@ const inputs: Readonly<Record<string, () => unknown>> = {
     parseYaml(many(20_000, (at) => `a${at}: &a${at} x\nb${at}: *a${at}`).join("\n")),
   "YAML whose keys are keys of keys": () => parseYaml(`${"? ".repeat(900)}${"[a, b]"}`),
   "YAML of many short items": () => parseYaml("- 1\n".repeat(750_000)),
-  "a strategic merge patch of a long list of texts": () => merge({}, { finalizers: many(50_000, (at) => `a/${at}`) }),
+  "a strategic merge patch of a long list of strings": () => merge({}, { finalizers: many(50_000, (at) => `a/${at}`) }),
   "a strategic merge patch of a long list of objects": () =>
     merge(
       { ownerReferences: many(20_000, (at) => ({ uid: `${at}` })) },
@@ -59,7 +59,7 @@ const inputs: Readonly<Record<string, () => unknown>> = {
         ownerReferences: many(20_000, (at) => ({ uid: `${20_000 - at}`, ...(at % 2 ? { $patch: "delete" } : {}) })),
       },
     ),
-  "a strategic merge patch that takes many texts out of a list": () =>
+  "a strategic merge patch that removes many strings from a list": () =>
     merge(
       { finalizers: many(50_000, String) },
       { "$deleteFromPrimitiveList/finalizers": many(50_000, String).reverse() },
@@ -80,29 +80,29 @@ const inputs: Readonly<Record<string, () => unknown>> = {
   "a field selector of many terms": () => parseFieldSelector(many(100_000, (at) => `metadata.name!=a${at}`).join()),
 };
 
-test.each(Object.keys(inputs))("%s is read, or refused, in about a second at most", (what) => {
-  const began = process.cpuUsage();
+test.each(Object.keys(inputs))("%s is parsed or rejected in about a second at most", (what) => {
+  const start = process.cpuUsage();
   try {
     inputs[what]?.();
   } catch (error) {
     expect(error).toBeInstanceOf(Error);
     expect(error).not.toBeInstanceOf(RangeError);
   }
-  expect(process.cpuUsage(began).user / 1000).toBeLessThan(3000);
+  expect(process.cpuUsage(start).user / 1000).toBeLessThan(3000);
 });
 
-test("three megabytes of YAML are read, as of JSON", () => {
+test("3 MB of YAML is accepted, like 3 MB of JSON", () => {
   const context = { kinds: new TestCluster().kinds, expectedKind: "ConfigMap", findDuplicates: true };
   const lines = many(140_000, (at) => `  key-${at}: value-${at}`).join("\n");
   const body = new TextEncoder().encode(`apiVersion: v1\nkind: ConfigMap\ndata:\n${lines}\n`);
   expect(body.length).toBeGreaterThan(3_000_000);
-  const began = process.cpuUsage();
+  const start = process.cpuUsage();
   const { value } = decodeObject(body, { ...context, contentType: "application/yaml" });
   expect(value).toMatchObject({ kind: "ConfigMap", data: { "key-139999": "value-139999" } });
-  expect(process.cpuUsage(began).user / 1000).toBeLessThan(2000);
+  expect(process.cpuUsage(start).user / 1000).toBeLessThan(2000);
 });
 
-test("a body of a million wrong items is told of a thousand, and no error repeats a long value", async () => {
+test("a body with very many invalid items gets 1,000 errors, and no error repeats a long value", async () => {
   const cluster = await TestCluster.started();
   const owner = { apiVersion: "v1", kind: "Pod", name: "a", uid: "u", controller: true };
   for (const metadata of [
@@ -115,7 +115,7 @@ test("a body of a million wrong items is told of a thousand, and no error repeat
   }
 });
 
-test("a body of many empty objects is refused before their defaults are filled in", () => {
+test("a body with many empty objects is rejected before defaulting", () => {
   const context = { kinds: new TestCluster().kinds, contentType: null, expectedKind: "Pod", findDuplicates: true };
   const decode = (text: string, contentType: string) => () =>
     decodeObject(new TextEncoder().encode(text), { ...context, contentType });

@@ -16,17 +16,17 @@ test.each([
   ["application/json;as=Other;v=v1;g=meta.k8s.io,application/json", "json", "object", "v1"],
   ["application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1", "json", "partial", "v1"],
   ["application/json;q=0.1,application/yaml", "yaml", "object", "v1"],
-] as const)("Accept %p is answered as %s %s %s", (accept, format, as, metaVersion) => {
+] as const)("Accept %p selects %s %s %s", (accept, format, as, metaVersion) => {
   expect(negotiate(accept)).toEqual({ format, as, metaVersion });
 });
 
-test("what has no columns is no table, but the next form that the client takes", () => {
+test("a resource without columns falls back from Table to the next accepted type", () => {
   const table = "application/json;as=Table;v=v1;g=meta.k8s.io";
   expect(negotiate(`${table},application/json`, false)?.as).toBe("object");
   expect(negotiate(table, false)).toBeUndefined();
 });
 
-test("what cannot be made is not answered", () => {
+test("unsupported media types select nothing", () => {
   expect(negotiate("text/html")).toBeUndefined();
   expect(negotiate("application/json;as=Table;v=v9;g=meta.k8s.io")).toBeUndefined();
 });

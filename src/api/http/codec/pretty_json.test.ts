@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { jsonResponse, streamResponse } from "../respond.ts";
 import { JsonIndenter, prettyPrinted } from "./pretty_json.ts";
 
-test("JSON in pieces is indented as Go does it", () => {
+test("chunked JSON is indented as Go indents it", () => {
   const pieces = fc.array(fc.nat(40), { minLength: 1 });
   fc.assert(
     fc.property(fc.jsonValue(), pieces, (value, lengths) => {
@@ -11,8 +11,8 @@ test("JSON in pieces is indented as Go does it", () => {
       const indenter = new JsonIndenter();
       const decoder = new TextDecoder();
       let text = "";
-      for (let at = 0, turn = 0; at < bytes.length; turn += 1) {
-        const end = at + 1 + (lengths[turn % lengths.length] ?? 0);
+      for (let at = 0, index = 0; at < bytes.length; index += 1) {
+        const end = at + 1 + (lengths[index % lengths.length] ?? 0);
         text += decoder.decode(indenter.indent(bytes.subarray(at, end)), { stream: true });
         at = end;
       }
@@ -21,20 +21,20 @@ test("JSON in pieces is indented as Go does it", () => {
   );
 });
 
-const asking = async (query: string) => {
-  const answer = await prettyPrinted(new URL(`http://x/api${query}`), jsonResponse(200, { a: [1] }));
-  const text = await answer.text();
-  expect(answer.headers.get("content-length")).toBe(String(text.length));
+const render = async (query: string) => {
+  const response = await prettyPrinted(new URL(`http://x/api${query}`), jsonResponse(200, { a: [1] }));
+  const text = await response.text();
+  expect(response.headers.get("content-length")).toBe(String(text.length));
   return text;
 };
 
-test("it is one line, and several for who asks for that", async () => {
-  for (const query of ["", "?pretty=false", "?pretty", "?watch=1"]) expect(await asking(query)).toBe('{"a":[1]}\n');
+test("JSON is indented only if the client requests it", async () => {
+  for (const query of ["", "?pretty=false", "?pretty", "?watch=1"]) expect(await render(query)).toBe('{"a":[1]}\n');
   for (const query of ["?pretty=true", "?limit=1&pretty=1"])
-    expect(await asking(query)).toBe('{\n  "a": [\n    1\n  ]\n}');
+    expect(await render(query)).toBe('{\n  "a": [\n    1\n  ]\n}');
 });
 
-test("what is no JSON, or not whole yet, keeps its way", async () => {
+test("other media types are unchanged, and streams are indented", async () => {
   const url = new URL("http://x/?pretty=true");
   const key = jsonResponse(200, { a: 1 }, "application/jwk-set+json");
   expect(await prettyPrinted(url, key)).toBe(key);

@@ -2,30 +2,30 @@
  * Indents JSON for `?pretty=true`. Kubernetes also indents for the user agents of curl, wget and browsers. Wherry does
  * not, because that would break scripts that search a single line of curl's output.
  */
-const spoken = /^(1|t|true)$/i;
+const truthy = /^(1|t|true)$/i;
 
 export function wantsPretty(url: URL): boolean {
-  return url.search.includes("pretty") && spoken.test(url.searchParams.get("pretty") ?? "");
+  return url.search.includes("pretty") && truthy.test(url.searchParams.get("pretty") ?? "");
 }
 
 /** Indents a JSON response if the client requested it. Other responses are returned unchanged. */
 export async function prettyPrinted(url: URL, given: Response | Promise<Response>): Promise<Response> {
-  const answer = await given;
+  const response = await given;
   // Check this first, because reading `body` turns the bytes of a response into a stream.
-  if (!wantsPretty(url)) return answer;
-  if (answer.headers.get("content-type") !== "application/json" || answer.body === null) return answer;
-  const headers = new Headers(answer.headers);
-  const { status } = answer;
+  if (!wantsPretty(url)) return response;
+  if (response.headers.get("content-type") !== "application/json" || response.body === null) return response;
+  const headers = new Headers(response.headers);
+  const { status } = response;
   const indenter = new JsonIndenter();
   if (headers.has("content-length")) {
-    const bytes = indenter.indent(new Uint8Array(await answer.arrayBuffer()));
+    const bytes = indenter.indent(new Uint8Array(await response.arrayBuffer()));
     headers.set("content-length", String(bytes.length));
     return new Response(bytes, { status, headers });
   }
   const indent = new TransformStream<Uint8Array, Uint8Array>({
     transform: (piece, controller) => controller.enqueue(indenter.indent(piece)),
   });
-  return new Response(answer.body.pipeThrough(indent), { status, headers });
+  return new Response(response.body.pipeThrough(indent), { status, headers });
 }
 
 const code = (char: string) => char.charCodeAt(0);
@@ -42,25 +42,25 @@ export class JsonIndenter {
 
   indent(piece: Uint8Array): Uint8Array<ArrayBuffer> {
     // Each input byte produces at most two output bytes, apart from line breaks, which grow the buffer.
-    let made = new Uint8Array(piece.length * 3);
+    let output = new Uint8Array(piece.length * 3);
     let at = 0;
     let from = 0;
     const line = () => {
       const end = at + 1 + 2 * this.#depth;
       const needed = end + 2 * (piece.length - from);
-      if (needed > made.length) {
+      if (needed > output.length) {
         const larger = new Uint8Array(needed * 2);
-        larger.set(made.subarray(0, at));
-        made = larger;
+        larger.set(output.subarray(0, at));
+        output = larger;
       }
-      made[at] = newline;
-      made.fill(space, at + 1, end);
+      output[at] = newline;
+      output.fill(space, at + 1, end);
       at = end;
     };
     for (; from < piece.length; from += 1) {
       const byte = piece[from] ?? 0;
       if (this.#isText) {
-        made[at++] = byte;
+        output[at++] = byte;
         if (this.#isEscaped) this.#isEscaped = false;
         else if (byte === backslash) this.#isEscaped = true;
         else if (byte === quote) this.#isText = false;
@@ -68,17 +68,17 @@ export class JsonIndenter {
         this.#depth -= 1;
         if (!this.#isEmpty) line();
         this.#isEmpty = false;
-        made[at++] = byte;
+        output[at++] = byte;
       } else if (byte > space) {
         if (this.#isEmpty) line();
         this.#isEmpty = byte === openObject || byte === openList;
-        made[at++] = byte;
+        output[at++] = byte;
         if (this.#isEmpty) this.#depth += 1;
         else if (byte === comma) line();
-        else if (byte === colon) made[at++] = space;
+        else if (byte === colon) output[at++] = space;
         else if (byte === quote) this.#isText = true;
       }
     }
-    return made.subarray(0, at);
+    return output.subarray(0, at);
   }
 }

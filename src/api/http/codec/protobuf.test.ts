@@ -24,7 +24,7 @@ function decode(base64: string): unknown {
   return { apiVersion, kind, ...decodeMessage(schema, raw) };
 }
 
-test("kubectl's create deployment becomes the JSON that it stands for, without empty fields", () => {
+test("kubectl's create deployment decodes to the equivalent JSON, without empty fields", () => {
   expect(decode(createDeployment)).toEqual({
     apiVersion: "apps/v1",
     kind: "Deployment",
@@ -51,14 +51,14 @@ test("kubectl's create deployment becomes the JSON that it stands for, without e
   });
 });
 
-test("bytes become base64, and numbers keep their place among strings", () => {
+test("bytes decode to base64, and a numeric IntOrString stays a number", () => {
   expect(decode(createSecret)).toMatchObject({ kind: "Secret", metadata: { name: "s" }, data: { a: "Yg==" } });
   expect(decode(createService)).toMatchObject({
     spec: { type: "NodePort", ports: [{ name: "80-8080", port: 80, targetPort: 8080, nodePort: 30080 }] },
   });
 });
 
-test("cut or changed bodies are refused with a MalformedMessage, never with anything else", () => {
+test("truncated or corrupted bodies throw only MalformedMessage", () => {
   const body = Buffer.from(createDeployment, "base64");
   const attempt = (bytes: Uint8Array) => {
     try {
@@ -87,7 +87,7 @@ function field(number: number, bytes: readonly number[] | Uint8Array): number[] 
 }
 const text = (value: string) => [...new TextEncoder().encode(value)];
 
-test("scalars with a form of their own are read as Kubernetes writes them in JSON", () => {
+test("scalars with custom encodings decode to Kubernetes' JSON form", () => {
   const schema = message("test.Forms", {
     quantity: optional(1, quantity),
     micro: optional(2, microTime),

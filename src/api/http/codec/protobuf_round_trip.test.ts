@@ -86,8 +86,8 @@ function encoded(message: Message, value: unknown): Uint8Array {
 }
 
 /** Removes empty containers and the zero values that JSON omits. */
-function said(type: Type, value: unknown): unknown {
-  if (type.type === "list") return Array.isArray(value) ? value.map((item) => said(type.item, item)) : value;
+function normalized(type: Type, value: unknown): unknown {
+  if (type.type === "list") return Array.isArray(value) ? value.map((item) => normalized(type.item, item)) : value;
   if (!isRecord(value) || (type.type !== "message" && type.type !== "map")) return value;
   const entries = Object.entries(value).flatMap(([name, member]) => {
     const of = type.type === "message" ? type.fields[name] : undefined;
@@ -96,14 +96,14 @@ function said(type: Type, value: unknown): unknown {
     if (!inner || member === null || of?.number.length === 0) return [];
     const zero = member === "" || member === 0 || member === false;
     if (type.type === "message" && zero && !of?.required && omitsZero(type.name, name, inner.type)) return [];
-    const after = said(inner, member);
+    const after = normalized(inner, member);
     const container = inner.type === "message" || inner.type === "list" || inner.type === "map";
     return container && isRecord(after) && Object.keys(after).length === 0 ? [] : [[name, after] as const];
   });
   return Object.fromEntries(entries.filter(([, member]) => !Array.isArray(member) || member.length > 0));
 }
 
-describe("what is written in protobuf is read as it was:", () => {
+describe("protobuf round trip:", () => {
   // CustomResourceDefinition schemas have union fields, which typed_objects.test.ts covers.
   for (const { schema, apiVersion, kind } of allKinds.filter(({ kind }) => kind !== "CustomResourceDefinition"))
     test(`${apiVersion} ${kind}`, () => {
@@ -112,7 +112,7 @@ describe("what is written in protobuf is read as it was:", () => {
           const { object } = checkMessage(schema, value);
           const { apiVersion, kind, ...before } = Object(object);
           const after = checkMessage(schema, decodeMessage(schema, encoded(schema, before))).object;
-          expect(said(schema, after)).toEqual(said(schema, before));
+          expect(normalized(schema, after)).toEqual(normalized(schema, before));
         }),
         { numRuns: 100 },
       );

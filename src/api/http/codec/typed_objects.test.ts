@@ -17,16 +17,16 @@ const objects: unknown = JSON.parse(
 const kinds = new KindRegistry(allKinds);
 
 /** Removes null, {} and [], which clients treat as absent. */
-function withoutNothing(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(withoutNothing);
+function withoutEmpty(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withoutEmpty);
   if (!isRecord(value)) return value;
-  const entries = Object.entries(value).map(([key, member]) => [key, withoutNothing(member)] as const);
+  const entries = Object.entries(value).map(([key, member]) => [key, withoutEmpty(member)] as const);
   return Object.fromEntries(
     entries.filter(([, member]) => member !== null && (typeof member !== "object" || Object.keys(member).length > 0)),
   );
 }
 
-describe("a body of Go's typed clients is the same in protobuf and in JSON:", () => {
+describe("a body from Go's typed clients decodes the same from protobuf and JSON:", () => {
   for (const [index, object] of (Array.isArray(objects) ? objects : []).entries()) {
     if (!isRecord(object)) continue;
     const { apiVersion, kind, raw } = readEnvelope(Uint8Array.fromBase64(stringAt(object, "protobuf")));
@@ -36,11 +36,11 @@ describe("a body of Go's typed clients is the same in protobuf and in JSON:", ()
       if (schema === undefined) throw new Error(`${apiVersion} ${kind} is not served`);
       const decoded = { apiVersion, kind, ...decodeMessage(schema, raw) };
       const [ours, theirs] = [decoded, object.json].map((body) => checkMessage(schema, body));
-      expect(withoutNothing(ours?.object)).toEqual(withoutNothing(theirs?.object));
+      expect(withoutEmpty(ours?.object)).toEqual(withoutEmpty(theirs?.object));
       expect([ours?.problems, theirs?.problems]).toEqual([[], []]);
       const encoded = readEnvelope(encodeObject(kinds, object.json));
       const again = { apiVersion: encoded.apiVersion, kind: encoded.kind, ...decodeMessage(schema, encoded.raw) };
-      expect(withoutNothing(checkMessage(schema, again).object)).toEqual(withoutNothing(theirs?.object));
+      expect(withoutEmpty(checkMessage(schema, again).object)).toEqual(withoutEmpty(theirs?.object));
     });
   }
 });

@@ -6,7 +6,7 @@ import type { KindRegistry } from "../../../kinds/registry.ts";
 import type { Message } from "../../../kinds/schema.ts";
 
 /** Kinds that appear in request or response bodies but are never stored. */
-const passing: Readonly<Record<string, Message>> = {
+const unstoredKinds: Readonly<Record<string, Message>> = {
   "autoscaling/v1/Scale": Scale,
   "policy/v1/Eviction": Eviction,
   "v1/Status": Status,
@@ -16,5 +16,5 @@ const passing: Readonly<Record<string, Message>> = {
 /** The schema for a body's apiVersion and kind. DeleteOptions is registered in every group. */
 export function schemaOf(kinds: KindRegistry, apiVersion: string, kind: string): Message | undefined {
   if (kind === "DeleteOptions") return DeleteOptions;
-  return kinds.byKind(apiVersion, kind)?.schema ?? passing[`${apiVersion}/${kind}`];
+  return kinds.byKind(apiVersion, kind)?.schema ?? unstoredKinds[`${apiVersion}/${kind}`];
 }

@@ -70,20 +70,24 @@ function asJson(text: string): ParsedYaml | undefined {
 
 /** Tries the fast block parser, which handles almost all long documents. */
 function asBlocks(text: string): ParsedYaml | undefined {
-  const read = readBlockYaml(text, wordReader(), { depth: maxDepth, objects: maxJsonObjects, duplicates: maxProblems });
+  const read = readBlockYaml(text, scalarResolver(), {
+    depth: maxDepth,
+    objects: maxJsonObjects,
+    duplicates: maxProblems,
+  });
   return read && { value: read.value, problems: repetitions(text, read.duplicates) };
 }
 
 /** Resolves plain scalars for the fast parser with the full parser's rules. */
-function wordReader(): (word: string) => unknown {
+function scalarResolver(): (scalar: string) => unknown {
   const { schema, options: resolved } = new Document(null, options);
   const tags = schema.tags.flatMap((tag) => (tag.collection || tag.default !== true || !tag.test ? [] : [tag]));
-  return (word) => {
+  return (scalar) => {
     // `false` is the longest non-string scalar that starts with a letter.
-    if (word.length > 5 && /^[A-Za-z/]/.test(word)) return word;
-    const tag = tags.find(({ test }) => test?.test(word));
-    if (!tag) return word;
-    const value = tag.resolve(word, () => {}, resolved);
+    if (scalar.length > 5 && /^[A-Za-z/]/.test(scalar)) return scalar;
+    const tag = tags.find(({ test }) => test?.test(scalar));
+    if (!tag) return scalar;
+    const value = tag.resolve(scalar, () => {}, resolved);
     return isScalar(value) ? value.value : value;
   };
 }
@@ -98,9 +102,9 @@ function repetitions(text: string, duplicates: readonly { readonly key: string; 
   });
 }
 
-const longestKey = 1024;
+const maxKeyLength = 1024;
 const repeated = (line: number, key: unknown) =>
-  `line ${line}: key ${JSON.stringify(typeof key === "string" ? truncated(key, longestKey) : key)} already set in map`;
+  `line ${line}: key ${JSON.stringify(typeof key === "string" ? truncated(key, maxKeyLength) : key)} already set in map`;
 
 const options: ParseOptions & DocumentOptions & SchemaOptions = {
   version: "1.1",
@@ -116,10 +120,10 @@ export function parseAny(text: string): ParsedYaml {
   const composer = new Composer(options);
   const [document, another] = composer.compose(tokensOf(text, lines), true, text.length);
   if (document === undefined) return { value: null, problems: [] };
-  const [fault] = document.errors;
-  if (fault !== undefined || another !== undefined) {
-    const { line } = lines.linePos(fault?.pos[0] ?? another?.range[0] ?? 0);
-    const what = fault ? first(fault.message) : "Source contains multiple documents";
+  const [problem] = document.errors;
+  if (problem !== undefined || another !== undefined) {
+    const { line } = lines.linePos(problem?.pos[0] ?? another?.range[0] ?? 0);
+    const what = problem ? first(problem.message) : "Source contains multiple documents";
     throw failed(`${line === 0 ? "" : `line ${line}: `}${what}`);
   }
   const problems: string[] = [];
@@ -127,10 +131,10 @@ export function parseAny(text: string): ParsedYaml {
     const node = isNode(value) ? value : isNode(key) ? key : undefined;
     return lines.linePos(node?.range?.[0] ?? 0).line;
   };
-  const look = new Look((pair, key) => {
+  const checker = new DocumentChecker((pair, key) => {
     if (problems.length < maxProblems) problems.push(repeated(lineOf(pair), key));
   });
-  look.at(document.contents, 0);
+  checker.at(document.contents, 0);
   try {
     const value: unknown = document.toJS({ maxAliasCount: 100 });
     return { value, problems };
@@ -140,21 +144,21 @@ export function parseAny(text: string): ParsedYaml {
 }
 
 /** About 400 kB of input. Each lexeme blocks the event loop for a few microseconds. */
-const mostLexemes = 200_000;
+const maxLexemes = 200_000;
 /** The limit for aliases times lexemes, because each alias searches the entire document and may expand to all of it. */
-const mostRepeated = 10_000_000;
+const maxAliasWork = 10_000_000;
 
 function* tokensOf(text: string, lines: LineCounter) {
   const parser = new Parser(lines.addNewLine);
   lines.addNewLine(0);
   let [lexemes, aliases] = [0, 0];
   for (const lexeme of new Lexer().lex(text)) {
-    if (++lexemes > mostLexemes)
+    if (++lexemes > maxLexemes)
       throw failed(
         "the document is invalid, or too long for the YAML features it uses (anchors, tags, multi-line brackets): send it as JSON",
       );
     if (lexeme[0] === "*") aliases++;
-    if (aliases * lexemes > mostRepeated) throw failed("too many aliases for a document of this size: send it as JSON");
+    if (aliases * lexemes > maxAliasWork) throw failed("too many aliases for a document of this size: send it as JSON");
     yield* parser.next(lexeme);
   }
   yield* parser.end();
@@ -169,7 +173,7 @@ function first(message: string): string {
 }
 
 /** Checks a document for duplicate keys, exceeded limits and keys that JSON cannot represent. */
-class Look {
+class DocumentChecker {
   readonly #repeated: (pair: Pair, key: unknown) => void;
   /** Maps each anchor's name to whether it is a scalar and can therefore be a key. */
   readonly #anchors = new Map<string, boolean>();

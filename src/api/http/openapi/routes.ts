@@ -17,7 +17,7 @@ const json = "application/json";
 /**
  * The Accept value that clients use for protobuf. It is not a valid media type, so the response uses a different one.
  */
-const protobufAsked = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
+const protobufAccept = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
 
 interface GroupVersion {
   readonly path: string;
@@ -48,7 +48,7 @@ export class OpenApiRoutes {
   index(): Response {
     const paths: Record<string, { serverRelativeURL: string }> = {};
     for (const one of this.#groupVersions()) {
-      const hash = this.#knownHash(one) ?? this.#make(one).hash;
+      const hash = this.#knownHash(one) ?? this.#generate(one).hash;
       paths[one.path] = { serverRelativeURL: `/openapi/v3/${one.path}?hash=${hash}` };
     }
     return jsonResponse(200, { paths });
@@ -58,10 +58,10 @@ export class OpenApiRoutes {
   async document(path: string, request: Request): Promise<Response> {
     const found = this.#groupVersions().find((one) => one.path === path);
     if (!found) return pathNotFound();
-    const asked = new URL(request.url).searchParams.get("hash");
+    const requestedHash = new URL(request.url).searchParams.get("hash");
     const etagHash = this.#knownHash(found);
     if (etagHash !== undefined && matchesEtag(request, etagHash)) return notModified(etagHash);
-    const hash = etagHash ?? this.#make(found).hash;
+    const hash = etagHash ?? this.#generate(found).hash;
     const { group, version, kinds } = found;
     const described = openApiDocument(this.#kinds, group, version, kinds, this.#version, await loadDescriptions());
     return buildResponse({
@@ -72,7 +72,7 @@ export class OpenApiRoutes {
         etag: `"${hash}"`,
         vary: "Accept",
         // Only the URL with the hash is immutable. One year is the conventional maximum age.
-        "cache-control": asked === hash ? "public, immutable, max-age=31536000" : "no-cache, private",
+        "cache-control": requestedHash === hash ? "public, immutable, max-age=31536000" : "no-cache, private",
       },
     });
   }
@@ -96,7 +96,7 @@ export class OpenApiRoutes {
   }
 
   /** The hash omits descriptions, which change only between releases, because the index needs all hashes at once. */
-  #make({ group, version, kinds, path }: GroupVersion) {
+  #generate({ group, version, kinds, path }: GroupVersion) {
     const document = openApiDocument(this.#kinds, group, version, kinds, this.#version);
     const bytes = encoder.encode(stringifyJson(document));
     const hash = hashOf(bytes);
@@ -114,7 +114,7 @@ export class OpenApiRoutes {
 function v2Form(accept: string | null): DocumentEncoding {
   for (const { type } of parseAccept(accept)) {
     if (type === json || type === "*/*" || type === "application/*") return jsonEncoding;
-    if (type === protobufAsked || type === protobufEncoding.contentType) return protobufEncoding;
+    if (type === protobufAccept || type === protobufEncoding.contentType) return protobufEncoding;
   }
   throw notAcceptable([json, protobufEncoding.contentType]);
 }

@@ -162,7 +162,7 @@ export class SchemaCollection {
     const { group, version } = kind;
     const identity: GroupVersionKind = { group, version, kind: listKindOf(kind) };
     const list = `${definitionName(kind)}List`;
-    const field = (name: string, schema: JsonSchema) => this.#beside(schema, this.#described(list, name));
+    const field = (name: string, schema: JsonSchema) => this.#withKeywords(schema, this.#described(list, name));
     this.#schemas[list] = {
       ...this.#described(list),
       type: "object",
@@ -180,7 +180,7 @@ export class SchemaCollection {
 
   /** The fields that every object has, with the published descriptions, which are the same for all kinds. */
   #objectFields(): JsonSchema {
-    const field = (name: string, schema: JsonSchema) => this.#beside(schema, this.#described(anyKind, name));
+    const field = (name: string, schema: JsonSchema) => this.#withKeywords(schema, this.#described(anyKind, name));
     return {
       apiVersion: field("apiVersion", { type: "string" }),
       kind: field("kind", { type: "string" }),
@@ -197,14 +197,14 @@ export class SchemaCollection {
     return description === undefined ? {} : { description };
   }
 
-  #beside(schema: JsonSchema, said: JsonSchema): JsonSchema {
-    const wrapped = this.#dialect.wrapsReferences && "$ref" in schema && Object.keys(said).length > 0;
-    return wrapped ? { ...said, allOf: [schema] } : { ...said, ...schema };
+  #withKeywords(schema: JsonSchema, keywords: JsonSchema): JsonSchema {
+    const wrapped = this.#dialect.wrapsReferences && "$ref" in schema && Object.keys(keywords).length > 0;
+    return wrapped ? { ...keywords, allOf: [schema] } : { ...keywords, ...schema };
   }
 
   #property(field: Field, description: string | undefined): JsonSchema {
     const { patchMergeKey, patchStrategy, listType, listMapKeys, mapType, default: preset } = field.options;
-    return this.#beside(this.#type(fieldType(field)), {
+    return this.#withKeywords(this.#type(fieldType(field)), {
       ...(description === undefined ? {} : { description }),
       ...(preset === undefined ? {} : { default: preset }),
       ...(listType ? { "x-kubernetes-list-type": listType } : {}),

@@ -32,36 +32,36 @@ const Document = message("Document", {
 });
 
 /** Converts a decoded protobuf Schema to its JSON form. */
-function inWords(schema: unknown): unknown {
+function toJsonSchema(schema: unknown): unknown {
   if (!isRecord(schema)) return {};
-  const words: Record<string, unknown> = {};
+  const result: Record<string, unknown> = {};
   for (const [key, value] of Object.entries(schema)) {
     const record = isRecord(value) ? value : {};
-    if (key === "properties") words.properties = namedInWords(value);
-    else if (key === "items" || key === "additionalProperties") words[key] = inWords(record.schema);
-    else if (key === "type" && Array.isArray(record.value)) words.type = record.value[0];
-    else if (key === "default") words.default = JSON.parse(String(record.yaml));
-    else if (key === "enum" && Array.isArray(value)) words.enum = value.map(({ yaml }) => JSON.parse(yaml));
+    if (key === "properties") result.properties = toJsonSchemas(value);
+    else if (key === "items" || key === "additionalProperties") result[key] = toJsonSchema(record.schema);
+    else if (key === "type" && Array.isArray(record.value)) result.type = record.value[0];
+    else if (key === "default") result.default = JSON.parse(String(record.yaml));
+    else if (key === "enum" && Array.isArray(value)) result.enum = value.map(({ yaml }) => JSON.parse(yaml));
     else if (key === "extensions" && Array.isArray(value))
-      for (const { name, value: any } of value) words[name] = JSON.parse(any.yaml);
-    else words[key] = value;
+      for (const { name, value: any } of value) result[name] = JSON.parse(any.yaml);
+    else result[key] = value;
   }
-  return words;
+  return result;
 }
 
-function namedInWords(named: unknown): Record<string, unknown> {
+function toJsonSchemas(named: unknown): Record<string, unknown> {
   const entries = isRecord(named) && Array.isArray(named.entries) ? named.entries : [];
-  return Object.fromEntries(entries.map(({ name, value }) => [name, inWords(value)]));
+  return Object.fromEntries(entries.map(({ name, value }) => [name, toJsonSchema(value)]));
 }
 
-test("kubectl's protobuf says what the JSON says, of every kind and its list", async () => {
+test("the protobuf document matches the JSON document for every kind and list", async () => {
   const server = testServer();
   const asJson = await (await server.fetch("/openapi/v2")).json();
   const response = await server.fetch("/openapi/v2", { headers: { accept } });
   expect(response.headers.get("content-type")).toBe("application/com.github.proto-openapi.spec.v2.v1.0+protobuf");
   const { definitions, ...rest } = decodeMessage(Document, new Uint8Array(await response.arrayBuffer()));
   expect(rest).toEqual({ swagger: "2.0", info: asJson.info });
-  const decoded = namedInWords(definitions);
+  const decoded = toJsonSchemas(definitions);
   // Protobuf omits empty properties, because clients would then reject every field.
   for (const schema of Object.values<Record<string, unknown>>(asJson.definitions))
     if (isRecord(schema.properties) && Object.keys(schema.properties).length === 0) delete schema.properties;
@@ -74,7 +74,7 @@ test("kubectl's protobuf says what the JSON says, of every kind and its list", a
   expect(decoded["io.k8s.api.apps.v1.DeploymentList"]).toMatchObject({ required: ["items"] });
 });
 
-test("no reference of it leads nowhere, and a scalar of several forms has no single type that refuses the others", async () => {
+test("all references resolve, and scalars with several types are described as strings", async () => {
   const text = await (await testServer().fetch("/openapi/v2")).text();
   const { definitions } = JSON.parse(text);
   for (const [, name] of text.matchAll(/"\$ref":"#\/definitions\/([^"]+)"/g))
@@ -84,7 +84,7 @@ test("no reference of it leads nowhere, and a scalar of several forms has no sin
   expect(definitions["io.k8s.apimachinery.pkg.api.resource.Quantity"]).toMatchObject({ type: "string" });
 });
 
-test("a client that has the document in the form that it asks for gets 304, one that takes neither form 406", async () => {
+test("a matching ETag for the same format gets 304, and an unsupported format gets 406", async () => {
   const server = testServer();
   const etag = (await server.fetch("/openapi/v2", { headers: { accept } })).headers.get("etag") ?? "";
   const ask = (headers: Record<string, string>) => server.fetch("/openapi/v2", { headers });

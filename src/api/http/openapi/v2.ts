@@ -98,14 +98,14 @@ function encodeKeyword(keyword: string, value: unknown): Uint8Array[] {
       // Empty properties would allow no field, whereas absent properties allow any field.
       return isRecord(value) && Object.keys(value).length > 0 ? [field(25, namedSchemas(value))] : [];
     default:
-      if (judging.has(keyword)) return [];
+      if (validationKeywords.has(keyword)) return [];
       if (keyword.startsWith("x-")) return [field(31, concatBytes([field(1, keyword), field(2, anyValue(value))]))];
       throw new Error(`Cannot write the keyword "${keyword}" of an OpenAPI v2 schema: add its field number here`);
   }
 }
 
 /** Validation keywords of custom resources. Protobuf omits them, because its clients check only names and types. */
-const judging: ReadonlySet<string> = new Set(
+const validationKeywords: ReadonlySet<string> = new Set(
   "maximum exclusiveMaximum minimum exclusiveMinimum maxLength minLength pattern maxItems minItems uniqueItems multipleOf maxProperties minProperties externalDocs example".split(
     " ",
   ),
@@ -117,7 +117,7 @@ const written: ReadonlySet<string> = new Set(
 
 /** Whether both encodings accept a keyword. Used to filter the schemas of extension servers. */
 export function isWritable(keyword: string): boolean {
-  return written.has(keyword) || judging.has(keyword) || keyword.startsWith("x-");
+  return written.has(keyword) || validationKeywords.has(keyword) || keyword.startsWith("x-");
 }
 
 /** openapi.v2.Any holds YAML; JSON is YAML. */

@@ -14,7 +14,7 @@ interface BuiltIn {
   readonly descriptions: Descriptions;
 }
 
-const keptMs = 60_000;
+const cacheTtlMs = 60_000;
 
 /**
  * The OpenAPI v2 document in JSON and protobuf. Most of it is the built-in kinds, which never change and take 100 ms to
@@ -63,16 +63,16 @@ export class OpenApiV2Documents {
 
   #builtInAs(form: DocumentEncoding): Promise<BuiltIn> {
     this.#release?.cancel();
-    this.#release = this.#clock.schedule(keptMs, () => this.#builtIn.clear());
+    this.#release = this.#clock.schedule(cacheTtlMs, () => this.#builtIn.clear());
     const present = this.#builtIn.get(form);
     if (present) return present;
-    const made = this.#make(form);
-    this.#builtIn.set(form, made);
-    made.catch(() => this.#builtIn.delete(form));
-    return made;
+    const pending = this.#generate(form);
+    this.#builtIn.set(form, pending);
+    pending.catch(() => this.#builtIn.delete(form));
+    return pending;
   }
 
-  async #make(form: DocumentEncoding): Promise<BuiltIn> {
+  async #generate(form: DocumentEncoding): Promise<BuiltIn> {
     const all = await loadDescriptions();
     const builtIn = this.#kinds.kinds.filter((kind) => kind.custom === undefined);
     const definitions = definitionsOf(builtIn, all);

@@ -6,7 +6,7 @@ async function document(server: ReturnType<typeof testServer>, path: string) {
   return server.fetch(paths[path].serverRelativeURL);
 }
 
-test("every group and version has a document, and no reference in it leads nowhere", async () => {
+test("every group version has a document, and all its references resolve", async () => {
   const server = testServer();
   const { paths } = await (await server.fetch("/openapi/v3")).json();
   expect(Object.keys(paths)).toContain("apis/apps/v1");
@@ -18,7 +18,7 @@ test("every group and version has a document, and no reference in it leads nowhe
   }
 });
 
-test("a patch operation says what kubectl asks for: its kind, fieldValidation, dryRun, strategic merge", async () => {
+test("a patch operation declares what kubectl checks: its kind, fieldValidation, dryRun and strategic merge", async () => {
   const server = testServer();
   const { paths, components } = await (await document(server, "apis/apps/v1")).json();
   const { patch } = paths["/apis/apps/v1/namespaces/{namespace}/deployments/{name}"];
@@ -36,17 +36,17 @@ test("a patch operation says what kubectl asks for: its kind, fieldValidation, d
   });
 });
 
-test("a delete is said to answer as it does: with the object, or with a Status", async () => {
+test("a delete operation declares whether it returns the object or a Status", async () => {
   const server = testServer();
   const { paths } = await (await document(server, "api/v1")).json();
-  const answered = (path: string) =>
+  const responseType = (path: string) =>
     paths[`/api/v1/namespaces/{namespace}/${path}`].delete.responses[200].content["application/json"].schema.$ref;
-  expect(answered("services/{name}")).toEndWith("io.k8s.api.core.v1.Service");
-  expect(answered("configmaps/{name}")).toEndWith("meta.v1.Status");
-  expect(answered("services")).toEndWith("meta.v1.Status");
+  expect(responseType("services/{name}")).toEndWith("io.k8s.api.core.v1.Service");
+  expect(responseType("configmaps/{name}")).toEndWith("meta.v1.Status");
+  expect(responseType("services")).toEndWith("meta.v1.Status");
 });
 
-test("a document is cached by its hash: immutable under it, 304 when the client has it", async () => {
+test("a document is immutable under its hash, and a matching ETag gets 304", async () => {
   const server = testServer();
   const response = await document(server, "api/v1");
   const etag = response.headers.get("etag") ?? "";
@@ -57,14 +57,14 @@ test("a document is cached by its hash: immutable under it, 304 when the client 
   expect((await server.fetch("/openapi/v3/apis/none/v1")).status).toBe(404);
 });
 
-test("nothing is said with an empty list: a typed reader that writes the document again must get the same", async () => {
+test("empty parameter lists are omitted, so that a typed client's round trip is lossless", async () => {
   const server = testServer();
   const { paths } = await (await document(server, "apis/admissionregistration.k8s.io/v1")).json();
   for (const [path, { parameters }] of Object.entries<{ parameters?: unknown[] }>(paths))
     expect([path, parameters?.length]).not.toEqual([path, 0]);
 });
 
-test("a field with a fixed set of values names them, and a list names those of its items", async () => {
+test("an enum field lists its values, and a list field lists the values of its items", async () => {
   const { components } = await (await document(testServer(), "api/v1")).json();
   const fieldsOf = (name: string) => components.schemas[`io.k8s.api.core.v1.${name}`].properties;
   expect(fieldsOf("Container").imagePullPolicy.enum).toEqual(["Always", "IfNotPresent", "Never"]);

@@ -131,7 +131,7 @@ export function openApiDocument(
     const schema = schemas.addKind(kind);
     const verbs = verbsOf(kind);
     const listSchema = verbs.includes("list") ? schemas.addList(kind) : schema;
-    const make = (verb: string) =>
+    const operationFor = (verb: string) =>
       verbs.includes(verb)
         ? { [methodOf(verb)]: operation({ verb, kind, schemas, schema: verb === "list" ? listSchema : schema }) }
         : {};
@@ -139,15 +139,20 @@ export function openApiDocument(
     const scopeParameters = kind.namespaced ? [pathParameter("namespace")] : [];
     const collection = `${root}${scope}/${kind.plural}`;
     paths[collection] = {
-      ...make("list"),
-      ...make("create"),
-      ...make("deletecollection"),
+      ...operationFor("list"),
+      ...operationFor("create"),
+      ...operationFor("deletecollection"),
       parameters: [...scopeParameters, parameter("pretty")],
     };
-    if (kind.namespaced && verbs.includes("list")) paths[`${root}/${kind.plural}`] = make("list");
+    if (kind.namespaced && verbs.includes("list")) paths[`${root}/${kind.plural}`] = operationFor("list");
     Object.assign(paths, watchPaths(kind, root, schemas));
     const objectParameters = [pathParameter("name"), ...scopeParameters, parameter("pretty")];
-    const one = { ...make("get"), ...make("update"), ...make("patch"), ...make("delete") };
+    const one = {
+      ...operationFor("get"),
+      ...operationFor("update"),
+      ...operationFor("patch"),
+      ...operationFor("delete"),
+    };
     if (Object.keys(one).length > 0) paths[`${collection}/{name}`] = { ...one, parameters: objectParameters };
     for (const sub of subresourcesOf(kind)) {
       const path = `${collection}/{name}/${sub.name}`;

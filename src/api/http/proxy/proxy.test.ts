@@ -31,16 +31,16 @@ const slice = {
   endpoints: [endpoint("192.0.2.1", undefined), endpoint(ip, { kind: "Pod", name: "web" })],
 };
 
-function proxyServer(answer: Partial<RelayedResponse> = {}) {
+function proxyServer(result: Partial<RelayedResponse> = {}) {
   const sent: RelayedRequest[] = [];
   const relay = {
     send: async (request: RelayedRequest): Promise<RelayedResponse> => {
       sent.push(request);
-      return { status: 200, headers: new Headers(), body: null, ...answer };
+      return { status: 200, headers: new Headers(), body: null, ...result };
     },
   };
   const server = testServer({ relay });
-  server.core.answer = ({ verb, resource: { plural }, name = "" }) => {
+  server.core.respond = ({ verb, resource: { plural }, name = "" }) => {
     const objects: Record<string, unknown> = {
       "pods/web": webPod,
       "services/web": service,
@@ -54,7 +54,7 @@ function proxyServer(answer: Partial<RelayedResponse> = {}) {
 }
 const namespace = "/api/v1/namespaces/default";
 
-test("a name may carry a scheme and a port", () => {
+test("a name may include a scheme and a port", () => {
   expect(parseProxyName("web")).toEqual({ scheme: "http", name: "web", port: "" });
   expect(parseProxyName("web:http")).toEqual({ scheme: "http", name: "web", port: "http" });
   expect(parseProxyName("https:web:")).toEqual({ scheme: "https", name: "web", port: "" });
@@ -66,7 +66,7 @@ test.each([
   [`${namespace}/pods/https:web:9443/proxy/`, `https://${ip}:9443/`],
   [`${namespace}/services/web:http/proxy/x`, `http://${ip}:8080/x`],
   [`${namespace}/services/https:web:443/proxy/x`, `https://${ip}:8443/x`],
-])("%s leads to %s", async (path, url) => {
+])("%s is forwarded to %s", async (path, url) => {
   const { fetch, sent } = proxyServer();
   const response = await fetch(path, {
     method: "DELETE",
@@ -80,7 +80,7 @@ test.each([
   for (const name of ["authorization", "x-hop", "connection"]) expect(headers[name]).toBeUndefined();
 });
 
-test("without a path who reads a page is sent to the one that ends in a slash, and other methods go through", async () => {
+test("GET and HEAD without a path redirect to a trailing slash, and other methods are forwarded", async () => {
   const { fetch, sent } = proxyServer();
   for (const method of ["GET", "HEAD"]) {
     const response = await fetch(`${namespace}/pods/web/proxy?a=b`, { method });
@@ -95,7 +95,7 @@ test.each([
   [`${namespace}/pods/gone/proxy/`, 404, 'pods "gone" not found'],
   [`${namespace}/services/web:81/proxy/`, 503, 'no service port 81 found for service "web"'],
   [`${namespace}/services/web:other/proxy/`, 503, 'no endpoints available for service "web"'],
-])("%s is refused with %i", async (path, code, message) => {
+])("%s is rejected with %i", async (path, code, message) => {
   const response = await proxyServer().fetch(path);
   expect(response.status).toBe(code);
   expect((await response.json()).message).toBe(message);
@@ -109,16 +109,16 @@ test.each([
   "FE80::1",
   "2130706433",
   "localhost",
-])("a pod on %s, which is the machine's own business, is not reached", async (podIP) => {
+])("a pod with the host-local or invalid address %s is not proxied", async (podIP) => {
   const server = proxyServer();
-  server.core.answer = () => ({ code: 200, object: pod("web", { status: { podIP } }), warnings: [] });
+  server.core.respond = () => ({ code: 200, object: pod("web", { status: { podIP } }), warnings: [] });
   const response = await server.fetch(`${namespace}/pods/web:6444/proxy/`);
   expect([response.status, (await response.json()).message]).toEqual([400, "address not allowed"]);
 });
 
-test("locations and links that begin at the root stay within the proxy", async () => {
+test("absolute redirects and links are rewritten to stay under the proxy path", async () => {
   const prefix = `${namespace}/pods/web/proxy`;
-  const context = { prefix, host: `${ip}:8080`, askedHost: "localhost:6443" };
+  const context = { prefix, host: `${ip}:8080`, requestHost: "localhost:6443" };
   expect(rewriteLink("/a/?b=c#d", context)).toBe(`${prefix}/a/?b=c#d`);
   expect(rewriteLink(`http://${ip}:8080/a`, context)).toBe(`${prefix}/a`);
   expect(rewriteLink("https://localhost:6443/a", context)).toBe(`${prefix}/a`);
@@ -138,21 +138,21 @@ test("locations and links that begin at the root stay within the proxy", async (
   );
 });
 
-test("a switch of protocols is passed through to the client", async () => {
+test("a protocol switch is passed through to the client", async () => {
   const switched = { input: (async function* () {})(), write: async () => {}, end() {}, close() {} };
   const headers = new Headers({ upgrade: "websocket", connection: "Upgrade", "sec-websocket-accept": "x" });
   const { upgrade, sent } = proxyServer({ status: 101, headers, switched });
-  const answer = await upgrade(`${namespace}/pods/web/proxy/ws`, {
+  const result = await upgrade(`${namespace}/pods/web/proxy/ws`, {
     connection: "Upgrade",
     "sec-websocket-protocol": "base64url.bearer.authorization.k8s.io.YWRtaW4, chat",
   });
-  if (!("switchTo" in answer)) throw new Error("it was not switched");
-  expect(answer.switchTo.get("sec-websocket-accept")).toBe("x");
+  if (!("switchTo" in result)) throw new Error("it was not switched");
+  expect(result.switchTo.get("sec-websocket-accept")).toBe("x");
   expect(sent[0]?.headers.get("upgrade")).toBe("websocket");
   expect(sent[0]?.headers.get("sec-websocket-protocol")?.trim()).toBe("chat");
 });
 
-test("nodes/proxy asks the node's kubelet", async () => {
+test("nodes/proxy forwards to the node's kubelet", async () => {
   const unused = () => Promise.reject(new Error("not used here"));
   const server = testServer({
     kubelets: () => ({
@@ -166,7 +166,7 @@ test("nodes/proxy asks the node's kubelet", async () => {
   expect(await (await server.fetch("/api/v1/nodes/n1/proxy/pods?a=b")).text()).toBe("GET /pods?a=b");
 });
 
-test("a GET with a body is refused: the server behind would wait for what its length promises", async () => {
+test("a GET with a body is rejected, because the upstream would wait for the body", async () => {
   const { fetch, sent } = proxyServer();
   for (const headers of [{ "content-length": "5" }, { "transfer-encoding": "chunked" }]) {
     const response = await fetch(`${namespace}/pods/web/proxy/x`, { headers });

@@ -52,10 +52,10 @@ export async function serveProxy(
     options: { kind, path: rest },
   });
   const pathAndQuery = `${rest === "" ? "/" : rest}${url.search}`;
-  if ("kubeletOf" in target) return askKubelet(options, target.kubeletOf, request, pathAndQuery);
+  if ("kubeletOf" in target) return forwardToKubelet(options, target.kubeletOf, request, pathAndQuery);
 
   const { origin } = target;
-  const context = { prefix, host: new URL(origin).host, askedHost: url.host };
+  const context = { prefix, host: new URL(origin).host, requestHost: url.host };
   return reverseProxy(options.relay, request, {
     url: origin + pathAndQuery,
     // As in Kubernetes, pod certificates are not verified, because there is no known name or CA.
@@ -66,11 +66,11 @@ export async function serveProxy(
       // Links can be rewritten only in an uncompressed page.
       ...(request.headers.get("accept")?.includes("text/html") ? [["accept-encoding", "identity"] as const] : []),
     ],
-    rewrite: (answer) => rewriteResponse(answer, context),
+    rewrite: (response) => rewriteResponse(response, context),
   });
 }
 
-async function askKubelet(
+async function forwardToKubelet(
   options: HttpOptions,
   nodeName: string,
   request: Request,

@@ -17,7 +17,7 @@ export interface UpstreamRequest {
    */
   readonly identity?: Readonly<Record<string, readonly string[]>>;
   /** Modifies the response, unless it is a protocol switch. */
-  readonly rewrite?: (answer: RelayedResponse) => RelayedResponse | Promise<RelayedResponse>;
+  readonly rewrite?: (response: RelayedResponse) => RelayedResponse | Promise<RelayedResponse>;
 }
 
 /**
@@ -38,13 +38,13 @@ export async function reverseProxy(
     headers.set("connection", "Upgrade");
     headers.set("upgrade", upgrade);
   }
-  let answer: RelayedResponse;
+  let response: RelayedResponse;
   try {
     const { method, signal } = request;
     const body = reads ? null : request.body;
     const { url, tls, identity: repeated } = upstream;
     const how = { ...(tls === undefined ? {} : { tls }), ...(repeated === undefined ? {} : { repeated }) };
-    answer = await relays.send({ url, method, headers, body, signal, ...how });
+    response = await relays.send({ url, method, headers, body, signal, ...how });
   } catch (error) {
     throw new StatusError(
       503,
@@ -54,17 +54,17 @@ export async function reverseProxy(
       error,
     );
   }
-  const { switched } = answer;
-  if (switched) return { switchTo: answer.headers, serveRaw: (connection) => splice(connection, switched) };
-  const { status, headers: answered, body } = upstream.rewrite ? await upstream.rewrite(answer) : answer;
-  withoutHopByHop(answered);
+  const { switched } = response;
+  if (switched) return { switchTo: response.headers, serveRaw: (connection) => splice(connection, switched) };
+  const { status, headers: responseHeaders, body } = upstream.rewrite ? await upstream.rewrite(response) : response;
+  withoutHopByHop(responseHeaders);
   // A 1xx status cannot be a final response.
   if (status < 200 || status > 599) {
     await body?.cancel();
     throw new StatusError(502, "InternalError", `error trying to reach service: it responded with status ${status}`);
   }
   const empty = status === 204 || status === 205 || status === 304;
-  return new Response(empty ? null : body, { status, headers: answered });
+  return new Response(empty ? null : body, { status, headers: responseHeaders });
 }
 
 function forwardedHeaders(original: Headers, { headers = [], clientAddress }: UpstreamRequest): Headers {

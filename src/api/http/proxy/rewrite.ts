@@ -11,7 +11,7 @@ export interface RewriteContext {
   /** The upstream host, such as "10.42.0.7:8080". Links to it are rewritten. */
   readonly host: string;
   /** The host that the client used to reach this server. */
-  readonly askedHost: string;
+  readonly requestHost: string;
 }
 
 /** HTML attributes that contain a URL, by element. */
@@ -40,29 +40,29 @@ const linkAttributes: Readonly<Record<string, readonly string[]>> = {
   video: ["poster", "src"],
 };
 
-export function rewriteLink(link: string, { prefix, host, askedHost }: RewriteContext): string {
-  const [, authority, rest = ""] = /^(?:(?:https?:)?\/\/([^/?#]*))?(.*)$/is.exec(link) ?? [];
-  const elsewhere = authority !== undefined && authority !== host && authority !== askedHost;
-  const path = authority !== undefined && rest === "" ? "/" : rest;
+export function rewriteLink(link: string, { prefix, host, requestHost }: RewriteContext): string {
+  const [, linkHost, rest = ""] = /^(?:(?:https?:)?\/\/([^/?#]*))?(.*)$/is.exec(link) ?? [];
+  const elsewhere = linkHost !== undefined && linkHost !== host && linkHost !== requestHost;
+  const path = linkHost !== undefined && rest === "" ? "/" : rest;
   if (elsewhere || !path.startsWith("/")) return link;
   const within = path === prefix || path.startsWith(`${prefix}/`);
   return within ? path : prefix + path;
 }
 
-export async function rewriteResponse(answer: RelayedResponse, context: RewriteContext): Promise<RelayedResponse> {
-  const { headers, body } = answer;
+export async function rewriteResponse(response: RelayedResponse, context: RewriteContext): Promise<RelayedResponse> {
+  const { headers, body } = response;
   // The page is served from this server's origin, so the upstream's CORS headers must not apply.
   for (const name of [...headers.keys()]) if (name.startsWith("access-control-")) headers.delete(name);
   const location = headers.get("location");
   if (location !== null) {
     headers.set("location", rewriteLink(location, context));
-    return answer;
+    return response;
   }
   const type = (headers.get("content-type") ?? "").split(";")[0]?.trim().toLowerCase();
-  if (type !== "text/html" || body === null || headers.has("content-encoding")) return answer;
+  if (type !== "text/html" || body === null || headers.has("content-encoding")) return response;
   headers.delete("content-length");
   headers.delete("etag");
-  return { ...answer, body: await rewriteHtml(body, context) };
+  return { ...response, body: await rewriteHtml(body, context) };
 }
 
 async function rewriteHtml(

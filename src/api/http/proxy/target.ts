@@ -32,16 +32,16 @@ export async function proxyTarget(
   fraction: number,
 ): Promise<ProxyTarget> {
   const { plural, namespace = "", name: text = "" } = path;
-  const asked = parseProxyName(text);
-  if (!asked) throw badRequest(`invalid ${plural.slice(0, -1)} request ${JSON.stringify(text)}`);
+  const requested = parseProxyName(text);
+  if (!requested) throw badRequest(`invalid ${plural.slice(0, -1)} request ${JSON.stringify(text)}`);
   const reader = new ObjectReader(options.core, namespace);
-  if (plural === "pods") return podOrigin(await reader.get("", "pods", asked.name), asked);
-  if (plural === "services") return serviceOrigin(reader, asked, fraction);
-  const node = await reader.get("", "nodes", asked.name);
-  if (asked.port === "" || asked.port === "10250") return { kubeletOf: asked.name };
+  if (plural === "pods") return podOrigin(await reader.get("", "pods", requested.name), requested);
+  if (plural === "services") return serviceOrigin(reader, requested, fraction);
+  const node = await reader.get("", "nodes", requested.name);
+  if (requested.port === "" || requested.port === "10250") return { kubeletOf: requested.name };
   const addresses = arrayAt(recordAt(node, "status"), "addresses");
   const internal = addresses.find((each) => stringAt(each, "type") === "InternalIP") ?? addresses[0];
-  return { origin: originOf(asked.scheme, stringAt(internal, "address"), asked.port) };
+  return { origin: originOf(requested.scheme, stringAt(internal, "address"), requested.port) };
 }
 
 /** The port defaults to the first container port, and then to the scheme's default port. */

@@ -98,10 +98,10 @@ export function terminalSize(payload: Uint8Array): { readonly columns: number; r
 }
 
 function frame(number: number, bytes: Uint8Array): Uint8Array {
-  const whole = new Uint8Array(bytes.length + 1);
-  whole[0] = number;
-  whole.set(bytes, 1);
-  return whole;
+  const result = new Uint8Array(bytes.length + 1);
+  result[0] = number;
+  result.set(bytes, 1);
+  return result;
 }
 
 export function exitStatus(code: number | undefined): unknown {

@@ -11,7 +11,7 @@ const heads = {
 };
 
 /** Watchers receive an event at about the same time, so a small cache of recent lines serves all of them. */
-const keptLines = 64;
+const maxCachedLines = 64;
 
 interface Line extends CoreEvent {
   readonly bytes: Uint8Array;
@@ -30,6 +30,6 @@ export function eventLine({ type, object }: CoreEvent, jsonBytes: JsonBytes): Ui
   }
   const bytes = concatBytes([heads[type], jsonBytes(object), lineEnd]);
   lines.push({ type, object, bytes });
-  if (lines.length > keptLines) lines.shift();
+  if (lines.length > maxCachedLines) lines.shift();
   return bytes;
 }

@@ -12,18 +12,18 @@ const listOf = (length: number) => ({
 test("a long list is the same JSON as a short one, in chunks", async () => {
   const list = listOf(1000);
   const chunks: Uint8Array[] = [];
-  for await (const chunk of listStream(list, createJsonBytes(), { namesKinds: true })) chunks.push(chunk);
+  for await (const chunk of listStream(list, createJsonBytes(), { includesKinds: true })) chunks.push(chunk);
   expect(chunks.length).toBeGreaterThan(2);
   for (const { length } of chunks.slice(0, -1)) expect([length > 60_000, length <= 65_536]).toEqual([true, true]);
   expect(JSON.parse(Buffer.concat(chunks).toString())).toEqual(list);
 });
 
-test("items of a built-in kind leave out what their list says", async () => {
+test("items of a built-in kind omit kind and apiVersion", async () => {
   const list = {
     ...listOf(0),
     items: [{ metadata: { name: "a" }, kind: "ConfigMap", apiVersion: "v1", data: {} }, {}],
   };
-  const form = { namesKinds: false };
+  const form = { includesKinds: false };
   const short = encodeList(list, createJsonBytes(), form);
   expect(JSON.parse(Buffer.from(short).toString()).items).toEqual([{ metadata: { name: "a" }, data: {} }, {}]);
   const chunks: Uint8Array[] = [];
@@ -31,15 +31,15 @@ test("items of a built-in kind leave out what their list says", async () => {
   expect(Buffer.concat(chunks)).toEqual(Buffer.from(short));
 });
 
-test("items whose kinds have different lengths lose exactly their kind, in every chunk", async () => {
+test("kind prefixes of different lengths are stripped exactly, in every chunk", async () => {
   const { items, ...rest } = listOf(1000);
   const kinds = ["ConfigMap", "ConfigMap", "Pod", undefined];
   const named = items.map((item, at) => (kinds[at % 4] ? { ...item, kind: kinds[at % 4], apiVersion: "v1" } : item));
-  const stream = listStream({ ...rest, items: named }, createJsonBytes(), { namesKinds: false });
+  const stream = listStream({ ...rest, items: named }, createJsonBytes(), { includesKinds: false });
   expect(await new Response(stream).json()).toEqual({ ...rest, items });
 });
 
-test("pages that follow continue the list, also an empty one", async () => {
+test("later pages, including an empty one, continue the list", async () => {
   const { items, ...rest } = listOf(700);
   const more = async function* () {
     yield [];
@@ -48,11 +48,11 @@ test("pages that follow continue the list, also an empty one", async () => {
   };
   const begun = { ...rest, items: items.slice(0, 200) };
   const chunks: Uint8Array[] = [];
-  for await (const chunk of listStream(begun, createJsonBytes(), { namesKinds: true }, more())) chunks.push(chunk);
+  for await (const chunk of listStream(begun, createJsonBytes(), { includesKinds: true }, more())) chunks.push(chunk);
   expect(JSON.parse(Buffer.concat(chunks).toString())).toEqual({ ...rest, items });
 });
 
-test("an object that only looks like a list keeps its long integers, whole or in chunks", async () => {
+test("an object that resembles a list keeps its 64-bit integers, buffered or streamed", async () => {
   const objectOf = (length: number) => ({
     kind: "AllowList",
     spec: { id: 9007199254740993n },
@@ -60,23 +60,23 @@ test("an object that only looks like a list keeps its long integers, whole or in
   });
   const bytesOf = createJsonBytes();
   const chunks: Uint8Array[] = [];
-  for await (const chunk of listStream(objectOf(500), bytesOf, { namesKinds: true })) chunks.push(chunk);
+  for await (const chunk of listStream(objectOf(500), bytesOf, { includesKinds: true })) chunks.push(chunk);
   for (const bytes of [bytesOf(objectOf(1)), Buffer.concat(chunks)])
     expect(new TextDecoder().decode(bytes)).toStartWith(
       '{"kind":"AllowList","spec":{"id":9007199254740993},"items":[1',
     );
 });
 
-test("an item that is longer than a chunk is one by itself", async () => {
+test("an item that is longer than a chunk gets a separate chunk", async () => {
   const long = { metadata: { name: "long" }, data: { text: "a".repeat(100_000) } };
   const list = { ...listOf(0), items: [long, long, long] };
   const chunks: Uint8Array[] = [];
-  for await (const chunk of listStream(list, createJsonBytes(), { namesKinds: true })) chunks.push(chunk);
+  for await (const chunk of listStream(list, createJsonBytes(), { includesKinds: true })) chunks.push(chunk);
   expect(chunks).toHaveLength(3);
   expect(JSON.parse(Buffer.concat(chunks).toString())).toEqual(list);
 });
 
-test("what is short, or no list, is sent whole", () => {
+test("short lists and other objects are not streamed", () => {
   expect([isLongList(listOf(499)), isLongList(listOf(500)), isLongList({ items: Array(500) })]).toEqual([
     false,
     true,

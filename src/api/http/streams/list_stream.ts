@@ -27,7 +27,7 @@ export function isLongList(object: unknown, hasMore = false): object is ItemList
 
 /** Whether each item includes kind and apiVersion. Items of built-in kinds omit them. */
 export interface ListForm {
-  readonly namesKinds: boolean;
+  readonly includesKinds: boolean;
 }
 
 /** Encodes a short list in one piece. */
@@ -76,7 +76,7 @@ class ListWriter {
       if (!this.#isFirst) chunk[at++] = comma;
       this.#isFirst = false;
       chunk.set(item, at);
-      const omitted = this.#form.namesKinds ? 0 : this.#kindBytes(item);
+      const omitted = this.#form.includesKinds ? 0 : this.#kindBytes(item);
       if (omitted > 0) chunk.copyWithin(at + 1, at + 1 + omitted, at + item.length);
       at += item.length - omitted;
     }
@@ -90,7 +90,7 @@ class ListWriter {
   /** The length of `"kind":"...","apiVersion":"...",` after the item's opening brace, or 0. */
   #kindBytes(item: Uint8Array): number {
     if (this.#kindPrefix === undefined || !startsWith(item, this.#kindPrefix)) {
-      const prefix = kindAtStart.exec(decoder.decode(item.subarray(0, longestHead)))?.[0];
+      const prefix = kindAtStart.exec(decoder.decode(item.subarray(0, maxPrefixBytes)))?.[0];
       if (prefix === undefined) return 0;
       this.#kindPrefix = item.subarray(0, prefix.length);
     }
@@ -104,7 +104,7 @@ function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
 }
 
 const decoder = new TextDecoder();
-const longestHead = 200;
+const maxPrefixBytes = 200;
 const kindAtStart = /^\{"kind":"[\w.-]*","apiVersion":"[\w./-]*",/;
 
 /**

@@ -40,25 +40,25 @@ export async function serveLog(options: HttpOptions, resource: ResourceRequest):
 type LogOptions = Omit<LogRequest, "pod" | "container">;
 
 function logOptions(pod: string, parameters: URLSearchParams): LogOptions {
-  const whole = (name: string, least: number): number | undefined => {
+  const integer = (name: string, min: number): number | undefined => {
     const text = parameters.get(name);
     if (text === null || text === "") return undefined;
     const value = Number(text);
     if (!Number.isInteger(value))
       throw badRequest(`Cannot read query parameter ${name}: ${JSON.stringify(text)} is not an integer`);
-    if (value < least)
+    if (value < min)
       throw invalid({ group: "", kind: "PodLogOptions" }, pod, [
         {
           reason: "FieldValueInvalid",
           field: name,
-          message: `Invalid value: ${value}: must be greater than ${least === 0 ? "or equal to 0" : "0"}`,
+          message: `Invalid value: ${value}: must be greater than ${min === 0 ? "or equal to 0" : "0"}`,
         },
       ]);
     return value;
   };
-  const tailLines = whole("tailLines", 0);
-  const limitBytes = whole("limitBytes", 1);
-  const sinceSeconds = whole("sinceSeconds", 1);
+  const tailLines = integer("tailLines", 0);
+  const limitBytes = integer("limitBytes", 1);
+  const sinceSeconds = integer("sinceSeconds", 1);
   const sinceTime = parameters.get("sinceTime") ?? "";
   const stream = parameters.get("stream") ?? "";
   if (sinceTime !== "" && Number.isNaN(Date.parse(sinceTime)))

@@ -30,7 +30,7 @@ function connectionOf(protocol: string, frames: readonly Uint8Array[], hangUp = 
 }
 
 describe("channels", () => {
-  test("input goes in until its half-close, outputs come out on their channels, the exit code as a Status", async () => {
+  test("copies stdin until its half-close, sends each output on its channel, and sends the exit code as a Status", async () => {
     const process = new EchoProcess(3);
     const frames = [framed(0, "a"), framed(4, '{"Width":80,"Height":24}\n'), framed(0, "b"), new Uint8Array([255, 0])];
     const { connection, sent, closed } = connectionOf("v5.channel.k8s.io", frames);
@@ -52,15 +52,15 @@ describe("channels", () => {
   test.each([
     [0, undefined],
     [3, "command terminated with non-zero exit code: exit status 3"],
-  ])("the oldest protocol says of exit code %d on the error channel: %p", async (code, words) => {
+  ])("for exit code %d, the oldest protocol's error channel has %p", async (code, values) => {
     const { connection, sent, closed } = connectionOf("channel.k8s.io", [framed(0, "x")], true);
     await serveChannels(connection, new EchoProcess(code), { stdin: true, stdout: true, stderr: false });
     const failure = sent.find((frame) => frame[0] === 3);
-    expect(failure && text(failure.subarray(1))).toBe(words);
+    expect(failure && text(failure.subarray(1))).toBe(values);
     expect(await closed).toBe(1000);
   });
 
-  test("success is a Status too, and a client that hangs up lets go of the process", async () => {
+  test("success is also a Status, and a client disconnect closes the process stream", async () => {
     const process = new EchoProcess(0);
     const { connection, sent } = connectionOf("v4.channel.k8s.io", [framed(0, "x")], true);
     await serveChannels(connection, process, { stdin: true, stdout: true, stderr: false });
@@ -81,7 +81,7 @@ function podServer(link: Partial<KubeletLink>, extra: Record<string, unknown> = 
     ...link,
   };
   const server = testServer({ kubelets: (node) => (node === "n1" ? kubelet : undefined) });
-  server.core.answer = ({ name }) => {
+  server.core.respond = ({ name }) => {
     if (name !== "web") throw notFound({ group: "", plural: "pods" }, name ?? "");
     return { code: 200, object: pod("web", extra), warnings: [] };
   };
@@ -90,19 +90,19 @@ function podServer(link: Partial<KubeletLink>, extra: Record<string, unknown> = 
 const two = { spec: { nodeName: "n1", containers: [{ name: "a" }, { name: "b" }], initContainers: [{ name: "i" }] } };
 
 describe("exec and attach", () => {
-  test("the request reaches the pod's kubelet as it was written", async () => {
-    const asked: (ExecRequest | AttachRequest)[] = [];
+  test("the request reaches the pod's kubelet unchanged", async () => {
+    const requests: (ExecRequest | AttachRequest)[] = [];
     const server = podServer({
       exec: async (request) => {
-        asked.push(request);
+        requests.push(request);
         return new EchoProcess(0);
       },
     });
-    const answer = await server.upgrade(
+    const result = await server.upgrade(
       `${path}/exec?command=sh&command=-c&command=ls+-l&stdin=true&stdout=1&stderr=true`,
     );
-    expect(answer).toMatchObject({ protocol: "v5.channel.k8s.io" });
-    expect(asked).toEqual([
+    expect(result).toMatchObject({ protocol: "v5.channel.k8s.io" });
+    expect(requests).toEqual([
       {
         pod: { namespace: "default", name: "web", uid: "uid-web" },
         container: "main",
@@ -123,20 +123,20 @@ describe("exec and attach", () => {
     ["exec?command=ls&stdout=1", { upgrade: "h2c" }, 400, "requires WebSocket or SPDY/3.1"],
     ["exec?command=ls&stdout=1", { "sec-websocket-protocol": "v1" }, 403, "are not served"],
     ["exec?command=ls&stdout=1", { authorization: "Bearer wrong" }, 401, "Unauthorized"],
-  ])("%s with %p is refused with %d: %s", async (query, headers, code, message) => {
+  ])("%s with %p is rejected with %d: %s", async (query, headers, code, message) => {
     const server = podServer({});
-    const answer = await server.upgrade(`${path}/${query}`, headers);
-    if (!(answer instanceof Response)) throw new Error("the upgrade was not refused");
-    expect(answer.status).toBe(code);
-    expect((await answer.json()).message).toContain(message);
+    const result = await server.upgrade(`${path}/${query}`, headers);
+    if (!(result instanceof Response)) throw new Error("the upgrade was not rejected");
+    expect(result.status).toBe(code);
+    expect((await result.json()).message).toContain(message);
   });
 
-  test("what the kubelet refuses is said on the error channel, for kubectl prints no refused handshake", async () => {
-    const refusing = podServer({ exec: () => Promise.reject(badRequest('container "main" is not running')) });
-    const answer = await refusing.upgrade(`${path}/exec?command=ls&stdout=1`);
-    if (!("protocol" in answer)) throw new Error("the upgrade was refused");
+  test("a kubelet error is sent on the error channel, because kubectl does not print a rejected handshake", async () => {
+    const rejecting = podServer({ exec: () => Promise.reject(badRequest('container "main" is not running')) });
+    const result = await rejecting.upgrade(`${path}/exec?command=ls&stdout=1`);
+    if (!("protocol" in result)) throw new Error("the upgrade was rejected");
     const { connection, sent, closed } = connectionOf("v5.channel.k8s.io", []);
-    await answer.serve(connection);
+    await result.serve(connection);
     expect(sent).toHaveLength(1);
     expect(sent[0]?.[0]).toBe(3);
     expect(JSON.parse(text((sent[0] ?? new Uint8Array()).subarray(1)))).toMatchObject({
@@ -148,42 +148,42 @@ describe("exec and attach", () => {
   });
 
   test.each(["exec?command=ls&stdout=1", "portforward"])(
-    "SPDY to %s of an unscheduled pod is told that",
+    "SPDY to %s reports that the pod is not scheduled",
     async (query) => {
       const unscheduled = podServer({}, { spec: { containers: [{ name: "main" }] } });
-      const answer = await unscheduled.upgrade(`${path}/${query}`, { upgrade: "SPDY/3.1" });
-      if (!(answer instanceof Response)) throw new Error("the upgrade was not refused");
-      expect((await answer.json()).message).toBe("pod web does not have a host assigned");
+      const result = await unscheduled.upgrade(`${path}/${query}`, { upgrade: "SPDY/3.1" });
+      if (!(result instanceof Response)) throw new Error("the upgrade was not rejected");
+      expect((await result.json()).message).toBe("pod web does not have a host assigned");
     },
   );
 
   test.each(["base64.channel.k8s.io", "v4.base64.channel.k8s.io"])(
-    "%s is text: a channel's digit, then base64",
+    "%s uses text frames with a channel digit followed by base64",
     async (protocol) => {
       const process = new EchoProcess(0);
       const server = podServer({ exec: async () => process });
-      const answer = await server.upgrade(`${path}/exec?command=sh&stdin=1&stdout=1`, {
+      const result = await server.upgrade(`${path}/exec?command=sh&stdin=1&stdout=1`, {
         "sec-websocket-protocol": `base64url.bearer.authorization.k8s.io.x, ${protocol}`,
       });
-      if (!("protocol" in answer)) throw new Error("the upgrade was refused");
+      if (!("protocol" in result)) throw new Error("the upgrade was rejected");
       const frames = [bytes(`0${btoa("hello")}`), bytes(`4${btoa('{"Width":80,"Height":24}')}`)];
-      const { connection, sent } = connectionOf(answer.protocol, frames, true);
-      await answer.serve(connection);
+      const { connection, sent } = connectionOf(result.protocol, frames, true);
+      await result.serve(connection);
       const status = protocol.startsWith("v4") ? [`3${btoa('{"metadata":{},"status":"Success"}')}`] : [];
-      expect([answer.protocol, answer.sendsText]).toEqual([protocol, true]);
+      expect([result.protocol, result.sendsText]).toEqual([protocol, true]);
       expect(sent.map(text)).toEqual([`1${btoa("hello")}`, ...status]);
       expect(process.sizes).toEqual([[80, 24]]);
-      const broken = connectionOf(answer.protocol, [bytes("0%")]);
-      await answer.serve(broken.connection);
+      const broken = connectionOf(result.protocol, [bytes("0%")]);
+      await result.serve(broken.connection);
       expect(await broken.closed).toBe(1007);
     },
   );
 
-  test("a pod that is not there, or has several containers, is a proper Status", async () => {
+  test("a missing pod or an ambiguous container is rejected with a Status", async () => {
     const several = podServer({}, two);
-    const answer = await several.upgrade(`${path}/exec?command=ls&stdout=1`);
-    if (!(answer instanceof Response)) throw new Error("the upgrade was not refused");
-    expect((await answer.json()).message).toBe(
+    const result = await several.upgrade(`${path}/exec?command=ls&stdout=1`);
+    if (!(result instanceof Response)) throw new Error("the upgrade was not rejected");
+    expect((await result.json()).message).toBe(
       "a container name must be specified for pod web, choose one of: [i a b]",
     );
     const missing = await several.upgrade("/api/v1/namespaces/default/pods/none/attach?stdout=1");
@@ -192,11 +192,11 @@ describe("exec and attach", () => {
 });
 
 describe("logs", () => {
-  test("options reach the kubelet and its bytes the client", async () => {
-    const asked: LogRequest[] = [];
+  test("options reach the kubelet, and the log reaches the client", async () => {
+    const requests: LogRequest[] = [];
     const server = podServer({
       logs: async (request) => {
-        asked.push(request);
+        requests.push(request);
         return (async function* () {
           yield bytes("one\n");
           yield bytes("two\n");
@@ -208,7 +208,7 @@ describe("logs", () => {
     );
     expect(response.headers.get("content-type")).toStartWith("text/plain");
     expect(await response.text()).toBe("one\ntwo\n");
-    expect(asked).toEqual([
+    expect(requests).toEqual([
       {
         pod: { namespace: "default", name: "web", uid: "uid-web" },
         container: "main",
@@ -222,7 +222,7 @@ describe("logs", () => {
     ]);
   });
 
-  test("who reads by WebSocket gets the text in frames, and an orderly end", async () => {
+  test("a WebSocket client gets the log in frames, followed by a normal close", async () => {
     const server = podServer({
       logs: async () =>
         (async function* () {
@@ -234,25 +234,25 @@ describe("logs", () => {
       ["binary.k8s.io", false, ["one\n", "two\n"]],
       ["base64.binary.k8s.io", true, ["b25lCg==", "dHdvCg=="]],
     ] as const) {
-      const answer = await server.upgrade(`${path}/log?container=main`, { "sec-websocket-protocol": protocol });
-      if (!("protocol" in answer)) throw new Error("the upgrade was refused");
-      const { connection, sent, closed } = connectionOf(answer.protocol, []);
-      await answer.serve(connection);
-      expect([answer.protocol, answer.sendsText ?? false, sent.map(text)]).toEqual([protocol, sendsText, [...frames]]);
+      const result = await server.upgrade(`${path}/log?container=main`, { "sec-websocket-protocol": protocol });
+      if (!("protocol" in result)) throw new Error("the upgrade was rejected");
+      const { connection, sent, closed } = connectionOf(result.protocol, []);
+      await result.serve(connection);
+      expect([result.protocol, result.sendsText ?? false, sent.map(text)]).toEqual([protocol, sendsText, [...frames]]);
       expect(await closed).toBe(1000);
     }
   });
 
-  test("what a reader says by WebSocket is taken from the connection, which would stand still else", async () => {
+  test("messages from a WebSocket client are drained, so that the connection does not stall", async () => {
     const server = podServer({ logs: async () => (async function* () {})() });
-    const answer = await server.upgrade(`${path}/log?container=main`, { "sec-websocket-protocol": "binary.k8s.io" });
-    if (!("protocol" in answer)) throw new Error("the upgrade was refused");
+    const result = await server.upgrade(`${path}/log?container=main`, { "sec-websocket-protocol": "binary.k8s.io" });
+    if (!("protocol" in result)) throw new Error("the upgrade was rejected");
     const taken = Promise.withResolvers<void>();
     const messages = (async function* () {
       yield bytes("hello?");
       taken.resolve();
     })();
-    await answer.serve({ ...connectionOf(answer.protocol, []).connection, messages });
+    await result.serve({ ...connectionOf(result.protocol, []).connection, messages });
     await taken.promise;
   });
 
@@ -262,13 +262,13 @@ describe("logs", () => {
     ["?tailLines=-1", {}, 422, "tailLines: Invalid value: -1: must be greater than or equal to 0"],
     ["?sinceSeconds=1&sinceTime=2026-01-01T00:00:00Z", {}, 422, "at most one of `sinceTime` or `sinceSeconds`"],
     ["?sinceTime=yesterday", {}, 400, "not an RFC 3339 time"],
-  ])("log%s of %p is refused with %d: %s", async (query, extra, code, message) => {
+  ])("log%s of %p is rejected with %d: %s", async (query, extra, code, message) => {
     const response = await podServer({}, extra).fetch(`${path}/log${query}`);
     expect(response.status).toBe(code);
     expect((await response.json()).message).toContain(message);
   });
 
-  test("a container that has not started says why, from the pod's status", async () => {
+  test("the log of a container that has not started reports the reason from the pod's status", async () => {
     const waiting = (reason: string) => ({
       status: { containerStatuses: [{ name: "main", state: { waiting: { reason } } }] },
     });
@@ -284,28 +284,28 @@ describe("logs", () => {
     expect(await message({}, "?previous=true")).toBe('previous terminated container "main" in pod "web" not found');
   });
 
-  test("an unscheduled pod has an empty log; a node out of reach is a 503; the kubelet's refusal is passed on", async () => {
+  test("an unscheduled pod has an empty log, an unreachable node is 503, and kubelet errors are passed on", async () => {
     const unscheduled = podServer({}, { spec: { containers: [{ name: "main" }] } });
     expect(await (await unscheduled.fetch(`${path}/log`)).text()).toBe("");
-    const away = podServer({}, { spec: { nodeName: "n2", containers: [{ name: "main" }] } });
-    expect((await away.fetch(`${path}/log`)).status).toBe(503);
-    const refusing = podServer({ logs: () => Promise.reject(badRequest("not yet")) });
-    expect((await refusing.fetch(`${path}/log`)).status).toBe(400);
+    const unreachable = podServer({}, { spec: { nodeName: "n2", containers: [{ name: "main" }] } });
+    expect((await unreachable.fetch(`${path}/log`)).status).toBe(503);
+    const rejecting = podServer({ logs: () => Promise.reject(badRequest("not yet")) });
+    expect((await rejecting.fetch(`${path}/log`)).status).toBe(400);
   });
 
-  test("a log that breaks off lets go of the kubelet, and so does a client that hangs up while it follows", async () => {
+  test("the kubelet request is aborted if the log fails or a following client disconnects", async () => {
     const signals: AbortSignal[] = [];
     const server = podServer({
       logs: async ({ follow }, signal) => {
         signals.push(signal);
         return (async function* () {
           yield bytes("one\n");
-          if (!follow) throw new Error("the engine is gone");
+          if (!follow) throw new Error("the runtime is unavailable");
           await new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
         })();
       },
     });
-    await expect((await server.fetch(`${path}/log`)).text()).rejects.toThrow("the engine is gone");
+    await expect((await server.fetch(`${path}/log`)).text()).rejects.toThrow("the runtime is unavailable");
     const reader = (await server.fetch(`${path}/log?follow=true`)).body?.getReader();
     await reader?.read();
     const waiting = reader?.read();

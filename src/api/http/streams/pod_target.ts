@@ -27,22 +27,22 @@ export async function podTarget(options: HttpOptions, resource: ResourceRequest,
     name,
   });
   // As for other reads, resourceVersion=0 allows a stale read, so logs are available without quorum.
-  const isAnyState = subresource === "log" && resource.url.searchParams.get("resourceVersion") === "0";
-  const pod = await readPod(options, namespace, name, isAnyState);
+  const allowsStale = subresource === "log" && resource.url.searchParams.get("resourceVersion") === "0";
+  const pod = await readPod(options, namespace, name, allowsStale);
   const uid = stringAt(recordAt(pod, "metadata"), "uid");
   return { pod, ref: { namespace, name, uid }, nodeName: stringAt(recordAt(pod, "spec"), "nodeName") };
 }
 
 /** Reads as the server, because permission for pods/log does not require permission to read the pod. */
-async function readPod(options: HttpOptions, namespace: string, name: string, isAnyState: boolean): Promise<unknown> {
-  if (!isAnyState && options.readPod !== undefined) return options.readPod(namespace, name);
+async function readPod(options: HttpOptions, namespace: string, name: string, allowsStale: boolean): Promise<unknown> {
+  if (!allowsStale && options.readPod !== undefined) return options.readPod(namespace, name);
   const { object } = await options.core.call({
     identity: { name: "system:apiserver", groups: ["system:masters"] },
     verb: "get",
     resource: { group: "", version: "v1", plural: "pods" },
     namespace,
     name,
-    query: isAnyState ? { resourceVersion: "0" } : {},
+    query: allowsStale ? { resourceVersion: "0" } : {},
   });
   return object;
 }

@@ -84,11 +84,11 @@ export async function upgradeWatch(
   resource: ResourceRequest,
 ): Promise<WebSocketAccept | Response> {
   const [protocol = ""] = offeredProtocols(resource.request);
-  const answer = await serveResource(options, resource);
-  if (!answer.ok) return answer;
-  const isProtobuf = answer.headers.get("content-type")?.startsWith(protobufType);
+  const response = await serveResource(options, resource);
+  if (!response.ok) return response;
+  const isProtobuf = response.headers.get("content-type")?.startsWith(protobufType);
   // A WebSocket message has its own length, so the four bytes of each event's prefix are left out.
-  return isProtobuf ? bodyFrames(answer, protocol, "bytes", 4) : bodyFrames(answer, protocol, "text");
+  return isProtobuf ? bodyFrames(response, protocol, "bytes", 4) : bodyFrames(response, protocol, "text");
 }
 
 /** Serves a log with one frame per chunk. */
@@ -129,8 +129,8 @@ function offeredProtocols(request: Request): readonly string[] {
     throw badRequest(
       `Cannot upgrade to ${JSON.stringify(request.headers.get("upgrade"))}: this stream requires WebSocket or SPDY/3.1`,
     );
-  const words = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((word) => word.trim());
-  const offered = words.filter((word) => word !== "" && !word.startsWith(webSocketToken));
+  const values = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((word) => word.trim());
+  const offered = values.filter((word) => word !== "" && !word.startsWith(webSocketToken));
   return offered.length === 0 ? [""] : offered;
 }
 

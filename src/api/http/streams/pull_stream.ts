@@ -4,7 +4,7 @@ export interface PullStream<T> {
   readonly source: Pick<AsyncIterator<T>, "next" | "return">;
   encode(value: T): Uint8Array;
   /** Encodes a source error as the last chunk. If absent, an error aborts the response. */
-  lastWords?(error: unknown): Uint8Array;
+  encodeError?(error: unknown): Uint8Array;
   /** Called once, when the source ends or fails, or the client disconnects. */
   release(): void;
 }
@@ -13,7 +13,7 @@ export interface PullStream<T> {
  * A response body that reads from its source only on demand. A watch or a followed log normally ends with the client
  * disconnecting during a pending read. The result of that read is discarded.
  */
-export function pullStream<T>({ source, encode, lastWords, release }: PullStream<T>): ReadableStream<Uint8Array> {
+export function pullStream<T>({ source, encode, encodeError, release }: PullStream<T>): ReadableStream<Uint8Array> {
   let isOver = false;
   const finish = () => {
     if (isOver) return;
@@ -30,8 +30,8 @@ export function pullStream<T>({ source, encode, lastWords, release }: PullStream
       }
     } catch (error) {
       if (isOver) return;
-      if (!lastWords) throw error;
-      void write(lastWords(error));
+      if (!encodeError) throw error;
+      void write(encodeError(error));
     } finally {
       finish();
     }

@@ -18,13 +18,13 @@ function compressor(level: number) {
   const deflate = createDeflate({ dictionary, level });
   return (bytes: Uint8Array) =>
     new Promise<Uint8Array>((resolve, reject) => {
-      let made: number[] = [];
+      let output: number[] = [];
       // A flush ends with an empty stored block. Its callback may run before its bytes are emitted.
       const collect = (chunk: Buffer) => {
-        made = [...made, ...chunk];
-        if (made.slice(-4).join() !== "0,0,255,255") return;
+        output = [...output, ...chunk];
+        if (output.slice(-4).join() !== "0,0,255,255") return;
         deflate.off("data", collect);
-        resolve(Uint8Array.from(made));
+        resolve(Uint8Array.from(output));
       };
       deflate.on("data", collect);
       deflate.once("error", reject);
@@ -33,7 +33,7 @@ function compressor(level: number) {
     });
 }
 
-test.each([0, 1, 6, 9])("what zlib deflates at level %d in several pieces is inflated again", async (level) => {
+test.each([0, 1, 6, 9])("inflates chunks that zlib deflated at level %d", async (level) => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(fc.oneof(fc.uint8Array({ minLength: 1, maxLength: 3000 }), fc.string({ minLength: 1 }).map(text)), {
@@ -50,11 +50,11 @@ test.each([0, 1, 6, 9])("what zlib deflates at level %d in several pieces is inf
   );
 });
 
-test("damaged and endless blocks are refused with an InflateError", async () => {
-  const whole = await compressor(9)(text("options head post put delete ".repeat(20)));
-  for (let length = 1; length < whole.length; length++) {
+test("truncated and oversized blocks throw InflateError", async () => {
+  const result = await compressor(9)(text("options head post put delete ".repeat(20)));
+  for (let length = 1; length < result.length; length++) {
     try {
-      new Inflate(dictionary).push(whole.subarray(0, length));
+      new Inflate(dictionary).push(result.subarray(0, length));
     } catch (error) {
       expect(error).toBeInstanceOf(InflateError);
     }
@@ -71,7 +71,7 @@ function headerBlock(headers: Record<string, string>): Uint8Array {
 }
 const uint32 = (value: number) => [(value >>> 24) & 255, (value >>> 16) & 255, (value >>> 8) & 255, value & 255];
 
-test("our empty header blocks are what zlib inflates to no headers", async () => {
+test("zlib inflates the empty header blocks to zero headers", async () => {
   const writer = new EmptyHeaderWriter();
   const inflate = createInflate({ dictionary: Buffer.from(dictionary) });
   const read = (block: Uint8Array) =>
@@ -83,7 +83,7 @@ test("our empty header blocks are what zlib inflates to no headers", async () =>
   expect(await read(writer.block())).toEqual([0, 0, 0, 0]);
 });
 
-test("headers that claim more than there is are refused", async () => {
+test("a header whose length exceeds the block is rejected", async () => {
   const compress = compressor(9);
   const reader = new HeaderReader();
   expect(reader.read(await compress(headerBlock({ Port: "80" })))).toEqual(new Map([["port", "80"]]));
@@ -142,7 +142,7 @@ function clientOf(protocol: string) {
   return {
     connection,
     sent,
-    say(bytes: Uint8Array) {
+    send(bytes: Uint8Array) {
       queue.push(bytes);
       wake();
     },
@@ -151,7 +151,7 @@ function clientOf(protocol: string) {
 }
 
 /** A connection that echoes each write in upper case, and ends when it is half-closed. */
-function shouting(): ByteStream & { closed: boolean } {
+function upperCaseEcho(): ByteStream & { closed: boolean } {
   const queue: Uint8Array[] = [];
   let wake = () => {};
   let over = false;
@@ -191,7 +191,7 @@ test("a tunnelled connection is copied both ways and both of its streams are clo
   const dialled: number[] = [];
   const serving = serveTunnel(client.connection, async (port) => {
     dialled.push(port);
-    return shouting();
+    return upperCaseEcho();
   });
   const headers = { port: "80", requestid: "0" };
   const opening = [
@@ -201,7 +201,7 @@ test("a tunnelled connection is copied both ways and both of its streams are clo
     dataFrame(3, "", 1),
   ];
   // Send single bytes, because frames may be split anywhere.
-  for (const byte of opening.flatMap((part) => [...part])) client.say(Uint8Array.from([byte]));
+  for (const byte of opening.flatMap((part) => [...part])) client.send(Uint8Array.from([byte]));
   await until(() => frames(client.sent).filter(({ fin }) => fin).length === 2, "both streams are closed");
   expect(dialled).toEqual([80]);
   expect(frames(client.sent)).toMatchObject([
@@ -215,7 +215,7 @@ test("a tunnelled connection is copied both ways and both of its streams are clo
   await serving;
 });
 
-test("a client that asks for a terminal and opens a stream for errors hears the process all the same", async () => {
+test("a client that requests a TTY but opens a stderr stream still receives the output", async () => {
   const compress = compressor(6);
   const process = new EchoProcess(0);
   const client = clientOf("");
@@ -226,22 +226,22 @@ test("a client that asks for a terminal and opens a stream for errors hears the 
   await process.writeStdin(text("tide"));
   process.endStdin();
   for (const [at, streamtype] of ["error", "stdout", "stderr"].entries())
-    client.say(synStream(2 * at + 1, await compress(headerBlock({ streamtype }))));
+    client.send(synStream(2 * at + 1, await compress(headerBlock({ streamtype }))));
   await until(() => frames(client.sent).filter(({ fin }) => fin).length === 3, "all streams are closed");
-  const told = frames(client.sent).filter(({ payload }) => payload !== "");
-  expect(told).toMatchObject([{ id: 3, payload: "tide" }, { id: 1 }]);
-  expect(JSON.parse(told[1]?.payload ?? "")).toMatchObject({ status: "Success" });
+  const output = frames(client.sent).filter(({ payload }) => payload !== "");
+  expect(output).toMatchObject([{ id: 3, payload: "tide" }, { id: 1 }]);
+  expect(JSON.parse(output[1]?.payload ?? "")).toMatchObject({ status: "Success" });
   client.hangUp();
   await serving;
 });
 
-test("a port where nobody listens is told on the error stream, and other connections go on", async () => {
+test("a refused connection is reported on the error stream, and the session stays open", async () => {
   const compress = compressor(6);
   const client = clientOf("SPDY/3.1+portforward.k8s.io");
   const serving = serveTunnel(client.connection, () => Promise.reject(new Error("connection refused")));
   const headers = { port: "81", requestid: "7" };
-  client.say(synStream(1, await compress(headerBlock({ streamtype: "error", ...headers })), 1));
-  client.say(synStream(3, await compress(headerBlock({ streamtype: "data", ...headers }))));
+  client.send(synStream(1, await compress(headerBlock({ streamtype: "error", ...headers })), 1));
+  client.send(synStream(3, await compress(headerBlock({ streamtype: "data", ...headers }))));
   await until(() => frames(client.sent).filter(({ fin }) => fin).length === 2, "both streams are closed");
   expect(frames(client.sent)).toContainEqual({
     control: false,
@@ -254,12 +254,12 @@ test("a port where nobody listens is told on the error stream, and other connect
   await serving;
 });
 
-test("a client that is gone, or resets a stream, closes the connection to the pod", async () => {
+test("a client disconnect or a stream reset closes the connection to the pod", async () => {
   const compress = compressor(6);
   const client = clientOf("SPDY/3.1+portforward.k8s.io");
-  const opened: ReturnType<typeof shouting>[] = [];
+  const opened: ReturnType<typeof upperCaseEcho>[] = [];
   const serving = serveTunnel(client.connection, async () => {
-    const stream = shouting();
+    const stream = upperCaseEcho();
     opened.push(stream);
     return stream;
   });
@@ -267,9 +267,9 @@ test("a client that is gone, or resets a stream, closes the connection to the po
     [1, "a"],
     [3, "b"],
   ] as const)
-    client.say(synStream(id, await compress(headerBlock({ streamtype: "data", port: "1", requestid: request }))));
+    client.send(synStream(id, await compress(headerBlock({ streamtype: "data", port: "1", requestid: request }))));
   await until(() => opened.length === 2, "both are dialled");
-  client.say(Uint8Array.from([0x80, 3, 0, 3, 0, 0, 0, 8, ...uint32(1), ...uint32(5)]));
+  client.send(Uint8Array.from([0x80, 3, 0, 3, 0, 0, 0, 8, ...uint32(1), ...uint32(5)]));
   await until(() => opened[0]?.closed === true, "the reset stream is closed");
   expect(opened[1]?.closed).toBe(false);
   client.hangUp();
@@ -277,7 +277,7 @@ test("a client that is gone, or resets a stream, closes the connection to the po
   await until(() => opened[1]?.closed === true, "the other is closed too");
 });
 
-test("pings are echoed, and what is no SPDY/3.1 ends the session", async () => {
+test("pings are echoed, and a frame that is not SPDY/3.1 ends the session", async () => {
   const sent: Uint8Array[] = [];
   const session = new SpdySession({ send: async (bytes) => void sent.push(bytes), onStream() {} });
   const ping = Uint8Array.from([0x80, 3, 0, 6, 0, 0, 0, 4, 0, 0, 0, 1]);
@@ -287,45 +287,45 @@ test("pings are echoed, and what is no SPDY/3.1 ends the session", async () => {
   await expect(session.receive(Uint8Array.from([0, 0, 0, 1, 0, 255, 255, 255]))).rejects.toThrow(SpdyError);
 });
 
-test("in the form with channels each port has two, and they begin with the port", async () => {
+test("the channel protocol has two channels per port, each starting with the port number", async () => {
   const client = clientOf("v4.channel.k8s.io");
-  client.say(Uint8Array.from([0, ...text("early")]));
+  client.send(Uint8Array.from([0, ...text("early")]));
   const serving = servePortChannels(client.connection, [80, 8080], async (port) => {
     if (port === 8080) throw new Error("connection refused");
-    return shouting();
+    return upperCaseEcho();
   });
-  await until(() => client.sent.length === 6, "the ports are named, one fails, and what came early is answered");
+  await until(() => client.sent.length === 6, "both ports are announced, one fails, and the early data is echoed");
   expect(client.sent.map((frame) => [...frame])).toContainEqual([0, ...text("EARLY")]);
   expect(client.sent.slice(0, 4).map((frame) => [...frame])).toContainEqual([2, 0x90, 0x1f]);
-  client.say(Uint8Array.from([0, ...text("hi")]));
-  await until(() => client.sent.length === 7, "the answer comes");
+  client.send(Uint8Array.from([0, ...text("hi")]));
+  await until(() => client.sent.length === 7, "the echo arrives");
   expect([...(client.sent[6] ?? [])]).toEqual([0, ...text("HI")]);
   client.hangUp();
   await serving;
 });
 
-test("in the form with channels a client that may do so ends its own direction alone", async () => {
+test("the v5 channel protocol lets the client half-close one port", async () => {
   const client = clientOf("v5.channel.k8s.io");
   const ended: number[] = [];
   const serving = servePortChannels(client.connection, [80, 8080], async (port) => ({
-    ...shouting(),
+    ...upperCaseEcho(),
     end: () => void ended.push(port),
   }));
-  client.say(Uint8Array.from([255, 2]));
-  await until(() => ended.length === 1, "the pod's connection learns of the end");
+  client.send(Uint8Array.from([255, 2]));
+  await until(() => ended.length === 1, "the pod's connection is half-closed");
   expect(ended).toEqual([8080]);
-  client.say(Uint8Array.from([0, ...text("hi")]));
-  await until(() => client.sent.length === 5, "the other port is answered");
+  client.send(Uint8Array.from([0, ...text("hi")]));
+  await until(() => client.sent.length === 5, "the other port echoes");
   client.hangUp();
   await serving;
 });
 
-test("a long frame that comes byte by byte is put together once", async () => {
+test("a long frame that arrives byte by byte is assembled in linear time", async () => {
   const session = new SpdySession({ send: async () => {}, onStream: () => {} });
-  const began = process.cpuUsage();
+  const start = process.cpuUsage();
   // The header of a data frame for an unknown stream.
   await session.receive(Uint8Array.of(0, 0, 0, 1, 0, 0x08, 0, 0));
   for (let sent = 0; sent < 0x80000; sent++) await session.receive(Uint8Array.of(0));
-  expect(process.cpuUsage(began).user / 1000).toBeLessThan(3000);
+  expect(process.cpuUsage(start).user / 1000).toBeLessThan(3000);
   await expect(session.receive(Uint8Array.of(0x80, 2, 0, 1, 0, 0, 0, 0))).rejects.toThrow("only SPDY/3.1");
 }, 120_000);

@@ -61,8 +61,8 @@ export async function serveSpdyStreams(
       const name = stream.headers.get("streamtype") ?? "";
       if (!known.includes(name) || streams.has(name)) throw badRequest(`invalid stream type ${JSON.stringify(name)}`);
       streams.set(name, stream);
-      if (name === "stdin") takeInput(stream, open);
-      if (name === "resize") takeSizes(stream, open);
+      if (name === "stdin") forwardStdin(stream, open);
+      if (name === "resize") forwardResizes(stream, open);
       // Compare only the count, as Kubernetes does: a client with a TTY may open stderr instead of resize.
       if (streams.size === wanted.length) complete.resolve();
     },
@@ -98,13 +98,13 @@ export async function serveSpdyStreams(
   await reading.catch(() => undefined);
 }
 
-function takeInput(stream: SpdyStream, open: Promise<ContainerStream>): void {
+function forwardStdin(stream: SpdyStream, open: Promise<ContainerStream>): void {
   // Writes fail after the process has exited. The exit is reported on the error stream.
   stream.onData = (bytes) => open.then((process) => process.writeStdin(bytes.slice())).catch(() => undefined);
   stream.onEnd = () => void open.then((process) => process.endStdin()).catch(() => undefined);
 }
 
-function takeSizes(stream: SpdyStream, open: Promise<ContainerStream>): void {
+function forwardResizes(stream: SpdyStream, open: Promise<ContainerStream>): void {
   stream.onData = (bytes) => {
     const size = terminalSize(bytes);
     return size && open.then((process) => process.resize(size.columns, size.rows)).catch(() => undefined);

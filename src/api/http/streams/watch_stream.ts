@@ -10,11 +10,11 @@ const encoder = new TextEncoder();
 /** How long the headers are delayed, so that an early error can be returned as an HTTP status. */
 const earlyErrorMs = 5;
 /** The maximum duration of a watch, so that clients are periodically rebalanced across servers. */
-const longestMs = 60 * 60_000;
+const maxWatchMs = 60 * 60_000;
 /**
  * How long a client may take to read the rest of a finished watch. A stalled client would hold its connection forever.
  */
-const restMs = 30_000;
+const drainTimeoutMs = 30_000;
 
 export interface WatchStreamOptions {
   readonly clock: Clock;
@@ -41,16 +41,16 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
   const { clock, log, disconnected } = options;
   const stop = new AbortController();
   let response: Response | undefined;
-  let isOver = false;
-  const limitRest = () => {
-    if (isOver) return;
-    isOver = true;
+  let isFinished = false;
+  const startDrainTimeout = () => {
+    if (isFinished) return;
+    isFinished = true;
     // This has no effect if the response has been completely written by then.
-    clock.schedule(restMs, () => response && abortResponse(response));
+    clock.schedule(drainTimeoutMs, () => response && abortResponse(response));
   };
   const end = () => stop.abort();
-  const timer = clock.schedule(Math.min((options.timeoutSeconds ?? 3600) * 1000, longestMs), () => {
-    limitRest();
+  const timer = clock.schedule(Math.min((options.timeoutSeconds ?? 3600) * 1000, maxWatchMs), () => {
+    startDrainTimeout();
     end();
   });
   disconnected.addEventListener("abort", end, { once: true });
@@ -63,7 +63,7 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
 
   let events: AsyncIterator<CoreEvent>;
   try {
-    events = options.start(stop.signal, limitRest)[Symbol.asyncIterator]();
+    events = options.start(stop.signal, startDrainTimeout)[Symbol.asyncIterator]();
   } catch (error) {
     release();
     throw error;
@@ -71,7 +71,7 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
   const first = events.next();
   // An invalid request fails quickly and gets an HTTP status. A 410 is sent as an ERROR event instead, because clients
   // expect it there.
-  const refused = first.catch((error: unknown) => {
+  const earlyFailure = first.catch((error: unknown) => {
     if (!(error instanceof StatusError) || error.code !== 410) throw error;
   });
   let grace = clock.schedule(0, () => {});
@@ -79,7 +79,7 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
     grace = clock.schedule(earlyErrorMs, () => resolve("started"));
   });
   try {
-    await Promise.race([refused, started]);
+    await Promise.race([earlyFailure, started]);
   } catch (error) {
     release();
     throw error;
@@ -98,7 +98,7 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
       return: () => events.return?.() ?? Promise.resolve({ done: true, value: undefined }),
     },
     encode: options.encode,
-    lastWords(error) {
+    encodeError(error) {
       const status = error instanceof StatusError ? error : internalError();
       if (status !== error) log.error("a watch failed", { error: describeError(error) });
       if (options.encodeError) return options.encodeError(status.toStatus());

@@ -18,21 +18,26 @@ const decoder = new TextDecoder();
 const digitZero = 0x30;
 
 /** Streams a response body over a WebSocket, with one frame per chunk. */
-export function bodyFrames(answer: Response, protocol: string, form: "bytes" | "text", skipBytes = 0): WebSocketAccept {
+export function bodyFrames(
+  response: Response,
+  protocol: string,
+  form: "bytes" | "text",
+  skipBytes = 0,
+): WebSocketAccept {
   const isBase64 = form === "bytes" && protocol === base64Protocol;
   return {
     protocol,
     sendsText: isBase64 || form === "text",
     async serve(connection) {
-      setResponseAborter(answer, () => connection.close(1013, "the client is not reading"));
+      setResponseAborter(response, () => connection.close(1013, "the client is not reading"));
       void ignore(connection.messages);
       // When the connection closes, the request's signal ends this loop.
-      for await (const chunk of answer.body ?? []) {
+      for await (const chunk of response.body ?? []) {
         const piece = chunk.subarray(skipBytes);
         await connection.send(isBase64 ? encoder.encode(piece.toBase64()) : piece);
       }
       connection.close(1000);
-      notifyWritten(answer);
+      notifyWritten(response);
     },
   };
 }

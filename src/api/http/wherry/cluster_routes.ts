@@ -91,22 +91,22 @@ export async function readJson<T>(request: Request, schema: z.ZodType<T>): Promi
   }
   const parsed = schema.safeParse(value);
   if (parsed.success) return parsed.data;
-  const faults = parsed.error.issues.map(({ path, message }) => `${path.join(".")}: ${message}`);
-  throw new StatusError(400, "BadRequest", `The request body is invalid: ${faults.join("; ")}`, {});
+  const problems = parsed.error.issues.map(({ path, message }) => `${path.join(".")}: ${message}`);
+  throw new StatusError(400, "BadRequest", `The request body is invalid: ${problems.join("; ")}`, {});
 }
 
 /** Any authenticated user gets the traffic of the namespaces in which they can list pods. */
 export async function serveTraffic({ traffic, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
   if (traffic === undefined) return pathNotFound();
   const known = new Map<string, boolean>();
-  const isSeen = (namespace: string) => {
+  const isVisible = (namespace: string) => {
     const seen =
       known.get(namespace) ??
       authorizer.decide({ identity, verb: "list", group: "", resource: "pods", namespace }).allowed;
     known.set(namespace, seen);
     return seen;
   };
-  return jsonResponse(200, await traffic(isSeen));
+  return jsonResponse(200, await traffic(isVisible));
 }
 
 /** Lists the agents. Requires the permission to list members. */

@@ -7,15 +7,17 @@ import { serveClosedRoutes, serveForecast, serveTimeSeries } from "./stats_route
 const identity = { name: "ada", groups: [] };
 
 /** `permissions` lists what can be listed, such as "nodes/" or "secrets/shop". */
-function options(...rights: readonly string[]): HttpOptions {
+function options(...permissions: readonly string[]): HttpOptions {
   const authorizer: Pick<Authorizer, "decide"> = {
-    decide: (asked) => ({
+    decide: (attributes) => ({
       allowed:
-        "resource" in asked && asked.verb === "list" && rights.includes(`${asked.resource}/${asked.namespace ?? ""}`),
+        "resource" in attributes &&
+        attributes.verb === "list" &&
+        permissions.includes(`${attributes.resource}/${attributes.namespace ?? ""}`),
     }),
   };
   const stats = {
-    forecast: async (maySee: (namespace: string) => boolean) => ["shop", "bank"].filter(maySee),
+    forecast: async (isVisible: (namespace: string) => boolean) => ["shop", "bank"].filter(isVisible),
     timeSeries: async (query: unknown) => query,
     closedRoutes: async (check: ReadCheck) => {
       check({ verb: "list", group: "networking.k8s.io", resource: "ingresses" });
@@ -25,13 +27,13 @@ function options(...rights: readonly string[]): HttpOptions {
   return { authorizer, stats } as unknown as HttpOptions;
 }
 
-test("the outlook is for who may list nodes, a Secret's certificate for who may list the Secrets there", async () => {
+test("the forecast requires listing nodes, and a Secret's certificate requires listing its namespace's Secrets", async () => {
   await expect(serveForecast(options("secrets/shop"), identity)).rejects.toMatchObject({ code: 403 });
   expect(await (await serveForecast(options("nodes/"), identity)).json()).toEqual([]);
   expect(await (await serveForecast(options("nodes/", "secrets/shop"), identity)).json()).toEqual(["shop"]);
 });
 
-test("a namespace's day is for who may list its pods", async () => {
+test("a namespace's time series requires listing its pods", async () => {
   const ask = (query: string) => serveTimeSeries(options("pods/shop"), identity, new URL(`https://n1/?${query}`));
   expect(await (await ask("namespace=shop&steps=288")).json()).toEqual({
     namespace: "shop",

@@ -10,8 +10,8 @@ export async function serveForecast({ stats, authorizer }: HttpOptions, identity
   if (stats === undefined) return pathNotFound();
   const listing = { identity, verb: "list", group: "" };
   authorize(authorizer, { ...listing, resource: "nodes" });
-  const maySee = (namespace: string) => authorizer.decide({ ...listing, resource: "secrets", namespace }).allowed;
-  return jsonResponse(200, await stats.forecast(maySee));
+  const isVisible = (namespace: string) => authorizer.decide({ ...listing, resource: "secrets", namespace }).allowed;
+  return jsonResponse(200, await stats.forecast(isVisible));
 }
 
 /** Requires the permission for every object that the routes depend on, as `wherry doctor` does. */

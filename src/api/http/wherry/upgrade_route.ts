@@ -36,6 +36,6 @@ async function readJson<T>(request: Request, schema: z.ZodType<T>): Promise<T> {
   }
   const parsed = schema.safeParse(value);
   if (parsed.success) return parsed.data;
-  const faults = parsed.error.issues.map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
-  throw badRequest(`The request body is invalid: ${faults.join("; ")}`);
+  const problems = parsed.error.issues.map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
+  throw badRequest(`The request body is invalid: ${problems.join("; ")}`);
 }

@@ -42,7 +42,7 @@ export async function operationResponse(
     const stream = pullStream({
       source,
       encode: (chunk: Uint8Array) => chunk,
-      lastWords: () => new Uint8Array(),
+      encodeError: () => new Uint8Array(),
       release: () => done.abort(),
     });
     return new Response(stream, { headers: { "content-type": "application/octet-stream" } });
