@@ -10,40 +10,40 @@ export interface GroupVersionKind {
   readonly kind: string;
 }
 
-/** What is about to happen to an object. */
+/** A request as admission plugins see it. */
 export interface AdmissionRequest {
-  /** Of the resource in the URL: "pods" also where a subresource is meant. */
+  /** The kind of the resource in the URL. For a subresource, it is the parent's kind. */
   readonly kind: AnyKind;
-  /** Only where a webhook or policy sees another version of the resource: that in the URL (request_versions.ts). */
+  /** The kind in the URL. Set only if `kind` is another version, for a webhook or policy (request_versions.ts). */
   readonly requestKind?: AnyKind;
   readonly operation: "CREATE" | "UPDATE" | "DELETE" | "CONNECT";
   readonly subresource: string | undefined;
-  /** What `object` and `old` are, where the subresource has a kind of its own (Scale, Binding, PodExecOptions). */
+  /** The kind of `object` and `old`, if the subresource has a separate kind (Scale, Binding, PodExecOptions). */
   readonly objectKind?: GroupVersionKind;
   readonly namespace: string | undefined;
   readonly name: string;
   readonly identity: Identity;
   readonly dryRun: boolean;
-  /** What the client said beside the object: the fields of CreateOptions, UpdateOptions or DeleteOptions. */
+  /** The fields of the request's CreateOptions, UpdateOptions or DeleteOptions. */
   readonly options?: Readonly<Record<string, unknown>>;
-  /** Absent for DELETE. `mutate` may change it, in place. */
+  /** Absent for DELETE. `mutate` may modify it in place. */
   readonly object: ApiObject | undefined;
   /** Absent for CREATE and CONNECT. */
   readonly old: StoredObject | undefined;
   /**
-   * What the decision rests on: compared in the transaction that writes the object. When one does not hold any more, admission
-   * is asked again; so a plugin must give the same answer to an object that it has already changed.
+   * Comparisons that the decision depends on. They are added to the write's transaction. If one fails, admission runs
+   * again, so plugins must be idempotent.
    */
   readonly conditions: Compare[];
-  /** Texts for the client; one that is there already is not said twice. */
+  /** Warnings for the client. Duplicates are removed later. */
   readonly warnings: string[];
-  /** For the audit log, by "DOMAIN/KEY". */
+  /** Annotations for the audit log, keyed by "DOMAIN/KEY". */
   readonly auditAnnotations: Map<string, string>;
-  /** Set by a plugin whose change others should see: all `mutate` run once more, with `again` true. */
+  /** A plugin sets `wanted` if other plugins should see its change. All `mutate` steps then rerun with `again` true. */
   readonly reinvocation: { wanted: boolean; again: boolean };
 }
 
-/** Both steps reject with StatusError to refuse the request. All `mutate` run before any `validate`. */
+/** Either step denies the request by throwing StatusError. All `mutate` steps run before any `validate` step. */
 export interface AdmissionPlugin {
   readonly name: string;
   mutate?(request: AdmissionRequest): void | Promise<void>;
@@ -52,7 +52,7 @@ export interface AdmissionPlugin {
 
 type Given = "identity" | "namespace" | "warnings" | "auditAnnotations" | "conditions" | "reinvocation";
 
-/** `subject`: who asks, and where. */
+/** Builds an AdmissionRequest for the given user and namespace. */
 export function admissionRequest(
   { identity, namespace, auditAnnotations = new Map() }: AdmissionSubject,
   about: Omit<AdmissionRequest, Given> & Partial<Pick<AdmissionRequest, "warnings">>,
@@ -77,7 +77,7 @@ export async function mutate(plugins: readonly AdmissionPlugin[], request: Admis
 async function mutateOnce(plugins: readonly AdmissionPlugin[], request: AdmissionRequest): Promise<void> {
   for (const plugin of plugins) {
     const waiting = plugin.mutate?.(request);
-    // Most have nothing to wait for, and every write passes here.
+    // Avoid an await for synchronous plugins, because every write runs this loop.
     if (waiting) await waiting;
   }
 }
@@ -89,7 +89,7 @@ export async function validate(plugins: readonly AdmissionPlugin[], request: Adm
   }
 }
 
-/** Kubernetes' form of a plugin's refusal: `pods "web" is forbidden: WHY`. */
+/** A plugin's denial in Kubernetes' format: `pods "web" is forbidden: WHY`. */
 export function admissionForbidden(
   { kind, name, object }: Pick<AdmissionRequest, "kind" | "name" | "object">,
   why: string,

@@ -8,13 +8,14 @@ import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 const group = "certificates.k8s.io";
 
-/** The organisation "system:masters" as DER has it: the name 2.5.4.10, then 14 characters as a UTF8String or as a PrintableString. */
+/** The DER encodings of O=system:masters: the OID 2.5.4.10, then a 14-character UTF8String or PrintableString. */
 const mastersInDer = ["\f", "\x13"].map((type) => `\x06\x03\x55\x04\x0a${type}\x0esystem:masters`);
 
 /**
- * Who asks for a certificate is written into the request by the server. Who approves needs the verb `approve` on the request's signer, who
- * writes the certificate or says that it failed the verb `sign` (Kubernetes' CertificateApproval and CertificateSigning). Nobody asks for a certificate of the group system:masters, which no role binds
- * (CertificateSubjectRestriction).
+ * Records the requesting user in a CertificateSigningRequest, and implements these Kubernetes plugins:
+ * - CertificateApproval: approving requires the verb `approve` on the request's signer.
+ * - CertificateSigning: setting the certificate or a failure requires the verb `sign`.
+ * - CertificateSubjectRestriction: client certificates for system:masters, which bypasses RBAC, are rejected.
  */
 export class CertificateRequests implements AdmissionPlugin {
   readonly name = "CertificateRequests";
@@ -60,7 +61,7 @@ export class CertificateRequests implements AdmissionPlugin {
     );
   }
 
-  /** Deciding a request needs the verb `sign`. Kubernetes reports this as a validation error, not as 403. */
+  /** Changing a request's status needs the verb `sign`. Kubernetes reports this as a validation error, not as 403. */
   #validatePodRequest({ kind, name, subresource, identity, object, old }: AdmissionRequest): void {
     const signer = signerOf(old);
     if (subresource !== "status" || equalJson(object?.status, old?.status) || this.#may(identity, "sign", signer))
@@ -78,7 +79,7 @@ export class CertificateRequests implements AdmissionPlugin {
       );
     if (operation !== "UPDATE") return;
     if (subresource !== "approval" && subresource !== "status") return;
-    // Annotations are not the signer's affair.
+    // A change to metadata alone does not require the verb `sign`.
     if (subresource === "status" && equalJson(object?.status, old?.status)) return;
     const signer = signerOf(old);
     const verb = subresource === "approval" ? "approve" : "sign";
@@ -90,7 +91,7 @@ export class CertificateRequests implements AdmissionPlugin {
     );
   }
 
-  /** On the signer, or on all of its domain: "example.com/*". */
+  /** Checks the permission for the signer or for its entire domain, such as "example.com/*". */
   #may(identity: Identity, verb: string, signer: string): boolean {
     const names = [signer, `${signer.split("/")[0]}/*`];
     return names.some((name) => this.#authorizer.decide({ identity, verb, group, resource: "signers", name }).allowed);
@@ -102,13 +103,13 @@ function signerOf(request: Readonly<Fields> | undefined): string {
   return isRecord(spec) && typeof spec.signerName === "string" ? spec.signerName : "";
 }
 
-/** Not when it cannot be read: then its validation refuses it. */
+/** Returns false for an unparsable request, which validation rejects. */
 function asksForMasters(request: Readonly<Fields> | undefined): boolean {
   const der = derOf(request);
   return der !== undefined && mastersInDer.some((organisation) => der.includes(organisation));
 }
 
-/** A character a byte; undefined: it cannot be read. */
+/** The request's DER as a binary string, or undefined if it cannot be decoded. */
 function derOf(request: Readonly<Fields> | undefined): string | undefined {
   const spec = request?.spec;
   if (!isRecord(spec) || typeof spec.request !== "string") return undefined;
@@ -119,17 +120,19 @@ function derOf(request: Readonly<Fields> | undefined): string | undefined {
   }
 }
 
-/** The name 2.5.4.3 as DER has it. */
+/** The DER encoding of the common name's OID, 2.5.4.3. */
 const commonName = "\x06\x03\x55\x04\x03";
 
-/** Why a node may not ask for this certificate; undefined: it may. One of a kubelet is for itself only. */
+/**
+ * Returns why a node may not request this certificate, if there is a reason. A kubelet certificate must name the node.
+ */
 export function nodeRequestProblem(node: string, request: Readonly<Fields> | undefined): string | undefined {
   const signer = signerOf(request);
   if (signer !== builtInSigners.kubeletClient && signer !== builtInSigners.kubeletServing) return undefined;
   const der = derOf(request);
   if (der === undefined) return "unable to parse csr";
   const wanted = `system:node:${node}`;
-  // Behind the name its value: a type, a length, and as many bytes.
+  // Each OID is followed by its value: a type byte, a length byte and the content.
   const names = der.split(commonName).slice(1);
   const isOwn = names.length > 0 && names.every((rest) => rest.slice(2, 2 + rest.charCodeAt(1)) === wanted);
   return isOwn ? undefined : `can only create a node CSR with CN=${wanted}`;

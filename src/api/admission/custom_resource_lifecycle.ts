@@ -5,8 +5,8 @@ import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 /**
- * Nothing is made of a definition that is gone or on its way out. Its revision becomes a condition of the write, so that no object is left when the
- * definition goes.
+ * Rejects the creation of a custom resource whose definition is deleted or terminating. The write compares the
+ * definition's revision, so that no object outlives its definition.
  */
 export class CustomResourceLifecycle implements AdmissionPlugin {
   readonly name = "CustomResourceLifecycle";

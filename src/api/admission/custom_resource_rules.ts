@@ -7,7 +7,10 @@ import { invalid } from "../../kinds/meta/status_error.ts";
 import { loadSchemaCompiler } from "../schema_compiler.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
-/** Patterns and rules of a definition's schemas. They are looked at here, because what reads them is loaded only when somebody uses them. */
+/**
+ * Validates the patterns and CEL rules in a definition's schemas. This is a plugin because the schema compiler is
+ * loaded lazily, which a kind's synchronous validation cannot do.
+ */
 export class CustomResourceRules implements AdmissionPlugin {
   readonly name = "CustomResourceRules";
 

@@ -3,13 +3,13 @@ import type { StoredObject } from "../registry/object.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
-/** Where an object names its class, and how a class says that it is the default. */
+/** Describes how a resource refers to its class, and how a class is marked as the default. */
 export interface ClassUse {
   readonly plugin: string;
   /** "persistentvolumeclaims." or "ingresses.networking.k8s.io" */
   readonly resource: string;
   readonly field: string;
-  /** The older place of the class's name. */
+  /** The legacy annotation for the class name. */
   readonly annotation: string;
   readonly isDefault: readonly string[];
 }
@@ -30,7 +30,9 @@ export const ingressClassUse: ClassUse = {
   isDefault: ["ingressclass.kubernetes.io/is-default-class"],
 };
 
-/** A new claim or Ingress that names no class gets the default one, where there is one; of several the newest. */
+/**
+ * Sets the default class on a new claim or Ingress that has none. If several classes are the default, the newest wins.
+ */
 export class DefaultClass implements AdmissionPlugin {
   readonly name: string;
   readonly #use: ClassUse;
@@ -46,7 +48,7 @@ export class DefaultClass implements AdmissionPlugin {
     const { resource, field, annotation } = this.#use;
     if (operation !== "CREATE" || subresource !== undefined || `${kind.plural}.${kind.group}` !== resource) return;
     const spec = object?.spec;
-    // An empty name is a name too: no class is wanted.
+    // An empty name explicitly requests no class.
     if (!isRecord(spec) || spec[field] !== undefined || object?.metadata.annotations?.[annotation] !== undefined)
       return;
     const choose = () => {

@@ -4,7 +4,7 @@ import { dyn, mapOf, objectOf, parseType, string, typeText } from "../../cel/typ
 import { type FieldError, forbiddenValue, invalidValue } from "../../kinds/meta/status_error.ts";
 import type { DeviceSelector } from "./device_selectors.ts";
 
-/** Selectors of devices (resource.k8s.io) are only checked: Wherry allocates no devices yet. */
+/** Device selectors (resource.k8s.io) are only validated, because Wherry does not allocate devices. */
 const environment = new Environment({
   bindings: true,
   variables: new Map([
@@ -20,7 +20,7 @@ const environment = new Environment({
 });
 
 const maxCost = 1_000_000;
-/** A driver's name, or an attribute's value, and how many attributes a device has, at most. */
+/** Maximum sizes for cost estimation: 63 for a driver name, 64 for an attribute value, and 32 for a map. */
 const sizes: Sizes = ([, field, domain, name]) => {
   if (field === "driver") return { min: 0, max: 63 };
   return { min: 0, max: domain !== undefined && name !== undefined ? 64 : 32 };

@@ -5,13 +5,13 @@ export interface DeviceSelector {
   readonly expression: string;
 }
 
-/** Wherever they stand in a claim, a template or a class: `cel: {expression: ...}`. */
+/** Finds every `cel: {expression: ...}` in a claim, a claim template or a device class. */
 export function deviceSelectors(value: unknown, path = ""): DeviceSelector[] {
   if (Array.isArray(value)) return value.flatMap((item, index) => deviceSelectors(item, `${path}[${index}]`));
   if (!isRecord(value)) return [];
   return Object.entries(value).flatMap(([name, inner]) => {
     const at = path === "" ? name : `${path}.${name}`;
-    // What a driver is told is its own.
+    // Metadata and opaque driver parameters are not selectors.
     if (name === "metadata" || name === "parameters") return [];
     if (name !== "cel" || !isRecord(inner) || typeof inner.expression !== "string") return deviceSelectors(inner, at);
     return [{ path: `${at}.expression`, expression: inner.expression }];

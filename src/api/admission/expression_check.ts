@@ -14,8 +14,8 @@ import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { deviceSelectors } from "./device_selectors.ts";
 
 /**
- * Policies and webhooks are stored with expressions that can be compiled, and a policy's status says what its types tell. Kinds cannot
- * check that themselves: they do not know the expression language, which is loaded here when it is needed.
+ * Rejects policies, webhooks and device selectors whose CEL expressions do not compile, and writes type warnings to a
+ * policy's status. This is a plugin because the kinds do not depend on CEL, which is loaded lazily here.
  */
 export class ExpressionCheck implements AdmissionPlugin {
   readonly name = "ExpressionCheck";
@@ -33,7 +33,7 @@ export class ExpressionCheck implements AdmissionPlugin {
     if (checkedGroups.includes(request.kind.group) && isOwn(request)) return check(request);
   }
 
-  /** What was said of a specification stays as long as that does. */
+  /** Writes the type warnings to the status. They are recomputed only if the spec changes. */
   async #describe({ object, old }: AdmissionRequest): Promise<void> {
     if (object === undefined || (old !== undefined && equalJson(old.spec, object.spec))) return;
     const { spec } = checkObject(validatingAdmissionPolicyKind, object).object;
@@ -50,7 +50,7 @@ export class ExpressionCheck implements AdmissionPlugin {
 
 const checkedGroups = ["admissionregistration.k8s.io", "resource.k8s.io"];
 
-/** A write of the object itself. */
+/** Whether the request writes the main resource. */
 const isOwn = ({ object, subresource }: AdmissionRequest) => object !== undefined && subresource === undefined;
 
 async function check({ kind, name, object }: AdmissionRequest): Promise<void> {

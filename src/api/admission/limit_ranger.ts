@@ -12,7 +12,9 @@ import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from 
 
 const annotation = "kubernetes.io/limit-ranger";
 
-/** What LimitRanges of the namespace give to containers that say nothing, and what they hold pods and claims to. */
+/**
+ * Applies the namespace's LimitRanges: sets default container resources, and enforces the limits on pods and claims.
+ */
 export class LimitRanger implements AdmissionPlugin {
   readonly name = "LimitRanger";
   readonly #limitRanges: WatchedObjects;
@@ -58,7 +60,7 @@ export class LimitRanger implements AdmissionPlugin {
   }
 }
 
-/** Only where containers come or get other resources. */
+/** Whether the request creates or resizes a pod. */
 function isPod({ kind, operation, subresource }: AdmissionRequest): boolean {
   if (kind.group !== "" || kind.plural !== "pods") return false;
   return subresource === undefined ? operation === "CREATE" : subresource === "resize";
@@ -69,7 +71,7 @@ function isClaim({ kind, operation, subresource, old }: AdmissionRequest): boole
   return operation === "CREATE" || (operation === "UPDATE" && old?.metadata.deletionTimestamp === undefined);
 }
 
-/** What was given, for people: "cpu, memory request for container web". */
+/** Sets default resources, and describes them for the annotation: "cpu, memory request for container web". */
 function giveDefaults(spec: PodSpec | undefined, { spec: limits }: LimitRange): string[] {
   const item = limits?.limits.find(({ type }) => type === "Container");
   if (spec === undefined || item === undefined) return [];
@@ -124,7 +126,7 @@ function amountProblems(item: LimitRangeItem, amounts: Amounts): string[] {
   return [...least(item, amounts), ...most(item, amounts, "limits", ["limits", "requests"]), ...ratios(item, amounts)];
 }
 
-/** The texts are Kubernetes' own. */
+/** The messages match Kubernetes'. */
 function least({ type, min }: LimitRangeItem, amounts: Amounts): string[] {
   return [...quantitiesOf(min)].flatMap(([name, bound]) => {
     const text = `minimum ${name} usage per ${type} is ${formatQuantity(bound)}`;
@@ -150,7 +152,7 @@ function most(
   });
 }
 
-/** "request is 5Gi", for each amount on the wrong side of the bound. */
+/** Describes each amount that violates the bound, such as "request is 5Gi". */
 function beyond(
   name: string,
   bound: Quantity,

@@ -2,11 +2,11 @@ import type { MatchCondition } from "../../kinds/admissionregistration/match_con
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
-/** The engine of match conditions. */
+/** Evaluates the matchConditions of webhooks. */
 export interface MatchConditions {
   /**
-   * Whether all are true. One that is false settles it, also where another fails; else the promise is rejected with an Error for
-   * those that fail.
+   * Resolves to whether all conditions are true. A false condition takes precedence over evaluation errors. Otherwise,
+   * such errors reject the promise.
    */
   matches(conditions: readonly DeepReadonly<MatchCondition>[], request: AdmissionRequest): Promise<boolean>;
 }

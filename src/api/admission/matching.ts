@@ -11,17 +11,17 @@ import { objectKey } from "../registry/storage/keys.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
-/** How webhooks and policies choose the requests that they are for. Nothing here refuses anything. */
+/** Decides which requests a webhook or policy applies to. */
 
 const namespaces = { group: "", plural: "namespaces" };
 const registration = "admissionregistration.k8s.io";
-/** Those of webhooks name no objects. */
+/** Only the rules of policies can have resourceNames. */
 type Rule = DeepReadonly<RuleWithOperations & Pick<NamedRuleWithOperations, "resourceNames">>;
 type Selector = DeepReadonly<LabelSelector> | undefined;
 
 /**
- * Prepares a restored store before the API listens, when no webhook can run and no user can delete one. It is recognized
- * by reference, so no credential and no impersonation yields it.
+ * The identity that prepares a restored store before the API listens, when webhooks can neither run nor be deleted. It
+ * is compared by reference, so it cannot be obtained through credentials or impersonation.
  */
 export const takeoverIdentity: Identity = { name: "system:wherry", groups: ["system:masters", "system:authenticated"] };
 
@@ -31,8 +31,8 @@ export function isExempt({ kind, identity }: Pick<AdmissionRequest, "kind" | "id
 }
 
 /**
- * The version of the resource that the rules name: the request's own, or where an equivalent one will do (matchPolicy) the first other.
- * undefined: they are not for this request.
+ * Returns the version of the resource that the rules match, or undefined if none does. The request's own version is
+ * preferred. With matchPolicy Equivalent, the first other matching version is used.
  */
 export function matchedVersion(
   rules: readonly Rule[],
@@ -74,7 +74,7 @@ function names(list: readonly string[], wanted: string): boolean {
   return list.includes("*") || list.includes(wanted);
 }
 
-/** All that a policy or its binding says of a request: the version that it is for, if it is. Rejects as matchesNamespace. */
+/** Returns the version in which a policy or binding matches the request, if any. Rejects like `matchesNamespace`. */
 export async function matchesResources(
   match: DeepReadonly<MatchResources> | undefined,
   request: AdmissionRequest,
@@ -89,14 +89,14 @@ export async function matchesResources(
   return (await matchesNamespace(match.namespaceSelector, request, storage)) ? kind : undefined;
 }
 
-/** Holds when the object matches as it is or as it was. */
+/** True if the new or the old object matches. */
 export function matchesObject(selector: Selector, { object, old }: AdmissionRequest): boolean {
   const requirements = requirementsOf(selector) ?? [];
   if (requirements.length === 0) return true;
   return [object, old].some((each) => each !== undefined && matchesLabels(requirements, each.metadata?.labels));
 }
 
-/** Of what belongs to no namespace every selector is true. Rejects with NotFound when the namespace is missing. */
+/** Cluster-scoped objects other than Namespaces always match. Rejects with NotFound if the namespace does not exist. */
 export async function matchesNamespace(
   selector: Selector,
   request: AdmissionRequest,

@@ -7,7 +7,7 @@ import type { PolicyOptions } from "./policies/invocations.ts";
 import { PolicySource } from "./policies/policy_source.ts";
 import { ReinvocationState } from "./reinvocation.ts";
 
-/** MutatingAdmissionPolicies. The expression language is loaded when the first one is bound. */
+/** Applies MutatingAdmissionPolicies. CEL is loaded when the first policy is bound. */
 export class MutatingPolicies implements AdmissionPlugin {
   readonly name = "MutatingAdmissionPolicy";
   readonly #options: PolicyOptions;

@@ -11,8 +11,8 @@ import type { Hook, WebhookSource } from "./webhook_source.ts";
 import type { Webhooks } from "./webhooks.ts";
 
 /**
- * Webhooks that may change the object, one after the other; each sees what those before it made. Where one changes it after
- * another that asked for it (reinvocationPolicy IfNeeded), all plugins run once more, and that one is asked again.
+ * Calls mutating webhooks in order, so that each sees the earlier changes. After a change, all plugins run once more. A
+ * webhook with reinvocationPolicy IfNeeded is then called again if the object changed after its first call.
  */
 export class MutatingWebhooks implements AdmissionPlugin {
   readonly name = "MutatingAdmissionWebhook";
@@ -48,7 +48,7 @@ export class MutatingWebhooks implements AdmissionPlugin {
     round.end();
   }
 
-  /** True when the patch made a difference. */
+  /** Applies a webhook's patch. Resolves to true if it changed the object. */
   async #patch(
     { configuration, webhook }: Hook<MutatingWebhook>,
     request: AdmissionRequest,

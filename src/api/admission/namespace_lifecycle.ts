@@ -4,12 +4,12 @@ import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 
 const namespaces = { group: "", plural: "namespaces" };
-/** They hold what the cluster itself needs. */
+/** These namespaces contain objects that the cluster requires. */
 const immortal: readonly string[] = ["default", "kube-system", "kube-public"];
 
 /**
- * Nothing is made in a namespace that is missing or on its way out, and the cluster's own namespaces stay. The namespace's
- * revision becomes a condition of the write, so no object slips into a namespace that turns Terminating meanwhile.
+ * Rejects creation in a missing or terminating namespace, and the deletion of system namespaces. The write compares the
+ * namespace's revision, so that no object is created in a namespace that concurrently becomes Terminating.
  */
 export class NamespaceLifecycle implements AdmissionPlugin {
   readonly name = "NamespaceLifecycle";

@@ -1,10 +1,10 @@
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
-/** The spec of a pod that is being made, to be changed in place; undefined for all other requests. */
+/** The mutable spec of a pod that is being created. Returns undefined for all other requests. */
 export function newPodSpec({ kind, operation, subresource, object }: AdmissionRequest): PodSpec | undefined {
   if (kind.group !== "" || kind.plural !== "pods" || operation !== "CREATE" || subresource !== undefined)
     return undefined;
-  // Sound: it was checked against the kind's schema, also after a webhook changed it.
+  // Safe: the object was checked against the kind's schema, and again after each webhook patch.
   return object?.spec as PodSpec | undefined;
 }

@@ -14,7 +14,7 @@ import { equalJson, type Fields } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { nodeRequestProblem } from "./certificate_requests.ts";
 
-/** A node writes its own Node and Lease, and about its own pods. Texts are Kubernetes'. */
+/** Limits a node to modifying its own Node, Lease and pods. The messages match Kubernetes'. */
 export class NodeRestriction implements AdmissionPlugin {
   readonly name = "NodeRestriction";
   readonly #index: NodeIndex;
@@ -85,7 +85,9 @@ export class NodeRestriction implements AdmissionPlugin {
     return newPodProblem(quoted, node, object as DeepReadonly<Pod>);
   }
 
-  /** Only for a pod of its own, bound to it, and for whom the pod's volumes name or a role allows. */
+  /**
+   * A token must be bound to one of the node's pods. Its audience must be in the pod's volumes or allowed by a role.
+   */
   #tokenProblem(quoted: string, node: string, request: AdmissionRequest): string | undefined {
     const { namespace = "", name, identity, object } = request;
     const spec = isRecord(object?.spec) ? object.spec : {};
@@ -107,7 +109,7 @@ export class NodeRestriction implements AdmissionPlugin {
   }
 }
 
-/** The copy of a pod that the node runs by itself: it may refer to nothing, for the node could then read that. */
+/** A node can create only mirror pods. They must not refer to other objects, because the node could then read those. */
 function newPodProblem(quoted: string, node: string, pod: DeepReadonly<Pod>): string | undefined {
   const { metadata, spec } = pod;
   if (!isMirrorPod(pod))
@@ -128,7 +130,7 @@ function newPodProblem(quoted: string, node: string, pod: DeepReadonly<Pod>): st
   return claims.size > 0 ? `node ${quoted} can not create pods that reference persistentvolumeclaims` : undefined;
 }
 
-/** By labels and taints a node could draw pods, and their Secrets, to itself. */
+/** Restricts labels and taints, with which a node could attract pods and so gain access to their Secrets. */
 function nodeProblem(quoted: string, { operation, object, old, identity }: AdmissionRequest): string | undefined {
   if (operation === "DELETE" || object === undefined) return undefined;
   const [now, before] = [object as Node, old as DeepReadonly<Node> | undefined];
@@ -138,7 +140,8 @@ function nodeProblem(quoted: string, { operation, object, old, identity }: Admis
       ? equalJson(now.spec?.taints ?? [], from.spec?.taints ?? [])
       : changesOnlyDeclaredTaints(now, from);
   if (before !== undefined && !mayChange(before)) return `node ${quoted} is not allowed to modify taints`;
-  // By an owner that is gone it would have itself deleted, and could come back with other labels and taints (CVE-2025-5187).
+  // With a nonexistent owner, a node could get itself deleted and re-register with other labels and taints
+  // (CVE-2025-5187).
   if (before !== undefined && !equalJson(object.metadata.ownerReferences ?? [], before.metadata?.ownerReferences ?? []))
     return `node ${quoted} is not allowed to modify ownerReferences`;
   const forbidden = changedLabels(now, before).filter(isRestrictedLabel).sort();

@@ -14,7 +14,7 @@ export const defaultTolerationSeconds = (seconds: TolerationSeconds | undefined)
   },
 });
 
-/** No pod is sent to a new node before that is ready. */
+/** Taints a new node as not ready, so that no pod is scheduled to it before it is ready. */
 export const taintNewNodes: AdmissionPlugin = {
   name: "TaintNodesByCondition",
   mutate({ kind, operation, subresource, object }) {

@@ -46,16 +46,16 @@ export interface PluginOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** For webhooks. */
+  /** Used to call webhooks. */
   readonly httpClient: HttpClient;
   readonly kinds: KindRegistry;
-  /** For expressions that ask it. */
+  /** Backs the `authorizer` variable in CEL expressions. */
   readonly authorizer: Authorizer;
-  /** For new pods. Default: 300 each. */
+  /** The default not-ready and unreachable tolerations of new pods. Default: 300 each. */
   readonly tolerationSeconds?: TolerationSeconds | undefined;
 }
 
-/** In the order of Kubernetes (DESIGN.md): each one sees what those before it wrote. `others` run before the webhooks. */
+/** The plugins in Kubernetes' order (see DESIGN.md). `others` run before the policies and webhooks. */
 export function standardPlugins(options: PluginOptions, others: readonly AdmissionPlugin[] = []): AdmissionPlugin[] {
   const { storage, hub, authorizer } = options;
   const client = new WebhookClient({ ...options, services: new ServiceResolver(storage) });
@@ -86,7 +86,7 @@ export function standardPlugins(options: PluginOptions, others: readonly Admissi
   ];
 }
 
-/** The expression language is loaded with the first condition that is asked. */
+/** Loads CEL when the first match condition is evaluated. */
 function matchConditions(storage: ObjectStorage, authorizer: Authorizer): MatchConditions {
   let engine: Promise<MatchConditions> | undefined;
   return {

@@ -4,7 +4,7 @@ import { rejectionOf, TestCluster, valueAt } from "../registry/cluster.test_supp
 import type { AdmissionRequest } from "./admission.ts";
 
 let cluster: TestCluster;
-/** What the last request wrote for the audit log. */
+/** The audit annotations of the last request. */
 let audited: AdmissionRequest["auditAnnotations"];
 
 beforeEach(async () => {

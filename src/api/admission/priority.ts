@@ -4,10 +4,10 @@ import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";
 
-/** What pods have where no class is the default. */
+/** The priority of pods if there is no default class. */
 const ordinary = { name: "", value: 0, preemptionPolicy: "PreemptLowerPriority" };
 
-/** A pod's priority and its right to push others away come from its PriorityClass, or from the one that is the default. */
+/** Sets a pod's priority and preemption policy from its PriorityClass or from the default class. */
 export class Priority implements AdmissionPlugin {
   readonly name = "Priority";
   readonly #classes: WatchedObjects;
@@ -58,7 +58,7 @@ export class Priority implements AdmissionPlugin {
   #classOf(request: AdmissionRequest, wanted: string): typeof ordinary {
     const classes = this.#classes.in();
     if (wanted === "" && classes.size === 0) return ordinary;
-    // Should there be several defaults after all, the least important counts.
+    // If there are several default classes, the lowest priority wins.
     const found =
       wanted === ""
         ? this.#all()

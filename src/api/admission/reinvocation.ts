@@ -2,13 +2,13 @@ import { copyJson, equalJson } from "../registry/object.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
 /**
- * Who changes an object and is asked once more in the second round: those that want to see what others changed after them
- * (reinvocationPolicy IfNeeded), and that something was changed after.
+ * Tracks which webhooks or policies run again in the second mutation round: those with reinvocationPolicy IfNeeded
+ * whose first call was followed by a change to the object.
  */
 export class ReinvocationState<Caller> {
   readonly #rounds = new WeakMap<AdmissionRequest, Round<Caller>>();
 
-  /** Call `end` of what this returns when all have been asked. */
+  /** Starts a round. Call its `end` method after the last webhook or policy. */
   begin(request: AdmissionRequest): Round<Caller> {
     const round = this.#rounds.get(request) ?? new Round<Caller>(request);
     this.#rounds.set(request, round);
@@ -21,7 +21,7 @@ class Round<Caller> {
   readonly #request: AdmissionRequest;
   readonly #reinvocable = new Set<Caller>();
   readonly #due = new Set<Caller>();
-  /** The object as the callers left it. */
+  /** The object at the end of the previous round. */
   #left: unknown;
 
   constructor(request: AdmissionRequest) {
@@ -30,7 +30,7 @@ class Round<Caller> {
 
   begin(): void {
     const { reinvocation, object } = this.#request;
-    // Other plugins have changed it since: whoever wants to know does.
+    // If another plugin has changed the object since, all IfNeeded callers run again.
     if (reinvocation.again && !equalJson(this.#left, object))
       for (const caller of this.#reinvocable) this.#due.add(caller);
   }

@@ -4,8 +4,9 @@ import { checkedBody, ensureSpecAndStatus } from "../registry/verbs/incoming.ts"
 import type { AdmissionRequest } from "./admission.ts";
 
 /**
- * Puts what a webhook or policy made of the object in the object's place. It can change neither its identity nor the part that the
- * request is not about. True when that made a difference. Throws an Error, or a StatusError 400, for what is no object of the kind.
+ * Replaces the request's object, in place, with the result of a webhook or policy. Changes to its identity, or to a
+ * part that the request does not cover, are ignored. Returns true if the object changed. Throws an Error or StatusError
+ * 400 if the result is not an object of the kind.
  */
 export function replaceObject(request: AdmissionRequest, patched: unknown): boolean {
   const { object, kind, objectKind } = request;

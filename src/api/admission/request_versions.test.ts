@@ -15,7 +15,7 @@ beforeEach(async () => {
 });
 
 const rule = { operations: ["*"], apiGroups: ["events.k8s.io"], apiVersions: ["v1"], resources: ["events"] };
-/** Through core/v1, which calls "message" what events.k8s.io/v1 calls "note". */
+/** Creates an Event through core/v1, whose "message" field is "note" in events.k8s.io/v1. */
 const report = (message: string) =>
   cluster.create("events", {
     metadata: { name: message },

@@ -3,20 +3,20 @@ import { type ApiObject, copyJson, type StoredObject } from "../registry/object.
 import type { AdmissionRequest } from "./admission.ts";
 import { replaceObject } from "./replace_object.ts";
 
-/** Requests as webhooks and policies see them that are for another version of the resource (matchPolicy Equivalent). */
+/** Converts requests for webhooks and policies that match another version of the resource (matchPolicy Equivalent). */
 
-/** The request itself for its own version. Else its objects are converted; rejects as the conversion does. */
+/** Converts the request's objects to the version of `kind`, if that differs. Rejects if the conversion fails. */
 export async function convertRequest(request: AdmissionRequest, kind: AnyKind): Promise<AdmissionRequest> {
   if (kind === request.kind) return request;
   const seen = { ...request, kind, requestKind: request.kind };
-  // Scale and its like are the same beside each version.
+  // Subresource kinds such as Scale do not depend on the parent's version.
   if (request.objectKind !== undefined) return seen;
   const { object, old } = request;
   const [newer, older] = await Promise.all([object && inVersion(object, kind), old && inVersion(old, kind)]);
   return { ...seen, object: newer, old: older as StoredObject | undefined };
 }
 
-/** What replaceObject does, with the patched object in the version that was seen. Rejects as that throws. */
+/** Like `replaceObject`, for a patched object in the version of `seen`. Converts the change back. */
 export async function replaceConverted(
   request: AdmissionRequest,
   seen: AdmissionRequest,
@@ -28,7 +28,7 @@ export async function replaceConverted(
   return changed;
 }
 
-/** The caller's own. */
+/** Returns a mutable copy in the version of `kind`. */
 async function inVersion(object: ApiObject | StoredObject, kind: AnyKind): Promise<ApiObject> {
   const [result] = (await kind.versions?.convert([object], kind.apiVersion)) ?? [];
   if (result === undefined) throw new Error("a conversion returned no object");

@@ -5,7 +5,7 @@ import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";
 
-/** A pod takes from its RuntimeClass what its sandbox costs, and where it can run. */
+/** Copies the overhead and scheduling constraints from a pod's RuntimeClass. */
 export class RuntimeClassAdmission implements AdmissionPlugin {
   readonly name = "RuntimeClass";
   readonly #classes: WatchedObjects;

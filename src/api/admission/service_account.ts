@@ -10,13 +10,14 @@ import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 const serviceAccounts = { group: "", plural: "serviceaccounts" };
 
-/** Kubernetes' names: programs in pods look there. */
+/** The same names as in Kubernetes, because clients in pods depend on them. */
 const volumePrefix = "kube-api-access-";
 const mountPath = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /**
- * A pod runs as a ServiceAccount that exists, takes over its imagePullSecrets, and has its token, unless one of the two says no. "default"
- * need not be there yet: the controller makes it a moment after its namespace, and who creates both in one go should not fail.
+ * Checks that a pod's ServiceAccount exists, copies its imagePullSecrets, and mounts its token unless the pod or the
+ * account opts out. "default" does not have to exist yet: the controller creates it shortly after the namespace, and
+ * creating a namespace and a pod together should not fail.
  */
 export class ServiceAccountAdmission implements AdmissionPlugin {
   readonly name = "ServiceAccount";
@@ -34,7 +35,7 @@ export class ServiceAccountAdmission implements AdmissionPlugin {
     if (object === undefined || !isRecord(spec) || isMirrorPod(object)) return;
     const said = spec.serviceAccountName;
     const account = typeof said === "string" && said !== "" ? said : "default";
-    // Now, so that webhooks see it.
+    // Set the name now, so that webhooks see it.
     spec.serviceAccountName = account;
     const entry = await this.#storage.get(objectKey(serviceAccounts, namespace, account));
     if (entry === undefined && account !== "default")
@@ -51,7 +52,7 @@ export class ServiceAccountAdmission implements AdmissionPlugin {
     if (spec.automountServiceAccountToken ?? automountServiceAccountToken) this.#mountToken(spec);
   }
 
-  /** Where a container mounts something of its own there, that stays. */
+  /** Containers that already have a mount at the token's path are skipped. */
   #mountToken(spec: Fields): void {
     const volumes = fieldsIn(spec.volumes);
     const present = volumes.find((volume) => typeof volume.name === "string" && volume.name.startsWith(volumePrefix));

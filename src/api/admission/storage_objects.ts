@@ -4,13 +4,13 @@ import type { Fields } from "../registry/object.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 
-/** What keeps a volume or a claim until nobody uses it; the storage protection controller takes it away then. */
+/** The finalizers that protect claims and volumes in use. The storage protection controller removes them. */
 const protections: ReadonlyMap<string, string> = new Map([
   ["persistentvolumeclaims.", "kubernetes.io/pvc-protection"],
   ["persistentvolumes.", "kubernetes.io/pv-protection"],
 ]);
 
-/** New volumes and claims cannot vanish while they are in use. */
+/** Adds the protection finalizer to new claims and volumes. */
 export const storageObjectInUseProtection: AdmissionPlugin = {
   name: "StorageObjectInUseProtection",
   mutate({ kind, operation, subresource, object }) {
@@ -21,7 +21,7 @@ export const storageObjectInUseProtection: AdmissionPlugin = {
   },
 };
 
-/** A claim may ask for more only when it has a volume, of a class that lets volumes grow. */
+/** Allows a claim to be expanded only if it is bound and its StorageClass allows expansion. */
 export class ClaimResize implements AdmissionPlugin {
   readonly name = "PersistentVolumeClaimResize";
   readonly #classes: WatchedObjects;

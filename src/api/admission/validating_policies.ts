@@ -6,7 +6,7 @@ import { isExempt } from "./matching.ts";
 import type { PolicyOptions } from "./policies/invocations.ts";
 import { PolicySource } from "./policies/policy_source.ts";
 
-/** ValidatingAdmissionPolicies. The expression language is loaded when the first one is bound. */
+/** Enforces ValidatingAdmissionPolicies. CEL is loaded when the first policy is bound. */
 export class ValidatingPolicies implements AdmissionPlugin {
   readonly name = "ValidatingAdmissionPolicy";
   readonly #options: PolicyOptions;

@@ -4,7 +4,7 @@ import { isExempt } from "./matching.ts";
 import type { WebhookSource } from "./webhook_source.ts";
 import type { Webhooks } from "./webhooks.ts";
 
-/** All that match are asked at once; the first that says no, in their order, is what the client hears of. */
+/** Calls all matching webhooks in parallel. The client gets the first denial in configuration order. */
 export class ValidatingWebhooks implements AdmissionPlugin {
   readonly name = "ValidatingAdmissionWebhook";
   readonly #source: WebhookSource<ValidatingWebhook>;

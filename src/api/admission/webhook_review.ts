@@ -5,12 +5,12 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { stringifyJson } from "../../lib/json/text.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
-/** AdmissionReview of admission.k8s.io/v1 and v1beta1, which differ in what an answer must say. */
+/** The versions of AdmissionReview. v1 has stricter requirements for the response than v1beta1. */
 export type ReviewVersion = "v1" | "v1beta1";
 
 const optionsKinds = { CREATE: "CreateOptions", UPDATE: "UpdateOptions", DELETE: "DeleteOptions" } as const;
 
-/** What a webhook is asked. */
+/** The AdmissionReview that is sent to a webhook. */
 export function reviewOf(request: AdmissionRequest, uid: string, version: ReviewVersion): object {
   const { operation, object, old } = request;
   return {
@@ -25,7 +25,7 @@ export function reviewOf(request: AdmissionRequest, uid: string, version: Review
   };
 }
 
-/** The request without its objects: expressions see it as `request`. */
+/** The request without its objects. CEL expressions see it as `request`. */
 export function requestOf(request: AdmissionRequest): object {
   const { kind, requestKind = kind, identity, operation, subresource, objectKind } = request;
   const itself = kind.group === "" && kind.plural === "namespaces" && operation !== "CREATE";
@@ -68,15 +68,15 @@ const review = z.object({
 
 export interface Verdict {
   readonly allowed: boolean;
-  /** A Status that says why, as far as the webhook does. */
+  /** The Status that the webhook returned, which may be empty. */
   readonly status: Readonly<Record<string, unknown>>;
-  /** A JSON patch, not yet read. */
+  /** A base64-encoded JSON patch. */
   readonly patch: string | undefined;
   readonly auditAnnotations: Readonly<Record<string, string>>;
   readonly warnings: readonly string[];
 }
 
-/** Throws an Error that says, in Kubernetes' words, why the answer cannot be taken for one. */
+/** Parses a webhook's response. Throws an Error with Kubernetes' message if it is invalid. */
 export function verdictOf(answer: unknown, uid: string, version: ReviewVersion, mutating: boolean): Verdict {
   const read = review.safeParse(answer);
   if (!read.success) throw new Error(z.prettifyError(read.error).replaceAll("\n", " "));
@@ -105,7 +105,7 @@ export function verdictOf(answer: unknown, uid: string, version: ReviewVersion, 
   };
 }
 
-/** What the client is told when a webhook says no. */
+/** The error that the client gets if a webhook denies the request. */
 export function webhookDenied(webhook: string, said: Verdict["status"]): StatusError {
   const by = `admission webhook ${JSON.stringify(webhook)} denied the request`;
   const { message, reason, code, details } = readStatus(400, stringifyJson({ ...said, status: "Failure" }));

@@ -8,16 +8,16 @@ import { isRecord } from "../../lib/record.ts";
 import { silentLog, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 import type { Fields } from "../registry/object.ts";
 
-/** What a webhook says to a request; the uid and the frame are added. */
+/** Builds a webhook's response. The server adds the uid and the AdmissionReview envelope. */
 export type WebhookResponse = (request: Fields, path: string) => object | Promise<object>;
 
-/** A webhook server over real TLS, which the Service default/hook leads to. */
+/** A webhook server with real TLS, which backs the Service default/hook. */
 export class WebhookServer {
   readonly #listening: Listening;
   readonly caBundle: string;
   readonly requests: Fields[] = [];
   answer: WebhookResponse = () => ({ allowed: true });
-  /** In place of a whole answer. */
+  /** If set, replaces the entire HTTP response. */
   raw: ((review: Fields) => Response | Promise<Response>) | undefined;
 
   private constructor(listening: Listening, caPem: string) {
@@ -56,13 +56,13 @@ export class WebhookServer {
     return Response.json({ apiVersion: review.apiVersion, kind: "AdmissionReview", response });
   }
 
-  /** Reaches the server by the Service's address, as a node of the cluster does. */
+  /** A client that routes the Service's ClusterIP to this server. */
   get httpClient(): HttpClient {
     const { port } = this.#listening;
     return { fetch: (url, init) => realHttpClient.fetch(url.replace("10.43.0.9:443", `127.0.0.1:${port}`), init) };
   }
 
-  /** A cluster with the Service. */
+  /** Creates a cluster that has the Service. */
   async cluster(clock: Clock = realClock): Promise<TestCluster> {
     const cluster = await TestCluster.started({ httpClient: this.httpClient, clock });
     await cluster.create("services", {
@@ -72,7 +72,7 @@ export class WebhookServer {
     return cluster;
   }
 
-  /** A webhook about creating and changing pods and config maps, at PATH of the Service. */
+  /** A webhook for creating and updating pods and ConfigMaps, at the path /NAME of the Service. */
   webhook(name: string, change: object = {}): object {
     return {
       name: `${name}.example.com`,

@@ -5,13 +5,13 @@ import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { WatchHub } from "../registry/watch/hub.ts";
 import { WatchedObjects } from "../registry/watch/watched_objects.ts";
 
-/** A webhook and the configuration that names it. */
+/** A webhook and the name of its configuration. */
 export interface Hook<Webhook = MutatingWebhook | ValidatingWebhook> {
   readonly configuration: string;
   readonly webhook: Webhook;
 }
 
-/** The webhooks of every configuration of a kind, in Kubernetes' order: by the configurations' names. */
+/** Tracks the webhooks of all configurations of one kind, sorted by configuration name as in Kubernetes. */
 export class WebhookSource<Webhook extends MutatingWebhook | ValidatingWebhook> {
   readonly #kind: Kind<KubeObject & { webhooks?: Webhook[] | undefined }>;
   readonly #configurations: WatchedObjects;
@@ -27,7 +27,7 @@ export class WebhookSource<Webhook extends MutatingWebhook | ValidatingWebhook> 
     return this.#configurations.ready();
   }
 
-  /** Made anew only after a change. Call `ready` before. */
+  /** The result is cached until a configuration changes. Call `ready` first. */
   hooks(): readonly Hook<Webhook>[] {
     const { version } = this.#configurations;
     if (version === this.#version) return this.#hooks;

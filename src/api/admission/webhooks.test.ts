@@ -68,7 +68,7 @@ describe("a validating webhook", () => {
       oldObject: { metadata: { name: "a" } },
       options: { kind: "DeleteOptions" },
     });
-    // Its own configuration can always be taken away.
+    // The webhook's own configuration can always be deleted.
     await cluster.delete("validatingwebhookconfigurations", "test-validating");
     await cluster.delete("configmaps", "a");
   });

@@ -20,11 +20,11 @@ export interface WebhookOptions {
   readonly client: WebhookClient;
   readonly random: Random;
   readonly log: Log;
-  /** Absent: a webhook with conditions fails as one that cannot be reached. */
+  /** If absent, a webhook with match conditions fails according to its failurePolicy. */
   readonly matchConditions?: MatchConditions | undefined;
 }
 
-/** What mutating and validating webhooks have in common: whether one is asked, and what its answer is worth. */
+/** The logic that mutating and validating webhooks share: matching a request, and calling the webhook. */
 export class Webhooks {
   readonly #options: WebhookOptions;
 
@@ -32,7 +32,7 @@ export class Webhooks {
     this.#options = options;
   }
 
-  /** The request in the version that the webhook wants to see; undefined: it is not for this request. */
+  /** Returns the request in the version that the webhook matches, or undefined if it does not match. */
   async match({ webhook }: Hook, request: AdmissionRequest): Promise<AdmissionRequest | undefined> {
     const { rules = [], matchConditions = [] } = webhook;
     const kind = matchedVersion(rules, request, webhook.matchPolicy, this.#options.kinds);
@@ -52,7 +52,8 @@ export class Webhooks {
   }
 
   /**
-   * Asks. Throws StatusError when the webhook denies the request, or fails and must not (500). undefined when it failed and may.
+   * Calls the webhook. Throws StatusError if it denies the request or the call fails (500). Returns undefined if the
+   * call fails and the failurePolicy is Ignore.
    */
   async ask({ webhook }: Hook, request: AdmissionRequest, mutating: boolean): Promise<Verdict | undefined> {
     const { name, sideEffects, timeoutSeconds = 10 } = webhook;

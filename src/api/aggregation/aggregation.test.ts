@@ -63,7 +63,7 @@ let extension: Server;
 let port = 0;
 let credentials: KeyPair;
 let caPem = "";
-/** Requests that reached it. */
+/** The number of requests that the extension server has received. */
 let asked = 0;
 
 beforeAll(async () => {

@@ -10,19 +10,19 @@ import { jsonResponse } from "../http/respond.ts";
 import { type ExtensionOptions, proxyToExtension, readExtension } from "./extension_server.ts";
 
 export interface AggregatorOptions extends ExtensionOptions {
-  /** As they are now: local ones too. */
+  /** Returns all current APIServices, including local ones. */
   readonly apiServices: () => readonly Observed<APIService>[];
 }
 
-/** What is known of a server's documents is asked again after this time; one that is away is not waited for by each request. */
+/** How long an extension server's documents are cached. Failures are cached too, so that not every request waits. */
 const freshMs = 10_000;
 
 interface Known {
   readonly askedAt: number;
-  /** Since when it was said to answer: one that is back is asked at once. */
+  /** The Available condition's lastTransitionTime. If it changes, the document is fetched again immediately. */
   readonly since: string | undefined;
   readonly asked: Promise<unknown>;
-  /** The last good answer. */
+  /** The last successfully fetched value. */
   last: unknown;
 }
 
@@ -34,7 +34,7 @@ export class Aggregator {
     this.#options = options;
   }
 
-  /** The APIService of another server that answers for this version. */
+  /** The APIService of the extension server that serves this group version, if any. */
   find(group: string, version: string): Observed<APIService> | undefined {
     return this.#remote().find(({ spec }) => spec.group === group && spec.version === version);
   }
@@ -48,7 +48,7 @@ export class Aggregator {
     return proxyToExtension(this.#options, apiService, request, identity, peer.address);
   }
 
-  /** `local`, the answer to GET /apis in any of its forms, with the groups of the others. */
+  /** Adds the extension servers' groups to `local`, a legacy or aggregated response to GET /apis. */
   async withGroups(local: Response): Promise<Response> {
     const remote = this.#remote();
     if (remote.length === 0 || local.status !== 200) return local;
@@ -76,7 +76,7 @@ export class Aggregator {
     return jsonResponse(200, { ...object, groups }, contentType);
   }
 
-  /** The same of GET /apis/GROUP, which may be a 404 here. */
+  /** Adds the extension servers' versions to the local response to GET /apis/GROUP, which may be a 404. */
   async withVersions(name: string, local: Response): Promise<Response> {
     const remote = this.#remote().filter(({ spec }) => spec.group === name);
     if (remote.length === 0) return local;
@@ -84,7 +84,9 @@ export class Aggregator {
     return jsonResponse(200, { kind: "APIGroup", apiVersion: "v1", ...mergeGroup(name, group, remote) });
   }
 
-  /** The same of GET /openapi/v3. What a server does not say in time is left out until it does. */
+  /**
+   * Adds the extension servers' documents to the index at /openapi/v3. Servers that have never responded are omitted.
+   */
   async withOpenApi(local: Response): Promise<Response> {
     const remote = this.#remote();
     if (remote.length === 0) return local;
@@ -100,12 +102,12 @@ export class Aggregator {
     return jsonResponse(200, { paths });
   }
 
-  /** What each of the others defines in OpenAPI v2; those that say nothing in time, or know no v2, are left out. */
+  /** Each extension server's OpenAPI v2 definitions. Servers that have never served a v2 document are omitted. */
   async definitions(): Promise<readonly AggregatedDefinitions[]> {
     const found = await Promise.all(
       this.#remote().map(async (apiService) => {
         const { group = "", version = "" } = apiService.spec;
-        // The whole document may have megabytes, and is not kept.
+        // Cache only the definitions, because the full document may take megabytes.
         const read = (document: unknown) => definitionsOfVersion(document, group, version);
         return (await this.#document(apiService, "/openapi/v2", read)).value;
       }),
@@ -113,7 +115,7 @@ export class Aggregator {
     return found.flatMap((definitions) => (isRecord(definitions) ? [definitions] : []));
   }
 
-  /** The server that has the document "apis/GROUP/VERSION". */
+  /** The APIService that serves the OpenAPI v3 document "apis/GROUP/VERSION". */
   findDocument(path: string): Observed<APIService> | undefined {
     const [root, group = "", version = "", ...more] = path.split("/");
     return root === "apis" && more.length === 0 ? this.find(group, version) : undefined;
@@ -124,7 +126,7 @@ export class Aggregator {
     return all.some(({ spec }) => spec.service) ? all.filter(({ spec }) => spec.service) : [];
   }
 
-  /** Its version in aggregated discovery. A server that is away keeps its resources there, marked as stale. */
+  /** The APIService's entry in aggregated discovery. An unreachable server keeps its resources, marked as stale. */
   async #discovered(apiService: Observed<APIService>): Promise<[Observed<APIService>, unknown]> {
     const { group = "", version = "" } = apiService.spec;
     const { value, isFresh } = await this.#document(apiService, `/apis/${group}/${version}`);
@@ -132,7 +134,7 @@ export class Aggregator {
     return [apiService, { version, resources, freshness: isFresh ? "Current" : "Stale" }];
   }
 
-  /** `read` takes from it what is worth to be kept. */
+  /** Fetches a document through the cache. `read` extracts the part to cache. */
   async #document(
     apiService: Observed<APIService>,
     path: string,
@@ -142,7 +144,7 @@ export class Aggregator {
     const now = this.#options.clock.monotonicMs();
     let known = this.#documents.get(key);
     const available = apiService.status.conditions?.find(({ type }) => type === "Available");
-    // control/api_service.ts looks after it; who wants discovery need not wait for a server that is known to be away.
+    // Do not wait for a server that control/extensions/api_service.ts has marked as unavailable.
     if (available?.status === "False") return { value: known?.last, isFresh: false };
     const since = available?.lastTransitionTime;
     if (known === undefined || now - known.askedAt > freshMs || known.since !== since) {
@@ -159,7 +161,7 @@ export class Aggregator {
       known.last = await known.asked;
       return { value: known.last, isFresh: true };
     } catch {
-      // Its APIService says why.
+      // The APIService's Available condition reports the cause.
       return { value: known.last, isFresh: false };
     }
   }
@@ -174,7 +176,7 @@ function mergeGroup(name: string, local: unknown, remote: readonly Observed<APIS
   return { name, versions, preferredVersion: versions[0] };
 }
 
-/** An APIResourceList's entries in the form of aggregated discovery, where subresources stand below their resource. */
+/** Converts an APIResourceList's entries to aggregated discovery, which nests subresources under their resource. */
 function aggregatedResources(group: string, version: string, resources: readonly unknown[]): unknown[] {
   const kindOf = (resource: unknown) => ({
     group: stringAt(resource, "group") || group,

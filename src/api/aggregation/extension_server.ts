@@ -24,14 +24,14 @@ export interface ExtensionOptions {
   readonly relay: HttpRelay;
   readonly random: Random;
   readonly clock: Clock;
-  /** The certificate by which extension servers believe us who asks. */
+  /** The front-proxy client certificate, which makes extension servers trust the identity headers. */
   readonly credentials: () => Promise<KeyPair>;
 }
 
-/** Whom discovery and checks are made as. */
+/** The identity for discovery requests and availability checks. */
 const self: Identity = { name: "system:kube-aggregator", groups: ["system:masters"] };
 const ownRequestLimitMs = 5000;
-/** Its OpenAPI documents are the largest. */
+/** The size limit for responses. OpenAPI documents are the largest. */
 const longestAnswer = 16 << 20;
 
 export interface Availability {
@@ -40,7 +40,7 @@ export interface Availability {
   readonly message: string;
 }
 
-/** Hands a request on. Throws StatusError 503 when the server cannot be reached. */
+/** Forwards a request. Throws StatusError 503 if the server is unreachable. */
 export async function proxyToExtension(
   options: ExtensionOptions,
   apiService: Observed<APIService>,
@@ -50,7 +50,7 @@ export async function proxyToExtension(
 ): Promise<Response | ProtocolSwitch> {
   const url = new URL(request.url);
   const { origin, tls } = await reach(options, apiService).catch((error: unknown) => {
-    // A 404 would say that the object asked for is gone, and controllers would believe it.
+    // Do not return the Service's 404, because controllers would conclude that the requested object was deleted.
     if (!isNotFound(error)) throw error;
     throw new StatusError(503, "ServiceUnavailable", `service unavailable: ${describeError(error)}`);
   });
@@ -62,7 +62,7 @@ export async function proxyToExtension(
   });
 }
 
-/** What the server has at a path, as JSON. Rejects when it does not answer in time, and with its own words when it refuses. */
+/** Fetches JSON from the server. Rejects on a timeout, and with the server's Status if it returns an error. */
 export async function readExtension(
   options: ExtensionOptions,
   apiService: Observed<APIService>,
@@ -75,7 +75,7 @@ export async function readExtension(
   });
 }
 
-/** Whether the server answers for its version, in the words of Kubernetes' condition "Available". */
+/** Computes the APIService's Available condition, with Kubernetes' reasons and messages. */
 export async function checkExtensionServer(
   options: ExtensionOptions,
   apiService: Observed<APIService>,
@@ -97,7 +97,7 @@ export async function checkExtensionServer(
   try {
     return await ask(options, apiService, path, async ({ status, body }, url) => {
       await body?.cancel();
-      // A server that wants to know more of who asks does answer.
+      // Only a 2xx response counts as available.
       if (status >= 200 && status < 300) return { status: "True", reason: "Passed", message: "all checks passed" };
       return missing(
         "FailedDiscoveryCheck",
@@ -109,7 +109,7 @@ export async function checkExtensionServer(
   }
 }
 
-/** `take` belongs to the time that the server has: it may begin an answer and not end it. */
+/** The timeout also covers `read`, because the server may stall in the middle of the body. */
 async function ask<T>(
   options: ExtensionOptions,
   apiService: Observed<APIService>,
@@ -156,7 +156,7 @@ async function endpointOf({ core, random }: ExtensionOptions, { spec: { service 
   return endpoint;
 }
 
-/** What kube-apiserver's --requestheader flags are set to, and the ConfigMap extension-apiserver-authentication says. */
+/** The header names match those that the ConfigMap extension-apiserver-authentication publishes. */
 function identityHeaders({ name, groups, uid, extra = {} }: Identity): Record<string, readonly string[]> {
   const headers: Record<string, readonly string[]> = { "x-remote-user": [name], "x-remote-group": groups };
   if (uid !== undefined && uid !== "") headers["x-remote-uid"] = [uid];

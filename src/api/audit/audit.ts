@@ -13,7 +13,7 @@ export interface AuditOptions {
   readonly clock: Clock;
   readonly policy: AuditPolicy;
   readonly core: ApiCore;
-  /** Takes a line without its end; must not wait. */
+  /** Receives a line without its newline. Must not block. */
   readonly write: (line: string) => void;
 }
 
@@ -24,7 +24,7 @@ export class Audit {
     this.#options = options;
   }
 
-  /** undefined: the policy wants nothing of this request. */
+  /** Returns undefined if the policy does not audit this request. */
   begin(ctx: RequestContext, request: Request, attributes: Attributes, caller: Identity): AuditRecord | undefined {
     const { policy, core, clock } = this.#options;
     const decision = evaluateAuditPolicy(policy, attributes);
@@ -54,7 +54,7 @@ export class AuditRecord {
   readonly #options: AuditOptions;
   readonly #decision: AuditDecision;
   readonly #event: Record<string, unknown>;
-  /** From admission. */
+  /** Annotations that admission adds. */
   readonly #annotations = new Map<string, string>();
 
   constructor(options: AuditOptions, decision: AuditDecision, event: Record<string, unknown>) {
@@ -63,13 +63,13 @@ export class AuditRecord {
     this.#event = event;
   }
 
-  /** The core, overheard: what it is sent, and by level what it answers. */
+  /** Wraps the core to record the request and response objects, as far as the audit level requires. */
   listening(core: ApiCore): ApiCore {
     return {
       watch: (request, signal) => core.watch(request, signal),
       connect: (request) => core.connect({ ...request, auditAnnotations: this.#annotations }),
       call: async (request) => {
-        // Now, as text: the core goes on to change it.
+        // Copy the body now, because the core mutates it.
         if (request.body !== undefined && this.#decision.level !== "Metadata")
           this.#event.requestObject = this.#shown(request.body);
         const isShown = this.#decision.level === "RequestResponse";
@@ -81,10 +81,10 @@ export class AuditRecord {
     };
   }
 
-  /** `isStream`: its end may be hours away. */
+  /** Records the response status. A stream may last for hours, so it also gets a ResponseStarted event. */
   answered(code: number, isStream = false): void {
     this.#event.responseStatus = { metadata: {}, code };
-    // What a webhook's patch says is part of the object.
+    // A webhook's patch reveals object contents, so the Metadata level omits it.
     const shown = [...this.#annotations].filter(
       ([key]) => this.#decision.level !== "Metadata" || !key.startsWith("patch."),
     );

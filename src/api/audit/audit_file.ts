@@ -8,14 +8,14 @@ export interface AuditFileOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly path: string;
-  /** 0: no limit. */
+  /** 0 means no limit. */
   readonly maxAgeDays: number;
-  /** How many files are kept besides the one that is written; 0: all. */
+  /** The number of rotated files to retain. 0 retains all. */
   readonly maxBackup: number;
   readonly maxSizeMb: number;
 }
 
-/** What may wait for a slow disk; beyond it lines are lost, counted and told of, and requests go on. */
+/** The buffer size for a slow disk. Further lines are dropped and counted, and an error is logged. */
 const maxWaitingBytes = 16 << 20;
 const dayMs = 86_400_000;
 
@@ -31,7 +31,7 @@ export class AuditFile {
     this.#options = options;
   }
 
-  /** Lines that were lost so far. */
+  /** The number of dropped lines. */
   get lost(): number {
     return this.#lost;
   }
@@ -56,7 +56,7 @@ export class AuditFile {
   }
 
   async #drain(): Promise<void> {
-    // Whatever comes in the same turn leaves in one write.
+    // Batch the lines of the current tick into one write.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const bytes = new TextEncoder().encode(`${this.#waiting.join("\n")}\n`);

@@ -49,7 +49,7 @@ export interface AuditDecision {
 
 const nothing: AuditDecision = { level: "None", omitStages: new Set(), omitManagedFields: false };
 
-/** Their bodies are secrets, and a log is read by more people than they are for: no policy has them written. */
+/** The bodies of these requests contain credentials, so they are never logged, regardless of the policy. */
 const secret: ReadonlySet<string> = new Set([
   "/secrets/",
   "/serviceaccounts/token",
@@ -73,7 +73,7 @@ export function evaluateAuditPolicy(policy: AuditPolicy, attributes: Attributes)
   };
 }
 
-/** An empty list speaks of everything. */
+/** An empty list in a rule matches everything. */
 function ruleMatches(rule: Rule, attributes: Attributes): boolean {
   const { identity, verb } = attributes;
   if (rule.users.length > 0 && !rule.users.includes(identity.name)) return false;
@@ -96,7 +96,7 @@ function ruleMatches(rule: Rule, attributes: Attributes): boolean {
   );
 }
 
-// "pods", "pods/log", "pods/*", "*", and "*/scale" for the scale of everything.
+// Patterns are "pods", "pods/log", "pods/*" or "*". A wildcard resource matches a subresource of every resource.
 function resourceMatches(wanted: string, resource: string, subresource = ""): boolean {
   if (wanted === "*") return true;
   const [of, sub] = wanted.split("/");

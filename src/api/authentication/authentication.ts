@@ -10,16 +10,18 @@ import { SigningKeys, type SigningKeysOptions } from "./signing_keys.ts";
 import { requestToken } from "./token_request.ts";
 
 export interface AuthenticationOptions {
-  /** Of ServiceAccount tokens, and what this API is called in them: "https://kubernetes.default.svc.cluster.local". */
+  /**
+   * The issuer and default audience of ServiceAccount tokens, such as "https://kubernetes.default.svc.cluster.local".
+   */
   readonly issuer: string;
   readonly knownTokens: () => readonly KnownToken[];
-  /** Of tokens that others issue. */
+  /** Verifiers for tokens from external issuers. */
   readonly verifiers?: readonly TokenVerifier[];
-  /** Whether that server runs a release that authenticates with a token. Default: none does. */
+  /** Whether the named server runs an earlier release that authenticates with a token. Default: always false. */
   readonly isEarlierServer?: (name: string) => Promise<boolean>;
 }
 
-/** Who is who by tokens, and what the API answers about it. */
+/** Token authentication, and the API procedures that depend on it. */
 export interface Authentication {
   readonly issuer: string;
   readonly tokens: BearerTokens;

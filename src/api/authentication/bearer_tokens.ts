@@ -2,7 +2,7 @@ import { hash as hashOf, timingSafeEqual } from "node:crypto";
 import type { Clock } from "../../env/clock.ts";
 import type { Identity } from "../core.ts";
 
-/** A bearer token by its hash only: what is in memory (and in a heap dump) does not let anyone in. */
+/** A static bearer token. Only its hash is kept, so that a heap dump does not reveal it. */
 export interface KnownToken {
   readonly sha256: Uint8Array;
   readonly identity: Identity;
@@ -12,45 +12,46 @@ export function knownToken(token: string, identity: Identity): KnownToken {
   return { sha256: digest(token), identity };
 }
 
-/** SHA-256 by the runtime: about a microsecond. */
+/** Native SHA-256, which takes about a microsecond. */
 function digest(token: string): Buffer {
   return hashOf("sha256", token, "buffer");
 }
 
-/** Who a token is of. */
+/** The result of verifying a token. */
 export interface VerifiedToken {
   readonly identity: Identity;
-  /** For whom it was issued, of those that were asked for. Absent: it does not say, and is for this API only. */
+  /** The requested audiences that the token is valid for. If absent, the token is valid only for this API server. */
   readonly audiences?: readonly string[];
 }
 
-/** The token is of this kind, and does not count. */
+/** A verifier recognized the token's type, but the token is not valid. */
 export class InvalidToken extends Error {
   override readonly name = "InvalidToken";
 }
 
-/** Knows one kind of token. */
+/** Verifies one type of token. */
 export interface TokenVerifier {
   /**
-   * undefined: a token of another kind. Throws, or rejects with, InvalidToken. `audiences`: those of which the token must have one.
+   * Returns undefined for a token of another type. Throws or rejects with InvalidToken. The token must be valid for at
+   * least one of `audiences`.
    */
   verify(token: string, audiences: readonly string[]): VerifiedToken | undefined | Promise<VerifiedToken | undefined>;
 }
 
-/** How long a token that was right is taken again unseen: so long may the deletion of its ServiceAccount or pod take to count. */
+/** How long a verified token is cached. Deleting its ServiceAccount or pod can take this long to invalidate it. */
 const rememberedMs = 10_000;
 const rememberedTokens = 4096;
 
 export interface BearerTokensOptions {
-  /** Those that are there for good: the administrator's. */
+  /** Static tokens, such as the administrator's. */
   readonly known: () => readonly KnownToken[];
   readonly verifiers: readonly TokenVerifier[];
-  /** What this API calls itself in tokens. */
+  /** The audiences of this API server. */
   readonly audiences: readonly string[];
   readonly clock: Clock;
 }
 
-/** Every token that the API takes. What was verified a moment ago is found by the token's hash, at once. */
+/** Authenticates all types of bearer tokens. Recently verified tokens are looked up synchronously by their hash. */
 export class BearerTokens {
   readonly #options: BearerTokensOptions;
   readonly #remembered = new Map<string, { readonly identity: Identity; readonly untilMs: number }>();
@@ -63,7 +64,7 @@ export class BearerTokens {
     return this.#options.audiences;
   }
 
-  /** For this API. undefined: nobody's. Never rejects for a bad token. */
+  /** Authenticates a token for this API server. An invalid token yields undefined, never a rejection. */
   identityOf(token: string): Identity | undefined | Promise<Identity | undefined> {
     const hash = digest(token);
     const known = this.#known(hash);
@@ -80,7 +81,7 @@ export class BearerTokens {
     );
   }
 
-  /** As a TokenReview asks. Rejects with InvalidToken when it knows what is wrong. */
+  /** Verifies a token for a TokenReview. Rejects with InvalidToken if a verifier recognizes the token as invalid. */
   async review(token: string, audiences: readonly string[]): Promise<Required<VerifiedToken> | undefined> {
     const wanted = audiences.length === 0 ? this.#options.audiences : audiences;
     const known = this.#known(digest(token));
@@ -118,7 +119,7 @@ export class BearerTokens {
 
 const authenticatedGroup = "system:authenticated";
 
-/** Everybody who proved who they are. */
+/** Adds the group system:authenticated. */
 export function withAuthenticated(identity: Identity): Identity {
   if (identity.groups.includes(authenticatedGroup)) return identity;
   return { ...identity, groups: [...identity.groups, authenticatedGroup] };

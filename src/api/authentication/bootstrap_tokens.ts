@@ -11,8 +11,9 @@ const bootstrappers = "system:bootstrappers";
 const groupName = /^system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]$/;
 
 /**
- * Tokens of new nodes (kubeadm's "abcdef.0123456789abcdef"): Secrets of the type bootstrap.kubernetes.io/token in kube-system with
- * usage-bootstrap-authentication. Who has one may ask for a certificate, and no more.
+ * Verifies bootstrap tokens, such as kubeadm's "abcdef.0123456789abcdef". Each is a Secret of type
+ * bootstrap.kubernetes.io/token in kube-system with usage-bootstrap-authentication. New nodes use them to request a
+ * certificate.
  */
 export class BootstrapTokens implements TokenVerifier {
   readonly #objects: ObjectReader;

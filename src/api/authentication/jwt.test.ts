@@ -23,7 +23,7 @@ test("the token does not choose how its signature is looked at", () => {
   const body = part({ sub: "root" });
   const none = readJwt(`${part({ alg: "none" })}.${body}.AA`);
   expect(none && isSignedBy(none, publicKey)).toBeFalse();
-  // The public key as an HMAC's secret: the oldest trick.
+  // The algorithm confusion attack, which uses the public key as an HMAC secret.
   const signed = `${part({ alg: "HS256" })}.${body}`;
   const secret = rsa.publicKey.export({ type: "spki", format: "pem" });
   const confused = readJwt(`${signed}.${createHmac("sha256", secret).update(signed).digest("base64url")}`);

@@ -1,20 +1,20 @@
-/** JSON Web Tokens (RFC 7515, 7518, 7519), signed and never encrypted. */
+/** Signed JSON Web Tokens (RFC 7515, 7518, 7519). Encrypted tokens are not supported. */
 import { constants, type KeyObject, sign, verify } from "node:crypto";
 import { isRecord } from "../../lib/record.ts";
 import type { Fields } from "../registry/object.ts";
 
-/** Longer than any token that is meant: what is not read cannot cost anything. */
+/** Longer than any legitimate token. Longer input is rejected without parsing. */
 const longestToken = 16 * 1024;
 
 export interface Jwt {
   readonly header: Readonly<Fields>;
   readonly claims: Readonly<Fields>;
-  /** What the signature is of. */
+  /** The signing input: the encoded header and claims. */
   readonly signed: string;
   readonly signature: Uint8Array;
 }
 
-/** The key must be of the algorithm's kind: a token may not choose how its signature is looked at. */
+/** The key type must match the algorithm, so that a token's header cannot select a weaker verification. */
 interface Algorithm {
   readonly hash: string;
   readonly key: "rsa" | "ec";
@@ -39,7 +39,7 @@ const base64url = { alphabet: "base64url", omitPadding: true } as const;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
-/** undefined: it has not the form of one. Nothing of it is trusted before `isSignedBy`. */
+/** Returns undefined if the token is not a JWT. Do not trust the result before calling `isSignedBy`. */
 export function readJwt(token: string): Jwt | undefined {
   if (token.length > longestToken) return undefined;
   const [header = "", claims = "", signature = "", more] = token.split(".");
@@ -49,7 +49,7 @@ export function readJwt(token: string): Jwt | undefined {
       JSON.parse(decoder.decode(Uint8Array.fromBase64(part, { alphabet: "base64url" })));
     const [head, body] = [read(header), read(claims)];
     if (!isRecord(head) || !isRecord(body)) return undefined;
-    // What must be understood and is not (RFC 7515, 4.1.11).
+    // No critical extensions are supported (RFC 7515, 4.1.11).
     if (head.crit !== undefined) return undefined;
     const bytes = Uint8Array.fromBase64(signature, { alphabet: "base64url" });
     return { header: head, claims: body, signed: `${header}.${claims}`, signature: bytes };
@@ -76,7 +76,7 @@ export function isSignedBy({ header, signed, signature }: Jwt, key: KeyObject): 
   }
 }
 
-/** With ES256. `id` goes into the header, so that the key can be found. */
+/** Signs with ES256. `id` becomes the `kid` header. */
 export function signJwt(claims: Readonly<Fields>, key: KeyObject, id: string): string {
   const part = (value: unknown) => encoder.encode(JSON.stringify(value)).toBase64(base64url);
   const signed = `${part({ alg: "ES256", kid: id })}.${part(claims)}`;
@@ -84,7 +84,7 @@ export function signJwt(claims: Readonly<Fields>, key: KeyObject, id: string): s
   return `${signed}.${new Uint8Array(signature).toBase64(base64url)}`;
 }
 
-/** Why the token does not count at `nowMs`; undefined: it does. Clocks may differ by `leewayMs`. */
+/** Returns an error message if the token is expired or not yet valid. `leewayMs` allows for clock skew. */
 export function timeProblem({ claims }: Jwt, nowMs: number, leewayMs: number): string | undefined {
   const { exp, nbf } = claims;
   if (exp !== undefined && !(typeof exp === "number" && exp * 1000 > nowMs - leewayMs)) return "token has expired";
@@ -93,7 +93,7 @@ export function timeProblem({ claims }: Jwt, nowMs: number, leewayMs: number): s
   return undefined;
 }
 
-/** One text or a list of them. */
+/** The `aud` claim can be a string or a list of strings. */
 export function audiencesOf({ claims }: Jwt): readonly string[] {
   const list: readonly unknown[] = Array.isArray(claims.aud) ? claims.aud : [claims.aud];
   return list.filter((audience): audience is string => typeof audience === "string");

@@ -3,7 +3,7 @@ import type { StoredObject } from "../registry/object.ts";
 import { objectKey } from "../registry/storage/keys.ts";
 import { type ObjectStorage, storeUnavailable } from "../registry/storage/object_storage.ts";
 
-/** Reads single objects for questions that every request may ask. */
+/** Reads single objects for authentication, which any request may need. */
 export class ObjectReader {
   readonly #storage: ObjectStorage;
 
@@ -12,8 +12,8 @@ export class ObjectReader {
   }
 
   /**
-   * Of the core group. As this server has it; only what it does not have is asked of the others, for it may be new. Rejects with StatusError
-   * 503 when they do not answer.
+   * Gets an object of the core group from the local store. If it is missing, which may mean that it is new, falls back
+   * to a linearizable read. Rejects with StatusError 503 if there is no quorum.
    */
   async get(plural: string, namespace: string | undefined, name: string): Promise<StoredObject | undefined> {
     const key = objectKey({ group: "", plural }, namespace, name);

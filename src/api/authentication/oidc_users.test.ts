@@ -63,7 +63,7 @@ test("tokens for others, of others, without an end, ended or signed by others do
   expect(await verifier.verify(idToken({ iss: "https://else.example.com" }))).toBeUndefined();
   const other = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey;
   expect(who({}, "k1", other)).rejects.toThrow("signature");
-  // A key that is not known is asked for, but not again and again.
+  // An unknown key triggers a fetch, but at a limited rate.
   await who({}, "k1");
   const before = asked.length;
   for (let again = 0; again < 5; again++) expect(who({}, "made-up")).rejects.toThrow("signature");

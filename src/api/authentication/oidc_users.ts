@@ -6,17 +6,17 @@ import { describeError, type Log } from "../../env/log.ts";
 import { InvalidToken, type TokenVerifier, type VerifiedToken } from "./bearer_tokens.ts";
 import { audiencesOf, isSignedBy, type Jwt, readJwt, timeProblem } from "./jwt.ts";
 
-/** As kube-apiserver's --oidc-* flags. */
+/** The equivalents of kube-apiserver's --oidc-* flags. */
 export interface OidcSettings {
-  /** "https://id.example.com", as it stands in the tokens. */
+  /** The tokens' `iss` claim, such as "https://id.example.com". */
   readonly issuerUrl: string;
   readonly clientId: string;
   readonly usernameClaim: string;
-  /** "-": none. Default: the issuer and "#", but for the claim "email" none. */
+  /** "-" disables the prefix. The default is the issuer URL followed by "#", or no prefix for the claim "email". */
   readonly usernamePrefix?: string | undefined;
   readonly groupsClaim?: string | undefined;
   readonly groupsPrefix: string;
-  /** PEM of the issuer's authority; absent: the system's. */
+  /** The issuer's CA in PEM. If absent, the system's CAs are used. */
   readonly caPem?: string | undefined;
 }
 
@@ -30,13 +30,13 @@ export interface OidcOptions {
 const Discovery = z.object({ issuer: z.string(), jwks_uri: z.url({ protocol: /^https$/ }) });
 const Keys = z.object({ keys: z.array(z.record(z.string(), z.unknown())).max(100) });
 const leewayMs = 10_000;
-/** An API request may be waiting. */
+/** The limits are short, because an API request may be waiting. */
 const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
-/** Whoever sends tokens with made-up keys does not make us ask the issuer each time. */
+/** The minimum interval between fetches, so that tokens with unknown key IDs cannot flood the issuer. */
 const askAgainMs = 10_000;
 const keysLastMs = 3_600_000;
 
-/** People who sign in elsewhere: ID tokens of an OpenID Connect issuer (OpenID Connect Core 1.0, 2). */
+/** Verifies the ID tokens of an OpenID Connect issuer (OpenID Connect Core 1.0, section 2). */
 export class OidcUsers implements TokenVerifier {
   readonly #options: OidcOptions;
   #keys: ReadonlyMap<string, KeyObject> = new Map();
@@ -73,7 +73,7 @@ export class OidcUsers implements TokenVerifier {
     return full;
   }
 
-  /** One text or a list of them. Those under "system:" are the cluster's own: no issuer gives them away. */
+  /** The claim can be a string or a list of strings. Groups that start with "system:" are reserved and are dropped. */
   #groupsOf({ claims }: Jwt): string[] {
     const { groupsClaim: claim, groupsPrefix } = this.#options.settings;
     const found = claim !== undefined && Object.hasOwn(claims, claim) ? claims[claim] : [];
@@ -88,7 +88,7 @@ export class OidcUsers implements TokenVerifier {
     const find = () => {
       const { kid } = header;
       if (typeof kid === "string") return this.#keys.get(kid);
-      // A lone key needs no name.
+      // A token may omit the key ID if the issuer has only one key.
       return this.#keys.size === 1 ? [...this.#keys.values()][0] : undefined;
     };
     const ageMs = () => this.#options.clock.monotonicMs() - this.#readMs;
@@ -101,7 +101,7 @@ export class OidcUsers implements TokenVerifier {
     return find();
   }
 
-  /** Never rejects: the keys that are known go on to count. */
+  /** Never rejects. After a failure, the cached keys stay valid. */
   async #read(): Promise<void> {
     const { settings, clock, log } = this.#options;
     this.#readMs = clock.monotonicMs();

@@ -7,8 +7,9 @@ const issuer = "wherry/server";
 const leewayMs = 60_000;
 
 /**
- * Verifies the tokens with which servers of earlier releases call this one. They grant the ClusterRole wherry:servers.
- * A token is accepted only while the server that it names still runs such a release, so none is after an upgrade.
+ * Verifies the tokens with which servers of earlier releases call this server. They grant the ClusterRole
+ * wherry:servers. A token is accepted only while the server that it names runs such a release, so an upgrade
+ * invalidates all of them.
  */
 export class ServerTokens implements TokenVerifier {
   readonly #keys: SigningKeys;

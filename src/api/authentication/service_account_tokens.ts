@@ -8,15 +8,16 @@ import { audiencesOf, isSignedBy, type Jwt, readJwt, signJwt, timeProblem } from
 import type { ObjectReader } from "./object_reader.ts";
 import type { SigningKeys } from "./signing_keys.ts";
 
-/** Issuer of tokens in Secrets, which have no end: Kubernetes' own name for it. */
+/** Kubernetes' issuer name for legacy tokens, which are stored in Secrets and do not expire. */
 const legacyIssuer = "kubernetes/serviceaccount";
 const leewayMs = 10_000;
-/** So long a pod or an account on its way out may still speak: it is ending what it does. */
+/** How long tokens stay valid after the deletion timestamp of their pod or ServiceAccount, to allow for shutdown. */
 const deletionLeewayMs = 60_000;
 
 /**
- * What the ServiceAccount plugin writes into pods. A program from before tokens ended reads its file once: for it the token
- * counts a year, while the kubelet renews the file as if it were an hour (Kubernetes' --service-account-extend-token-expiration).
+ * The expiration that the ServiceAccount plugin sets in pods. Some clients read their token file only once, so such a
+ * token is valid for a year, although the kubelet renews it as if it were valid for an hour (like Kubernetes'
+ * --service-account-extend-token-expiration).
  */
 export const podTokenSeconds = 3607;
 
@@ -30,7 +31,7 @@ export interface TokenSpec {
   readonly account: Named;
   readonly audiences: readonly string[];
   readonly seconds: number;
-  /** After this time the holder should have fetched another, though this one still counts. */
+  /** The time after which the client should have refreshed the token, although it stays valid. */
   readonly warnAfterSeconds?: number;
   readonly pod?: Named;
   readonly secret?: Named;
@@ -60,13 +61,13 @@ const LegacyClaims = z.object({
 export interface ServiceAccountTokensOptions {
   readonly keys: SigningKeys;
   readonly objects: ObjectReader;
-  /** "https://kubernetes.default.svc.cluster.local" */
+  /** For example, "https://kubernetes.default.svc.cluster.local". */
   readonly issuer: string;
   readonly clock: Clock;
   readonly random: Random;
 }
 
-/** Tokens by which pods, and programs elsewhere, speak as a ServiceAccount. */
+/** Issues and verifies ServiceAccount tokens. */
 export class ServiceAccountTokens implements TokenVerifier {
   readonly #options: ServiceAccountTokensOptions;
 
@@ -94,7 +95,7 @@ export class ServiceAccountTokens implements TokenVerifier {
     });
   }
 
-  /** Without an end: it counts for as long as the Secret holds it. */
+  /** Issues a token without an expiry. It is valid for as long as the Secret contains it. */
   issueLegacy(namespace: string, account: Named, secretName: string): Promise<string> {
     return this.#sign({
       iss: legacyIssuer,

@@ -1,6 +1,6 @@
 import { type Check, containersOf, namesOf, plural, quoted, settersOf, unique } from "./checked_pod.ts";
 
-/** What the baseline of the Pod Security Standards forbids, with Kubernetes' reasons and details. */
+/** The checks of the baseline Pod Security Standard, with Kubernetes' reasons and details. */
 
 export const hostNamespaces: Check = ({ spec }) => {
   const set = (["hostNetwork", "hostPID", "hostIPC"] as const).filter((field) => spec[field]);
@@ -152,7 +152,7 @@ export const procMount: Check = ({ spec }) => {
 
 const seccompAnnotations = /^(seccomp|container\.seccomp)\.security\.alpha\.kubernetes\.io\//;
 
-/** Before 1.19 seccomp was a matter of annotations. */
+/** Before Kubernetes 1.19, seccomp was configured through annotations. */
 export const seccompAnnotation: Check = ({ annotations }) => {
   const bad = Object.entries(annotations)
     .filter(([key, value]) => seccompAnnotations.test(key) && !/^(runtime|docker)\/default$|^localhost\//.test(value))

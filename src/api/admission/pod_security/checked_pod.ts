@@ -2,7 +2,7 @@ import type { Container, EphemeralContainer } from "../../../kinds/core/pod/cont
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 
-/** A pod, or what a workload would make pods of. */
+/** A pod or a workload's pod template. */
 export interface CheckedPod {
   readonly annotations: Readonly<Record<string, string>>;
   readonly spec: DeepReadonly<PodSpec>;
@@ -24,7 +24,7 @@ export function plural(count: number, one: string, many: string): string {
   return count === 1 ? one : many;
 }
 
-/** `"a", "b"` */
+/** Formats names as `"a", "b"`. */
 export function quoted(names: readonly string[]): string {
   return names.map((name) => JSON.stringify(name)).join(", ");
 }
@@ -33,23 +33,25 @@ export function unique(values: Iterable<string>): string[] {
   return [...new Set(values)].sort();
 }
 
-/** `container "a"`, `containers "a", "b"` */
+/** Formats containers as `container "a"` or `containers "a", "b"`. */
 export function namesOf(containers: readonly AnyContainer[]): string {
   return `${plural(containers.length, "container", "containers")} ${quoted(containers.map(({ name }) => name))}`;
 }
 
-/** Who sets something wrong: `pod and container "a"`. undefined: nobody. */
+/**
+ * Describes where a forbidden value is set, such as `pod and container "a"`. Returns undefined if it is set nowhere.
+ */
 export function settersOf(byPod: boolean, containers: readonly AnyContainer[]): string | undefined {
   const setters = [...(byPod ? ["pod"] : []), ...(containers.length > 0 ? [namesOf(containers)] : [])];
   return setters.length === 0 ? undefined : setters.join(" and ");
 }
 
-/** A pod in a user namespace of its own may look like root inside: some checks do not concern it. */
+/** Skips a check for pods in a user namespace, where root is not privileged on the host. */
 export function unlessUserNamespace(check: Check): Check {
   return (pod) => (pod.spec.hostUsers === false ? undefined : check(pod));
 }
 
-/** Windows knows neither capabilities nor seccomp. */
+/** Skips a check for Windows pods, which have no capabilities or seccomp. */
 export function unlessWindows(check: Check): Check {
   return (pod) => (pod.spec.os?.name === "windows" ? undefined : check(pod));
 }

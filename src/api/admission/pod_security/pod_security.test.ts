@@ -14,7 +14,7 @@ const careful = {
 };
 
 function told(standard: Partial<Standard>, spec: object, annotations: Record<string, string> = {}): string[] {
-  // What the API has checked against the schema.
+  // In production, the API has checked the pod against the schema.
   const pod = { annotations, spec: { containers: [container()], ...spec } } as CheckedPod;
   return violationsOf({ level: "baseline", minor: "latest", ...standard }, pod).map(
     ({ reason, detail }) => `${reason} (${detail})`,

@@ -14,7 +14,7 @@ import { type Policy, policyOf } from "./policy.ts";
 import { levels, type Standard, standardText, violationsOf } from "./standards.ts";
 
 const domain = "pod-security.kubernetes.io/";
-/** Where the template of each workload is. */
+/** The path of the pod template in each workload resource. */
 const templates: ReadonlyMap<string, readonly string[]> = new Map([
   ["podtemplates.", ["template"]],
   ["replicationcontrollers.", ["spec", "template"]],
@@ -25,14 +25,14 @@ const templates: ReadonlyMap<string, readonly string[]> = new Map([
   ["jobs.batch", ["spec", "template"]],
   ["cronjobs.batch", ["spec", "jobTemplate", "spec", "template"]],
 ]);
-/** They change nothing of what a pod may do. */
+/** These subresources cannot change a pod's privileges. */
 const harmless = ["attach", "binding", "eviction", "exec", "log", "portforward", "proxy", "status"];
-/** Existing pods that a stricter namespace is compared with. */
+/** The maximum number of existing pods that are checked when a namespace's level becomes stricter. */
 const mostPods = 3000;
 
 /**
- * Pod Security Admission (KEP-2579): a namespace's labels say which of the Pod Security Standards its pods must keep, which ones are
- * noted in the audit log, and which ones the client is warned of. Workloads are warned of what their pods would be refused for.
+ * Pod Security Admission (KEP-2579). A namespace's labels select the Pod Security Standards to enforce, to audit and to
+ * warn about. Workloads are never rejected, but get warnings for their pod templates.
  */
 export class PodSecurity implements AdmissionPlugin {
   readonly name = "PodSecurity";
@@ -72,7 +72,9 @@ export class PodSecurity implements AdmissionPlugin {
     warnings.push(...(await this.#existingPods(name, enforce)));
   }
 
-  /** What a namespace's pods do that its new level forbids: they stay, but their successors will be refused. */
+  /**
+   * Warnings for existing pods that violate the new level. They keep running, but their replacements will be rejected.
+   */
   async #existingPods(namespace: string, enforce: Standard): Promise<string[]> {
     const { entries, count } = await this.#storage.list(collectionPrefix(podKind, namespace), { limit: mostPods });
     const found = new Map<string, string[]>();
@@ -113,7 +115,7 @@ function podOf(object: unknown): CheckedPod {
 function checkPod(request: AdmissionRequest, policy: Policy): void {
   const { object, old, auditAnnotations } = request;
   const pod = podOf(object);
-  // Of an update only what may run, and how it is confined, can make a difference.
+  // An update is checked only if it changes images or security-related annotations.
   if (old !== undefined && equalJson(significantOf(pod), significantOf(podOf(old)))) return;
   const { enforce } = policy;
   const violations = violationsOf(enforce, pod);

@@ -4,9 +4,12 @@ import { type Level, levels, type Standard } from "./standards.ts";
 type Labels = Readonly<Record<string, string>> | undefined;
 type Mode = "enforce" | "audit" | "warn";
 
-/** What a namespace's labels want of its pods. */
+/** The Pod Security policy that a namespace's labels define. */
 export interface Policy extends Readonly<Record<Mode, Standard>> {
-  /** Labels that cannot be read. Then the strictest level is enforced, and nothing is said of the others. */
+  /**
+   * Invalid labels. An invalid enforce level is treated as restricted, and an invalid audit or warn level as
+   * privileged.
+   */
   readonly errors: readonly FieldError[];
 }
 
@@ -34,7 +37,7 @@ export function policyOf(labels: Labels): Policy {
   };
   const enforce: Standard = { level: levelOf("enforce") ?? "privileged", minor: minorOf("enforce") ?? "latest" };
   const misread = errors.some(({ field }) => field.includes("enforce]"));
-  // Who enforces a level wants to hear of workloads whose pods would not come to be.
+  // audit and warn default to the enforced level, so that workloads whose pods would be rejected get a warning.
   const follows = (mode: Mode): Standard => {
     const [level, minor] = [levelOf(mode), minorOf(mode)];
     const inherits = level === undefined && !misread;

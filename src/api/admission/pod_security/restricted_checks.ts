@@ -11,7 +11,7 @@ import {
   unique,
 } from "./checked_pod.ts";
 
-/** What the restricted level demands beyond the baseline, with Kubernetes' reasons and details. */
+/** The additional checks of the restricted Pod Security Standard, with Kubernetes' reasons and details. */
 
 export const allowPrivilegeEscalation: Check = ({ spec }) => {
   const bad = containersOf(spec).filter(({ securityContext }) => securityContext?.allowPrivilegeEscalation !== false);
@@ -83,7 +83,7 @@ export const runAsUser: Check = ({ spec }) => {
   return setters === undefined ? undefined : { reason: "runAsUser=0", detail: `${setters} must not set runAsUser=0` };
 };
 
-/** A profile must be named, by the pod or by each container. */
+/** The pod or every container must specify a seccomp profile. */
 export const requiredSeccompProfile: Check = (pod) => {
   const wrong = seccompProfile(pod);
   if (wrong !== undefined || pod.spec.securityContext?.seccompProfile !== undefined) return wrong;

@@ -6,22 +6,22 @@ import * as restricted from "./restricted_checks.ts";
 export const levels = ["privileged", "baseline", "restricted"] as const;
 export type Level = (typeof levels)[number];
 
-/** A level as of a version of Kubernetes: 1.N, or the latest. */
+/** A level as defined in Kubernetes 1.`minor`, or in the latest version. */
 export interface Standard {
   readonly level: Level;
   readonly minor: number | "latest";
 }
 
-/** `restricted:latest`, `baseline:v1.30` */
+/** Formats a standard as `restricted:latest` or `baseline:v1.30`. */
 export function standardText({ level, minor }: Standard): string {
   return `${level}:${minor === "latest" ? minor : `v1.${minor}`}`;
 }
 
 interface Entry {
   readonly level: Level;
-  /** From this version 1.N on the restricted level has a stricter check of the same matter. */
+  /** Since this minor version, the restricted level replaces this check with a stricter one. */
   readonly replacedSince?: number;
-  /** Each counts from its version 1.N on, until the next. */
+  /** Each check applies from its minor version until the next entry's version. */
   readonly versions: readonly (readonly [sinceMinor: number, check: Check])[];
 }
 
@@ -126,7 +126,7 @@ const standards: readonly Entry[] = [
   { level: "restricted", versions: [[0, compose.rootUser]] },
 ];
 
-/** What the pod does that the standard forbids. */
+/** The pod's violations of the standard. */
 export function violationsOf({ level, minor }: Standard, pod: CheckedPod): Violation[] {
   if (level === "privileged") return [];
   const version = minor === "latest" ? Number.MAX_VALUE : minor;

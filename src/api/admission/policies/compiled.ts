@@ -13,7 +13,7 @@ import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { admissionEnvironment, compileExpression, type EnvironmentOptions, type Expression } from "./expressions.ts";
 import { type CompiledVariables, compileVariables } from "./policy_variables.ts";
 
-/** Policies with their expressions compiled. One that cannot be compiled carries its problem. */
+/** A policy with compiled expressions. An expression that does not compile holds its error. */
 interface CompiledPolicy {
   readonly conditions: readonly Expression[];
   readonly variables: CompiledVariables;
@@ -45,7 +45,7 @@ function common(spec: DeepReadonly<PolicySpec>, options: EnvironmentOptions) {
   return { conditions, variables, environment: admissionEnvironment({ ...options, variables: variables.type }) };
 }
 
-/** `types`: see EnvironmentOptions. */
+/** See `EnvironmentOptions` for `types`. */
 export function compileValidatingPolicy(
   spec: DeepReadonly<ValidatingAdmissionPolicySpec>,
   types?: EnvironmentOptions["types"],

@@ -14,18 +14,18 @@ import { allConditionsMatch, valuesFor } from "./match.ts";
 import type { Hook } from "./policy_source.ts";
 import { PolicyVariables } from "./policy_variables.ts";
 
-/** Validating policies at work: loaded with the first policy that is bound. */
+/** Evaluates validating policies. This module is loaded when the first policy is bound. */
 
 export type ValidatingHook = Hook<ValidatingAdmissionPolicySpec, ValidatingAdmissionPolicyBindingSpec>;
 type Call = Invocation<ValidatingAdmissionPolicySpec, ValidatingAdmissionPolicyBindingSpec>;
 
-/** By the specification of a revision. */
+/** Compiled policies, keyed by the spec object of each revision. */
 const compiled = new WeakMap<ValidatingAdmissionPolicySpec, CompiledValidatingPolicy>();
 
-/** Why a request should not pass. */
+/** A failed validation or an evaluation error. */
 interface Failure {
   readonly message: string;
-  /** Of the validation that is false; absent where something went wrong. */
+  /** The reason of the failed validation. Absent for an evaluation error. */
   readonly reason?: string | undefined;
   readonly index: number;
 }
@@ -37,7 +37,7 @@ const codes: Readonly<Record<string, number>> = {
   Invalid: 422,
 };
 
-/** Asks every policy that is for the request. Rejects with StatusError for the first one, by name, that denies it. */
+/** Evaluates all matching policies in name order. Rejects with a StatusError for the first denial. */
 export async function enforce(
   hooks: readonly ValidatingHook[],
   request: AdmissionRequest,
@@ -54,7 +54,7 @@ class Enforcement {
   #values: RequestValues | undefined;
   readonly #denied: { readonly text: string; readonly reason: string }[] = [];
   readonly #audited: object[] = [];
-  /** By "POLICY/KEY". */
+  /** Keyed by "POLICY/KEY". */
   readonly #annotations = new Map<string, Set<string>>();
 
   constructor(request: AdmissionRequest, options: PolicyOptions) {
@@ -90,14 +90,14 @@ class Enforcement {
       }
       await this.#annotate(call, program, plain);
     } catch (error) {
-      // A match condition that fails, or the budget: one failure for the whole policy.
+      // A match condition error or an exceeded budget is one failure for the entire policy.
       if (error instanceof StatusError) throw error;
       if (!(error instanceof Error)) throw error;
       if (!failsOpen) this.#failed(call, { message: error.message, index: 0 });
     }
   }
 
-  /** As the binding says: deny, warn, write down. */
+  /** Applies the binding's validationActions: Deny, Warn and Audit. */
   #failed(call: Call, failure: Failure): void {
     const { policy, binding } = call;
     const { message, index } = failure;
@@ -133,7 +133,7 @@ class Enforcement {
     for (const { annotation, value } of annotations) {
       const result = await budget.evaluate(value, scope);
       if ("error" in result) {
-        // Denied whatever the binding's actions are: so does Kubernetes.
+        // As in Kubernetes, this error denies the request regardless of the binding's actions.
         if (call.policy.spec.failurePolicy !== "Ignore") this.#deny(call, { message: result.error, index: 0 });
       } else if (typeof result.value === "string" && result.value.trim() !== "") {
         const key = `${call.policy.name}/${annotation.key}`;
@@ -143,7 +143,7 @@ class Enforcement {
     }
   }
 
-  /** Writes down what was found. Throws for the first denial. */
+  /** Records the audit annotations, then throws for the first denial. */
   settle(): void {
     const { auditAnnotations } = this.#request;
     for (const [key, values] of this.#annotations) auditAnnotations.set(key, [...values].join(", "));
@@ -163,7 +163,7 @@ const longestAnnotation = 10 * 1024;
 const mostAudited = 50;
 const longestMessage = 5 * 1024;
 
-/** "" where the expression fails, or makes nothing that can be shown. */
+/** Evaluates a messageExpression. Returns "" if it fails or its result is not a usable message. */
 async function text(expression: Expression | undefined, scope: Record<string, Value | undefined>, budget: Budget) {
   if (expression === undefined) return "";
   let result: Awaited<ReturnType<Budget["evaluate"]>>;

@@ -24,7 +24,7 @@ import type { AdmissionRequest } from "../admission.ts";
 import { requestOf } from "../webhook_review.ts";
 import { patchLibrary, patchStruct } from "./patch_types.ts";
 
-/** What expressions of admission can name: types when they are compiled, values when a request comes. */
+/** The variables of admission expressions: their types for compilation, and their values for each request. */
 
 const kindType = objectOf("kubernetes.GroupVersionKind", { group: string, version: string, kind: string });
 const resourceType = objectOf("kubernetes.GroupVersionResource", { group: string, version: string, resource: string });
@@ -79,11 +79,11 @@ const namespaceType = objectOf("kubernetes.Namespace", {
 
 export interface EnvironmentOptions {
   readonly params: boolean;
-  /** Of the policy's own variables. */
+  /** The type of the policy's `variables`. */
   readonly variables?: ObjectType;
-  /** Object{...} and JSONPatch{...}. */
+  /** Whether to enable Object{...} and JSONPatch{...}. */
   readonly patches?: boolean;
-  /** Where they are known: then mistakes about their fields are found. */
+  /** The concrete types of `object` and `params`. If given, field accesses are type-checked. */
   readonly types?: { readonly object: Type; readonly params: Type };
 }
 
@@ -104,14 +104,14 @@ export function admissionEnvironment({ params, variables, patches, types }: Envi
   });
 }
 
-/** An expression with what is wrong with it, if anything is: then each use of it fails. */
+/** A compiled expression, or its compilation error, in which case every evaluation fails. */
 export interface Expression {
   readonly source: string;
   readonly program: Program | undefined;
   readonly problem: string;
 }
 
-/** `wanted`: what it must evaluate to, as typeText names it; what is only known at run time is let through. */
+/** `wanted` lists the allowed result types, as `typeText` formats them. An empty list allows any type. */
 export function compileExpression(environment: Environment, source: string, wanted: readonly string[]): Expression {
   const compiled: Compiled = environment.compile(source);
   if ("problems" in compiled)
@@ -122,10 +122,10 @@ export function compileExpression(environment: Environment, source: string, want
   return { source, program: undefined, problem: `must evaluate to ${expected} but got ${found}` };
 }
 
-/** What is the same for all expressions about one request. */
+/** The values that all expressions share for one request. */
 export class RequestValues {
   readonly answers = new AccessDecisionCache();
-  /** In the version that is seen. */
+  /** The request in the version that the policy or webhook matches. */
   readonly request: AdmissionRequest;
   readonly #namespace: StoredObject | undefined;
   readonly #authorizer: CelAuthorizer;
@@ -136,7 +136,7 @@ export class RequestValues {
     this.#authorizer = authorizerFor(request.identity, authorizer);
   }
 
-  /** Made anew each time: mutating policies change the object in between. */
+  /** Not cached, because mutating policies change the object between evaluations. */
   variables(params: StoredObject | undefined): Record<string, Value | undefined> {
     const { request } = this;
     const { requestKind: kind = request.kind, subresource, namespace, name } = request;
@@ -167,7 +167,7 @@ function authorizerFor(identity: Identity, authorizer: Authorizer): CelAuthorize
   };
 }
 
-/** "NAMESPACE:NAME" as Kubernetes knows it when it asks itself. */
+/** The identity of the ServiceAccount "NAMESPACE:NAME". */
 function accountIdentity(account: string): Identity {
   const [namespace = ""] = account.split(":");
   const groups = ["system:serviceaccounts", `system:serviceaccounts:${namespace}`, "system:authenticated"];
@@ -176,7 +176,7 @@ function accountIdentity(account: string): Identity {
 
 export type Result = { readonly value: Value } | { readonly error: string };
 
-/** Everything was spent: nothing that comes after is run. */
+/** The cost budget is exhausted, so no further expressions are evaluated. */
 export class BudgetExceeded extends Error {
   override readonly name = "BudgetExceeded";
   constructor() {
@@ -184,7 +184,7 @@ export class BudgetExceeded extends Error {
   }
 }
 
-/** Expressions that share a budget. */
+/** Evaluates expressions against a shared cost budget. */
 export class Budget {
   #left: number;
   readonly #answers: AccessDecisionCache;

@@ -18,19 +18,19 @@ export interface PolicyOptions {
   readonly authorizer: Authorizer;
 }
 
-/** A policy that is for the request, by one of its bindings, with one of its parameters. */
+/** One evaluation of a matching policy, with one binding and one parameter object. */
 export interface Invocation<Policy, Binding> {
   readonly policy: Named<Policy>;
-  /** The version of the resource that the policy is for. */
+  /** The version of the resource that the policy matches. */
   readonly seenAs: AnyKind;
-  /** Absent: it is the policy itself that is wrong. */
+  /** Absent if the policy itself is misconfigured. */
   readonly binding?: Named<Binding>;
   readonly params?: StoredObject | undefined;
-  /** Set: it cannot be asked, for its configuration is wrong. */
+  /** A configuration error that prevents the evaluation. */
   readonly problem?: string;
 }
 
-/** In the order of the policies' names, then of the bindings'. */
+/** Yields the invocations sorted by policy name, then by binding name. */
 export async function* invocationsFor<Policy extends PolicySpec, Binding extends BindingSpec>(
   hooks: readonly Hook<Policy, Binding>[],
   request: AdmissionRequest,
@@ -56,12 +56,12 @@ export async function* invocationsFor<Policy extends PolicySpec, Binding extends
   }
 }
 
-/** "apps/v1, Kind=Deployment", "/v1, Kind=ConfigMap": as Go prints it. */
+/** Formats a kind as Go does: "apps/v1, Kind=Deployment" or "/v1, Kind=ConfigMap". */
 export function kindText({ apiVersion = "", kind = "" }: ParamKind): string {
   return `${apiVersion.includes("/") ? apiVersion : `/${apiVersion}`}, Kind=${kind}`;
 }
 
-/** One undefined where the policy takes no parameters. A text: why there are none, where there must be. */
+/** Returns the parameter objects, `[undefined]` if the policy takes no parameters, or an error message. */
 async function paramsOf(
   kind: AnyKind | undefined,
   ref: ParamRef | undefined,

@@ -13,10 +13,12 @@ import { compileConditions } from "./compiled.ts";
 import { Budget, type Expression, RequestValues } from "./expressions.ts";
 import type { PolicyOptions } from "./invocations.ts";
 
-/** What all conditions of a policy or webhook may cost for one request. */
+/** The total cost limit for the match conditions of one policy or webhook, per request. */
 const maxConditionsCost = 2_500_000;
 
-/** Whether all hold. One that is false settles it, also where another fails; else throws an Error for those that fail. */
+/**
+ * Whether all conditions are true. A false condition takes precedence over evaluation errors, which otherwise throw.
+ */
 export async function allConditionsMatch(
   conditions: readonly Expression[],
   variables: Variables,
@@ -29,19 +31,19 @@ export async function allConditionsMatch(
     if ("error" in result) problems.push(result.error);
     else if (result.value !== true) return false;
   }
-  // As Go joins the errors of several.
+  // The format of Kubernetes' aggregate errors.
   if (problems.length > 0) throw new Error(problems.length === 1 ? problems[0] : `[${problems.join(", ")}]`);
   return true;
 }
 
-/** The namespace of what the request is about; a namespace itself is in none. */
+/** The Namespace of the request's object. Undefined for cluster-scoped objects, including Namespaces. */
 async function namespaceOf(request: AdmissionRequest, storage: ObjectStorage): Promise<StoredObject | undefined> {
   const { kind, namespace } = request;
   if (namespace === undefined || (kind.group === "" && kind.plural === "namespaces")) return undefined;
   return (await storage.get(objectKey({ group: "", plural: "namespaces" }, undefined, namespace)))?.object;
 }
 
-/** `last`: those of the call before, which are taken again where they are of the same version. */
+/** Reuses `last`, the result of the previous call, if it is for the same version. */
 export async function valuesFor(
   request: AdmissionRequest,
   kind: AnyKind,
@@ -52,11 +54,11 @@ export async function valuesFor(
   return new RequestValues(await convertRequest(request, kind), await namespaceOf(request, storage), authorizer);
 }
 
-/** For webhooks. */
+/** Evaluates the match conditions of webhooks. */
 export class MatchConditionEvaluator implements MatchConditions {
   readonly #storage: ObjectStorage;
   readonly #authorizer: Authorizer;
-  /** A webhook's conditions stay the same list until its configuration changes. */
+  /** Keyed by the conditions array, which keeps its identity until the webhook configuration changes. */
   readonly #compiled = new WeakMap<readonly DeepReadonly<MatchCondition>[], readonly Expression[]>();
 
   constructor(storage: ObjectStorage, authorizer: Authorizer) {

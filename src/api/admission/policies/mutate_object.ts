@@ -21,15 +21,18 @@ import { misplacedType } from "./patch_types.ts";
 import type { Hook } from "./policy_source.ts";
 import { PolicyVariables } from "./policy_variables.ts";
 
-/** Mutating policies at work: loaded with the first policy that is bound. */
+/** Applies mutating policies. This module is loaded when the first policy is bound. */
 
 export type MutatingHook = Hook<MutatingAdmissionPolicySpec, MutatingAdmissionPolicyBindingSpec>;
 type Call = Invocation<MutatingAdmissionPolicySpec, MutatingAdmissionPolicyBindingSpec>;
 
-/** By the specification of a revision. */
+/** Compiled policies, keyed by the spec object of each revision. */
 const compiled = new WeakMap<MutatingAdmissionPolicySpec, CompiledMutatingPolicy>();
 
-/** Policies one after the other; each sees what those before it made. Rejects with StatusError when one fails that must not. */
+/**
+ * Applies the policies in order, so that each sees the earlier changes. Rejects with StatusError if a policy fails and
+ * its failurePolicy is not Ignore.
+ */
 export async function mutateObject(
   hooks: readonly MutatingHook[],
   request: AdmissionRequest,
@@ -46,7 +49,7 @@ export async function mutateObject(
     values = await valuesFor(request, seenAs, values, options);
     const before = problems.length;
     const changed = await applyPolicy(call, request, values, (text) => problems.push(text));
-    // What goes wrong with a policy that may fail is forgotten.
+    // Discard this policy's errors.
     if (policy.spec.failurePolicy === "Ignore") problems.length = before;
     round.called(caller, changed, policy.spec.reinvocationPolicy);
   }
@@ -61,7 +64,7 @@ export async function mutateObject(
   throw new StatusError(403, "Invalid", first, details);
 }
 
-/** True when the object is another one now. */
+/** Resolves to true if the policy changed the object. */
 async function applyPolicy(
   { policy, binding, params, problem }: Call,
   request: AdmissionRequest,
@@ -100,7 +103,7 @@ async function applyPolicy(
   return changed;
 }
 
-/** The object with the change. Throws an Error that says why it cannot be made. */
+/** Returns the patched object. Throws an Error if the patch cannot be applied. */
 function patched({ object, kind }: AdmissionRequest, patchType: string, value: Value): unknown {
   if (patchType === "ApplyConfiguration") {
     const config = plainJson(value);
@@ -116,7 +119,7 @@ function patched({ object, kind }: AdmissionRequest, patchType: string, value: V
   try {
     return jsonPatch(copyJson(object), plainJson(value));
   } catch (error) {
-    // A test that fails means that there is nothing to do.
+    // A failed test operation makes the patch a no-op.
     if (error instanceof PatchError && /^testing value .* failed$/.test(error.message)) return copyJson(object);
     throw new Error(`JSON Patch: ${error instanceof Error ? error.message : String(error)}`, { cause: error });
   }
@@ -129,8 +132,8 @@ function plainJson(value: Value): unknown {
 }
 
 /**
- * Lists and maps that are owned whole would lose what the configuration does not say, which nobody means who wants to add something.
- * Returns their paths.
+ * The paths of atomic lists and maps in the configuration. They are rejected, because applying one would silently drop
+ * its existing elements.
  */
 function atomicParts(kind: AnyKind, config: unknown): string[] {
   const found: string[] = [];

@@ -3,7 +3,7 @@ import { Library } from "../../../cel/functions.ts";
 import { dyn, objectOf, string, type Type } from "../../../cel/types.ts";
 import { CelError, ListValue, PlainMap, type Value } from "../../../cel/values.ts";
 
-/** What mutating policies make: `Object{spec: Object.spec{...}}` and `JSONPatch{op: ..., path: ..., value: ...}`. */
+/** The values that mutating policies build: `Object{spec: Object.spec{...}}` and `JSONPatch{op: ..., path: ...}`. */
 class StructValue extends PlainMap {
   override readonly typeName: string;
   constructor(typeName: string, fields: ReadonlyMap<string, Value>) {
@@ -26,7 +26,7 @@ const jsonPatch: StructType = {
   },
 };
 
-/** Fields of objects are not checked before an expression runs: the same policy may be for many kinds. */
+/** Object fields are not type-checked at compile time, because one policy may match many kinds. */
 export function patchStruct(name: string): StructType | undefined {
   if (name === "JSONPatch") return jsonPatch;
   if (!/^Object(\.\w+)*$/.test(name)) return undefined;
@@ -34,8 +34,8 @@ export function patchStruct(name: string): StructType | undefined {
 }
 
 /**
- * `Object.spec.template` may only stand at spec.template. Returns what is wrong, or undefined. Items of a list are named like the
- * field that holds the list.
+ * Checks that each type name matches its position: `Object.spec.template` is valid only at spec.template. List items
+ * use the list field's name. Returns an error message or undefined.
  */
 export function misplacedType(value: Value, path = "Object"): string | undefined {
   if (value instanceof ListValue) {
@@ -55,7 +55,7 @@ export function misplacedType(value: Value, path = "Object"): string | undefined
   return undefined;
 }
 
-/** `jsonpatch.escapeKey("example.com/a")` for a step of a path. */
+/** `jsonpatch.escapeKey("example.com/a")` escapes one segment of a JSON Pointer. */
 export const patchLibrary = new Library().add("global jsonpatch.escapeKey(string) -> string", (key: string) =>
   key.replaceAll("~", "~0").replaceAll("/", "~1"),
 );

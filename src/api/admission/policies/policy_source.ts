@@ -11,7 +11,7 @@ export interface Named<Spec> {
   readonly spec: Spec;
 }
 
-/** A policy with the bindings that put it to use. */
+/** A policy and its bindings. */
 export interface Hook<Policy, Binding> {
   readonly policy: Named<Policy>;
   readonly bindings: readonly Named<Binding>[];
@@ -19,7 +19,7 @@ export interface Hook<Policy, Binding> {
 
 type KindWith<Spec> = Kind<KubeObject & { spec?: Spec | undefined }>;
 
-/** The policies of a kind that are bound, by name. One without a binding does nothing, nor does a binding without its policy. */
+/** Tracks the bound policies of one kind, sorted by name. Unbound policies and dangling bindings are ignored. */
 export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec> {
   readonly #policies: Specs<Policy>;
   readonly #bindings: Specs<Binding>;
@@ -31,13 +31,13 @@ export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec
     this.#bindings = new Specs(new WatchedObjects(storage, hub, bindings), bindings);
   }
 
-  /** undefined where there is nothing to wait for. */
+  /** Returns undefined if the policies and bindings are already loaded. */
   ready(): Promise<unknown> | undefined {
     const waiting = [this.#policies.objects.ready(), this.#bindings.objects.ready()];
     return waiting.every((each) => each === undefined) ? undefined : Promise.all(waiting);
   }
 
-  /** Made anew only after a change. Call `ready` before. */
+  /** The result is cached until a policy or binding changes. Call `ready` first. */
   hooks(): readonly Hook<Policy, Binding>[] {
     const version = `${this.#policies.objects.version} ${this.#bindings.objects.version}`;
     if (version === this.#version) return this.#hooks;
@@ -51,7 +51,7 @@ export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec
   }
 }
 
-/** Each revision of an object is read once, so that what is compiled from its specification can be kept with it. */
+/** Parses each revision of an object once, so that its spec can be the cache key for compiled expressions. */
 class Specs<Spec extends object> {
   readonly objects: WatchedObjects;
   readonly #kind: KindWith<Spec>;
@@ -62,7 +62,7 @@ class Specs<Spec extends object> {
     this.#kind = kind;
   }
 
-  /** By name. */
+  /** All specs, sorted by name. */
   all(): Named<Spec>[] {
     const objects = [...this.objects.in()].sort(([a], [b]) => (a < b ? -1 : 1));
     return objects.flatMap(([, object]) => this.#named(object) ?? []);

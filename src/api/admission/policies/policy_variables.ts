@@ -11,7 +11,7 @@ import {
   type Expression,
 } from "./expressions.ts";
 
-/** spec.variables, compiled in their order: each sees those before it. */
+/** The compiled spec.variables. Each variable can refer to the variables before it. */
 export interface CompiledVariables {
   readonly type: ObjectType;
   readonly expressions: ReadonlyMap<string, Expression>;
@@ -33,10 +33,10 @@ export function compileVariables(
   return { type, expressions };
 }
 
-/** Variables may use variables; deeper than this they are refused. */
+/** The maximum depth of references between variables. */
 const maxDepth = 100;
 
-/** The value of `variables`: each one is worked out when it is first asked for, and paid for by the budget. */
+/** The value of `variables`. Each variable is evaluated on first use, and its cost is charged to the budget. */
 export class PolicyVariables extends MapValue {
   readonly #compiled: CompiledVariables;
   readonly #budget: Budget;
@@ -44,7 +44,7 @@ export class PolicyVariables extends MapValue {
   readonly #values = new Map<string, Value>();
   #depth = 0;
 
-  /** `others`: what the variables themselves may use. */
+  /** `others` has the other values that the variables' expressions can use. */
   constructor(compiled: CompiledVariables, others: Variables, budget: Budget) {
     super();
     this.#compiled = compiled;
@@ -60,7 +60,7 @@ export class PolicyVariables extends MapValue {
     yield* this.#compiled.expressions.keys();
   }
 
-  /** Throws BudgetExceeded, and Suspended where an authorizer answers later. */
+  /** Throws BudgetExceeded, or Suspended if an authorizer check is pending. */
   get(key: Value): Value | undefined {
     const expression = typeof key === "string" ? this.#compiled.expressions.get(key) : undefined;
     if (typeof key !== "string" || expression === undefined) return undefined;

@@ -20,7 +20,7 @@ import {
 import type { Expression } from "./expressions.ts";
 import { kindText } from "./invocations.ts";
 
-/** What is wrong with expressions that somebody wants to store. Empty ones are other rules' business. */
+/** Reports compilation errors in expressions that are being stored. The kinds' validation rejects empty expressions. */
 
 type Placed = readonly [path: string, expression: Expression | undefined];
 
@@ -73,12 +73,12 @@ export function mutatingPolicyProblems(spec: DeepReadonly<MutatingAdmissionPolic
   ]);
 }
 
-/** More than this many kinds of a policy are not looked at. */
+/** The maximum number of kinds that are type-checked per policy. */
 const mostKinds = 10;
 
 /**
- * Mistakes that only show when the objects' types are known: a field that a kind does not have. They are warnings in the policy's
- * status and change nothing else. Kinds that a rule names by a wildcard are not checked.
+ * Type-checks a policy against the kinds that it matches, which finds errors such as unknown fields. The errors are
+ * only warnings in the policy's status. Kinds that are matched by a wildcard are not checked.
  */
 export function typeWarnings(
   spec: DeepReadonly<ValidatingAdmissionPolicySpec>,
@@ -91,7 +91,7 @@ export function typeWarnings(
   for (const checked of matchedKinds(spec.matchConstraints?.resourceRules ?? [], kinds)) {
     const compiled = compileValidatingPolicy(spec, { object: messageType(checked.schema), params });
     for (const [path, expression] of validationsAt(compiled)) {
-      // What it evaluates to was checked before.
+      // The result type was already checked, so report only compilation errors.
       const mistakes = /^compilation failed: ([\s\S]*)$/.exec(expression?.problem ?? "")?.[1];
       if (mistakes !== undefined) texts.set(path, [...(texts.get(path) ?? []), `${kindText(checked)}: ${mistakes}\n`]);
     }
