@@ -3,24 +3,24 @@ import type { PolicyRule } from "../kinds/rbac/policy_rule.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { Identity } from "./core.ts";
 
-/** What somebody wants to do to a resource, in the words of RBAC. */
+/** The authorization attributes of a resource request. */
 export interface ResourceAttributes {
   readonly identity: Identity;
-  /** get, list, watch, create, update, patch, delete, deletecollection; also bind, escalate, impersonate, approve, sign ... */
+  /** A request verb such as get, list or patch, or a special verb such as bind, escalate, impersonate or approve. */
   readonly verb: string;
   readonly group: string;
-  /** The plural: "pods". */
+  /** The plural name, such as "pods". */
   readonly resource: string;
   readonly subresource?: string | undefined;
-  /** Absent: every namespace, or none. */
+  /** Absent for all namespaces and for cluster-scoped resources. */
   readonly namespace?: string | undefined;
-  /** Of a list or a watch: the one that its field selector asks for. */
+  /** For a list or a watch, the name that its field selector requires. */
   readonly name?: string | undefined;
-  /** Of a list or a watch, as it was sent. */
+  /** The raw field selector of a list or a watch. */
   readonly fieldSelector?: string | undefined;
 }
 
-/** What somebody wants of a path that is no resource: "/metrics". */
+/** The authorization attributes of a non-resource request, such as "/metrics". */
 export interface PathAttributes {
   readonly identity: Identity;
   /** The method in lower case. */
@@ -32,22 +32,22 @@ export type Attributes = ResourceAttributes | PathAttributes;
 
 export interface Decision {
   readonly allowed: boolean;
-  /** Why; shown to the caller after Kubernetes' text when it is not empty. */
+  /** If not empty, it is appended to Kubernetes' Forbidden message. */
   readonly reason?: string;
 }
 
-/** Decides from memory, at once: it is asked for every request, and may be asked from rules that cannot wait. */
+/** Decides synchronously from memory, because it runs for every request and inside CEL expressions. */
 export interface Authorizer {
   decide(attributes: Attributes): Decision;
-  /** All that `identity` may do in `namespace`, as far as rules can say it. */
+  /** The rules that `identity` has in `namespace`. Permissions that rules cannot express are omitted. */
   rulesOf(identity: Identity, namespace: string): EffectiveRules;
-  /** Set until it knows what the store says; before that it allows too little. */
+  /** Set until the roles are loaded. Before that, the authorizer may deny requests that it should allow. */
   readonly loading?: Promise<void> | undefined;
 }
 
 export interface EffectiveRules {
   readonly rules: readonly DeepReadonly<PolicyRule>[];
-  /** What may be missing, and why. */
+  /** The reasons why `rules` may be incomplete. */
   readonly problems: readonly string[];
 }
 
@@ -61,14 +61,14 @@ const allowed: Decision = { allowed: true };
 const refused: Decision = { allowed: false };
 const nothing: EffectiveRules = { rules: [], problems: [] };
 
-/** The group system:masters may do everything, whatever the roles say: nobody can lock the cluster's owner out. */
+/** Allows everything for system:masters regardless of roles, so that the cluster's owner cannot be locked out. */
 export const mastersAuthorizer: Authorizer = {
   decide: ({ identity }) => (isMaster(identity) ? allowed : refused),
-  // The role cluster-admin, which they are bound to, says it.
+  // The group is also bound to cluster-admin, so RBAC reports its rules.
   rulesOf: () => nothing,
 };
 
-/** Allowed by one is allowed. `loaded`: when they know all that they decide by. */
+/** Allows a request if any authorizer allows it. `loaded` resolves when all of them have loaded their data. */
 export function anyOf(authorizers: readonly Authorizer[], loaded?: Promise<void>): Authorizer {
   let loading = loaded;
   loaded?.then(() => {
@@ -94,13 +94,13 @@ export function anyOf(authorizers: readonly Authorizer[], loaded?: Promise<void>
   };
 }
 
-/** Throws StatusError 403 unless `authorizer` allows it. */
+/** Throws StatusError 403 unless `authorizer` allows the request. */
 export function authorize(authorizer: Authorizer, attributes: Attributes): void {
   const decision = authorizer.decide(attributes);
   if (!decision.allowed) throw forbidden(attributes, decision.reason ?? "");
 }
 
-/** Kubernetes' words: `pods "web" is forbidden: User "x" cannot get resource "pods" in API group "" in the namespace "y"`. */
+/** A 403 with Kubernetes' message: `pods "web" is forbidden: User "x" cannot get resource "pods" in API group ...`. */
 export function forbidden(attributes: Attributes, reason: string): StatusError {
   const text = forbiddenMessage(attributes);
   const explained = reason === "" ? text : `${text}: ${reason}`;

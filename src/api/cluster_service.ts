@@ -2,27 +2,33 @@ import { z } from "zod";
 import { joinRoles } from "../kinds/core/bootstrap_token.ts";
 import { IdText, MemberText } from "../store/membership/members_file.ts";
 
-/** What the API does with the members of the cluster, by HTTP under /wherry/v1. Composed in server/members/membership.ts. */
+/** The cluster operations that the API serves under /wherry/v1. Implemented in server/members/membership.ts. */
 export interface ClusterService {
-  /** The cluster's authority, PEM: anybody may have it, and trusts it only when its hash is the one of a token. */
+  /**
+   * The cluster CA's certificate in PEM. It is public. A joining host trusts it only if its hash matches the join
+   * token.
+   */
   readonly caPem: string;
   /**
-   * Makes room for who shows a valid token; only then is `applicant` asked who it is. Who asks again has no data yet, and gets another number.
-   * A witness is told no secret.
+   * Adds a member if the token is valid. `applicant` reads the request body, and is called only after that check. A
+   * host that joins again has no data yet, and gets a new member ID. A witness receives no secrets.
    */
   admit(token: string, applicant: () => Promise<JoiningMember>): Promise<JoinGrant | MemberGrant>;
-  /** A new token that lets servers join. */
+  /** Creates a join token. */
   createToken(tokenRequest: JoinTokenRequest): Promise<GrantedToken>;
   members(): Promise<ClusterMembers>;
-  /** The worker nodes. Absent where there can be none. */
+  /** The worker nodes. Absent if this server does not support agents. */
   agents?(): readonly AgentStatus[];
-  /** By name, or by id in hexadecimal. StatusError NotFound, Conflict when the rest could not go on. */
+  /**
+   * Removes a member by name or hexadecimal ID. Rejects with NotFound, or with Conflict if the remaining members could
+   * not continue.
+   */
   remove(member: string): Promise<void>;
-  /** A new key for what is encrypted in the store; resolves with how many values were written anew. */
+  /** Rotates the key for encryption at rest. Resolves to the number of rewritten values. */
   rotateEncryptionKey(): Promise<number>;
-  /** The whole cluster with its secrets, as backup/archive.ts has it. */
+  /** A backup of the cluster, including its secrets, in the format of backup/archive.ts. */
   backup(hasVolumeData?: boolean): AsyncIterable<Uint8Array>;
-  /** Told by the server that rotates. */
+  /** Installs the keys that the rotating server sends. */
   adoptEncryptionKeys(keys: readonly string[]): Promise<void>;
 }
 
@@ -38,37 +44,37 @@ export interface AgentStatus {
   readonly clone?: { readonly address: string; readonly refusedAt: string };
 }
 
-/** Each of 32 bytes, base64. The first seals, all open. */
+/** Base64-encoded 32-byte keys. The first key encrypts, and all keys can decrypt. */
 export const EncryptionKeys = z
   .array(z.string().regex(/^[A-Za-z0-9+/]{43}=$/))
   .min(1)
   .max(10);
 
-/** What all servers must agree on. */
+/** Settings that must be the same on all servers. */
 export const ClusterSettings = z.object({
   clusterCidr: z.string(),
   serviceCidr: z.string(),
   serviceNodePortRange: z.string(),
   clusterDomain: z.string(),
-  /** Absent: a server of a version that had no DNS server. */
+  /** Absent if the server's version has no DNS server. */
   clusterDns: z.string().optional(),
   apiAddress: z.string().optional(),
 });
 export type ClusterSettings = z.infer<typeof ClusterSettings>;
 
-/** Who wants to join. */
+/** A host's request to join the cluster. */
 export const JoiningMember = z
   .strictObject({
     nodeName: z.string().min(1).max(63),
-    /** SHA-256 of the subject public key info of its peer key, base64. */
+    /** The base64-encoded SHA-256 of the peer key's SubjectPublicKeyInfo. */
     publicKey: z.string().regex(/^[A-Za-z0-9+/]{43}=$/, "must be a SHA-256 in base64"),
     peerAddresses: z.array(z.string().max(255)).min(1).max(8),
-    /** Of its API; a witness has none. */
+    /** The URLs of the member's API server. Empty for a witness. */
     clientUrls: z.array(z.url()).max(8),
     role: z.enum(["server", "witness"]).default("server"),
-    /** A server's; a witness has none. */
+    /** Absent for a witness. */
     settings: ClusterSettings.optional(),
-    /** "0.1.0" */
+    /** The member's Wherry version, such as "0.1.0". */
     version: z.string().max(64),
   })
   .refine(({ role, clientUrls }) => role === "witness" || clientUrls.length > 0, "a server must specify clientUrls")
@@ -78,10 +84,10 @@ export const JoiningMember = z
 export type JoiningMember = z.infer<typeof JoiningMember>;
 
 export const JoinTokenRequest = z.strictObject({
-  /** A day if not given; at most a year. */
+  /** Default: one day. Maximum: one year. */
   ttlSeconds: z.int().min(60).max(31_536_000).default(86_400),
   description: z.string().max(256).default(""),
-  /** Absent: the token admits every role. */
+  /** If absent, the token admits every role. */
   role: z.enum(joinRoles).optional(),
 });
 export type JoinTokenRequest = z.infer<typeof JoinTokenRequest>;
@@ -89,22 +95,22 @@ export type JoinTokenRequest = z.infer<typeof JoinTokenRequest>;
 export const GrantedToken = z.object({ token: z.string(), expiresAt: z.string() });
 export type GrantedToken = z.infer<typeof GrantedToken>;
 
-/** Under which number it joins, and who the others are. */
+/** The new member's ID and the cluster's current members. */
 export const MemberGrant = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
 export type MemberGrant = z.infer<typeof MemberGrant>;
 
-/** What the servers of a cluster share; secret. */
+/** The secrets and settings that all servers of a cluster share. */
 export const SharedCredentials = z.object({
-  /** The pair that the servers' certificates are issued by. */
+  /** The cluster CA, which issues the servers' certificates. */
   authority: z.object({ certificatePem: z.string(), privateKeyPem: z.string() }),
   adminToken: z.string(),
-  /** Absent: the one that is derived from the authority. */
+  /** If absent, the key is derived from the CA. */
   encryptionKeys: EncryptionKeys.optional(),
   settings: ClusterSettings,
 });
 export type SharedCredentials = z.infer<typeof SharedCredentials>;
 
-/** All that a server needs to be one of the cluster; secret. */
+/** Everything that a server needs to join the cluster. It contains secrets. */
 export const JoinGrant = MemberGrant.extend(SharedCredentials.shape);
 export type JoinGrant = z.infer<typeof JoinGrant>;
 
@@ -113,25 +119,27 @@ export const ClusterMembers = z.object({
   members: z.array(
     MemberText.extend({
       isLeader: z.boolean(),
-      /** As the server sees it that was asked; itself too. */
+      /** Whether the responding server is connected to this member. Always true for the responding server itself. */
       connected: z.boolean(),
       address: z.string().optional(),
       roundTripMs: z.number().optional(),
-      /** Of one that is not connected: RFC 3339. */
+      /** For a disconnected member, when the connection was lost (RFC 3339). */
       missingSince: z.string().optional(),
-      /** The server that was asked has not met it since it started, which was then. */
+      /**
+       * True if the responding server has never reached this member. `missingSince` is then that server's start time.
+       */
       missingSinceStart: z.boolean().optional(),
-      /** Its disk is full: the directory there that wants room. */
+      /** If the member's disk is full, the directory that needs free space. */
       fullDisk: z.string().optional(),
-      /** The last host that the server that was asked has rejected because it has this member's key too. */
+      /** The last host that the responding server rejected because it also has this member's key. */
       clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),
     }),
   ),
-  /** How many of those that vote may be lost now, from here, before nothing can be written any more. */
+  /** How many more voting members can fail before quorum is lost, as seen by the responding server. */
   tolerates: z.number(),
   hasQuorum: z.boolean(),
 });
 export type ClusterMembers = z.infer<typeof ClusterMembers>;
 
-/** A header of the response to /cacerts. It shows other servers that this one serves their calls (rpc/DESIGN.md). */
+/** A response header of /cacerts. It indicates that this server supports RPC from other servers (rpc/DESIGN.md). */
 export const rpcVersionHeader = "wherry-rpc-version";

@@ -4,21 +4,21 @@
  * defaulting, admission, validation, optimistic concurrency, storage and watch.
  */
 export interface ApiCore {
-  /** Rejects with StatusError, and with nothing else. */
+  /** Rejects only with StatusError. */
   call(request: CoreRequest): Promise<CoreResponse>;
   /**
-   * Yields events until `signal` aborts or the server ends the watch. Throws StatusError: at once for a bad request
-   * (unknown selector, forbidden), 410 Expired when the history is gone.
+   * Yields events until `signal` aborts or the server ends the watch. Throws StatusError: immediately for an invalid or
+   * forbidden request, and 410 Expired if the history has been compacted.
    */
   watch(request: CoreWatchRequest, signal: AbortSignal): AsyncIterable<CoreEvent>;
   /**
-   * Asks admission whether somebody who is authorized may connect to a subresource (exec, attach, portforward, proxy). Resolves to
-   * warnings; rejects with StatusError.
+   * Runs admission for an authorized connection to a subresource (exec, attach, portforward, proxy). Resolves to
+   * warnings, or rejects with StatusError.
    */
   connect(request: CoreConnectRequest): Promise<readonly string[]>;
 }
 
-/** Who asks. Anonymous is a user too: system:anonymous in system:unauthenticated. */
+/** The user of a request. Anonymous requests have the user system:anonymous and the group system:unauthenticated. */
 export interface Identity {
   readonly name: string;
   readonly groups: readonly string[];
@@ -38,21 +38,21 @@ export interface CoreRequest extends CoreTarget {
   readonly verb: "get" | "list" | "create" | "update" | "patch" | "delete" | "deletecollection";
   /** Query parameters by their names on the wire: limit, continue, dryRun, fieldManager, fieldValidation ... */
   readonly query: Readonly<Record<string, string>>;
-  /** Decoded JSON (or protobuf turned into JSON), types not checked yet. The core owns it from here on. */
+  /** The body as JSON, also if it was sent as protobuf. Its types are unchecked. The core may mutate it. */
   readonly body?: unknown;
   /**
-   * What the decoder noticed that strict field validation must report: `duplicate field "spec.x"`, or of a text that was YAML
-   * `line 9: key "x" already set in map`.
+   * Duplicate keys for strict field validation: `duplicate field "spec.x"` for JSON, or `line 9: key "x" already set in
+   * map` for YAML.
    */
   readonly decodeProblems?: readonly string[];
   readonly patchType?: string | undefined;
-  /** A very long list may come in pages (`CoreResponse.rest`), so that it is never in memory as a whole. */
+  /** Allows a very long list to be returned in pages (`CoreResponse.rest`), so that it is never fully in memory. */
   readonly byPages?: boolean;
-  /** What it writes is void unless this is the term of the store's leader: a deposed leader's parts write nothing. */
+  /** A fencing term. Writes are rejected unless it is the current leader's term, so a former leader cannot write. */
   readonly term?: number | undefined;
-  /** Where admission notes what belongs in the audit log, by "DOMAIN/KEY". */
+  /** Admission adds audit annotations to this map, keyed by "DOMAIN/KEY". */
   readonly auditAnnotations?: Map<string, string> | undefined;
-  /** The client's User-Agent up to the first "/": the field manager where none is named. */
+  /** The client's User-Agent up to the first "/". It is the default field manager. */
   readonly userAgent?: string | undefined;
 }
 
@@ -61,7 +61,7 @@ export interface CoreResponse {
   readonly code: number;
   /** An object, a list or a Status; shared and frozen, with apiVersion and kind. */
   readonly object: unknown;
-  /** The items that follow those of the list in `object`, as of the same revision. To be taken once; throws StatusError. */
+  /** The remaining items of the list in `object`, at the same revision. Can be iterated once. Throws StatusError. */
   readonly rest?: AsyncIterable<readonly unknown[]>;
   /** Texts for Warning headers. */
   readonly warnings: readonly string[];
@@ -70,14 +70,14 @@ export interface CoreResponse {
 export interface CoreWatchRequest extends CoreTarget {
   readonly identity: Identity;
   readonly query: Readonly<Record<string, string>>;
-  /** Called when this watcher takes nothing for long, although much waits for it: what waits is the last that it gets. */
+  /** Called if the watcher's queue is full and it has stopped reading. It then receives only the queued events. */
   readonly dropped?: () => void;
 }
 
 export interface CoreConnectRequest extends CoreTarget {
   readonly identity: Identity;
   readonly auditAnnotations?: Map<string, string> | undefined;
-  /** PodExecOptions and its like. */
+  /** The connect options, such as PodExecOptions. */
   readonly options: { readonly kind: string; readonly [field: string]: unknown };
 }
 
@@ -86,5 +86,5 @@ export interface CoreEvent {
   readonly object: unknown;
 }
 
-/** JSON bytes of an object from CoreResponse or CoreEvent, made once and shared by all who send it. */
+/** Serializes an object from a CoreResponse or CoreEvent. The bytes are cached and shared by all responses. */
 export type JsonBytes = (object: unknown) => Uint8Array;

@@ -45,7 +45,7 @@ test("the server's certificate stands for all its names and is kept until a name
   );
   expect(facts.ipAddresses).toEqual(expect.arrayContaining(["127.0.0.1", "192.0.2.7", "10.43.0.1"]));
   expect(await at(now)).toEqual(first);
-  // A machine without a battery believes to be in 1970 until its clock is set.
+  // A host without a real-time clock reports 1970 until its clock is set.
   expect((await at(0)).certificatePem).toBe(first.certificatePem);
 
   const renewed = await at(now + 300 * dayMs);
@@ -74,7 +74,7 @@ test("a certificate of another authority is made again", async () => {
   expect(await pki.isIssuedBy((await load(next)).certificatePem, next.certificatePem)).toBe(true);
 });
 
-/** A disk that fails when the named file is written, as a machine that loses its power there. */
+/** A disk that fails when the named file is written, to simulate a power loss. */
 function powerCutAt(name: string): Disk {
   return {
     ...realDisk,

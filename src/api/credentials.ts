@@ -12,14 +12,14 @@ import { ipFamily } from "../lib/ip.ts";
 const caValidityDays = 3650;
 const serverDays = 365;
 const dayMs = 86_400_000;
-/** Before this program was written: a clock that says less is not set. */
+/** A clock that reports an earlier time than this has not been set. */
 const clockIsSetMs = Date.UTC(2025, 0, 1);
 /**
- * How often a certificate that is served is loaded again. The wall clock may jump, as when it is set after a start: one of the wrong time must
- * not be served for long.
+ * How often a served certificate is checked. The wall clock can jump, for example when it is set after boot, and a
+ * certificate with the wrong dates must be replaced soon.
  */
 export const certificateCheckMs = 60_000;
-/** A certificate is renewed when less than this is left of it. */
+/** A certificate is renewed if it expires within this time. */
 const renewBeforeMs = 90 * dayMs;
 
 export interface CredentialOptions {
@@ -30,31 +30,31 @@ export interface CredentialOptions {
 
 export interface ServerNames {
   readonly nodeName: string;
-  /** Addresses of this node by which clients reach it. */
+  /** The node addresses that clients connect to. */
   readonly nodeIps: readonly string[];
-  /** The first of the service network: what `kubernetes.default` resolves to. */
+  /** The first address of the Service CIDR, which `kubernetes.default` resolves to. */
   readonly serviceIp: string;
-  /** "cluster.local". */
+  /** For example, "cluster.local". */
   readonly clusterDomain: string;
-  /** DNS names and IP addresses that the owner has added. */
+  /** Additional DNS names and IP addresses from the configuration. */
   readonly extraNames?: readonly string[];
 }
 
-/** A damaged authority: clients trust it, so that no other may take its place unasked. */
+/** The CA cannot be loaded or created. Clients trust an existing CA, so it is never replaced automatically. */
 export class CaError extends Error {
   override readonly name = "CaError";
 }
 
 /**
- * The authority, made at the first call. A key without a certificate, which a crash at the first start leaves, is made again:
- * nobody trusts it yet. Anything else that is not a whole pair is an CaError.
+ * Loads the CA, and creates it on the first call. A key without a certificate, left by a crash during the first start,
+ * is replaced because no client trusts it yet. Any other incomplete or mismatched pair throws CaError.
  */
 export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyPair> {
   const present = await readPair(pki, options, "ca");
   if (typeof present === "object") return present;
   const { disk, dataDir } = options;
   const files = pathsOf(dataDir, "ca");
-  // The server's certificate is issued after the authority is on disk: whoever has met this server trusts its authority.
+  // The server certificate is issued after the CA is written, so if it exists, clients may already trust the CA.
   if ((await disk.exists(files.certificate)) || (await disk.exists(pathsOf(dataDir, "apiserver").certificate)))
     throw new CaError(
       `Cannot use the cluster's certificate authority: ${files.certificate} ${present === "mismatch" ? `does not belong to ${files.key}` : `or ${files.key} is missing`}. ` +
@@ -66,11 +66,12 @@ export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyP
   return made;
 }
 
-/** Throws CaError while the machine's clock is not set. */
+/** Throws CaError if the host's clock is not set. */
 export async function createCa(pki: Pki, commonName: string): Promise<KeyPair> {
   const made = await pki.createCa(commonName, caValidityDays);
   const madeMs = (await pki.inspect(made.certificatePem)).notAfter - caValidityDays * dayMs;
-  // A machine without a battery starts in 1970: an authority of then has ended when the clock is set, and is never replaced.
+  // A host without a real-time clock boots in 1970. A CA from then would be expired once the clock is set, and a CA is
+  // never replaced.
   if (madeMs < clockIsSetMs)
     throw new CaError(
       `Cannot create the cluster's certificate authority: this host's clock is set to ${new Date(madeMs).toISOString().slice(0, 10)}. ` +
@@ -79,7 +80,7 @@ export async function createCa(pki: Pki, commonName: string): Promise<KeyPair> {
   return made;
 }
 
-/** Takes over the authority of the cluster that this server joins, before any other is made. */
+/** Writes the CA and admin token of the cluster that this server joins. Call it before a CA is created. */
 export async function adoptCredentials(
   options: CredentialOptions,
   { authority, adminToken }: { readonly authority: KeyPair; readonly adminToken: string },
@@ -88,7 +89,7 @@ export async function adoptCredentials(
   await writeToken(options, adminToken);
 }
 
-/** The key by which peers know this server, made at the first call and kept for ever: it is who the server is. */
+/** Loads the key that identifies this server to its peers. It is created on the first call and never replaced. */
 export async function loadPeerIdentity(pki: Pki, nodeName: string, options: CredentialOptions): Promise<PeerIdentity> {
   const present = await readPair(pki, options, "peer");
   if (typeof present === "object") {
@@ -96,7 +97,7 @@ export async function loadPeerIdentity(pki: Pki, nodeName: string, options: Cred
     return { ...present, publicKeySha256 };
   }
   const { certificate, key } = pathsOf(options.dataDir, "peer");
-  // The certificate is written last: without it nobody knows the key yet.
+  // The certificate is written last, so without it no peer has seen the key yet.
   if (await options.disk.exists(certificate))
     throw new CaError(
       `Cannot use this server's peer key: ${certificate} ${present === "mismatch" ? `does not belong to ${key}` : `exists, but ${key} is missing`}. ` +
@@ -107,7 +108,10 @@ export async function loadPeerIdentity(pki: Pki, nodeName: string, options: Cred
   return made;
 }
 
-/** The server's certificate for all of its names, re-issued if a name is missing or was removed, it expires soon, or the CA changed. */
+/**
+ * The server's certificate for all of its names, re-issued if a name is missing or was removed, it expires soon, or the
+ * CA changed.
+ */
 export async function loadServerCertificate(
   pki: Pki,
   authority: KeyPair,
@@ -123,7 +127,8 @@ export async function loadServerCertificate(
     ipAddresses: [...new Set(["127.0.0.1", "::1", ...names.nodeIps, names.serviceIp, ...extraIps])],
     usages: ["server"] as const,
   };
-  // The certificate itself does not tell a removed name from an address that the host lacks only for the moment.
+  // Record the extra names in a file. The certificate alone cannot distinguish a removed name from an address that the
+  // host has temporarily lost.
   const listPath = `${dataDir}/pki/apiserver.names`;
   const issuedFor = (await disk.exists(listPath)) ? new TextDecoder().decode(await disk.readFile(listPath)) : "";
   const isStale = issuedFor !== extra.join("\n");
@@ -133,8 +138,8 @@ export async function loadServerCertificate(
 }
 
 /**
- * The certificate in DATA-DIR/pki/FILE.crt with its key in FILE.key, made again when a name is missing, it ends soon or is not valid yet, or another
- * authority has signed it.
+ * Loads DATA-DIR/pki/FILE.crt and FILE.key. Re-issues the certificate if a name is missing, it expires soon, it is not
+ * valid yet, or another CA signed it.
  */
 export async function loadCertificate(
   pki: Pki,
@@ -150,7 +155,7 @@ export async function loadCertificate(
     return renewed;
   };
   const present = await readPair(pki, options, file);
-  // "mismatch": the last renewal wrote the key and not the certificate.
+  // "mismatch" means that the last renewal wrote the key but not the certificate.
   if (typeof present !== "object" || options.isStale) return renew();
   const [facts, issuer, isOurs] = await Promise.all([
     pki.inspect(present.certificatePem),
@@ -160,7 +165,7 @@ export async function loadCertificate(
   const complete =
     dnsNames.every((name) => facts.dnsNames.includes(name)) &&
     ipAddresses.every((address) => facts.ipAddresses.map(canonicalIp).includes(canonicalIp(address)));
-  // Before there was the authority: the clock is wrong, and what is here will be right again when it is set.
+  // A time before the CA's start means that the clock is wrong. The certificate will be valid again once it is set.
   const isClockUnset = options.nowMs < issuer.notBefore;
   const fresh = isClockUnset || (facts.notAfter - options.nowMs > renewBeforeMs && facts.notBefore <= options.nowMs);
   if (complete && fresh && isOurs) return present;
@@ -172,7 +177,7 @@ export function serverDnsNames({ nodeName, clusterDomain }: ServerNames): string
   return [...new Set(["localhost", nodeName, ...service, `kubernetes.default.svc.${clusterDomain}`])];
 }
 
-/** The administrator's bearer token: the configured one, else the one kept from the first start. */
+/** Returns the configured admin token, or else the token that was generated at the first start. */
 export async function loadAdminToken(options: CredentialOptions, configured?: string): Promise<string> {
   const { disk, random, dataDir } = options;
   if (configured !== undefined) return configured;
@@ -205,7 +210,7 @@ export interface KubeconfigOptions {
   readonly name?: string;
 }
 
-/** A kubeconfig with everything in it: the authority's certificate and a token. Keep it in a file of mode 0600. */
+/** A self-contained kubeconfig with the CA certificate and a token. Store it with mode 0600. */
 export function kubeconfigYaml({ server, caPem, token, name = "wherry" }: KubeconfigOptions): string {
   const ca = caPem === undefined ? "" : `    certificate-authority-data: ${btoa(caPem)}\n`;
   return `apiVersion: v1
@@ -228,7 +233,7 @@ preferences: {}
 `;
 }
 
-/** Whether a kubeconfig still has that server, authority and token, whatever people have changed beside them: contexts, a namespace. */
+/** Whether a kubeconfig still has this server, CA and token. Other edits, such as contexts, are ignored. */
 export function kubeconfigMatches(text: string, { server, caPem, token }: KubeconfigOptions): boolean {
   const words = new Set(text.split(/[\s"']+/));
   return [server, token, ...(caPem === undefined ? [] : [btoa(caPem)])].every((word) => words.has(word));
@@ -238,7 +243,10 @@ function pathsOf(dataDir: string, name: string) {
   return { certificate: `${dataDir}/pki/${name}.crt`, key: `${dataDir}/pki/${name}.key` };
 }
 
-/** A certificate and its key; "absent": one or both are not there; "mismatch": they are not of one pair, or unreadable. */
+/**
+ * Reads a certificate and its key. Returns "absent" if either file is missing, and "mismatch" if they are invalid or do
+ * not belong together.
+ */
 async function readPair(
   pki: Pki,
   { disk, dataDir }: CredentialOptions,
@@ -254,7 +262,7 @@ async function readPair(
   return (await pki.matches(pair)) ? pair : "mismatch";
 }
 
-/** The key first: a certificate on disk always has a key beside it, if perhaps, after a crash, that of its successor. */
+/** Writes the key first, so that a certificate always has a key file. After a crash, the key may be newer. */
 async function writePair({ disk, dataDir }: CredentialOptions, name: string, pair: KeyPair): Promise<void> {
   const { certificate, key } = pathsOf(dataDir, name);
   const encoder = new TextEncoder();
@@ -263,7 +271,7 @@ async function writePair({ disk, dataDir }: CredentialOptions, name: string, pai
   await disk.writeFileAtomic(certificate, encoder.encode(pair.certificatePem), { mode: 0o600 });
 }
 
-/** IPv6 has many spellings of one address; certificates carry the bytes. */
+/** Normalizes an IPv6 address, which has many text forms. */
 function canonicalIp(address: string): string {
   return address.includes(":") ? new URL(`http://[${address}]/`).hostname : address;
 }

@@ -76,7 +76,7 @@ async function lifeOf(kind: AnyKind): Promise<void> {
   const client = new Client(cluster, kind);
   const verbs = verbsOf(kind);
   if (!verbs.includes("create")) {
-    // It is there by itself.
+    // The server provides these objects.
     const { items } = await client.send("list");
     expect(items).toContainEqual(example);
     expect(await client.send("get", { name: String(valueAt(example, "metadata.name")) })).toEqual(example);
@@ -128,7 +128,7 @@ async function lifeOf(kind: AnyKind): Promise<void> {
     expect(patched.metadata).toMatchObject({ annotations: { merged: "1", strategic: "2", listed: "3" } });
     expect(withoutMetadata(patched)).toEqual(withoutMetadata(created));
 
-    // Applied over itself, the example only becomes owned.
+    // Applying the example again changes only managedFields.
     const query = { fieldManager: "example", force: "true", fieldValidation: "Strict" };
     const patchType = "application/apply-patch+yaml";
     const applied = await client.send("patch", { name, patchType, query, body: example });
@@ -145,7 +145,7 @@ async function lifeOf(kind: AnyKind): Promise<void> {
     // Every field of a CSINode's status is behind a feature gate that is off, so that write changes nothing.
     if (Object.keys(Object(status)).length > 0) expect(await nextOfMine()).toEqual({ type: "MODIFIED", object: told });
     expect(await client.send("get", { name, subresource: "status" })).toEqual(told);
-    // The object itself takes no status.
+    // The main resource ignores status changes.
     expect(await client.send("update", { name, body: { ...told, status: {} } })).toEqual(told);
   }
 
@@ -155,7 +155,7 @@ async function lifeOf(kind: AnyKind): Promise<void> {
   await client.send("delete", { name, body: { gracePeriodSeconds: 0 } });
   const last = await nextOfMine();
   if (last?.type === "MODIFIED") {
-    // Somebody's finalizer holds it.
+    // A finalizer blocks the deletion.
     expect(valueAt(last.object, "metadata.deletionTimestamp")).toMatch(/./);
     return;
   }

@@ -1,18 +1,18 @@
 import type { Event } from "../kinds/core/event_versions.ts";
 import type { Observed } from "../kinds/kind.ts";
 
-/** What happened in the last days, as server/history/ keeps it. */
+/** The Events of the last few days, which server/history/ retains. */
 export interface HistoryService {
-  /** The latest last. */
+  /** Returns the events, oldest first. */
   read(query: HistoryQuery): Promise<readonly Observed<Event>[]>;
 }
 
 export interface HistoryQuery {
-  /** Absent: all. */
+  /** If absent, all namespaces are included. */
   readonly namespace?: string | undefined;
   readonly sinceMs: number;
-  /** With what containers wrote. */
+  /** Whether to include containers' last log lines. */
   readonly withLines: boolean;
-  /** Only what this server knows: it is another one that asks. */
+  /** Whether to return only this server's history. Set if the request comes from another server. */
   readonly isOwn: boolean;
 }

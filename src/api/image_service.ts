@@ -1,8 +1,8 @@
 /** The interface through which the API serves this node's images to other servers (node/images/DESIGN.md). */
 export interface ImageService {
-  /** undefined: it is not here, or not to be given. */
+  /** Returns undefined if the image is not on this node or cannot be shared. */
   offer(image: string): Promise<OfferedImage | undefined>;
-  /** As `docker save` writes it; undefined: the name does not stand for that id any more. */
+  /** The image in `docker save` format. Returns undefined if the name no longer refers to that ID. */
   archive(image: string, id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array> | undefined>;
 }
 
@@ -14,5 +14,5 @@ export interface OfferedImage {
   readonly digest?: string | undefined;
 }
 
-/** With `name`: the offer. With `id` too: the archive. */
+/** The parameter `name` requests the offer. `name` and `id` together request the archive. */
 export const imagePath = "/wherry/v1/image";

@@ -13,7 +13,7 @@ export interface KubeletLink {
   serve(method: string, pathAndQuery: string, signal: AbortSignal): Promise<Response>;
 }
 
-/** The kubelet of a node by its name; undefined: unknown or not reachable from here. */
+/** Looks up a kubelet by node name. Returns undefined if the node is unknown or unreachable. */
 export type KubeletDirectory = (nodeName: string) => KubeletLink | undefined;
 
 export interface PodRef {
@@ -50,18 +50,18 @@ export interface ExecRequest extends AttachRequest {
   readonly command: readonly string[];
 }
 
-/** A process's standard streams. With a tty, everything comes out of stdout. */
+/** A process's standard streams. With a TTY, all output is on stdout. */
 export interface ContainerStream {
-  /** In order as the process wrote; ends when the process has ended (exec) or the container has (attach). */
+  /** The output in order. It ends when the process (exec) or the container (attach) exits. */
   readonly output: AsyncIterable<{ readonly stream: "stdout" | "stderr"; readonly bytes: Uint8Array }>;
-  /** Resolves when the process can take more. */
+  /** Resolves when the process can accept more input. */
   writeStdin(bytes: Uint8Array): Promise<void>;
-  /** Half-close: the process reads end of file, its output goes on. */
+  /** Half-closes the stream: the process reads end of file, and its output continues. */
   endStdin(): void;
   resize(columns: number, rows: number): Promise<void>;
-  /** Exit code once `output` has ended; undefined when attached to a container that goes on. */
+  /** Resolves after `output` has ended. Undefined if the attached container is still running. */
   readonly exitCode: Promise<number | undefined>;
-  /** Lets go: the connection ends, the container goes on. */
+  /** Closes the connection. The container keeps running. */
   close(): void;
 }
 

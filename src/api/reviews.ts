@@ -18,7 +18,7 @@ import type { Attributes, Authorizer } from "./authorization.ts";
 import type { Identity } from "./core.ts";
 import type { Procedure, Procedures } from "./registry/registry.ts";
 
-/** By what they are called. `tokens`: absent where no token is taken. */
+/** The review handlers, keyed by "PLURAL.GROUP". Without `tokens`, no TokenReview authenticates. */
 export function reviews(tokens: BearerTokens | undefined): Procedures {
   const all: readonly [AnyKind, Procedure][] = [
     [selfSubjectReviewKind, reviewSelf],

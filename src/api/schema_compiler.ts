@@ -2,7 +2,9 @@ import type { SchemaCompiler } from "../kinds/custom/compiler.ts";
 
 let loading: Promise<SchemaCompiler> | undefined;
 
-/** Patterns and rules for custom resources. Loaded with the first schema that has either: they take 14 MB. */
+/**
+ * Loads the compiler for the patterns and CEL rules of custom resources. It takes 14 MB, so it is loaded on first use.
+ */
 export function loadSchemaCompiler(): Promise<SchemaCompiler> {
   loading ??= load();
   return loading;

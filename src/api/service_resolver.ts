@@ -5,7 +5,7 @@ import type { ObjectStorage } from "./registry/storage/object_storage.ts";
 
 const services = { group: "", plural: "services" };
 
-/** Where the API server finds what a Service in the cluster stands for: webhooks, conversions, aggregated APIs. */
+/** Resolves a Service to the address that the API server uses to call admission and conversion webhooks. */
 export class ServiceResolver {
   readonly #storage: ObjectStorage;
 
@@ -13,7 +13,7 @@ export class ServiceResolver {
     this.#storage = storage;
   }
 
-  /** "10.43.17.4:443": its cluster address, which this machine reaches too. Rejects with an Error in Kubernetes' words. */
+  /** Returns the ClusterIP and port, such as "10.43.17.4:443". Rejects with an Error that has Kubernetes' message. */
   async addressOf(namespace: string, name: string, port: number): Promise<string> {
     const entry = await this.#storage.get(objectKey(services, namespace, name));
     if (entry === undefined) throw new Error(`service "${name}" not found`);

@@ -5,7 +5,7 @@ import type { DeepReadonly } from "../kinds/schema.ts";
 import { parseJson, stringifyJson } from "../lib/json/text.ts";
 import type { ServiceResolver } from "./service_resolver.ts";
 
-/** Answers beyond this are not read: no webhook may fill our memory. As much as a request body may have. */
+/** The size limit for a webhook's response. It is the same as for a request body. */
 const answerLimit = 3 << 20;
 
 export interface WebhookClientOptions {
@@ -15,8 +15,8 @@ export interface WebhookClientOptions {
 }
 
 /**
- * Calls servers that people in the cluster run: admission webhooks, conversion of custom resources. Always by TLS, checked
- * against the configuration's caBundle, or the machine's authorities where there is none.
+ * Calls admission and conversion webhooks. It always uses TLS, and verifies the server against the configuration's
+ * caBundle, or against the host's CAs if there is none.
  */
 export class WebhookClient {
   readonly #options: WebhookClientOptions;
@@ -26,7 +26,7 @@ export class WebhookClient {
   }
 
   /**
-   * Sends `body` as JSON, and resolves to the answer's JSON. Rejects with an Error whose text is as a Go client has it:
+   * Sends `body` as JSON and resolves to the parsed response. Rejects with an Error whose message matches Go's client:
    * `Post "https://hook.default.svc:443/pods?timeout=10s": context deadline exceeded`.
    */
   async post(config: DeepReadonly<WebhookClientConfig>, body: unknown, timeoutSeconds: number): Promise<unknown> {
@@ -50,7 +50,7 @@ export class WebhookClient {
           redirect: "manual",
           signal: timeout.signal,
           tls: target.tls,
-          // By its URL it may be anywhere; a Service is here.
+          // A URL may point outside the cluster, whereas a Service is inside.
           isOutside: config.service === undefined,
         })
         .then(readAnswer);
@@ -87,13 +87,13 @@ export class WebhookClient {
 
 interface Target {
   readonly url: string;
-  /** What it is called, also where another address leads to it. */
+  /** The host for the Host header and error messages. For a Service, `url` has its ClusterIP instead. */
   readonly host: string;
   readonly path: string;
   readonly tls: ClientTls;
 }
 
-/** The server answered, and the answer is of no use. */
+/** The webhook responded with an error status or invalid JSON. */
 class RefusedAnswer extends Error {
   override readonly name = "RefusedAnswer";
 }
@@ -114,7 +114,7 @@ async function readAnswer(response: Response): Promise<unknown> {
   }
 }
 
-/** What went wrong with a connection, in the words that people search for. */
+/** Describes a connection error with Go's messages, which users are likely to search for. */
 function reasonOf(error: unknown, host: string): string {
   const code = error instanceof Error && "code" in error ? String(error.code) : "";
   if (code === "ConnectionRefused" || code === "ECONNREFUSED") return `dial tcp ${host}: connect: connection refused`;

@@ -16,7 +16,7 @@ test("a short request is served between long bodies, not after all of them", asy
   const long = Array.from({ length: 10 }, () =>
     fetch(path, { method: "POST", headers: { "content-type": "application/json" }, body }),
   );
-  // As one that comes while the first long bodies are read.
+  // Send the short request while the first long bodies are being read.
   await new Promise<void>((resolve) => realClock.schedule(0, resolve));
   await fetch(`${path}/a`);
   await Promise.all(long);

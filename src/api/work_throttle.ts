@@ -1,23 +1,25 @@
 import type { Clock } from "../env/clock.ts";
 
 /**
- * Work that keeps the server busy for some time, such as reading a long body, one after the other: whoever wants something short is served in between,
- * and not after all that have come at once. Who has many waits behind those who have few.
+ * Serializes CPU-heavy tasks, such as parsing a large body, and yields to the event loop between them, so that short
+ * requests are not delayed by a burst. Users are served round-robin.
  */
 export class WorkThrottle {
   readonly #clock: Clock;
   readonly #pause: number;
-  /** By whose they are; whoever had a turn goes to the end. */
+  /** The queued tasks by user. A user who was just served moves to the end. */
   readonly #waiting = new Map<string, (() => void)[]>();
   #isRunning = false;
 
-  /** `pause`: how long after a turn the next one comes, as a part of what that took; 0: as soon as others were looked after once. */
+  /**
+   * `pause` is the idle time after a task, as a multiple of its duration. With 0, it yields for only one timer tick.
+   */
   constructor(clock: Clock, pause = 1) {
     this.#clock = clock;
     this.#pause = pause;
   }
 
-  /** Resolves when it is one's turn. What is done until the next `await` belongs to it. */
+  /** Resolves when the caller may run. The task consists of the synchronous work up to the caller's next `await`. */
   next(user: string): Promise<void> {
     return new Promise((begin) => {
       const own = this.#waiting.get(user);
@@ -35,7 +37,7 @@ export class WorkThrottle {
       if (others.length > 0) this.#waiting.set(user, others);
       const beganMs = this.#clock.monotonicMs();
       begin?.();
-      // Comes when the work is done, for nothing else runs meanwhile.
+      // The timer fires only after the task's synchronous work has finished.
       await this.#after(0);
       if (this.#pause > 0) await this.#after((this.#clock.monotonicMs() - beganMs) * this.#pause);
     }

@@ -3,21 +3,21 @@
 /** The least privileged identity that can write a key. Administrators can write all of them. */
 export type Writer = "editor" | "node" | "admin" | "root";
 
-/** The most that a key's value can affect. "shared" is a host name, a port of the nodes or a Compose network. */
+/** The widest scope that a key's value can affect. "shared" is a host name, a node port or a Compose network. */
 export type Reach = "object" | "namespace" | "shared" | "node" | "cluster";
 
 export interface Key {
-  /** A final `*` stands for any name. */
+  /** A trailing `*` matches any name. */
   readonly key: string;
   readonly type: "annotation" | "label" | "name" | "container label";
-  /** Kinds, or for a name the field that holds it. "Pod" includes pod templates. */
+  /** The kinds that have the key, or for the type "name", the field that holds it. "Pod" includes pod templates. */
   readonly on: readonly string[];
   readonly writer: Writer;
   readonly reach: Reach;
   readonly effect: string;
   /**
-   * Valid values, for the tenant property test. It replaces {namespace}, {name}, {host}, {volume}, {uid} and {node} with
-   * those of another namespace.
+   * Valid values, for the tenant property test. It replaces {namespace}, {name}, {host}, {volume}, {uid} and {node}
+   * with those of another namespace.
    */
   readonly examples: readonly string[];
 }
@@ -28,7 +28,7 @@ const group = (type: Key["type"], on: string, writer: Writer, rows: readonly Row
   rows.map(([key, reach, effect, ...examples]) => ({ key, type, on: on.split(", "), writer, reach, effect, examples }));
 
 const workloads = "Deployment, StatefulSet, DaemonSet";
-/** For the simulator's containers. */
+/** Commands that the simulator's containers can run. */
 const commands = ['["sim","print","rows","exit","0"]', '["sim","exit","1"]', '["sim","sleep","80000000"]'];
 
 // biome-ignore format: one line for each key

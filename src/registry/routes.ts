@@ -1,6 +1,6 @@
 /** Every HTTP route that Wherry serves. `scripts/tidy.ts` rejects one that is not listed here. */
 
-/** Who can call a route with the default roles. The access matrix test checks that no other identity can. */
+/** The identities that can call a route with the default roles. The access matrix test checks that no others can. */
 export type Callers =
   | "anyone"
   | "signed-in"
@@ -16,13 +16,13 @@ export interface Route {
   /** "api" is the API port. "kubelet" is the kubelet port, and `/api/v1/nodes/NAME/proxy`. */
   readonly listener: "api" | "kubelet";
   readonly method: string;
-  /** `:name` stands for one segment, and a final `*` for the rest. */
+  /** `:name` matches one segment, and a trailing `*` matches the rest. */
   readonly path: string;
   readonly callers: Callers;
   /** The permission or credential that is checked. */
   readonly requires: string;
   readonly effect: string;
-  /** Kubernetes defines the route. */
+  /** True if Kubernetes defines the route. */
   readonly isStandard: boolean;
 }
 
@@ -168,10 +168,10 @@ export const routes: readonly Route[] = [
 
 /** A handler that is mounted at a wildcard, and chooses among its routes itself. */
 export interface Dispatcher {
-  /** As it is given to the router. */
+  /** The pattern that is registered with the router. */
   readonly mount: string;
   readonly file: string;
-  /** Finds its routes in the file. The groups are `path` and, if the source names it, `method`. */
+  /** A pattern that finds the routes in the file. Its groups are `path` and, optionally, `method`. */
   readonly cases: RegExp;
   /** Precedes each `path`. */
   readonly prefix: string;

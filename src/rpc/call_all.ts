@@ -14,8 +14,8 @@ export type GroupCall = <Request, Result>(
 ) => AsyncIterable<Outcome<Result>>;
 
 /**
- * Yields one outcome for each node, the fastest first, so a dead node neither fails nor delays the others. If you stop
- * iterating, the remaining calls are aborted.
+ * Yields one outcome per node, fastest first, so that an unreachable node neither fails nor delays the others. If you
+ * stop iterating, the remaining calls are aborted.
  */
 export async function* callAll<Request, Result, Progress>(
   caller: Pick<NodeCaller, "call">,

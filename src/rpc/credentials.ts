@@ -3,7 +3,10 @@ import { createHash, createHmac, hkdfSync, timingSafeEqual } from "node:crypto";
 import type { Clock } from "../env/clock.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 
-/** The path and the query name the node and the purpose, so the credential is bound to both. */
+/**
+ * The signed parts of a request. The path and query specify the node and the purpose, which binds the credential to
+ * both.
+ */
 export interface SignedRequest {
   readonly method: string;
   readonly url: URL;
@@ -12,10 +15,15 @@ export interface SignedRequest {
 /** A credential is accepted this long before and after its time, by the receiver's clock. */
 export const validMs = 300_000;
 
-/** In the response to a credential with the wrong time: the receiver's time, in milliseconds since 1970. */
+/**
+ * The response header with the receiver's time, in milliseconds since 1970. Sent if a credential's time is out of
+ * range.
+ */
 export const timeHeader = "wherry-rpc-time";
 
-/** The signature is valid, so the caller is a server, and may sign again with `nowMs`. */
+/**
+ * The signature is valid, but its time is out of range. The caller can sign again with `nowMs`, the receiver's time.
+ */
 export class ExpiredCredential extends StatusError {
   readonly nowMs: number;
 
@@ -33,16 +41,18 @@ const rejected = (message: string) => new StatusError(401, "Unauthorized", messa
 export class CallCredentials {
   readonly #key: Uint8Array;
   readonly #clock: Pick<Clock, "now">;
-  /** By server: how far its clock is ahead of this one. */
+  /** How far each server's clock is ahead of the local clock. */
   readonly #offsetsMs = new Map<string, number>();
 
-  /** The key is derived from the CA's, which only servers have. It needs neither a quorum nor a writable disk. */
+  /**
+   * The key is derived from the CA's key, which only servers have, so it needs neither a quorum nor a writable disk.
+   */
   constructor(caKeyPem: string, clock: Pick<Clock, "now">) {
     this.#key = new Uint8Array(hkdfSync("sha256", caKeyPem, "", "wherry rpc 1", 32));
     this.#clock = clock;
   }
 
-  /** Call it with the headers of a 401 response. Later credentials for that server carry that server's time. */
+  /** Call this with the headers of a 401 response. Later credentials for that server use that server's time. */
   learnTime(server: string, headers: Headers): void {
     const time = headers.get(timeHeader) ?? "";
     if (/^\d{1,15}$/.test(time)) this.#offsetsMs.set(server, Number(time) - this.#clock.now());

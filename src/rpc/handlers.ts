@@ -19,7 +19,7 @@ export class NodeOperations implements OperationHandlers {
   readonly #alwaysAvailable = new Set<string>();
   #unavailable: string | undefined = "it is still starting; try again in a moment";
 
-  /** Running handlers are aborted when `ending` is. */
+  /** Running handlers are aborted when `stopSignal` aborts. */
   constructor(nodeName: string, clock: Clock, ending: AbortSignal) {
     this.#nodeName = nodeName;
     this.#clock = clock;

@@ -40,7 +40,7 @@ export class FakeNodes {
     this.#nodes.delete(name);
   }
 
-  /** Cuts the next response to this operation or download after so many bytes. */
+  /** Truncates the next response to this operation or download after `afterBytes` bytes. */
   cutNext(operation: string, afterBytes: number): void {
     this.#cuts.set(operation, afterBytes);
   }

@@ -45,7 +45,9 @@ export interface OperationHandlers {
 
 export interface CallOptions<Progress> {
   readonly signal?: AbortSignal;
-  /** For the whole call, which then fails with 503. Without it, a call lasts as long as the node responds. */
+  /**
+   * The timeout for the entire call, which then fails with 503. Without it, a call lasts as long as the node responds.
+   */
   readonly timeoutMs?: number;
   readonly onProgress?: (progress: Progress) => void;
 }

@@ -142,7 +142,7 @@ export class ServiceAccountTokens implements TokenVerifier {
     await this.#check("serviceaccounts", namespace, account);
     if (secret) await this.#check("secrets", namespace, secret);
     if (pod) await this.#check("pods", namespace, pod);
-    // A token of a pod goes with the pod, wherever its node is.
+    // A pod-bound token depends only on the pod, so its node is not checked.
     else if (node) await this.#check("nodes", undefined, node);
     const extra = Object.entries({
       "credential-id": jti === undefined ? undefined : `JTI=${jti}`,
@@ -154,7 +154,7 @@ export class ServiceAccountTokens implements TokenVerifier {
     return serviceAccountIdentity(namespace, account, Object.fromEntries(extra));
   }
 
-  /** It is still there, and the same one. */
+  /** Checks that the bound object still exists and has the same UID. */
   async #check(plural: string, namespace: string | undefined, { name, uid }: Named): Promise<StoredObject> {
     const object = await this.#options.objects.get(plural, namespace, name);
     if (object === undefined || object.metadata.uid !== uid)

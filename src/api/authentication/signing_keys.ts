@@ -14,19 +14,19 @@ import { type KeyValue, type Store, StoreError, type Watch } from "../../store/s
 import { encryptedValueVersion, type ValueCipher } from "../registry/storage/encryption.ts";
 
 const dayMs = 86_400_000;
-/** A key signs for this long; it verifies for as long as it is in the store. */
+/** How long a key is used for signing. It verifies tokens for as long as it is in the store. */
 const signsForMs = 365 * dayMs;
-/** A new key is published before it signs, for those who keep the list of keys for a while. */
+/** How long a new key is published before it signs, so that verifiers that cache the key set can refresh it. */
 const publishedForMs = dayMs;
 const retryMs = 500;
 
-/** Where they lie in the store. */
+/** The store key that holds the signing keys. */
 export const signingKeysStoreKey = "/wherry/service-account-keys";
 const storeKey = new TextEncoder().encode(signingKeysStoreKey);
 const text = z.string().max(100);
 const StoredKeys = z.object({
   version: z.literal(1),
-  /** The newest first: private keys of P-256 as JWK (RFC 7517). */
+  /** P-256 private keys as JWKs (RFC 7517), newest first. */
   keys: z
     .array(
       z.object({
@@ -40,7 +40,7 @@ const StoredKeys = z.object({
 type StoredKeys = z.infer<typeof StoredKeys>;
 
 export interface SigningKey {
-  /** SHA-256 of the public key, as Kubernetes names it. */
+  /** The SHA-256 of the public key, as in Kubernetes. */
   readonly id: string;
   readonly privateKey: KeyObject;
   readonly publicKey: KeyObject;
@@ -52,14 +52,16 @@ export interface SigningKeysOptions {
   readonly random: Random;
   readonly clock: Clock;
   readonly log: Log;
-  /** Absent: they lie there in the clear. */
+  /** If absent, the keys are stored in plain text. */
   readonly cipher?: ValueCipher;
 }
 
 /**
- * The keys that ServiceAccount tokens are signed with. They lie in the store, so that each server takes what another has signed, and a
- * restart changes nothing. A year after its making a key is followed by a new one. To throw all keys away, delete the store's key
- * /wherry/service-account-keys and start the servers again: every token is void then, and pods get new ones.
+ * The keys that sign ServiceAccount tokens. They are kept in the store, so that every server accepts every other
+ * server's tokens, also after a restart. A new key is added when the newest is a year old.
+ *
+ * To discard all keys, delete the store key /wherry/service-account-keys and restart the servers. This invalidates all
+ * tokens, and pods get new ones.
  */
 export class SigningKeys {
   readonly #options: SigningKeysOptions;
@@ -72,16 +74,16 @@ export class SigningKeys {
     this.#options = options;
   }
 
-  /** Resolves when the keys are known; of a new cluster, when they are made. */
+  /** Resolves when the keys are loaded. On a new cluster, it generates the first key. */
   load(): Promise<void> {
     this.#loaded ??= this.#load();
     return this.#loaded;
   }
 
-  /** The one that signs now. Only after `load`. */
+  /** The current signing key. Call `load` first. */
   current(): SigningKey {
     const now = this.#options.clock.now();
-    // The last resort is for a clock that was set back.
+    // Fall back to the oldest key if the clock was set back.
     const key = this.#keys.find(({ signsFromMs }) => signsFromMs <= now) ?? this.#keys.at(-1);
     if (key === undefined) throw new Error("the ServiceAccount signing keys are not loaded yet");
     return key;
@@ -91,7 +93,7 @@ export class SigningKeys {
     return this.#keys.find((key) => key.id === id);
   }
 
-  /** What /openid/v1/jwks tells everybody who may ask (RFC 7517). */
+  /** The public keys for /openid/v1/jwks (RFC 7517). */
   published(): { readonly keys: readonly JsonWebKey[] } {
     return {
       keys: this.#keys.map(({ id, publicKey }) => ({
@@ -130,7 +132,7 @@ export class SigningKeys {
       }
   }
 
-  /** Unless another server was faster: then its key is read next. */
+  /** Adds a key. If another server added one first, the comparison fails and the caller reads that key. */
   async #add(stored: StoredKeys | undefined, basis: number): Promise<void> {
     const { store, clock, random } = this.#options;
     const signsFromMs = clock.now() + (stored === undefined ? 0 : publishedForMs);
@@ -173,12 +175,12 @@ export class SigningKeys {
 
   #parse({ value }: KeyValue): StoredKeys {
     const { cipher } = this.#options;
-    // EncryptionError says by itself what to do.
+    // An EncryptionError already has an actionable message, so let it propagate.
     const plain = cipher && value[0] === encryptedValueVersion ? cipher.decrypt(signingKeysStoreKey, value) : value;
     try {
       return StoredKeys.parse(JSON.parse(new TextDecoder().decode(plain)));
     } catch {
-      // Not with the cause: it may quote what is secret.
+      // Omit the cause, because it may quote key material.
       throw new Error(
         `Cannot read the ServiceAccount signing keys in the store key ${signingKeysStoreKey}. Delete that key and restart the server to generate new signing keys`,
       );
@@ -193,12 +195,12 @@ function read({ key, signsFromMs }: StoredKeys["keys"][number]): SigningKey {
   return { id: createHash("sha256").update(der).digest("base64url"), privateKey, publicKey, signsFromMs };
 }
 
-/** Out of our own random bytes, so that a simulated cluster makes the same key from the same seed. */
+/** Uses the injected random source, so that a simulation generates the same key from the same seed. */
 function makeKey(random: Random): StoredKeys["keys"][number]["key"] {
   const curve = createECDH("prime256v1");
   const secret = random.bytes(32);
   curve.setPrivateKey(secret);
-  // 4, then 32 bytes each of x and y.
+  // An uncompressed point: the byte 4, then 32 bytes each for x and y.
   const point = curve.getPublicKey();
   const word = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64url");
   return { kty: "EC", crv: "P-256", d: word(secret), x: word(point.subarray(1, 33)), y: word(point.subarray(33)) };

@@ -1,14 +1,17 @@
 import { type KnownToken, knownToken } from "./bearer_tokens.ts";
 
-/** What is wrong with a line; never with what stands in it, for that may be a token. */
+/** An invalid line. The message never quotes the line, because it may contain a token. */
 export class TokenFileError extends Error {
   override readonly name = "TokenFileError";
 }
 
-/** A field, quoted or not, and what follows it. */
+/** A quoted or unquoted CSV field, and the separator after it. */
 const field = /(?:"((?:[^"]|"")*)"|([^",]*))(,|$)/y;
 
-/** kube-apiserver's --token-auth-file: lines of `token,user,uid,"group1,group2"`, the groups not always. Throws TokenFileError. */
+/**
+ * Parses kube-apiserver's --token-auth-file format: lines of `token,user,uid,"group1,group2"`, where the groups are
+ * optional. Throws TokenFileError.
+ */
 export function readTokenFile(text: string): KnownToken[] {
   return text.split(/\r?\n/).flatMap((line, at) => {
     if (line.trim() === "" || line.startsWith("#")) return [];

@@ -24,7 +24,7 @@ const extendedSeconds = 365 * 86_400;
 export interface TokenRequestOptions {
   readonly tokens: ServiceAccountTokens;
   readonly objects: ObjectReader;
-  /** Where the request names none. */
+  /** The default audiences. */
   readonly audiences: readonly string[];
 }
 

@@ -51,7 +51,7 @@ describe("a ServiceAccount's token", () => {
     expect(await whoIs(cluster, token)).toBe(account);
     await cluster.delete("serviceaccounts", "till");
     await cluster.create("serviceaccounts", { metadata: { name: "till" } });
-    // What was seen a moment ago is remembered for ten seconds.
+    // Verified tokens are cached for ten seconds.
     cluster.clock.advance(10_001);
     expect(await whoIs(cluster, token)).toBeUndefined();
   });
@@ -116,7 +116,7 @@ describe("a ServiceAccount's token", () => {
     await keys.load();
     const first = keys.current().id;
     cluster.clock.advance(366 * 24 * hourMs);
-    // As at the next start.
+    // Simulate a restart.
     const later = new TestCluster({ store: cluster.store, clock: cluster.clock });
     const renewed = later.core.authentication.keys;
     await renewed.load();
@@ -144,7 +144,7 @@ test("a token in a Secret counts for as long as the Secret has it", async () => 
   expect(await tokens.identityOf(token)).toBeUndefined();
 });
 
-/** As a server of an earlier release signs it. */
+/** Signs a token as a server of an earlier release does. */
 async function serverToken({ core, clock }: Awaited<ReturnType<typeof started>>, sub: string): Promise<string> {
   await core.authentication.keys.load();
   const { privateKey, id } = core.authentication.keys.current();
@@ -174,7 +174,7 @@ test("a bootstrap token signs in where it is meant to, as a bootstrapper", async
     "usage-bootstrap-authentication": "true",
     "auth-extra-groups": "system:bootstrappers:kubeadm:default-node-token,system:masters",
   });
-  // One that servers join by.
+  // A join token, which is not enabled for authentication.
   await put("joiner", {});
   const { tokens } = cluster.core.authentication;
   expect(await tokens.identityOf("abcdef.0123456789abcdef")).toEqual({
@@ -199,7 +199,7 @@ test("a server's token is valid for ten minutes, and only while that server runs
   });
   await keys.load();
   const { privateKey, id } = keys.current();
-  // Without an end it is none.
+  // A token without an expiry is rejected.
   expect(await tokens.identityOf(signJwt({ iss: "wherry/server", sub: "boat" }, privateKey, id))).toBeUndefined();
   cluster.clock.advance(12 * 60_000);
   expect(await tokens.identityOf(token)).toBeUndefined();

@@ -12,7 +12,7 @@ import {
   withoutIdentity,
 } from "./managers.ts";
 
-/** What others own and this applier wants otherwise. */
+/** The configuration changes fields that other managers own. */
 export class ApplyConflict extends Error {
   override readonly name = "ApplyConflict";
   readonly conflicts: readonly Owned[];
@@ -28,18 +28,19 @@ export interface ApplyRequest {
   readonly by: Manager;
   readonly config: Readonly<Fields>;
   readonly force: boolean;
-  /** What this resource takes no notice of: status, or all but status. */
+  /** The fields that this request cannot change: status, or everything except status. */
   readonly ignored: FieldSet;
   readonly time: string;
 }
 
 /**
- * Server-side apply, as KEP-555 and structured-merge-diff have it: what the configuration says becomes so; what its applier said
- * last time and says no more goes, unless somebody else owns it too. Throws ApplyConflict and ConfigurationError.
+ * Server-side apply, as in KEP-555 and structured-merge-diff. Merges the configuration into the object. Fields that the
+ * applier set before and now omits are removed, unless another manager owns them. Throws ApplyConflict or
+ * ConfigurationError.
  */
 export async function serverSideApply(
   { versions, by, config, force, ignored, time }: ApplyRequest,
-  /** In the version of the request. */
+  /** The current object, in the version of the request. */
   live: Readonly<Fields>,
   owned: readonly Owned[],
 ): Promise<{ readonly object: Readonly<Fields>; readonly owned: readonly Owned[] }> {
@@ -74,7 +75,7 @@ export async function serverSideApply(
   return { object, owned: result };
 }
 
-/** `all` without what only its applier owned, and does not say any more. */
+/** Removes the fields that only this applier owned and that its new configuration omits. */
 async function pruned(
   versions: Versions,
   all: Readonly<Fields>,
@@ -88,7 +89,7 @@ async function pruned(
   const lastSet = withNamedFields(schema, last.set);
   let rest: Readonly<Fields> = withoutFields(schema, before, lastSet);
 
-  // Back comes what anybody owns, this applier's new configuration included.
+  // Add back the fields that any manager owns, including those in this applier's new configuration.
   const ownedAt = new Map<string, FieldSet>();
   for (const { apiVersion, set } of owned) ownedAt.set(apiVersion, union(ownedAt.get(apiVersion) ?? emptySet, set));
   const versionsInOrder = [...ownedAt.keys()].sort((a) => (a === last.apiVersion ? -1 : 0));
@@ -102,7 +103,7 @@ async function pruned(
     rest = withoutFields(at, whole, gone);
   }
 
-  // And back comes what its applier never owned.
+  // Add back the fields that this applier never owned.
   const left = withNamedFields(schema, fieldsOf(schema, await inVersion(versions, rest, last.apiVersion)));
   const gone = difference(withNamedFields(schema, fieldsOf(schema, before)), left);
   return inVersion(versions, withoutFields(schema, before, intersection(gone, lastSet)), by.apiVersion);

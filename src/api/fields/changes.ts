@@ -4,21 +4,21 @@ import { equalJson, type Fields, ownField } from "../registry/object.ts";
 import { emptySet, type FieldSet, member } from "./field_set.ts";
 import { fieldStep, itemStep, KeyError, resolved, type Shape, shapeOfMessage, valueStep } from "./shape.ts";
 
-/** What a write did to an object. */
+/** The fields that a write changed. */
 export interface Changes {
-  /** New, or different. */
+  /** Added or modified fields. */
   readonly changed: FieldSet;
   readonly removed: FieldSet;
 }
 
 const nothing: Changes = { changed: emptySet, removed: emptySet };
 
-/** Costs about as much as to compare the two; what they share is not looked into. */
+/** Costs about as much as a deep comparison. Shared subtrees are skipped. */
 export function changesOf(schema: Message, before: unknown, after: unknown): Changes {
   return compare(shapeOfMessage(schema), before, after) ?? nothing;
 }
 
-/** Two values that are both there; undefined: no difference. */
+/** Compares two values that both exist. Returns undefined if they are equal. */
 function compare(from: Shape, before: unknown, after: unknown): Changes | undefined {
   if (before === after) return undefined;
   const shape = resolved(from, before, after);
@@ -34,7 +34,7 @@ function compare(from: Shape, before: unknown, after: unknown): Changes | undefi
   }
 }
 
-/** Collects differences, step by step; makes no set as long as there is none. */
+/** Collects the differences at one level. It allocates a set only when it finds the first difference. */
 class Collected {
   #changed: Record<string, FieldSet> | undefined;
   #removed: Record<string, FieldSet> | undefined;
@@ -47,7 +47,7 @@ class Collected {
     this.#removed ??= {};
     this.#removed[step] = set;
   }
-  /** `whole`: a change of the value itself, and not of what is in it. */
+  /** Records the changes in a child that exists both before and after. */
   different(step: string, changes: Changes | undefined): void {
     if (changes === undefined) return;
     if (changes.changed !== emptySet || changes.removed === emptySet) this.added(step, changes.changed);
@@ -70,7 +70,7 @@ function compareFields(
     const was = ownField(before, name);
     if (now === was || now === undefined) continue;
     const inner = fieldShape(shape, name);
-    // Only an apply configuration says null: it takes the field away as one that it owns.
+    // Only an apply configuration contains null, which removes the value and takes ownership of the field.
     if (now === null) {
       if (was !== undefined) found.added(fieldStep(name), member);
     } else if (was === undefined || was === null) found.added(fieldStep(name), everything(inner, now));
@@ -94,7 +94,7 @@ function compareItems(
   after: readonly unknown[],
 ): Changes | undefined {
   const found = new Collected();
-  // Most changes leave the items where they are: then no keys need be written out but those of items that differ.
+  // Fast path: if the items keep their positions, serialize only the keys of the items that differ.
   if (
     shape.how === "items" &&
     before.length === after.length &&
@@ -123,7 +123,7 @@ function sameKeys(shape: Extract<Shape, { how: "items" }>, a: unknown, b: unknow
   return isRecord(a) && isRecord(b) && shape.keys.every((key) => ownField(a, key) === ownField(b, key));
 }
 
-/** Of items with the same keys the first counts; validation has its own word on them. */
+/** Maps path steps to items. If keys are duplicated, which is left to validation, the first item wins. */
 function steps(shape: Extract<Shape, { how: "items" | "set" }>, list: readonly unknown[]): Map<string, unknown> {
   const found = new Map<string, unknown>();
   for (const item of list) {
@@ -142,7 +142,7 @@ function stepOf(shape: Extract<Shape, { how: "items" }>, item: unknown): string 
   }
 }
 
-/** A value that came or went, with all that is in it. */
+/** The set of an added or removed value and all its descendants. */
 function everything(from: Shape, value: unknown): FieldSet {
   const shape = resolved(from, value);
   const set: Record<string, FieldSet> = { ".": member };

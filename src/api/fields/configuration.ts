@@ -5,7 +5,7 @@ import { copyJson, type Fields, ownField, setField } from "../registry/object.ts
 import { emptySet, type FieldSet, isEmptySet, isMember, member } from "./field_set.ts";
 import { fieldStep, itemStep, KeyError, resolved, type Shape, shapeOfMessage, valueStep } from "./shape.ts";
 
-/** An apply configuration that cannot be read; `message` says where, as Kubernetes does. */
+/** An invalid apply configuration. The message includes the field path, as in Kubernetes. */
 export class ConfigurationError extends Error {
   override readonly name = "ConfigurationError";
 }
@@ -25,12 +25,12 @@ function itemShape(shape: Items): Shape {
   return shape.how === "set" ? { how: "whole" } : shape.item();
 }
 
-/** What a configuration says, and so who applies it owns. */
+/** The fields that a configuration specifies, which its applier then owns. */
 export function fieldsOf(schema: Message, value: unknown): FieldSet {
   return said(shapeOfMessage(schema), value) ?? emptySet;
 }
 
-/** undefined: nothing is said (an empty list). */
+/** Returns undefined if the value specifies no fields, as with an empty list. */
 function said(from: Shape, value: unknown): FieldSet | undefined {
   const shape = resolved(from, value);
   const set: Record<string, FieldSet> = {};
@@ -57,8 +57,8 @@ function said(from: Shape, value: unknown): FieldSet | undefined {
 }
 
 /**
- * `live` with everything that `config` says. Neither is changed, the result may share with both. Throws ConfigurationError when an
- * item of the configuration has no key, or two have the same.
+ * Merges `config` into `live`. Neither is modified, and the result may share values with both. Throws
+ * ConfigurationError if a list item in the configuration has a missing or duplicate key.
  */
 export function merged(schema: Message, live: Readonly<Fields>, config: Readonly<Fields>): Fields {
   const result = merge(shapeOfMessage(schema), live, config, "");
@@ -82,7 +82,7 @@ function merge(from: Shape, live: unknown, config: unknown, path: string): unkno
   return copyJson(config);
 }
 
-/** An optional map or list that is empty is not there, in all that Go writes; who says it owns it all the same. */
+/** Go omits an empty optional map or list, so it is not stored. The applier still owns the field. */
 function leavesOut(shape: Named, name: string, value: unknown): boolean {
   if (shape.how !== "message" || !shape.schema.name.startsWith("io.k8s.")) return false;
   const field = shape.schema.fields[name];
@@ -91,7 +91,7 @@ function leavesOut(shape: Named, name: string, value: unknown): boolean {
   return type === "list" ? Array.isArray(value) && value.length === 0 : type === "map" && isEmptySet(Object(value));
 }
 
-/** Items of the configuration come in its order; the others keep their place before and after those that both have. */
+/** The configuration's items follow its order. Other items keep their position relative to the items in both lists. */
 function mergeItems(shape: Items, live: readonly unknown[], config: readonly unknown[], path: string): unknown[] {
   const wanted = new Map<string, unknown>();
   for (const [at, item] of config.entries()) {
@@ -130,7 +130,7 @@ function configStep(shape: Items, item: unknown, at: number, path: string): stri
   }
 }
 
-/** Items of an object that have no key are nobody's: undefined. */
+/** Returns undefined for an item without a key, which cannot be owned. */
 function liveStep(shape: Items, item: unknown): string | undefined {
   try {
     return stepOf(shape, item);
@@ -148,13 +148,13 @@ function keyText(step: string): string {
     .join(",");
 }
 
-/** `value` without the members of `set`, each with all that is below it. What is left empty by that goes too. */
+/** Removes the members of `set` and their descendants from `value`. Containers that become empty are also removed. */
 export function withoutFields(schema: Message, value: Readonly<Fields>, set: FieldSet): Fields {
   const rest = without(shapeOfMessage(schema), value, set);
   return isRecord(rest) ? rest : {};
 }
 
-/** undefined: nothing is left. */
+/** Returns undefined if nothing remains. */
 function without(from: Shape, value: unknown, set: FieldSet): unknown {
   const shape = resolved(from, value);
   if ((shape.how === "message" || shape.how === "map") && isRecord(value)) {
@@ -180,7 +180,7 @@ function without(from: Shape, value: unknown, set: FieldSet): unknown {
     });
     return rest.length === 0 ? undefined : rest;
   }
-  // A value that is owned whole goes only by its own name.
+  // An atomic value has no separately owned parts, so a set that refers to its parts removes all of it.
   return isEmptySet(set) ? value : undefined;
 }
 
@@ -188,7 +188,7 @@ function isFieldSet(value: unknown): value is FieldSet {
   return isRecord(value);
 }
 
-/** `set` with every named field on the way to a member as a member too; keys of maps and items of lists stay as they are. */
+/** Adds every struct field on the path to a member as a member itself. Map keys and list items are not added. */
 export function withNamedFields(schema: Message, set: FieldSet): FieldSet {
   return named(shapeOfMessage(schema), set);
 }

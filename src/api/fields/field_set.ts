@@ -1,19 +1,19 @@
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 
 /**
- * Fields that somebody owns, as metav1.FieldsV1 has them in metadata.managedFields: `f:NAME` a field, `k:{...}` an item of a list
- * by its keys, `v:...` a value of a set. A step without anything below it is a member; one with steps below is a member only
- * if "." is among them.
+ * A set of fields in the metav1.FieldsV1 format of metadata.managedFields. Each key is a path step: `f:NAME` for a
+ * field, `k:{...}` for a list item by its keys, and `v:...` for a value in a set. A step without children is a member.
+ * A step with children is a member only if they include ".".
  *
- * Sets are never changed: results share with their arguments, and an operation that changes nothing returns the very set that
- * it was given. So an object's revisions share what their owners own, and "did that change?" is a comparison of references.
+ * Sets are immutable. Results share structure with their arguments, and an operation that changes nothing returns the
+ * same instance. So revisions of an object share their sets, and changes can be detected by comparing references.
  */
 export interface FieldSet {
   readonly [step: string]: FieldSet;
 }
 
 export const emptySet: FieldSet = Object.freeze({});
-/** What stands under a member that has nothing below it. */
+/** The value of a member that has no children. */
 export const member: FieldSet = emptySet;
 const itself: FieldSet = Object.freeze({ ".": member });
 
@@ -27,7 +27,7 @@ function below(set: FieldSet, step: string): FieldSet | undefined {
   return Object.hasOwn(set, step) ? set[step] : undefined;
 }
 
-/** A member without steps below it, written out, so that "." is a step like the others. */
+/** Expands a leaf member to `{".": {}}`, so that "." can be handled like any other step. */
 function opened(node: FieldSet): FieldSet {
   return isEmptySet(node) ? itself : node;
 }
@@ -63,7 +63,7 @@ function unionNode(a: FieldSet, b: FieldSet): FieldSet {
   return both === before ? a : both;
 }
 
-/** What of `a` is not in `b`; with `deep`, neither what stands below a member of `b`. */
+/** The members of `a` that are not in `b`. With `deep`, descendants of `b`'s members are also removed. */
 export function difference(a: FieldSet, b: FieldSet, deep = false): FieldSet {
   if (isEmptySet(a) || isEmptySet(b)) return a;
   let result: Record<string, FieldSet> | undefined;
@@ -124,10 +124,10 @@ export function setOf(...path: readonly string[]): FieldSet {
   return path.reduceRight<FieldSet>((deeper, step) => ({ [step]: deeper }), member);
 }
 
-/** Sets whose steps are in order all the way down. Revisions share them, and so they are looked through once. */
+/** Sets that are known to be sorted at every level. Revisions share sets, so each is checked only once. */
 const ordered = new WeakSet<FieldSet>();
 
-/** The set with its steps in Kubernetes' order, for clients compare its text. */
+/** Sorts the steps in Kubernetes' order, because clients compare the serialized set. */
 export function sortedSet(set: FieldSet): FieldSet {
   if (isEmptySet(set) || ordered.has(set)) return set;
   const steps = Object.keys(set);
@@ -145,7 +145,7 @@ function compareSteps(a: string, b: string): number {
   return left < right ? -1 : left > right ? 1 : 0;
 }
 
-/** Numbers of keys are compared as such: port 80 comes before 443. */
+/** Pads the numbers in a key, so that they sort numerically: port 80 comes before 443. */
 function withEqualDigits(step: string): string {
   return step.replace(/":(\d+)(?=[,}])/g, (_, digits: string) => `":${digits.padStart(20, "0")}`);
 }

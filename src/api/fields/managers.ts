@@ -5,11 +5,11 @@ import type { Fields } from "../registry/object.ts";
 import { type Changes, changesOf } from "./changes.ts";
 import { difference, emptySet, type FieldSet, isEmptySet, sortedSet, union } from "./field_set.ts";
 
-/** Entries by updates that are kept apart; the oldest beyond them become one. */
+/** The maximum number of Update entries. Beyond it, the oldest entries are merged. */
 const updateManagers = 10;
 const ancient = "ancient-changes";
 
-/** Who writes, as metadata.managedFields has it. */
+/** The identity of an entry in metadata.managedFields. */
 export interface Manager {
   readonly manager: string;
   readonly operation: "Apply" | "Update";
@@ -22,11 +22,11 @@ export interface Owned extends Manager {
   readonly time: string | undefined;
 }
 
-/** An object's kind at each version that is served: an entry of managedFields speaks of the fields of its own. */
+/** The served versions of a kind. Each managedFields entry refers to the fields of its own apiVersion. */
 export interface Versions {
-  /** undefined: not served (any more). */
+  /** Returns undefined if the version is not served. */
   schema(apiVersion: string): Message | undefined;
-  /** An object, whose apiVersion says what it is, as another version has it. */
+  /** Converts an object from its own apiVersion to the given one. */
   convert(object: Readonly<Fields>, apiVersion: string): Promise<Readonly<Fields>>;
 }
 
@@ -38,7 +38,7 @@ export async function inVersion(
   return object.apiVersion === apiVersion ? object : versions.convert(object, apiVersion);
 }
 
-/** Never an owner's: identity, and what the server keeps. */
+/** Identity fields and server-maintained fields, which have no owner. */
 const identity: FieldSet = {
   "f:apiVersion": {},
   "f:kind": {},
@@ -59,16 +59,16 @@ export function withoutIdentity(set: FieldSet): FieldSet {
   return difference(set, identity);
 }
 
-/** Sets that were looked through, or that we made: revisions share them, and so are read once. */
+/** Sets that have been validated. Revisions share sets, so each is checked only once. */
 const sound = new WeakSet<object>();
 
-/** undefined: entries that cannot be read. */
+/** Returns undefined if any entry is invalid. */
 export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined): Owned[] | undefined {
   const read: Owned[] = [];
   for (const { manager = "", operation, apiVersion = "", subresource, fieldsType, fieldsV1, time } of entries ?? []) {
     if ((operation !== "Apply" && operation !== "Update") || apiVersion === "" || fieldsType !== "FieldsV1")
       return undefined;
-    // A tree of objects, once isFieldSet has seen it.
+    // `isFieldSet` checks the type below.
     const set = (fieldsV1 ?? emptySet) as FieldSet;
     if (!sound.has(set) && !isFieldSet(set)) return undefined;
     sound.add(set);
@@ -77,7 +77,7 @@ export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined):
   return read;
 }
 
-/** A tree of objects with steps that we know, and nothing else. */
+/** Whether the value is a tree of objects whose keys are all valid steps. */
 function isFieldSet(value: unknown, depth = 0): value is FieldSet {
   if (!isRecord(value) || depth > 100) return false;
   for (const step of Object.keys(value)) {
@@ -96,7 +96,7 @@ function isJson(text: string): boolean {
   }
 }
 
-/** In Kubernetes' order: appliers first, then the oldest. */
+/** Sorts the entries as Kubernetes does: Apply before Update, then oldest first. */
 export function writeEntries(owned: readonly Owned[]): ManagedFieldsEntry[] | undefined {
   if (owned.length === 0) return undefined;
   const sorted = [...owned].sort(
@@ -113,7 +113,7 @@ export function writeEntries(owned: readonly Owned[]): ManagedFieldsEntry[] | un
     apiVersion,
     ...(time === undefined ? {} : { time }),
     fieldsType: "FieldsV1",
-    // Sets are shared between revisions and never changed; the entry's type cannot say so.
+    // Sets are shared between revisions and must not be modified, which the entry's type cannot express.
     fieldsV1: sortedSet(set) as NonNullable<ManagedFieldsEntry["fieldsV1"]>,
     ...(subresource === undefined ? {} : { subresource }),
   }));
@@ -123,7 +123,7 @@ function compareText(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** An applier is the same at every version of the API. */
+/** The apiVersion distinguishes Update managers, but not Apply managers. */
 export function isSameManager(a: Manager, b: Manager): boolean {
   return (
     a.manager === b.manager &&
@@ -133,10 +133,10 @@ export function isSameManager(a: Manager, b: Manager): boolean {
   );
 }
 
-/** What a write did, as each version sees it. Entries of a version that is not in it are void. */
+/** A write's changes in each apiVersion. Entries of a version that is missing from the map are dropped. */
 export type ChangesByVersion = ReadonlyMap<string, Changes>;
 
-/** `own`: the changes at the version of the request, which are known. */
+/** `own` has the request's version and the changes that were already computed for it. */
 export async function changesByVersion(
   versions: Versions,
   before: Readonly<Fields>,
@@ -154,12 +154,12 @@ export async function changesByVersion(
   return changes;
 }
 
-/** What nobody can own is no change. */
+/** Removes the fields that cannot have an owner. */
 export function ownable({ changed, removed }: Changes): Changes {
   return { changed: withoutIdentity(changed), removed: withoutIdentity(removed) };
 }
 
-/** Who owns what after an update: its manager what it changed, nobody what it took away. */
+/** The owners after an update. The updater owns the fields that it changed, and removed fields lose their owners. */
 export function afterUpdate(owned: readonly Owned[], changes: ChangesByVersion, by: Manager, time: string): Owned[] {
   const { changed, removed } = changes.get(by.apiVersion) ?? { changed: emptySet, removed: emptySet };
   const result: Owned[] = [];
@@ -175,13 +175,13 @@ export function afterUpdate(owned: readonly Owned[], changes: ChangesByVersion, 
     if (set === entry.set) result.push(entry);
     else if (!isEmptySet(set)) result.push({ ...entry, set });
   }
-  // In this order a manager that changes again what it owns keeps the very same set.
+  // With this order of operations, a manager that changes only its own fields keeps the same set instance.
   const set = union(mine ? difference(mine.set, removed) : emptySet, changed);
   if (!isEmptySet(set)) result.push({ ...by, set, time: isEmptySet(changed) ? mine?.time : time });
   return capped(result);
 }
 
-/** Merges the oldest updates of one version into one, until few enough are left. */
+/** Merges the oldest Update entries into one per apiVersion, until the limit is met. */
 function capped(owned: Owned[]): Owned[] {
   const updates = owned.filter(({ operation }) => operation === "Update");
   if (updates.length <= updateManagers) return owned;

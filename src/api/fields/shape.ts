@@ -3,21 +3,21 @@ import { stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
 import { type Fields, ownField } from "../registry/object.ts";
 
-/** How ownership divides a value: by named field, by key, by item, by value, or not at all. */
+/** The granularity of ownership for a value: by struct field, map key, list item or set value, or atomic ("whole"). */
 export type Shape =
   | { readonly how: "message"; readonly field: (name: string) => Shape | undefined; readonly schema: Message }
   | { readonly how: "map"; readonly value: () => Shape }
   | { readonly how: "items"; readonly keys: readonly string[]; readonly item: () => Shape; readonly defaults: Fields }
   | { readonly how: "set" }
   | { readonly how: "whole" }
-  /** Nothing is known of it: an object divides like a map, all else is owned whole. */
+  /** The value has no schema. An object is treated as a map, and any other value is atomic. */
   | { readonly how: "unknown" };
 
 const whole: Shape = { how: "whole" };
 const unknown: Shape = { how: "unknown" };
 const set: Shape = { how: "set" };
 
-// Made once a message and once a field, when first met.
+// Shapes are computed on first use and cached.
 const messages = new WeakMap<Message, Shape>();
 const fields = new WeakMap<Field, Shape>();
 
@@ -73,14 +73,14 @@ function makeShape(type: Type, options: Field["options"]): Shape {
   }
 }
 
-/** What stands for a key that an item leaves out. */
+/** The default values for the keys that a list item omits. */
 function keyDefaults(item: Message, keys: readonly string[]): Fields {
   const defaults: Fields = {};
   for (const key of keys) {
     const field = item.fields[key];
     if (field === undefined) continue;
     const type = fieldType(field).type;
-    // The published definitions do not say it, Kubernetes' own do: of all keys only protocols have a default.
+    // The descriptors lack this default, which Kubernetes has: `protocol` is the only list key with a default.
     const usual = field.options.default ?? (key === "protocol" ? "TCP" : undefined);
     const zero = type === "string" ? "" : type === "boolean" ? false : 0;
     const value = usual ?? (field.required ? zero : undefined);
@@ -91,12 +91,12 @@ function keyDefaults(item: Message, keys: readonly string[]): Fields {
 
 type Items = Extract<Shape, { how: "items" }>;
 
-/** An item that cannot be told from others. `message` is what Kubernetes says of it. */
+/** A list item has no valid key. The message matches Kubernetes'. */
 export class KeyError extends Error {
   override readonly name = "KeyError";
 }
 
-/** `k:{"name":"web"}`. Throws KeyError. */
+/** The path step of a list item, such as `k:{"name":"web"}`. Throws KeyError. */
 export function itemStep(shape: Items, item: unknown): string {
   if (!isRecord(item)) throw new KeyError("associative list with keys may not have non-map elements");
   const keys: Fields = {};
@@ -119,7 +119,7 @@ export function fieldStep(name: string): string {
   return `f:${name}`;
 }
 
-/** The shape of an object of which nothing is known, once its value is. */
+/** Resolves an unknown shape from the actual values. */
 export function resolved(shape: Shape, ...values: readonly unknown[]): Shape {
   if (shape.how !== "unknown") return shape;
   return values.every((value) => value === undefined || value === null || isRecord(value)) ? unknownMap : whole;

@@ -3,8 +3,8 @@ import { fieldType, type Message } from "../../kinds/schema.ts";
 import { deepFreeze, type Fields } from "../registry/object.ts";
 
 /**
- * Optional in the definitions, and yet no pointer in Go: such a field is in every object, even in an empty one, so that who
- * creates an object owns what is in the field and not the field itself. Only those matter that no list or pointer lies before.
+ * Fields that are optional in the schema but are not pointers in Go. They exist even in an empty object, so the creator
+ * owns their contents but not the fields themselves. Fields below a list or a pointer do not matter here.
  */
 const structs: ReadonlySet<string> = new Set([
   "metadata",
@@ -21,7 +21,7 @@ const structs: ReadonlySet<string> = new Set([
   "regarding",
 ]);
 
-/** The few whose name means one thing here and another elsewhere: by message and field. */
+/** Overrides by "MESSAGE.FIELD", for names that are a struct in one message and a pointer in another. */
 const exceptions: Readonly<Record<string, boolean>> = {
   "PersistentVolumeClaimSpec.resources": true,
   "ReplicationControllerSpec.template": false,
@@ -29,12 +29,12 @@ const exceptions: Readonly<Record<string, boolean>> = {
 
 const made = new WeakMap<Message, Fields>();
 
-/** What Go has before anything is filled in: what the owner of a new object is measured against. */
+/** The zero value of the Go struct. The creator of an object owns the fields that differ from it. */
 export function zeroObject(schema: Message): Readonly<Fields> {
   const known = made.get(schema);
   if (known) return known;
   const zero: Fields = {};
-  // A custom resource has no struct behind it.
+  // A custom resource has no Go struct.
   if (schema.name.startsWith("io.k8s."))
     for (const [name, field] of Object.entries(schema.fields)) {
       const type = fieldType(field);

@@ -6,11 +6,11 @@
 import type { Clock } from "../../env/clock.ts";
 
 export interface FairQueueLimits {
-  /** Requests that are served at the same time. */
+  /** The maximum number of concurrent requests. */
   readonly seats: number;
-  /** Requests of one flow that may wait; 0: none does. */
+  /** The maximum number of queued requests per flow. 0 disables queuing. */
   readonly waitingPerFlow: number;
-  /** Of all flows. */
+  /** The maximum number of queued requests for all flows. */
   readonly waiting: number;
 }
 
@@ -43,7 +43,9 @@ export class FairQueue {
     return this.#waiting;
   }
 
-  /** "entered": call `leave` when the request is over. At once when a seat is free, else within `waitMs`. */
+  /**
+   * Takes a free seat immediately, or waits up to `waitMs`. After "entered", call `leave` when the request finishes.
+   */
   enter(name: string, waitMs: number): AdmitResult | Promise<AdmitResult> {
     let flow = this.#flows.get(name);
     if (flow === undefined) {
@@ -51,7 +53,7 @@ export class FairQueue {
       this.#flows.set(name, flow);
     }
     const { waitingPerFlow, waiting } = this.limits;
-    // While a seat is free, who waits has as many as one flow may.
+    // This does not jump the queue: while a seat is free, only flows at their per-flow limit are waiting.
     if (this.#hasSeatFor(flow)) {
       flow.seated++;
       this.#seated++;
@@ -104,7 +106,7 @@ export class FairQueue {
     if (next === undefined || first === undefined) return;
     next.seated++;
     this.#seated++;
-    // Behind the others: of flows with as many seats the one that was served longest ago comes first.
+    // Move the flow to the end, so that ties go to the flow that was served least recently.
     this.#flows.delete(nextName);
     this.#flows.set(nextName, next);
     first("entered");

@@ -17,7 +17,7 @@ function control(options = {}) {
   return { clock, flows };
 }
 
-/** A client that has `many` requests under way at any time, each of which takes 100 ms. Tells how long each had to wait. */
+/** A client that keeps `concurrency` requests of 100 ms each in flight. Records how long each request waited. */
 function client(clock: VirtualClock, flows: FlowControl, name: string, many: number) {
   const waits: number[] = [];
   const counts = { served: 0, refused: 0 };
@@ -45,7 +45,7 @@ test("a greedy client does not starve a modest one", async () => {
   await clock.advance(1000);
   const modest = client(clock, flows, "modest", 1);
   await clock.advance(20_000);
-  // It waits for one seat to become free at most; behind all others it would have waited for many seconds.
+  // It waits for at most one seat. In a FIFO queue it would wait for many seconds.
   expect(Math.max(...modest.waits)).toBeLessThanOrEqual(100);
   expect(modest.counts.served).toBeGreaterThan(90);
   expect(greedy.counts.served).toBeGreaterThan(500);

@@ -11,36 +11,36 @@ import { matches } from "./matching.ts";
 
 export interface FlowControlOptions {
   readonly clock: Clock;
-  /** As they are in the cluster; while there are none, the default ones count. */
+  /** The objects in the cluster. The defaults apply if either list is empty. */
   readonly flowSchemas: () => readonly DeepReadonly<FlowSchema>[];
   readonly priorityLevels: () => readonly DeepReadonly<PriorityLevelConfiguration>[];
-  /** For all levels together. Default 600, as kube-apiserver has it. */
+  /** The total for all levels. Default: 600, as in kube-apiserver. */
   readonly seats?: number;
-  /** Streams that one flow may hold open: watches, logs, exec. */
+  /** The maximum number of open streams (watches, logs, exec) per flow. */
   readonly streamsPerFlow?: number;
 }
 
-/** A request that was let in. */
+/** An admitted request. */
 export interface Admitted {
-  /** uids of the FlowSchema and its level, which clients are told. */
+  /** The UIDs of the FlowSchema and its priority level, for the response headers. */
   readonly flowSchema: string;
   readonly priorityLevel: string;
-  /** The request is over. */
+  /** Call this when the request has finished. */
   leave(): void;
 }
 
 export interface PriorityLevelMetrics {
   readonly level: string;
-  /** Requests that may be served at the same time. */
+  /** The concurrency limit. */
   readonly seats: number;
-  /** Requests that are. */
+  /** The number of executing requests. */
   readonly seated: number;
   readonly waiting: number;
 }
 
 interface Level {
   readonly uid: string;
-  /** Absent: exempt. */
+  /** Undefined for an exempt level. */
   readonly queue: FairQueue | undefined;
 }
 
@@ -49,30 +49,30 @@ interface Schema {
   readonly level: Level;
 }
 
-/** A quarter of a request's time, as in Kubernetes. */
+/** The maximum time in a queue. As in Kubernetes, it is a quarter of the request timeout. */
 const waitMs = 15_000;
 
 export class FlowControl {
   readonly #options: FlowControlOptions;
   readonly #queues = new Map<string, FairQueue>();
   readonly #streams = new Map<string, number>();
-  /** In the order in which they are asked. */
+  /** Sorted by matching precedence. */
   #schemas: readonly Schema[] | undefined;
 
   constructor(options: FlowControlOptions) {
     this.#options = options;
   }
 
-  /** FlowSchemas or levels are others than before. */
+  /** Call this when a FlowSchema or a priority level has changed. */
   changed(): void {
     this.#schemas = undefined;
   }
 
-  /** Throws, or rejects with, StatusError 429 when too many requests of the same flow wait already. */
+  /** Throws or rejects with StatusError 429 if the flow has too many queued requests or open streams. */
   admit(attributes: Attributes, isStream: boolean): Admitted | Promise<Admitted> {
     this.#schemas ??= this.#read();
     const schema = this.#schemas.find(({ object }) => matches(object, attributes));
-    // Only where somebody has changed the last of the default schemas.
+    // This happens only if the catch-all FlowSchema was changed.
     if (schema === undefined) return { flowSchema: "", priorityLevel: "", leave: () => undefined };
     const { object, level } = schema;
     const told = { flowSchema: object.metadata?.uid ?? "", priorityLevel: level.uid };
@@ -88,7 +88,7 @@ export class FlowControl {
     return result instanceof Promise ? result.then(admitted) : admitted(result);
   }
 
-  /** Of each level that is not exempt, for /metrics. */
+  /** The metrics of each non-exempt level, for /metrics. */
   metrics(): readonly PriorityLevelMetrics[] {
     this.#schemas ??= this.#read();
     return [...this.#queues].map(([level, { seated, waiting, limits }]) => ({
@@ -99,7 +99,7 @@ export class FlowControl {
     }));
   }
 
-  /** Streams last: they take no seats, and are counted by themselves. */
+  /** Streams are long-running, so they take no seats and have a separate limit. */
   #openStream(flow: string): () => void {
     const open = this.#streams.get(flow) ?? 0;
     if (open >= (this.#options.streamsPerFlow ?? 5000)) throw tooMany();
@@ -114,7 +114,8 @@ export class FlowControl {
   #read(): readonly Schema[] {
     const { flowSchemas, priorityLevels } = this.#options;
     const [inStore, levelsInStore] = [flowSchemas(), priorityLevels()];
-    // Both or neither: a schema may name a level that is not there yet.
+    // Use the stored objects only if both kinds exist, because a FlowSchema may refer to a level that is not stored
+    // yet.
     const complete = inStore.length > 0 && levelsInStore.length > 0;
     const levels = this.#levels(complete ? levelsInStore : defaultPriorityLevels);
     return [...(complete ? inStore : defaultFlowSchemas)]
@@ -125,7 +126,7 @@ export class FlowControl {
       });
   }
 
-  /** A queue keeps who is in it when its limits change. */
+  /** Existing queues are reused, so that their requests survive a change of limits. */
   #levels(objects: readonly DeepReadonly<PriorityLevelConfiguration>[]): ReadonlyMap<string, Level> {
     const shares = objects.reduce((sum, { spec }) => sum + (spec?.limited?.nominalConcurrencyShares ?? 0), 0);
     const total = this.#options.seats ?? 600;

@@ -240,7 +240,7 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
   ],
 };
 
-/** By the ClusterRole's name. */
+/** The rules, keyed by ClusterRole name. */
 export function controllerRules(): Record<string, readonly RuleSpec[]> {
   return Object.fromEntries(Object.entries(rules).map(([name, specs]) => [`system:controller:${name}`, specs]));
 }

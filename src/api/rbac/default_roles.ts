@@ -17,7 +17,7 @@ const viewRules: readonly RuleSpec[] = [
   on(read, "", "endpoints persistentvolumeclaims persistentvolumeclaims/status configmaps"),
   on(read, "", "limitranges resourcequotas bindings events pods/status resourcequotas/status namespaces/status"),
   on(read, "", "replicationcontrollers/status pods/log"),
-  // In a RoleBinding: this one namespace.
+  // Through a RoleBinding, this grants access only to the binding's namespace.
   on(read, "", "namespaces"),
   on(read, "discovery.k8s.io", "endpointslices"),
   on(
@@ -164,13 +164,13 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on("list watch", "discovery.k8s.io", "endpointslices"),
   ],
   "system:kube-scheduler": schedulerRules,
-  /** Not in Kubernetes: what a server of an earlier release requests from the server on a pod's node. */
+  /** Not in Kubernetes. Lets a server of an earlier release call the server on a pod's node. */
   "wherry:servers": [
     on("get create", "", "pods/log pods/exec pods/attach pods/portforward"),
     on(allVerbs, "", "nodes/proxy"),
     on("list", "", "events"),
   ],
-  /** Not Kubernetes': a node makes and removes the volumes on its own disk. */
+  /** Not in Kubernetes. Lets a node create and delete the volumes on its own disk. */
   "wherry:local-path": [
     on(readWrite, "", "persistentvolumes"),
     on(`${read} update`, "", "persistentvolumeclaims"),
@@ -179,7 +179,7 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on(readWrite, "storage.k8s.io", "csistoragecapacities"),
     eventsRule,
   ],
-  /** Not Kubernetes': its controllers have an identity each, ours share one. Neither impersonate nor bind is in it. */
+  /** Not in Kubernetes, where each controller has a separate identity. This role omits impersonate and bind. */
   "wherry:controllers": [
     on(readWrite, "*", "*"),
     on("escalate", rbacGroup, "clusterroles"),
@@ -188,7 +188,7 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
   ],
 };
 
-/** Roles that gather the rules of others, by label: who adds a kind adds its rules to them. */
+/** Aggregated roles, which collect the rules of labelled roles. Extensions add their rules that way. */
 const aggregated: readonly { readonly name: string; readonly into?: string; readonly rules: readonly RuleSpec[] }[] = [
   {
     name: "admin",
@@ -240,7 +240,8 @@ export function defaultClusterRoles(): ClusterRole[] {
         rules: rules.map((rule) => rule()),
       },
     ]),
-    // Installed with metrics-server elsewhere, under a name that its chart finds free here.
+    // Usually installed by metrics-server. This role has a different name, so that it does not conflict with that
+    // chart.
     {
       metadata: metadataOf("wherry:metrics-reader", { [label("view")]: "true" }),
       rules: [on(read, "metrics.k8s.io", "pods nodes")()],
@@ -266,7 +267,7 @@ export function defaultClusterRoleBindings(): ClusterRoleBinding[] {
     ["system:kube-dns", [account("kube-dns")]],
     ["system:kube-scheduler", [user("system:kube-scheduler")]],
     ["system:volume-scheduler", [user("system:kube-scheduler")]],
-    // What nodes may do is decided by node_authorizer.ts.
+    // node_authorizer.ts authorizes nodes, so this binding has no subjects.
     ["system:node", []],
     ["system:service-account-issuer-discovery", [group("system:serviceaccounts")]],
     ["system:cluster-trust-bundle-discovery", [group("system:serviceaccounts")]],
@@ -282,13 +283,13 @@ export function defaultClusterRoleBindings(): ClusterRoleBinding[] {
   }));
 }
 
-/** Of the cluster's own namespaces, with who has them. */
+/** The Roles in the system namespaces, with their subjects. */
 const namespaced: readonly {
   readonly namespace: string;
   readonly name: string;
   readonly rules: readonly RuleSpec[];
   readonly subjects: readonly Subject[];
-  /** Of the binding, where it is another. */
+  /** The binding's name, if it differs from the role's. */
   readonly binding?: string;
 }[] = [
   {

@@ -22,9 +22,9 @@ interface RbacObject extends KubeObject {
 }
 
 /**
- * Brings the default roles and bindings up to date, as Kubernetes does at each start: what is missing is added, what somebody added
- * stays, and an object whose annotation rbac.authorization.kubernetes.io/autoupdate is "false" is left alone. Several servers
- * may do it at once.
+ * Reconciles the default roles and bindings at startup, as Kubernetes does. Missing rules and subjects are added, and
+ * additions by users are kept. Objects whose annotation rbac.authorization.kubernetes.io/autoupdate is "false" are
+ * skipped. Several servers can run this concurrently.
  */
 export async function ensureDefaultRoles(api: ApiCore): Promise<void> {
   await Promise.all([
@@ -43,13 +43,13 @@ async function ensureAll(api: ApiCore, plural: string, wanted: readonly RbacObje
     const object = read(item);
     present.set(keyOf(object), object);
   }
-  // All at once: the store writes what comes together in one go.
+  // Write concurrently, so that the store can batch the writes.
   await Promise.all(wanted.map((object) => ensure(api, resource, object, present.get(keyOf(object)))));
 }
 
 const keyOf = ({ metadata }: KubeObject) => `${metadata?.namespace ?? ""}/${metadata?.name}`;
 
-/** Shared: not to be changed. */
+/** The result shares data with the stored object and must not be modified. */
 function read(item: unknown): RbacObject {
   const schema = isRecord(item) && item.roleRef !== undefined ? ClusterRoleBinding : ClusterRole;
   return checkMessage(schema, item).object;
@@ -76,12 +76,12 @@ async function ensure(
       if (!equalJson(merged, present)) await call("update", copyJson(merged));
     }
   } catch (error) {
-    // Another server was faster, and does the same.
+    // Another server is reconciling the same object.
     if (!isAlreadyExists(error) && !isConflict(error) && !isNotFound(error)) throw error;
   }
 }
 
-/** `present` with what it lacks of `wanted`. Its own labels and annotations win. */
+/** Adds the missing parts of `wanted` to `present`. Existing labels and annotations take precedence. */
 export function withMissing(present: RbacObject, wanted: RbacObject): RbacObject {
   const merged: RbacObject = {
     ...present,
@@ -97,14 +97,14 @@ export function withMissing(present: RbacObject, wanted: RbacObject): RbacObject
     return merged;
   }
   if (wanted.aggregationRule !== undefined) {
-    // Its rules are gathered by the controller.
+    // The aggregation controller sets the rules.
     const selectors = wanted.aggregationRule.clusterRoleSelectors;
     merged.aggregationRule = {
       clusterRoleSelectors: union(present.aggregationRule?.clusterRoleSelectors, selectors),
     };
     return merged;
   }
-  // As it nearly always is.
+  // The common case.
   if (equalJson(present.rules, wanted.rules)) return merged;
   const missing = rulesOfGrants(missingGrants(present.rules ?? [], wanted.rules ?? []));
   if (missing.length > 0) merged.rules = [...(present.rules ?? []), ...copyJson(missing as PolicyRule[])];

@@ -15,7 +15,7 @@ const everything: readonly Rule[] = [
   { verbs: ["*"], nonResourceURLs: ["*"] },
 ];
 
-/** An rbac object, its types checked: what it says depends on its kind. */
+/** A type-checked RBAC object. Its kind determines which fields are present. */
 interface RbacObject {
   readonly rules?: DeepReadonly<PolicyRule[]>;
   readonly roleRef?: DeepReadonly<RoleRef>;
@@ -23,8 +23,8 @@ interface RbacObject {
 }
 
 /**
- * Nobody grants more than they have: who writes a role must hold its rules or have the verb `escalate` on it, who writes a binding
- * must hold the role's rules or have `bind` on the role.
+ * Prevents privilege escalation. To write a role, a user must hold its rules or have the verb `escalate` on it. To
+ * write a binding, a user must hold the role's rules or have the verb `bind` on the role.
  */
 export class RoleEscalation implements AdmissionPlugin {
   readonly name = "RoleEscalation";
@@ -39,9 +39,9 @@ export class RoleEscalation implements AdmissionPlugin {
   validate(request: AdmissionRequest): void {
     const { kind, operation, object, old } = request;
     if (kind.group !== rbacGroup || operation === "DELETE" || object === undefined) return;
-    // The garbage collector gives nobody a right.
+    // The garbage collector's changes to owner references and finalizers grant no permissions.
     if (old !== undefined && equalJson(withoutOwners(object), withoutOwners(old))) return;
-    // Sound: only the four kinds of this group come here, and their types were checked.
+    // Safe: the object is one of this group's four kinds, and its types were checked.
     const { rules = [], roleRef, aggregationRule } = object as RbacObject;
     if (roleRef !== undefined) this.#checkBinding(request, roleRef);
     else
@@ -57,7 +57,7 @@ export class RoleEscalation implements AdmissionPlugin {
     const resource = { group: kind.group, resource: kind.plural };
     if (this.#authorizer.decide({ identity, verb: "escalate", ...resource, namespace, name }).allowed) return;
     this.#confirmHeld(request, rules);
-    // It can gather the rules of any role.
+    // An aggregationRule can collect the rules of any role.
     if (aggregates && missingGrants(this.#held(request), everything).length > 0)
       throw forbiddenObject(resource, name, "must have cluster-admin privileges to use the aggregationRule");
   }

@@ -107,7 +107,7 @@ describe("a node", () => {
     expect(await code(cluster.delete("pods", "theirs", undefined, as))).toBe(403);
     const pod = { metadata: { name: "new" }, spec: { nodeName: "boat", containers: [{ name: "a", image: "x" }] } };
     expect((await rejectionOf(cluster.create("pods", pod, as))).message).toContain("can only create mirror pods");
-    // The copy of a pod that it runs by itself: nothing is added by which the node could read more.
+    // A mirror pod gets no token volume, which would let the node read more.
     const boat = await cluster.get("nodes", "boat", { ...as, ...nowhere });
     const ownerReferences = [{ apiVersion: "v1", kind: "Node", name: "boat", uid: valueAt(boat, "metadata.uid") }];
     const annotations = { "kubernetes.io/config.mirror": "1" };
@@ -118,7 +118,7 @@ describe("a node", () => {
       "can not create pods that reference secrets",
     );
     await cluster.delete("pods", "mine", { gracePeriodSeconds: 0 }, as);
-    // With the pod, its right to what the pod needed is gone.
+    // Deleting the pod revokes access to its Secret.
     expect(await code(cluster.get("secrets", "mine", as))).toBe(403);
   });
 
@@ -172,7 +172,7 @@ test("a node gets the Secrets and tokens that storage drivers want for its own p
   expect(await code(token("theirs", "harbour"))).toBe(403);
 });
 
-/** DER of requests for O=system:nodes, CN=system:node:NAME. */
+/** Base64-encoded DER certificate requests for O=system:nodes, CN=system:node:NAME. */
 const requests = {
   boat: "MIHtMIGUAgEAMDIxFTATBgNVBAoMDHN5c3RlbTpub2RlczEZMBcGA1UEAwwQc3lzdGVtOm5vZGU6Ym9hdDBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABM8Crx0LUZ77dvQzaWDqufWJ104mvAvTmXmV5IAjDLhTtsUPUY6cWM/P5JcxdS3SeziwCtnuyIWu9/CH0HJaR7mgADAKBggqhkjOPQQDAgNIADBFAiEAjfxToUolqIACE4h70UoGtVxZvT6JLirXqDUCDLVwO3wCIDQn/r8HXEwFr8BTZB0xgejsa9K0fIxeUWs3w+VR8bQL",
   ship: "MIHsMIGUAgEAMDIxFTATBgNVBAoMDHN5c3RlbTpub2RlczEZMBcGA1UEAwwQc3lzdGVtOm5vZGU6c2hpcDBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABBAdKmf3AREX7yxWZoe62NOQQO86hqK9EpaYVlnP2/bKYBQSWTayOWwBJty7M2m0THSJ1lcXEw2VF0a6AyKnX7WgADAKBggqhkjOPQQDAgNHADBEAiBe95Wv+lGEHZCmtLyiqKM2A4gnpcUnAQBL/5Q0Cs+QFwIgPI8X4goaO02FQavJvX2oGa4NwE0NEj5n9R/CVUGip4c=",

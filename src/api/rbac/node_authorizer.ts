@@ -13,22 +13,22 @@ const allowed: Decision = { allowed: true };
 const refused: Decision = { allowed: false };
 const refuse = (reason: string): Decision => ({ allowed: false, reason });
 
-/** The node that asks; undefined: it is none. */
+/** The identity's node name, or undefined if the identity is not a node. */
 export function nodeNameOf({ name, groups }: Identity): string | undefined {
   return name.startsWith(prefix) && groups.includes("system:nodes") ? name.slice(prefix.length) : undefined;
 }
 
-/** The group of worker nodes, whose further rights are in server/agent_hub/. */
+/** The group of worker nodes. Their additional permissions are defined in server/agent_hub/. */
 export const agentsGroup = "system:wherry:agents";
 
-/** The agent that asks; undefined if the identity is not an agent's. */
+/** The identity's node name, or undefined if the identity is not an agent. */
 export function agentNameOf(identity: Identity): string | undefined {
   return identity.groups.includes(agentsGroup) ? nodeNameOf(identity) : undefined;
 }
 
 /**
- * Nodes do what kubelets do, and read only what their pods need: who takes over a node has that node's Secrets, not the cluster's. What a
- * node may write is NodeRestriction's affair.
+ * Authorizes kubelets. A node can read only what its pods need, so a compromised node exposes only its own pods'
+ * Secrets. NodeRestriction limits what a node can write.
  */
 export class NodeAuthorizer implements Authorizer {
   readonly #rules = nodeRules.map((rule) => rule());
@@ -44,7 +44,7 @@ export class NodeAuthorizer implements Authorizer {
     return "path" in attributes ? allowed : this.#narrowed(node, attributes);
   }
 
-  /** What the rules allow any node, for this one. */
+  /** Narrows a request that the node rules allow to the objects that are related to this node. */
   #narrowed(node: string, attributes: ResourceAttributes): Decision {
     const { group, resource, verb, name = "", subresource = "" } = attributes;
     const reads = verb === "get" || verb === "list" || verb === "watch";

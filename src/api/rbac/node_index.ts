@@ -13,7 +13,7 @@ interface KnownPod {
   readonly namespace: string;
   readonly node: string;
   readonly references: PodReferences;
-  /** Empty for a mirror pod, like `composeService`, because the node itself writes those. */
+  /** Empty for a mirror pod, as is `composeService`, because the node itself writes mirror pods. */
   readonly images: readonly string[];
   readonly composeService: string | undefined;
 }
@@ -23,14 +23,14 @@ const text = (fields: unknown, key: string): string => {
   return typeof value === "string" ? value : "";
 };
 
-/** What a node needs of a PersistentVolume that a pod of its uses. */
+/** The parts of a PersistentVolume that determine a node's access. */
 interface KnownVolume {
-  /** The claim that it is bound to. */
+  /** The namespace and name of the bound claim. */
   readonly namespace: string;
   readonly claim: string;
-  /** Of a storage driver. */
+  /** The CSI driver, or "". */
   readonly driver: string;
-  /** "NAMESPACE/NAME": what the driver is told on the node. */
+  /** The Secrets that the driver needs on the node, as "NAMESPACE/NAME". */
   readonly secrets: ReadonlySet<string>;
 }
 
@@ -51,13 +51,13 @@ function volumeOf(spec: unknown): KnownVolume {
   };
 }
 
-/** Which pods are whose, and what they need. */
+/** Indexes pods by node, together with the objects that they refer to. */
 export class NodeIndex implements Follower {
-  /** By "NAMESPACE/NAME". */
+  /** Keyed by "NAMESPACE/NAME". */
   readonly #pods = new Map<string, KnownPod>();
   readonly #byNode = new Map<string, Set<KnownPod>>();
   readonly #volumes = new Map<string, KnownVolume>();
-  /** For whom drivers want tokens of the pods that use them, by driver. */
+  /** The token audiences that each CSI driver requests. */
   readonly #audiences = new Map<string, ReadonlySet<string>>();
   /** The node of each VolumeAttachment. */
   readonly #attachments = new Map<string, string>();
@@ -87,7 +87,7 @@ export class NodeIndex implements Follower {
       return;
     }
     const known = this.#pods.get(key);
-    // Nearly every change is one of the status.
+    // Skip status updates, which are almost all changes.
     if (known?.uid === uid && known.generation === generation && known.node === node) return;
     this.#forget(key);
     const pod = node === "" ? undefined : checkMessage(Pod, object).object.spec;
@@ -142,7 +142,7 @@ export class NodeIndex implements Follower {
     return this.#attachments.get(name);
   }
 
-  /** Whether a token for `audience` is among the pod's volumes, or a driver of one of them wants it. */
+  /** Whether one of the pod's volumes, or the CSI driver of one, requests a token for `audience`. */
   hasToken(namespace: string, pod: string, audience: string): boolean {
     const references = this.#pods.get(`${namespace}/${pod}`)?.references;
     if (references === undefined) return false;
@@ -155,14 +155,14 @@ export class NodeIndex implements Follower {
     return false;
   }
 
-  /** Whether a pod of the node needs something. */
+  /** Whether `uses` is true for any pod of the node in this namespace. */
   needs(node: string, namespace: string, uses: (references: PodReferences) => boolean): boolean {
     for (const pod of this.#byNode.get(node) ?? [])
       if (pod.namespace === namespace && uses(pod.references)) return true;
     return false;
   }
 
-  /** Whether a pod of the node names the image, in exactly this spelling. */
+  /** Whether a pod of the node uses exactly this image reference. */
   needsImage(node: string, image: string): boolean {
     return [...(this.#byNode.get(node) ?? [])].some(({ images }) => images.includes(image));
   }
@@ -177,7 +177,7 @@ export class NodeIndex implements Follower {
     return volume !== undefined && this.needs(node, volume.namespace, ({ claims }) => claims.has(volume.claim));
   }
 
-  /** Whether a pod of the node names the Secret, or a volume that one uses does. */
+  /** Whether a pod of the node, or one of its volumes, refers to the Secret. */
   needsSecret(node: string, namespace: string, name: string): boolean {
     if (this.needs(node, namespace, ({ secrets }) => secrets.has(name))) return true;
     for (const [volume, { secrets }] of this.#volumes)
@@ -192,7 +192,7 @@ export interface WatchedNodes {
   stop(): void;
 }
 
-/** The pods in the store, as they are now. */
+/** Keeps a NodeIndex in sync with the store. */
 export function watchNodes(options: FollowOptions): WatchedNodes {
   const index = new NodeIndex();
   const resources = [

@@ -1,6 +1,6 @@
 import { on, type RuleSpec, read } from "./rule_builders.ts";
 
-/** What a kubelet does. Which pods, Secrets and so on are its own, node_authorizer.ts and NodeRestriction know. */
+/** The permissions of a kubelet. node_authorizer.ts and NodeRestriction narrow them to the node's own objects. */
 export const nodeRules: readonly RuleSpec[] = [
   on("create", "authentication.k8s.io", "tokenreviews"),
   on("create", "authorization.k8s.io", "subjectaccessreviews localsubjectaccessreviews"),

@@ -9,30 +9,30 @@ import type { Attributes, Authorizer, Decision, EffectiveRules } from "../author
 import type { Identity } from "../core.ts";
 import { ruleAllows } from "./rules.ts";
 
-/** A subject of a binding with the role that it gets. */
+/** One subject of a binding, with its role. */
 interface Grant {
   readonly roleRef: DeepReadonly<RoleRef>;
-  /** "": everywhere. */
+  /** Empty for a ClusterRoleBinding. */
   readonly namespace: string;
   readonly binding: string;
   readonly subject: DeepReadonly<Subject>;
 }
 
-/** By the subject's name, then by namespace ("": everywhere). */
+/** Keyed by subject name, then by namespace ("" for cluster-wide grants). */
 type Grants = Map<string, Map<string, Grant[]>>;
 
 const noRules: readonly Rule[] = [];
 
 /**
- * All roles and bindings, found by whom they are for: a request looks at what its user and its groups have in its namespace, and
- * at nothing else.
+ * The RBAC authorizer. Bindings are indexed by subject and namespace, so a request examines only the grants of its own
+ * user and groups.
  */
 export class RoleIndex implements Authorizer {
-  /** "NAMESPACE/NAME"; of a ClusterRole "/NAME". */
+  /** Keyed by "NAMESPACE/NAME", or by "/NAME" for a ClusterRole. */
   readonly #roles = new Map<string, readonly Rule[]>();
-  /** The grants of each binding, by its key, so that they can be taken back. */
+  /** The grants of each binding, so that they can be removed. */
   readonly #bindings = new Map<string, readonly Grant[]>();
-  /** ServiceAccounts among them, by the user names that they have. */
+  /** Includes ServiceAccounts, under their usernames. */
   readonly #users: Grants = new Map();
   readonly #groups: Grants = new Map();
 
@@ -40,7 +40,7 @@ export class RoleIndex implements Authorizer {
     this.#roles.set(`${metadata?.namespace ?? ""}/${metadata?.name}`, rules ?? noRules);
   }
 
-  /** `namespace` "": a ClusterRole. */
+  /** `namespace` is empty for a ClusterRole. */
   removeRole(namespace: string, name: string): void {
     this.#roles.delete(`${namespace}/${name}`);
   }
@@ -60,12 +60,12 @@ export class RoleIndex implements Authorizer {
     }
   }
 
-  /** `namespace` "": a ClusterRoleBinding. */
+  /** `namespace` is empty for a ClusterRoleBinding. */
   removeBinding(namespace: string, name: string): void {
     const key = `${namespace}/${name}`;
     const own = new Set(this.#bindings.get(key));
     for (const index of [this.#users, this.#groups]) {
-      // Once a subject: a binding may name the same one ten thousand times.
+      // Deduplicate first, because a binding may list the same subject thousands of times.
       const subjects = new Set<string>();
       for (const grant of own) {
         const [of, subject] = this.#slotOf(grant);
@@ -108,7 +108,7 @@ export class RoleIndex implements Authorizer {
     return { rules, problems: [...problems] };
   }
 
-  /** undefined: there is no such role. `namespace`: the binding's. */
+  /** `namespace` is the binding's namespace. Returns undefined if the role does not exist. */
   rulesOfRole({ kind, name }: DeepReadonly<RoleRef>, namespace: string): readonly Rule[] | undefined {
     return this.#roles.get(kind === "Role" ? `${namespace}/${name}` : `/${name}`);
   }
@@ -132,7 +132,7 @@ export function missingRole({ kind, name }: DeepReadonly<RoleRef>): string {
   return `${kind.toLowerCase()}.${rbacGroup} ${JSON.stringify(name)} not found`;
 }
 
-/** Says why only when it is asked: few ask. */
+/** Builds the reason lazily, because it is rarely used. */
 class Allowed implements Decision {
   readonly allowed = true;
   readonly #grant: Grant;

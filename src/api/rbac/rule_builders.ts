@@ -1,7 +1,7 @@
 /** Shorthand for writing RBAC rules. Lists are space-separated strings, and rules are built on demand. */
 import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
 
-/** Makes the rule anew, so that who gets it may keep and change it. */
+/** Builds a new rule on each call, so that the caller can modify it. */
 export type RuleSpec = () => PolicyRule;
 
 export const allVerbs = "*";
@@ -11,7 +11,7 @@ export const readWrite = `${read} ${write}`;
 
 const sorted = (text: string) => text.split(" ").sort();
 
-/** `group` "" is the core group; several are separated by spaces. */
+/** `group` is "" for the core group, and may list several groups. */
 export function on(verbs: string, group: string, resources: string): RuleSpec {
   return () => ({ verbs: sorted(verbs), apiGroups: sorted(group), resources: sorted(resources) });
 }
@@ -24,7 +24,7 @@ export function paths(verbs: string, urls: string): RuleSpec {
   return () => ({ verbs: sorted(verbs), nonResourceURLs: sorted(urls) });
 }
 
-/** Everybody who says what happens says it in events of either group. */
+/** Allows recording events through either API group. */
 export const eventsRule: RuleSpec = () => ({
   verbs: ["create", "patch", "update"],
   apiGroups: ["", "events.k8s.io"],

@@ -16,7 +16,7 @@ export function ruleAllows(rule: Rule, attributes: Attributes): boolean {
   );
 }
 
-/** As Kubernetes prints it: `{APIGroups:[""], Resources:["pods"], Verbs:["get" "list"]}`. */
+/** Formats a rule as Kubernetes does: `{APIGroups:[""], Resources:["pods"], Verbs:["get" "list"]}`. */
 export function ruleText({ apiGroups, resources, nonResourceURLs, resourceNames, verbs }: Rule): string {
   const parts = Object.entries({
     APIGroups: apiGroups,
@@ -28,7 +28,7 @@ export function ruleText({ apiGroups, resources, nonResourceURLs, resourceNames,
   return `{${parts.join(", ")}}`;
 }
 
-/** Go's %q of a list of strings. */
+/** Formats a list of strings like Go's %q. */
 export function goList(list: readonly string[]): string {
   return `[${list.map((text) => JSON.stringify(text)).join(" ")}]`;
 }

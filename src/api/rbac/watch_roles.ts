@@ -15,7 +15,7 @@ export interface WatchedRoles {
   stop(): void;
 }
 
-/** The roles and bindings in the store, as they are now. */
+/** Keeps a RoleIndex in sync with the store. */
 export function watchRoles(options: FollowOptions): WatchedRoles {
   const index = new RoleIndex();
   const resources = ["roles", "clusterroles", "rolebindings", "clusterrolebindings"];
