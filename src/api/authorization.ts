@@ -58,12 +58,12 @@ export function isMaster({ groups }: Identity): boolean {
 }
 
 const allowed: Decision = { allowed: true };
-const refused: Decision = { allowed: false };
+const denied: Decision = { allowed: false };
 const nothing: EffectiveRules = { rules: [], problems: [] };
 
 /** Allows everything for system:masters regardless of roles, so that the cluster's owner cannot be locked out. */
 export const mastersAuthorizer: Authorizer = {
-  decide: ({ identity }) => (isMaster(identity) ? allowed : refused),
+  decide: ({ identity }) => (isMaster(identity) ? allowed : denied),
   // The group is also bound to cluster-admin, so RBAC reports its rules.
   rulesOf: () => nothing,
 };
@@ -82,7 +82,7 @@ export function anyOf(authorizers: readonly Authorizer[], loaded?: Promise<void>
         if (decision.allowed) return decision;
         if (decision.reason) reasons.push(decision.reason);
       }
-      return reasons.length === 0 ? refused : { allowed: false, reason: reasons.join(", ") };
+      return reasons.length === 0 ? denied : { allowed: false, reason: reasons.join(", ") };
     },
     rulesOf(identity, namespace) {
       const held = authorizers.map((authorizer) => authorizer.rulesOf(identity, namespace));

@@ -22,28 +22,28 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(dataDir, { recursive: true, force: true }));
 
-test("the authority is made once, and its key is readable to its owner only", async () => {
+test("the CA is created once, and only its owner can read its key", async () => {
   const first = await loadCa(pki, options());
   expect(await loadCa(pki, options())).toEqual(first);
   expect(statSync(join(dataDir, "pki", "ca.key")).mode & 0o777).toBe(0o600);
 });
 
-test("no authority is made while the clock is not set, and one is once it is", async () => {
+test("the CA is not created until the clock is set", async () => {
   const unset = realPki({ ...realClock, now: () => 86_400_000 }, realRandom);
   await expect(loadCa(unset, options())).rejects.toThrow("this host's clock is set to 1970-01-02");
   await loadCa(pki, options());
 });
 
-test("the server's certificate stands for all its names and is kept until a name is missing or it ends soon", async () => {
-  const authority = await loadCa(pki, options());
-  const at = (nowMs: number, more = names) => loadServerCertificate(pki, authority, more, { ...options(), nowMs });
+test("the server certificate covers all names, and is reused until a name is missing or it is about to expire", async () => {
+  const ca = await loadCa(pki, options());
+  const at = (nowMs: number, more = names) => loadServerCertificate(pki, ca, more, { ...options(), nowMs });
   const now = realClock.now();
   const first = await at(now);
-  const facts = await pki.inspect(first.certificatePem);
-  expect(facts.dnsNames).toEqual(
+  const info = await pki.inspect(first.certificatePem);
+  expect(info.dnsNames).toEqual(
     expect.arrayContaining(["localhost", "n1", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local"]),
   );
-  expect(facts.ipAddresses).toEqual(expect.arrayContaining(["127.0.0.1", "192.0.2.7", "10.43.0.1"]));
+  expect(info.ipAddresses).toEqual(expect.arrayContaining(["127.0.0.1", "192.0.2.7", "10.43.0.1"]));
   expect(await at(now)).toEqual(first);
   // A host without a real-time clock reports 1970 until its clock is set.
   expect((await at(0)).certificatePem).toBe(first.certificatePem);
@@ -54,20 +54,19 @@ test("the server's certificate stands for all its names and is kept until a name
   expect((await pki.inspect(moved.certificatePem)).ipAddresses).toContain("192.0.2.8");
 });
 
-test("a clock that was ahead at the first start leaves nothing that is not valid when it is set", async () => {
+test("certificates are valid after a clock that was ahead at the first start is corrected", async () => {
   const now = realClock.now();
   const ahead = realPki({ ...realClock, now: () => now + 30 * dayMs }, realRandom);
-  const authority = await loadCa(ahead, options());
-  await loadServerCertificate(ahead, authority, names, { ...options(), nowMs: now + 30 * dayMs });
-  const served = await loadServerCertificate(pki, authority, names, { ...options(), nowMs: now });
-  for (const { certificatePem } of [authority, served])
+  const ca = await loadCa(ahead, options());
+  await loadServerCertificate(ahead, ca, names, { ...options(), nowMs: now + 30 * dayMs });
+  const served = await loadServerCertificate(pki, ca, names, { ...options(), nowMs: now });
+  for (const { certificatePem } of [ca, served])
     expect((await pki.inspect(certificatePem)).notBefore).toBeLessThan(now);
-  expect(await pki.isIssuedBy(served.certificatePem, authority.certificatePem)).toBe(true);
+  expect(await pki.isIssuedBy(served.certificatePem, ca.certificatePem)).toBe(true);
 });
 
-test("a certificate of another authority is made again", async () => {
-  const load = async (authority: KeyPair) =>
-    loadServerCertificate(pki, authority, names, { ...options(), nowMs: realClock.now() });
+test("a certificate from another CA is re-issued", async () => {
+  const load = async (ca: KeyPair) => loadServerCertificate(pki, ca, names, { ...options(), nowMs: realClock.now() });
   const [old, next] = [await pki.createCa("one", 1), await pki.createCa("one", 1)];
   const first = await load(old);
   expect(await pki.isIssuedBy(first.certificatePem, next.certificatePem)).toBe(false);
@@ -83,10 +82,10 @@ function powerCutAt(name: string): Disk {
   };
 }
 
-test("a renewal that ends between key and certificate is done again at the next start", async () => {
-  const authority = await loadCa(pki, options());
+test("a renewal that is interrupted between key and certificate is repeated at the next start", async () => {
+  const ca = await loadCa(pki, options());
   const at = (nowMs: number, disk: Disk = realDisk) =>
-    loadServerCertificate(pki, authority, names, { ...options(), disk, nowMs });
+    loadServerCertificate(pki, ca, names, { ...options(), disk, nowMs });
   const now = realClock.now();
   const first = await at(now);
   await expect(at(now + 300 * dayMs, powerCutAt("apiserver.crt"))).rejects.toThrow("no power");
@@ -96,15 +95,15 @@ test("a renewal that ends between key and certificate is done again at the next 
   expect(await at(now)).toEqual(second);
 });
 
-test("an authority whose making was cut short is made again, for nobody trusts it yet", async () => {
+test("a CA whose creation was interrupted is created again, because no client trusts it yet", async () => {
   await expect(loadCa(pki, { ...options(), disk: powerCutAt("ca.crt") })).rejects.toThrow("no power");
   expect(await pki.matches(await loadCa(pki, options()))).toBe(true);
 });
 
-test("an authority that clients trust is never replaced: what is damaged is named, and what to do", async () => {
+test("a damaged CA that clients trust is never replaced, and the error names the files and the fix", async () => {
   const file = (name: string) => join(dataDir, "pki", name);
-  const authority = await loadCa(pki, options());
-  await loadServerCertificate(pki, authority, names, { ...options(), nowMs: realClock.now() });
+  const ca = await loadCa(pki, options());
+  await loadServerCertificate(pki, ca, names, { ...options(), nowMs: realClock.now() });
   const failure = async () => {
     const error = await loadCa(pki, options()).catch((thrown: unknown) => thrown);
     if (!(error instanceof CaError)) throw new Error("no CaError");
@@ -118,12 +117,12 @@ test("an authority that clients trust is never replaced: what is damaged is name
   rmSync(file("ca.crt"));
   expect(await failure()).toContain("is missing");
 
-  writeFileSync(file("ca.crt"), authority.certificatePem);
-  writeFileSync(file("ca.key"), authority.privateKeyPem);
-  expect(await loadCa(pki, options())).toEqual(authority);
+  writeFileSync(file("ca.crt"), ca.certificatePem);
+  writeFileSync(file("ca.key"), ca.privateKeyPem);
+  expect(await loadCa(pki, options())).toEqual(ca);
 });
 
-test("the administrator's token is made once, unless one is configured", async () => {
+test("the admin token is generated once, unless one is configured", async () => {
   const first = await loadAdminToken(options());
   expect(first.length).toBeGreaterThanOrEqual(64);
   expect(await loadAdminToken(options())).toBe(first);
@@ -131,7 +130,7 @@ test("the administrator's token is made once, unless one is configured", async (
   expect(await loadAdminToken(options(), "configured-token-0123")).toBe("configured-token-0123");
 });
 
-test("a kubeconfig holds the server, its authority and the token", () => {
+test("a kubeconfig contains the server, its CA and the token", () => {
   const config = parse(kubeconfigYaml({ server: "https://192.0.2.7:6443", caPem: "PEM", token: "t" }));
   expect(config).toMatchObject({
     kind: "Config",
@@ -142,9 +141,9 @@ test("a kubeconfig holds the server, its authority and the token", () => {
 });
 
 test("the server's certificate is re-issued when a name is added to or removed from the extra names", async () => {
-  const authority = await loadCa(pki, options());
+  const ca = await loadCa(pki, options());
   const load = (...extraNames: string[]) =>
-    loadServerCertificate(pki, authority, { ...names, extraNames }, { ...options(), nowMs: realClock.now() });
+    loadServerCertificate(pki, ca, { ...names, extraNames }, { ...options(), nowMs: realClock.now() });
   await load();
   const extended = await load("api.example.com", "198.51.100.1", "2001:db8::1");
   expect(await pki.inspect(extended.certificatePem)).toMatchObject({

@@ -61,31 +61,31 @@ export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyP
         "Clients trust this CA, so it is not replaced automatically. Restore both files from a backup. " +
         `To start with a new CA instead, move ca.* and apiserver.* out of ${dataDir}/pki and give every client the new kubeconfig.`,
     );
-  const made = await createCa(pki, "wherry-ca");
-  await writePair(options, "ca", made);
-  return made;
+  const created = await createCa(pki, "wherry-ca");
+  await writePair(options, "ca", created);
+  return created;
 }
 
 /** Throws CaError if the host's clock is not set. */
 export async function createCa(pki: Pki, commonName: string): Promise<KeyPair> {
-  const made = await pki.createCa(commonName, caValidityDays);
-  const madeMs = (await pki.inspect(made.certificatePem)).notAfter - caValidityDays * dayMs;
+  const created = await pki.createCa(commonName, caValidityDays);
+  const createdMs = (await pki.inspect(created.certificatePem)).notAfter - caValidityDays * dayMs;
   // A host without a real-time clock boots in 1970. A CA from then would be expired once the clock is set, and a CA is
   // never replaced.
-  if (madeMs < clockIsSetMs)
+  if (createdMs < clockIsSetMs)
     throw new CaError(
-      `Cannot create the cluster's certificate authority: this host's clock is set to ${new Date(madeMs).toISOString().slice(0, 10)}. ` +
+      `Cannot create the cluster's certificate authority: this host's clock is set to ${new Date(createdMs).toISOString().slice(0, 10)}. ` +
         "Set the clock, or wait until it is synchronised (check with timedatectl), then start the server again.",
     );
-  return made;
+  return created;
 }
 
 /** Writes the CA and admin token of the cluster that this server joins. Call it before a CA is created. */
 export async function adoptCredentials(
   options: CredentialOptions,
-  { authority, adminToken }: { readonly authority: KeyPair; readonly adminToken: string },
+  { authority: ca, adminToken }: { readonly authority: KeyPair; readonly adminToken: string },
 ): Promise<void> {
-  await writePair(options, "ca", authority);
+  await writePair(options, "ca", ca);
   await writeToken(options, adminToken);
 }
 
@@ -103,9 +103,9 @@ export async function loadPeerIdentity(pki: Pki, nodeName: string, options: Cred
       `Cannot use this server's peer key: ${certificate} ${present === "mismatch" ? `does not belong to ${key}` : `exists, but ${key} is missing`}. ` +
         "Restore both files from a backup. Alternatively, remove this server from the cluster (wherry member remove), empty its data directory, and join it again.",
     );
-  const made = await pki.createPeerIdentity(nodeName);
-  await writePair(options, "peer", made);
-  return made;
+  const created = await pki.createPeerIdentity(nodeName);
+  await writePair(options, "peer", created);
+  return created;
 }
 
 /**
@@ -114,7 +114,7 @@ export async function loadPeerIdentity(pki: Pki, nodeName: string, options: Cred
  */
 export async function loadServerCertificate(
   pki: Pki,
-  authority: KeyPair,
+  ca: KeyPair,
   names: ServerNames,
   options: CredentialOptions & { readonly nowMs: number },
 ): Promise<KeyPair> {
@@ -132,7 +132,7 @@ export async function loadServerCertificate(
   const listPath = `${dataDir}/pki/apiserver.names`;
   const issuedFor = (await disk.exists(listPath)) ? new TextDecoder().decode(await disk.readFile(listPath)) : "";
   const isStale = issuedFor !== extra.join("\n");
-  const pair = await loadCertificate(pki, authority, "apiserver", request, { ...options, isStale });
+  const pair = await loadCertificate(pki, ca, "apiserver", request, { ...options, isStale });
   if (isStale) await disk.writeFileAtomic(listPath, new TextEncoder().encode(extra.join("\n")), { mode: 0o600 });
   return pair;
 }
@@ -143,31 +143,31 @@ export async function loadServerCertificate(
  */
 export async function loadCertificate(
   pki: Pki,
-  authority: KeyPair,
+  ca: KeyPair,
   file: string,
   request: Omit<CertificateRequest, "validDays">,
   options: CredentialOptions & { readonly nowMs: number; readonly isStale?: boolean },
 ): Promise<KeyPair> {
   const { dnsNames = [], ipAddresses = [] } = request;
   const renew = async () => {
-    const renewed = await pki.issue(authority, { ...request, validDays: serverDays });
+    const renewed = await pki.issue(ca, { ...request, validDays: serverDays });
     await writePair(options, file, renewed);
     return renewed;
   };
   const present = await readPair(pki, options, file);
   // "mismatch" means that the last renewal wrote the key but not the certificate.
   if (typeof present !== "object" || options.isStale) return renew();
-  const [facts, issuer, isOurs] = await Promise.all([
+  const [info, issuer, isOurs] = await Promise.all([
     pki.inspect(present.certificatePem),
-    pki.inspect(authority.certificatePem),
-    pki.isIssuedBy(present.certificatePem, authority.certificatePem),
+    pki.inspect(ca.certificatePem),
+    pki.isIssuedBy(present.certificatePem, ca.certificatePem),
   ]);
   const complete =
-    dnsNames.every((name) => facts.dnsNames.includes(name)) &&
-    ipAddresses.every((address) => facts.ipAddresses.map(canonicalIp).includes(canonicalIp(address)));
+    dnsNames.every((name) => info.dnsNames.includes(name)) &&
+    ipAddresses.every((address) => info.ipAddresses.map(canonicalIp).includes(canonicalIp(address)));
   // A time before the CA's start means that the clock is wrong. The certificate will be valid again once it is set.
   const isClockUnset = options.nowMs < issuer.notBefore;
-  const fresh = isClockUnset || (facts.notAfter - options.nowMs > renewBeforeMs && facts.notBefore <= options.nowMs);
+  const fresh = isClockUnset || (info.notAfter - options.nowMs > renewBeforeMs && info.notBefore <= options.nowMs);
   if (complete && fresh && isOurs) return present;
   return renew();
 }
@@ -235,8 +235,8 @@ preferences: {}
 
 /** Whether a kubeconfig still has this server, CA and token. Other edits, such as contexts, are ignored. */
 export function kubeconfigMatches(text: string, { server, caPem, token }: KubeconfigOptions): boolean {
-  const words = new Set(text.split(/[\s"']+/));
-  return [server, token, ...(caPem === undefined ? [] : [btoa(caPem)])].every((word) => words.has(word));
+  const tokens = new Set(text.split(/[\s"']+/));
+  return [server, token, ...(caPem === undefined ? [] : [btoa(caPem)])].every((value) => tokens.has(value));
 }
 
 function pathsOf(dataDir: string, name: string) {

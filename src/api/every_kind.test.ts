@@ -26,7 +26,7 @@ function documentsOf(kind: AnyKind): Fields[] {
   if (!existsSync(file)) throw new Error(`${kind.kind} has no example: write src/kinds/examples/${pathOf(kind)}`);
   return parseAllDocuments(readFileSync(file, "utf8")).map((document) => {
     const object: unknown = document.toJS();
-    if (!isRecord(object)) throw new Error(`${file}: a document is no object`);
+    if (!isRecord(object)) throw new Error(`${file}: a document is not an object`);
     return object;
   });
 }
@@ -49,7 +49,7 @@ class Client {
       ...request,
       body: structuredClone(request.body),
     });
-    if (!isRecord(object)) throw new Error("the answer is no object");
+    if (!isRecord(object)) throw new Error("the response is not an object");
     return object;
   }
 
@@ -64,7 +64,7 @@ class Client {
   }
 }
 
-async function lifeOf(kind: AnyKind): Promise<void> {
+async function runLifecycle(kind: AnyKind): Promise<void> {
   const cluster = await TestCluster.started();
   const documents = documentsOf(kind);
   const { status, ...example } = documents.pop() ?? {};
@@ -95,13 +95,13 @@ async function lifeOf(kind: AnyKind): Promise<void> {
   expect(list).toMatchObject({ kind: `${kind.kind}List`, apiVersion: kind.apiVersion });
   expect(list.items).toContainEqual(created);
   const watch = client.watch();
-  const nextOfMine = async () => {
+  const nextEvent = async () => {
     for (;;) {
       const event = await watch.next();
       if (valueAt(event?.object, "metadata.name") === name) return event;
     }
   };
-  expect(await nextOfMine()).toEqual({ type: "ADDED", object: created });
+  expect(await nextEvent()).toEqual({ type: "ADDED", object: created });
 
   const nowMs = cluster.clock.now();
   const table = toTable(list, kind.columns, {
@@ -122,7 +122,7 @@ async function lifeOf(kind: AnyKind): Promise<void> {
     ];
     for (const [patchType, body] of patches) {
       const patched = await client.send("patch", { name, patchType, body });
-      expect(await nextOfMine()).toEqual({ type: "MODIFIED", object: patched });
+      expect(await nextEvent()).toEqual({ type: "MODIFIED", object: patched });
     }
     const patched = await client.send("get", { name });
     expect(patched.metadata).toMatchObject({ annotations: { merged: "1", strategic: "2", listed: "3" } });
@@ -134,26 +134,27 @@ async function lifeOf(kind: AnyKind): Promise<void> {
     const applied = await client.send("patch", { name, patchType, query, body: example });
     expect(withoutMetadata(applied)).toEqual(withoutMetadata(created));
     expect(valueAt(applied, "metadata.managedFields")).toContainEqual(expect.objectContaining({ manager: "example" }));
-    expect(await nextOfMine()).toEqual({ type: "MODIFIED", object: applied });
+    expect(await nextEvent()).toEqual({ type: "MODIFIED", object: applied });
   }
 
   if (kind.status) {
     expect(status, "the example shows no status").toBeDefined();
     const now = await client.send("get", { name });
-    const told = await client.send("update", { name, subresource: "status", body: { ...now, status } });
-    expect(told).toMatchObject({ status: Object(status) });
+    const updated = await client.send("update", { name, subresource: "status", body: { ...now, status } });
+    expect(updated).toMatchObject({ status: Object(status) });
     // Every field of a CSINode's status is behind a feature gate that is off, so that write changes nothing.
-    if (Object.keys(Object(status)).length > 0) expect(await nextOfMine()).toEqual({ type: "MODIFIED", object: told });
-    expect(await client.send("get", { name, subresource: "status" })).toEqual(told);
+    if (Object.keys(Object(status)).length > 0)
+      expect(await nextEvent()).toEqual({ type: "MODIFIED", object: updated });
+    expect(await client.send("get", { name, subresource: "status" })).toEqual(updated);
     // The main resource ignores status changes.
-    expect(await client.send("update", { name, body: { ...told, status: {} } })).toEqual(told);
+    expect(await client.send("update", { name, body: { ...updated, status: {} } })).toEqual(updated);
   }
 
   const before = await client.send("get", { name });
   if (verbs.includes("update")) expect(await client.send("update", { name, body: before })).toEqual(before);
   if (!verbs.includes("delete")) return;
   await client.send("delete", { name, body: { gracePeriodSeconds: 0 } });
-  const last = await nextOfMine();
+  const last = await nextEvent();
   if (last?.type === "MODIFIED") {
     // A finalizer blocks the deletion.
     expect(valueAt(last.object, "metadata.deletionTimestamp")).toMatch(/./);
@@ -168,10 +169,10 @@ function withoutMetadata({ metadata, ...rest }: Fields): Fields {
 }
 
 describe("create, read, list, watch, patch, apply, status and delete:", () => {
-  for (const kind of allKinds) test(nameOf(kind), () => lifeOf(kind));
+  for (const kind of allKinds) test(nameOf(kind), () => runLifecycle(kind));
 });
 
-test("no example is of a kind that is not served", () => {
+test("every example belongs to a served kind", () => {
   const served = new Set(allKinds.map(pathOf));
   expect(
     readdirSync(directory, { recursive: true, encoding: "utf8" })

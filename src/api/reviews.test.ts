@@ -4,12 +4,12 @@ import { ensureDefaultRoles } from "./rbac/ensure_default_roles.ts";
 import { rejectionOf, TestCluster, valueAt } from "./registry/cluster.test_support.ts";
 
 const jane: Identity = { name: "jane", groups: ["system:authenticated"], uid: "7", extra: { reason: ["audit"] } };
-const nowhere = { namespace: undefined };
+const clusterScope = { namespace: undefined };
 
 async function started(): Promise<TestCluster> {
   const cluster = await TestCluster.started();
   for (const name of ["kube-system", "kube-public"])
-    await cluster.create("namespaces", { metadata: { name } }, nowhere);
+    await cluster.create("namespaces", { metadata: { name } }, clusterScope);
   await ensureDefaultRoles(cluster.core);
   await cluster.create("rolebindings", {
     metadata: { name: "jane" },
@@ -21,7 +21,7 @@ async function started(): Promise<TestCluster> {
 
 const pods = { verb: "get", resource: "pods", namespace: "default" };
 
-test("everybody may ask who they are and what they may do, and nobody about others", async () => {
+test("users can review their own identity and permissions, but not those of other users", async () => {
   const cluster = await started();
   const as = { identity: jane, namespace: undefined };
   expect(valueAt(await cluster.create("selfsubjectreviews", {}, as), "status.userInfo")).toEqual({
@@ -50,24 +50,24 @@ test("everybody may ask who they are and what they may do, and nobody about othe
   expect((await rejectionOf(cluster.create("tokenreviews", { spec: { token: "x" } }, as))).code).toBe(403);
 });
 
-test("who may ask about others is told, by user or by group, of resources and of paths", async () => {
+test("a SubjectAccessReview works for users and groups, and for resources and paths", async () => {
   const cluster = await started();
-  const ask = async (spec: object) =>
-    valueAt(await cluster.create("subjectaccessreviews", { spec }, nowhere), "status.allowed");
-  expect(await ask({ user: "jane", resourceAttributes: pods })).toBeTrue();
-  expect(await ask({ user: "bob", resourceAttributes: pods })).toBeFalse();
+  const review = async (spec: object) =>
+    valueAt(await cluster.create("subjectaccessreviews", { spec }, clusterScope), "status.allowed");
+  expect(await review({ user: "jane", resourceAttributes: pods })).toBeTrue();
+  expect(await review({ user: "bob", resourceAttributes: pods })).toBeFalse();
   const path = { nonResourceAttributes: { verb: "get", path: "/apis" } };
-  expect(await ask({ groups: ["system:authenticated"], ...path })).toBeTrue();
-  expect(await ask({ user: "bob", ...path })).toBeFalse();
-  expect((await rejectionOf(ask({ user: "bob" }))).message).toContain("exactly one of nonResourceAttributes");
-  expect((await rejectionOf(ask({ resourceAttributes: pods }))).message).toContain("at least one of user or group");
-  expect((await rejectionOf(ask({ user: "bob", resourceAttributes: pods, ...path }))).code).toBe(422);
+  expect(await review({ groups: ["system:authenticated"], ...path })).toBeTrue();
+  expect(await review({ user: "bob", ...path })).toBeFalse();
+  expect((await rejectionOf(review({ user: "bob" }))).message).toContain("exactly one of nonResourceAttributes");
+  expect((await rejectionOf(review({ resourceAttributes: pods }))).message).toContain("at least one of user or group");
+  expect((await rejectionOf(review({ user: "bob", resourceAttributes: pods, ...path }))).code).toBe(422);
 });
 
-test("a LocalSubjectAccessReview is about its own namespace", async () => {
+test("a LocalSubjectAccessReview must be for its own namespace", async () => {
   const cluster = await started();
-  const ask = (namespace: string) =>
+  const review = (namespace: string) =>
     cluster.create("localsubjectaccessreviews", { spec: { user: "jane", resourceAttributes: { ...pods, namespace } } });
-  expect(valueAt(await ask("default"), "status.allowed")).toBeTrue();
-  expect((await rejectionOf(ask("shop"))).message).toContain("must match metadata.namespace");
+  expect(valueAt(await review("default"), "status.allowed")).toBeTrue();
+  expect((await rejectionOf(review("shop"))).message).toContain("must match metadata.namespace");
 });

@@ -72,14 +72,14 @@ const reviewLocalAccess: Procedure = async ({ authorizer }, { namespace = "" }, 
   const { object } = checkObject(localSubjectAccessReviewKind, body);
   const { spec } = object;
   const errors = specProblems(spec);
-  const asked = spec.resourceAttributes?.namespace ?? "";
+  const requested = spec.resourceAttributes?.namespace ?? "";
   const path = "spec.resourceAttributes.namespace";
-  if (spec.resourceAttributes && asked !== (object.metadata?.namespace ?? namespace))
-    errors.push(invalidValue(path, asked, "must match metadata.namespace"));
+  if (spec.resourceAttributes && requested !== (object.metadata?.namespace ?? namespace))
+    errors.push(invalidValue(path, requested, "must match metadata.namespace"));
   if (spec.nonResourceAttributes)
     errors.push(invalidValue("spec.nonResourceAttributes", null, "disallowed on this kind of request"));
   if (errors.length > 0) throw invalid(localSubjectAccessReviewKind, "", errors);
-  if (asked !== namespace) throw badRequest(`${path} must match namespace: ${namespace}`);
+  if (requested !== namespace) throw badRequest(`${path} must match namespace: ${namespace}`);
   return { ...object, status: decided(authorizer, spec, subjectOf(spec)) };
 };
 
@@ -108,18 +108,18 @@ const reviewRules: Procedure = async ({ authorizer }, { identity }, { body }) =>
   };
 };
 
-type Asked = Pick<SubjectAccessReviewSpec, "resourceAttributes" | "nonResourceAttributes">;
+type AccessAttributes = Pick<SubjectAccessReviewSpec, "resourceAttributes" | "nonResourceAttributes">;
 
 function subjectOf({ user = "", groups = [], uid, extra }: SubjectAccessReviewSpec): Identity {
   return { name: user, groups, ...(uid === undefined ? {} : { uid }), ...(extra === undefined ? {} : { extra }) };
 }
 
-function decided(authorizer: Authorizer, spec: Asked, identity: Identity): SubjectAccessReviewStatus {
+function decided(authorizer: Authorizer, spec: AccessAttributes, identity: Identity): SubjectAccessReviewStatus {
   const { allowed, reason = "" } = authorizer.decide(attributesOf(spec, identity));
   return { allowed, ...(reason === "" ? {} : { reason }) };
 }
 
-function attributesOf({ resourceAttributes, nonResourceAttributes }: Asked, identity: Identity): Attributes {
+function attributesOf({ resourceAttributes, nonResourceAttributes }: AccessAttributes, identity: Identity): Attributes {
   if (resourceAttributes === undefined) {
     const { verb = "", path = "" } = nonResourceAttributes ?? {};
     return { identity, verb, path };
@@ -149,7 +149,7 @@ function specProblems(spec: SubjectAccessReviewSpec): FieldError[] {
   return errors;
 }
 
-function attributeProblems({ resourceAttributes, nonResourceAttributes }: Asked): FieldError[] {
+function attributeProblems({ resourceAttributes, nonResourceAttributes }: AccessAttributes): FieldError[] {
   if ((resourceAttributes === undefined) !== (nonResourceAttributes === undefined)) return [];
   const why = "exactly one of nonResourceAttributes or resourceAttributes must be specified";
   return [invalidValue("spec", nonResourceAttributes ?? null, why)];

@@ -6,7 +6,7 @@ import { parseJson, stringifyJson } from "../lib/json/text.ts";
 import type { ServiceResolver } from "./service_resolver.ts";
 
 /** The size limit for a webhook's response. It is the same as for a request body. */
-const answerLimit = 3 << 20;
+const maxResponseBytes = 3 << 20;
 
 export interface WebhookClientOptions {
   readonly httpClient: HttpClient;
@@ -35,14 +35,14 @@ export class WebhookClient {
     const query = `?timeout=${timeoutSeconds}s`;
     const timeout = new AbortController();
     const served = new AbortController();
-    const late = sleep(clock, timeoutSeconds * 1000, served.signal).then(() => {
+    const deadline = sleep(clock, timeoutSeconds * 1000, served.signal).then(() => {
       if (served.signal.aborted) return new Promise<never>(() => undefined);
       timeout.abort();
       throw new Error("context deadline exceeded");
     });
-    late.catch(() => undefined);
+    deadline.catch(() => undefined);
     try {
-      const answer = httpClient
+      const pending = httpClient
         .fetch(target.url + query, {
           method: "POST",
           headers: { "content-type": "application/json", accept: "application/json", host: target.host },
@@ -53,11 +53,11 @@ export class WebhookClient {
           // A URL may point outside the cluster, whereas a Service is inside.
           isOutside: config.service === undefined,
         })
-        .then(readAnswer);
-      answer.catch(() => undefined);
-      return await Promise.race([answer, late]);
+        .then(readResponse);
+      pending.catch(() => undefined);
+      return await Promise.race([pending, deadline]);
     } catch (error) {
-      if (error instanceof RefusedAnswer || error instanceof ResponseTooLarge) throw error;
+      if (error instanceof InvalidResponse || error instanceof ResponseTooLarge) throw error;
       throw new Error(`Post "https://${target.host}${target.path}${query}": ${reasonOf(error, target.host)}`, {
         cause: error,
       });
@@ -94,21 +94,21 @@ interface Target {
 }
 
 /** The webhook responded with an error status or invalid JSON. */
-class RefusedAnswer extends Error {
-  override readonly name = "RefusedAnswer";
+class InvalidResponse extends Error {
+  override readonly name = "InvalidResponse";
 }
 
-async function readAnswer(response: Response): Promise<unknown> {
-  const text = await readBodyText(response.body, answerLimit);
-  if (response.status === 404) throw new RefusedAnswer("the server could not find the requested resource");
+async function readResponse(response: Response): Promise<unknown> {
+  const text = await readBodyText(response.body, maxResponseBytes);
+  if (response.status === 404) throw new InvalidResponse("the server could not find the requested resource");
   if (!response.ok)
-    throw new RefusedAnswer(
+    throw new InvalidResponse(
       `an error on the server (${JSON.stringify(text.slice(0, 2048).trim() || "unknown")}) has prevented the request from succeeding`,
     );
   try {
     return parseJson(text);
   } catch (error) {
-    throw new RefusedAnswer(
+    throw new InvalidResponse(
       `couldn't get version/kind; json parse error: ${error instanceof Error ? error.message : "not JSON"}`,
     );
   }

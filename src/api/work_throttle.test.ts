@@ -24,7 +24,7 @@ test("a short request is served between long bodies, not after all of them", asy
   expect(done.indexOf("get")).toBeLessThan(9);
 });
 
-test("who has many long bodies waits behind those who have few", async () => {
+test("a user with many queued tasks does not delay users with few", async () => {
   const clock = new VirtualClock();
   const throttle = new WorkThrottle(clock);
   const order: string[] = [];

@@ -35,11 +35,11 @@ export class WorkThrottle {
       const [user, [begin, ...others]] = first;
       this.#waiting.delete(user);
       if (others.length > 0) this.#waiting.set(user, others);
-      const beganMs = this.#clock.monotonicMs();
+      const startMs = this.#clock.monotonicMs();
       begin?.();
       // The timer fires only after the task's synchronous work has finished.
       await this.#after(0);
-      if (this.#pause > 0) await this.#after((this.#clock.monotonicMs() - beganMs) * this.#pause);
+      if (this.#pause > 0) await this.#after((this.#clock.monotonicMs() - startMs) * this.#pause);
     }
     this.#isRunning = false;
   }

@@ -14,16 +14,16 @@ type Responder = (request: NodeOperationRequest) => AsyncIterable<Uint8Array>;
 export class NodeOperations implements OperationHandlers {
   readonly #nodeName: string;
   readonly #clock: Clock;
-  readonly #ending: AbortSignal;
+  readonly #stopSignal: AbortSignal;
   readonly #responders = new Map<string, Responder>();
   readonly #alwaysAvailable = new Set<string>();
   #unavailable: string | undefined = "it is still starting; try again in a moment";
 
   /** Running handlers are aborted when `stopSignal` aborts. */
-  constructor(nodeName: string, clock: Clock, ending: AbortSignal) {
+  constructor(nodeName: string, clock: Clock, stopSignal: AbortSignal) {
     this.#nodeName = nodeName;
     this.#clock = clock;
-    this.#ending = ending;
+    this.#stopSignal = stopSignal;
   }
 
   /** Call this when all handlers are registered. Until then, requests fail with 503 rather than 501. */
@@ -60,7 +60,7 @@ export class NodeOperations implements OperationHandlers {
   open(request: NodeOperationRequest): AsyncIterable<Uint8Array> {
     const node = `node "${this.#nodeName}"`;
     const notStarted = this.#alwaysAvailable.has(request.operation) ? undefined : this.#unavailable;
-    const unavailable = this.#ending.aborted ? "it is shutting down" : notStarted;
+    const unavailable = this.#stopSignal.aborted ? "it is shutting down" : notStarted;
     if (unavailable !== undefined)
       throw new StatusError(
         503,
@@ -84,8 +84,8 @@ export class NodeOperations implements OperationHandlers {
         throw new StatusError(403, "Forbidden", `only the cluster's servers can run the operation "${name}"`);
       const parsed = schema.safeParse(body);
       if (parsed.success) return this.#abortable(signal, (own) => respond(parsed.data, own));
-      const faults = parsed.error.issues.map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
-      throw badRequest(`the request for the operation "${name}" is invalid: ${faults.join("; ")}`);
+      const problems = parsed.error.issues.map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
+      throw badRequest(`the request for the operation "${name}" is invalid: ${problems.join("; ")}`);
     });
   }
 
@@ -95,7 +95,7 @@ export class NodeOperations implements OperationHandlers {
     respond: (signal: AbortSignal) => AsyncIterable<Uint8Array>,
   ): AsyncGenerator<Uint8Array> {
     if (caller.aborted) return;
-    const own = abortedWith(this.#ending);
+    const own = abortedWith(this.#stopSignal);
     const abort = () => own.abort(caller.reason);
     caller.addEventListener("abort", abort, { once: true });
     try {

@@ -81,7 +81,7 @@ test("a node that stops responding fails the call after 30 s", async () => {
   expect(clock.monotonicMs()).toBe(30_000);
 });
 
-test("a download throws wherever it is cut", async () => {
+test("a download throws if it is truncated at any offset", async () => {
   const { nodes, n1, run, failure, read } = setUp();
   n1.serve(bytes, async () => streamOf([Uint8Array.of(1, 2), new Uint8Array(), Uint8Array.of(3)]));
   expect(await run(read())).toEqual([1, 2, 3]);

@@ -18,7 +18,7 @@ const selfSigned = async (name: string, isCa: boolean) => {
 const [ca, leaf] = [await selfSigned("CN=ca", true), await selfSigned("CN=leaf", false)];
 
 const signerName = "example.com/signer";
-const nowhere = { namespace: undefined };
+const clusterScope = { namespace: undefined };
 const user = (name: string): Identity => ({ name, groups: ["system:authenticated"] });
 const boat: Identity = { name: "system:node:boat", groups: ["system:nodes", "system:authenticated"] };
 const messageOf = async (work: Promise<unknown>) => (await rejectionOf(work)).message;
@@ -33,12 +33,12 @@ async function grant(name: string, signerVerb?: string): Promise<void> {
       ? [{ apiGroups, verbs: [signerVerb], resources: ["signers"], resourceNames: ["example.com/*"] }]
       : []),
   ];
-  await cluster.create("clusterroles", { metadata: { name }, rules }, nowhere);
+  await cluster.create("clusterroles", { metadata: { name }, rules }, clusterScope);
   const roleRef = { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name };
   await cluster.create(
     "clusterrolebindings",
     { metadata: { name }, roleRef, subjects: [{ kind: "User", name }] },
-    nowhere,
+    clusterScope,
   );
 }
 
@@ -47,7 +47,7 @@ beforeAll(async () => {
   await grant("writer");
   await grant("attester", "attest");
   await grant("signer", "sign");
-  await cluster.create("nodes", { metadata: { name: "boat" } }, nowhere);
+  await cluster.create("nodes", { metadata: { name: "boat" } }, clusterScope);
   for (const [name, nodeName] of [
     ["mine", "boat"],
     ["theirs", "ship"],
@@ -62,7 +62,7 @@ beforeAll(async () => {
 
 describe("a ClusterTrustBundle", () => {
   const create = (name: string, spec: Fields, identity = user("attester")) =>
-    cluster.create("clustertrustbundles", { metadata: { name }, spec }, { ...nowhere, identity });
+    cluster.create("clustertrustbundles", { metadata: { name }, spec }, { ...clusterScope, identity });
 
   test.each([
     ["at least one trust anchor", "text"],
@@ -80,10 +80,12 @@ describe("a ClusterTrustBundle", () => {
     expect(await messageOf(create("a:b", { trustBundle: ca }))).toContain('must not have ":"');
     expect(await messageOf(create("other", { signerName, trustBundle: ca }))).toContain("prefix example.com:signer:");
     const changed = { ...plain, spec: { signerName, trustBundle: ca } };
-    expect(await messageOf(cluster.update("clustertrustbundles", "plain", changed, nowhere))).toContain("immutable");
+    expect(await messageOf(cluster.update("clustertrustbundles", "plain", changed, clusterScope))).toContain(
+      "immutable",
+    );
   });
 
-  test("of a signer needs the right to attest, also for the labels that pods select it by", async () => {
+  test("of a signer requires the attest permission, also to change the labels that pods select it by", async () => {
     const [name, spec] = ["example.com:signer:a", { signerName, trustBundle: ca }];
     expect(await messageOf(create(name, spec, user("writer")))).toContain("not permitted to attest");
     await create(name, spec);
@@ -93,12 +95,12 @@ describe("a ClusterTrustBundle", () => {
         name,
         "application/merge-patch+json",
         { metadata },
-        { ...nowhere, identity: user("writer") },
+        { ...clusterScope, identity: user("writer") },
       );
     expect(await messageOf(patch({ labels: { live: "yes" } }))).toContain("not permitted to attest");
     await patch({ finalizers: ["example.com/hold"] });
     const selector = { fieldSelector: `spec.signerName=${signerName}` };
-    expect(await cluster.list("clustertrustbundles", selector, { ...nowhere, identity: boat })).toHaveLength(1);
+    expect(await cluster.list("clustertrustbundles", selector, { ...clusterScope, identity: boat })).toHaveLength(1);
   });
 });
 
@@ -116,7 +118,7 @@ describe("a PodCertificateRequest", () => {
       serviceAccountName: pod,
       serviceAccountUID: await uid("serviceaccounts", pod),
       nodeName: "boat",
-      nodeUID: await uid("nodes", "boat", nowhere),
+      nodeUID: await uid("nodes", "boat", clusterScope),
       stubPKCS10Request: (await createStubRequest(keyType)).requestBase64,
       ...more,
     };
@@ -189,7 +191,7 @@ describe("a PodCertificateRequest", () => {
       expect(await messageOf(request({ [field]: "stale" }))).toContain('UID "stale"');
   });
 
-  test("is readable by its own node only, which cannot decide it", async () => {
+  test("can be read only by its own node, which cannot issue or deny it", async () => {
     const own = await request();
     const name = String(valueAt(own, "metadata.name"));
     const fieldSelector = `spec.nodeName=boat,metadata.name=${name}`;
@@ -205,7 +207,7 @@ describe("a PodCertificateRequest", () => {
     for (const send of denied) expect((await rejectionOf(send())).code).toBe(403);
   });
 
-  test("is decided once, by a user who may sign, with a certificate that fits it", async () => {
+  test("is issued or denied once, by a user with the sign permission, and the certificate must match", async () => {
     const [own, other] = [await request(), await request()];
     const good = await issued(own);
     expect(await messageOf(decide(own, good, user("writer")))).toContain('is not permitted to "sign"');

@@ -30,8 +30,8 @@ export class CertificateRequests implements AdmissionPlugin {
     const spec = object?.spec;
     if (!isRecord(spec)) return;
     const { name, uid, groups, extra } = identity;
-    const said = { username: name, uid, groups: [...groups], extra: extra && structuredClone(extra) };
-    for (const [field, value] of Object.entries(said))
+    const userFields = { username: name, uid, groups: [...groups], extra: extra && structuredClone(extra) };
+    for (const [field, value] of Object.entries(userFields))
       if (value === undefined) delete spec[field];
       else spec[field] = value;
   }
@@ -47,7 +47,7 @@ export class CertificateRequests implements AdmissionPlugin {
   /** Writing a signer's bundle needs the verb `attest` on that signer. The garbage collector's changes are exempt. */
   #validateBundle({ kind, name, identity, object, old }: AdmissionRequest): void {
     const signer = signerOf(object);
-    if (object === undefined || signer === "" || this.#may(identity, "attest", signer)) return;
+    if (object === undefined || signer === "" || this.#isAllowed(identity, "attest", signer)) return;
     const content = ({ spec, metadata }: ApiObject | StoredObject) => [
       spec,
       metadata.labels ?? {},
@@ -64,14 +64,14 @@ export class CertificateRequests implements AdmissionPlugin {
   /** Changing a request's status needs the verb `sign`. Kubernetes reports this as a validation error, not as 403. */
   #validatePodRequest({ kind, name, subresource, identity, object, old }: AdmissionRequest): void {
     const signer = signerOf(old);
-    if (subresource !== "status" || equalJson(object?.status, old?.status) || this.#may(identity, "sign", signer))
+    if (subresource !== "status" || equalJson(object?.status, old?.status) || this.#isAllowed(identity, "sign", signer))
       return;
     const why = `User ${JSON.stringify(identity.name)} is not permitted to "sign" for signer ${JSON.stringify(signer)}`;
     throw invalid(kind, name, [forbiddenValue("spec.signerName", why)]);
   }
 
   #validateSigningRequest({ kind, operation, subresource, name, identity, object, old }: AdmissionRequest): void {
-    if (operation === "CREATE" && signerOf(object) === builtInSigners.client && asksForMasters(object))
+    if (operation === "CREATE" && signerOf(object) === builtInSigners.client && requestsMasters(object))
       throw forbiddenObject(
         { group, resource: kind.plural },
         name,
@@ -83,7 +83,7 @@ export class CertificateRequests implements AdmissionPlugin {
     if (subresource === "status" && equalJson(object?.status, old?.status)) return;
     const signer = signerOf(old);
     const verb = subresource === "approval" ? "approve" : "sign";
-    if (this.#may(identity, verb, signer)) return;
+    if (this.#isAllowed(identity, verb, signer)) return;
     throw forbiddenObject(
       { group, resource: kind.plural },
       name,
@@ -92,7 +92,7 @@ export class CertificateRequests implements AdmissionPlugin {
   }
 
   /** Checks the permission for the signer or for its entire domain, such as "example.com/*". */
-  #may(identity: Identity, verb: string, signer: string): boolean {
+  #isAllowed(identity: Identity, verb: string, signer: string): boolean {
     const names = [signer, `${signer.split("/")[0]}/*`];
     return names.some((name) => this.#authorizer.decide({ identity, verb, group, resource: "signers", name }).allowed);
   }
@@ -104,7 +104,7 @@ function signerOf(request: Readonly<Fields> | undefined): string {
 }
 
 /** Returns false for an unparsable request, which validation rejects. */
-function asksForMasters(request: Readonly<Fields> | undefined): boolean {
+function requestsMasters(request: Readonly<Fields> | undefined): boolean {
   const der = derOf(request);
   return der !== undefined && mastersInDer.some((organisation) => der.includes(organisation));
 }

@@ -5,7 +5,7 @@ let cluster: TestCluster;
 beforeEach(async () => {
   cluster = await TestCluster.started();
 });
-const make = (plural: string, name: string, body: object) =>
+const create = (plural: string, name: string, body: object) =>
   cluster.create(plural, { metadata: { name }, ...body }, { namespace: undefined });
 const pod = (spec: object = {}) => ({
   metadata: { name: "web" },
@@ -13,17 +13,20 @@ const pod = (spec: object = {}) => ({
 });
 
 describe("a pod's priority", () => {
-  test("is its class's, or the default one's, or none", async () => {
+  test("comes from its class or the default class, and is otherwise 0", async () => {
     expect((await cluster.create("pods", pod())).spec).toMatchObject({ priority: 0 });
-    await make("priorityclasses", "high", { value: 1000, preemptionPolicy: "Never" });
-    await make("priorityclasses", "usual", { value: 10, globalDefault: true });
+    await create("priorityclasses", "high", { value: 1000, preemptionPolicy: "Never" });
+    await create("priorityclasses", "usual", { value: 10, globalDefault: true });
     const chosen = { ...pod({ priorityClassName: "high" }), metadata: { name: "b" } };
     expect((await cluster.create("pods", chosen)).spec).toMatchObject({ priority: 1000, preemptionPolicy: "Never" });
-    const silent = { ...pod(), metadata: { name: "c" } };
-    expect((await cluster.create("pods", silent)).spec).toMatchObject({ priorityClassName: "usual", priority: 10 });
+    const withoutClass = { ...pod(), metadata: { name: "c" } };
+    expect((await cluster.create("pods", withoutClass)).spec).toMatchObject({
+      priorityClassName: "usual",
+      priority: 10,
+    });
   });
 
-  test("is nobody's to say, and its class must be there", async () => {
+  test("cannot be set directly, and its class must exist", async () => {
     expect((await rejectionOf(cluster.create("pods", pod({ priority: 7 })))).message).toBe(
       'pods "web" is forbidden: the integer value of priority (7) must not be provided in pod spec; priority admission controller computed 0 from the given PriorityClass name',
     );
@@ -32,20 +35,20 @@ describe("a pod's priority", () => {
     );
   });
 
-  test("has one default", async () => {
-    await make("priorityclasses", "a", { value: 1, globalDefault: true });
-    expect((await rejectionOf(make("priorityclasses", "b", { value: 1, globalDefault: true }))).message).toEndWith(
+  test("can have only one default class", async () => {
+    await create("priorityclasses", "a", { value: 1, globalDefault: true });
+    expect((await rejectionOf(create("priorityclasses", "b", { value: 1, globalDefault: true }))).message).toEndWith(
       "PriorityClass a is already marked as default. Only one default can exist",
     );
   });
 });
 
-test("a RuntimeClass gives its overhead and its nodes, and must be there", async () => {
+test("a RuntimeClass must exist, and sets the pod's overhead and node selector", async () => {
   const overhead = { podFixed: { memory: "64Mi" } };
   const scheduling = { nodeSelector: { sandbox: "yes" } };
-  await make("runtimeclasses", "vm", { handler: "vm", overhead, scheduling });
-  const made = await cluster.create("pods", pod({ runtimeClassName: "vm" }));
-  expect(made.spec).toMatchObject({ overhead: { memory: "64Mi" }, nodeSelector: { sandbox: "yes" } });
+  await create("runtimeclasses", "vm", { handler: "vm", overhead, scheduling });
+  const created = await cluster.create("pods", pod({ runtimeClassName: "vm" }));
+  expect(created.spec).toMatchObject({ overhead: { memory: "64Mi" }, nodeSelector: { sandbox: "yes" } });
   expect((await rejectionOf(cluster.create("pods", pod({ runtimeClassName: "x" })))).message).toEndWith(
     'pod rejected: RuntimeClass "x" not found',
   );
@@ -54,7 +57,7 @@ test("a RuntimeClass gives its overhead and its nodes, and must be there", async
   );
 });
 
-describe("a claim", () => {
+describe("a PersistentVolumeClaim", () => {
   const claim = (storage = "1Gi", spec: object = {}) => ({
     metadata: { name: "data" },
     spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage } }, ...spec },
@@ -70,19 +73,19 @@ describe("a claim", () => {
       { namespace: undefined },
     );
 
-  test("gets the newest default class unless it says one, and cannot vanish in use", async () => {
+  test("gets the newest default class unless it specifies one, and gets the protection finalizer", async () => {
     await storageClass("old", true);
     cluster.clock.advance(1000);
     await storageClass("new", true);
     await storageClass("other", false);
-    const made = await cluster.create("persistentvolumeclaims", claim());
-    expect(valueAt(made, "spec.storageClassName")).toBe("new");
-    expect(valueAt(made, "metadata.finalizers")).toEqual(["kubernetes.io/pvc-protection"]);
+    const created = await cluster.create("persistentvolumeclaims", claim());
+    expect(valueAt(created, "spec.storageClassName")).toBe("new");
+    expect(valueAt(created, "metadata.finalizers")).toEqual(["kubernetes.io/pvc-protection"]);
     const none = { ...claim("1Gi", { storageClassName: "" }), metadata: { name: "none" } };
     expect(valueAt(await cluster.create("persistentvolumeclaims", none), "spec.storageClassName")).toBe("");
   });
 
-  test("grows only when it is bound, and its class allows it", async () => {
+  test("can be expanded only if its class allows expansion", async () => {
     await storageClass("grows", false);
     await storageClass("stays", false);
     for (const [storageClassName, phase, text] of [
@@ -90,19 +93,19 @@ describe("a claim", () => {
       ["grows", "Bound", ""],
     ] as const) {
       const name = `${storageClassName}-${phase}`.toLowerCase();
-      const made = await cluster.create("persistentvolumeclaims", {
+      const created = await cluster.create("persistentvolumeclaims", {
         ...claim("1Gi", { storageClassName }),
         metadata: { name },
       });
-      const bound = { ...made, status: { phase } };
+      const bound = { ...created, status: { phase } };
       const stored = await cluster.update("persistentvolumeclaims", name, bound, { subresource: "status" });
       const resources = { requests: { storage: "2Gi" } };
-      const wish = cluster.update("persistentvolumeclaims", name, {
+      const update = cluster.update("persistentvolumeclaims", name, {
         ...stored,
         spec: { ...Object(stored.spec), resources },
       });
-      if (text === "") await wish;
-      else expect((await rejectionOf(wish)).message).toEndWith(text);
+      if (text === "") await update;
+      else expect((await rejectionOf(update)).message).toEndWith(text);
     }
   });
 });

@@ -6,7 +6,7 @@ const selectors = (...expressions: string[]) => expressions.map((expression) => 
 const problems = (object: unknown) =>
   selectorProblems(deviceSelectors(object)).map(({ field, message }) => `${field}: ${message.split("\n")[0]}`);
 
-test("the selectors of a claim's devices are compiled, wherever they stand", () => {
+test("a claim's device selectors are compiled at every position", () => {
   const right = [
     `device.driver == "gpu.example.com" && device.attributes["gpu.example.com"].model == "a100"`,
     `device.capacity["gpu.example.com"].memory.isGreaterThan(quantity("10Gi"))`,
@@ -23,7 +23,7 @@ test("the selectors of a claim's devices are compiled, wherever they stand", () 
   ]);
 });
 
-test("a selector that may cost too much is refused", () => {
+test("a selector that exceeds the cost limit is rejected", () => {
   const all = "device.attributes.all(a, ";
   const nested = `${all.repeat(5)}true${")".repeat(5)}`;
   expect(problems({ spec: { selectors: selectors(nested) } })).toEqual([

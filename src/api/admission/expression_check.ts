@@ -26,15 +26,16 @@ export class ExpressionCheck implements AdmissionPlugin {
   }
 
   mutate(request: AdmissionRequest): void | Promise<void> {
-    if (request.kind === validatingAdmissionPolicyKind && isOwn(request)) return this.#describe(request);
+    if (request.kind === validatingAdmissionPolicyKind && isMainResource(request))
+      return this.#setTypeWarnings(request);
   }
 
   validate(request: AdmissionRequest): void | Promise<void> {
-    if (checkedGroups.includes(request.kind.group) && isOwn(request)) return check(request);
+    if (checkedGroups.includes(request.kind.group) && isMainResource(request)) return check(request);
   }
 
   /** Writes the type warnings to the status. They are recomputed only if the spec changes. */
-  async #describe({ object, old }: AdmissionRequest): Promise<void> {
+  async #setTypeWarnings({ object, old }: AdmissionRequest): Promise<void> {
     if (object === undefined || (old !== undefined && equalJson(old.spec, object.spec))) return;
     const { spec } = checkObject(validatingAdmissionPolicyKind, object).object;
     if (spec === undefined) return;
@@ -51,7 +52,7 @@ export class ExpressionCheck implements AdmissionPlugin {
 const checkedGroups = ["admissionregistration.k8s.io", "resource.k8s.io"];
 
 /** Whether the request writes the main resource. */
-const isOwn = ({ object, subresource }: AdmissionRequest) => object !== undefined && subresource === undefined;
+const isMainResource = ({ object, subresource }: AdmissionRequest) => object !== undefined && subresource === undefined;
 
 async function check({ kind, name, object }: AdmissionRequest): Promise<void> {
   const problems = await problemsOf(kind, object);

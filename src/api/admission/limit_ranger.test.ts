@@ -11,23 +11,23 @@ const pod = (resources?: object) => ({
   spec: { containers: [{ name: "a", image: "a", ...(resources ? { resources } : {}) }] },
 });
 
-test("a container that says nothing gets the namespace's limits, and the pod says so", async () => {
+test("a container gets the namespace's default resources, and an annotation records them", async () => {
   const cluster = await limited({
     type: "Container",
     default: { memory: "512Mi", cpu: "1" },
     defaultRequest: { memory: "1Mi" },
   });
-  const made = await cluster.create("pods", pod({ limits: { memory: "64Mi" } }));
-  expect(valueAt(made, "spec.containers.0.resources")).toEqual({
+  const created = await cluster.create("pods", pod({ limits: { memory: "64Mi" } }));
+  expect(valueAt(created, "spec.containers.0.resources")).toEqual({
     limits: { memory: "64Mi", cpu: "1" },
     requests: { memory: "64Mi", cpu: "1" },
   });
-  expect(Object(valueAt(made, "metadata.annotations"))["kubernetes.io/limit-ranger"]).toBe(
+  expect(Object(valueAt(created, "metadata.annotations"))["kubernetes.io/limit-ranger"]).toBe(
     "LimitRanger plugin set: cpu request for container a; cpu limit for container a",
   );
 });
 
-describe("a pod is refused", () => {
+describe("a pod is rejected", () => {
   const cases: [object, object | undefined, string][] = [
     [
       { type: "Container", max: { memory: "1Gi" } },
@@ -59,16 +59,16 @@ describe("a pod is refused", () => {
     });
 });
 
-test("a pod is not resized beyond them", async () => {
+test("a pod cannot be resized beyond the limits", async () => {
   const cluster = await limited({ type: "Container", max: { memory: "1Gi" } });
   await cluster.create("pods", pod({ limits: { memory: "1Gi" } }));
-  const wish = pod({ limits: { memory: "2Gi" }, requests: { memory: "2Gi" } });
+  const resized = pod({ limits: { memory: "2Gi" }, requests: { memory: "2Gi" } });
   const type = "application/strategic-merge-patch+json";
-  const error = await rejectionOf(cluster.patch("pods", "web", type, wish, { subresource: "resize" }));
+  const error = await rejectionOf(cluster.patch("pods", "web", type, resized, { subresource: "resize" }));
   expect(error.message).toContain("maximum memory usage per Container is 1Gi, but limit is 2Gi");
 });
 
-test("another namespace's limits are not ours", async () => {
+test("a LimitRange does not affect other namespaces", async () => {
   const cluster = await limited({ type: "Pod", max: { cpu: "1" } });
   await cluster.create("namespaces", { metadata: { name: "free" } }, { namespace: undefined });
   await cluster.create("pods", pod(), { namespace: "free" });

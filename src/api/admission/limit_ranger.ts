@@ -29,7 +29,7 @@ export class LimitRanger implements AdmissionPlugin {
       const { object } = request;
       if (object === undefined) return;
       const pod = structuredClone(checkMessage(Pod, object).object);
-      const set = giveDefaults(pod.spec, limitRange);
+      const set = setDefaults(pod.spec, limitRange);
       if (set.length === 0) return;
       object.spec = pod.spec;
       object.metadata.annotations = {
@@ -48,15 +48,15 @@ export class LimitRanger implements AdmissionPlugin {
     });
   }
 
-  #each({ namespace }: AdmissionRequest, look: (limitRange: LimitRange) => void): void | Promise<void> {
+  #each({ namespace }: AdmissionRequest, check: (limitRange: LimitRange) => void): void | Promise<void> {
     const loading = this.#limitRanges.ready();
-    const lookAtAll = () => {
+    const checkAll = () => {
       const found = this.#limitRanges.in(namespace);
       if (found.size === 0) return;
       for (const [, object] of [...found].sort(([a], [b]) => (a < b ? -1 : 1)))
-        look(checkObject(limitRangeKind, object).object);
+        check(checkObject(limitRangeKind, object).object);
     };
-    return loading ? loading.then(lookAtAll) : lookAtAll();
+    return loading ? loading.then(checkAll) : checkAll();
   }
 }
 
@@ -72,14 +72,14 @@ function isClaim({ kind, operation, subresource, old }: AdmissionRequest): boole
 }
 
 /** Sets default resources, and describes them for the annotation: "cpu, memory request for container web". */
-function giveDefaults(spec: PodSpec | undefined, { spec: limits }: LimitRange): string[] {
+function setDefaults(spec: PodSpec | undefined, { spec: limits }: LimitRange): string[] {
   const item = limits?.limits.find(({ type }) => type === "Container");
   if (spec === undefined || item === undefined) return [];
   const set: string[] = [];
   const each = (containers: PodSpec["containers"], what: string) => {
     for (const container of containers) {
       const { resources = {} } = container;
-      for (const [part, word, defaults] of [
+      for (const [part, label, defaults] of [
         ["requests", "request", item.defaultRequest],
         ["limits", "limit", item.default],
       ] as const) {
@@ -87,7 +87,7 @@ function giveDefaults(spec: PodSpec | undefined, { spec: limits }: LimitRange): 
         if (missing.length === 0) continue;
         resources[part] = { ...resources[part], ...Object.fromEntries(missing) };
         const names = missing.map(([name]) => name).sort();
-        set.push(`${names.join(", ")} ${word} for ${what} ${container.name}`);
+        set.push(`${names.join(", ")} ${label} for ${what} ${container.name}`);
       }
       container.resources = resources;
     }
@@ -119,15 +119,19 @@ function claimProblems(item: LimitRangeItem, { object }: AdmissionRequest): stri
   const requests = isRecord(resources) && isRecord(resources.requests) ? resources.requests : {};
   const storage = typeof requests.storage === "string" ? { storage: requests.storage } : undefined;
   const amounts = { requests: quantitiesOf(storage), limits: new Map<string, Quantity>() };
-  return [...least(item, amounts), ...most(item, amounts, "requests", ["requests"])];
+  return [...minProblems(item, amounts), ...maxProblems(item, amounts, "requests", ["requests"])];
 }
 
 function amountProblems(item: LimitRangeItem, amounts: Amounts): string[] {
-  return [...least(item, amounts), ...most(item, amounts, "limits", ["limits", "requests"]), ...ratios(item, amounts)];
+  return [
+    ...minProblems(item, amounts),
+    ...maxProblems(item, amounts, "limits", ["limits", "requests"]),
+    ...ratios(item, amounts),
+  ];
 }
 
 /** The messages match Kubernetes'. */
-function least({ type, min }: LimitRangeItem, amounts: Amounts): string[] {
+function minProblems({ type, min }: LimitRangeItem, amounts: Amounts): string[] {
   return [...quantitiesOf(min)].flatMap(([name, bound]) => {
     const text = `minimum ${name} usage per ${type} is ${formatQuantity(bound)}`;
     if (!amounts.requests.has(name)) return [`${text}.  No request is specified`];
@@ -137,16 +141,16 @@ function least({ type, min }: LimitRangeItem, amounts: Amounts): string[] {
   });
 }
 
-function most(
+function maxProblems(
   { type, max }: LimitRangeItem,
   amounts: Amounts,
   needed: keyof Amounts,
-  looked: readonly (keyof Amounts)[],
+  checked: readonly (keyof Amounts)[],
 ): string[] {
   return [...quantitiesOf(max)].flatMap(([name, bound]) => {
     const text = `maximum ${name} usage per ${type} is ${formatQuantity(bound)}`;
     if (!amounts[needed].has(name)) return [`${text}.  No ${needed.slice(0, -1)} is specified`];
-    return beyond(name, bound, amounts, looked, 1)
+    return beyond(name, bound, amounts, checked, 1)
       .map((found) => `${text}, but ${found}`)
       .slice(0, 1);
   });

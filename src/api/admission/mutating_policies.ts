@@ -12,7 +12,7 @@ export class MutatingPolicies implements AdmissionPlugin {
   readonly name = "MutatingAdmissionPolicy";
   readonly #options: PolicyOptions;
   readonly #source;
-  #engine: Promise<typeof import("./policies/mutate_object.ts")> | undefined;
+  #module: Promise<typeof import("./policies/mutate_object.ts")> | undefined;
   readonly #rounds = new ReinvocationState<string>();
 
   constructor(options: PolicyOptions & { readonly hub: WatchHub }) {
@@ -35,8 +35,8 @@ export class MutatingPolicies implements AdmissionPlugin {
   async #mutate(request: AdmissionRequest): Promise<void> {
     const hooks = this.#source.hooks();
     if (hooks.length === 0) return;
-    this.#engine ??= import("./policies/mutate_object.ts");
-    const { mutateObject } = await this.#engine;
+    this.#module ??= import("./policies/mutate_object.ts");
+    const { mutateObject } = await this.#module;
     await mutateObject(hooks, request, this.#options, this.#rounds);
   }
 }

@@ -28,17 +28,17 @@ export class MutatingWebhooks implements AdmissionPlugin {
   mutate(request: AdmissionRequest): void | Promise<void> {
     if (isExempt(request)) return;
     const loading = this.#source.ready();
-    if (loading) return loading.then(() => this.#askAll(request));
-    if (this.#source.hooks().length > 0) return this.#askAll(request);
+    if (loading) return loading.then(() => this.#callAll(request));
+    if (this.#source.hooks().length > 0) return this.#callAll(request);
   }
 
-  async #askAll(request: AdmissionRequest): Promise<void> {
+  async #callAll(request: AdmissionRequest): Promise<void> {
     const round = this.#rounds.begin(request);
     for (const [index, hook] of this.#source.hooks().entries()) {
       if (!round.isDue(hook)) continue;
       const seen = await this.#webhooks.match(hook, request);
       if (seen === undefined) continue;
-      const verdict = await this.#webhooks.ask(hook, seen, true);
+      const verdict = await this.#webhooks.call(hook, seen, true);
       const keySuffix = `round_${request.reinvocation.again ? 1 : 0}_index_${index}`;
       const changed =
         verdict?.patch !== undefined && (await this.#patch(hook, request, seen, verdict.patch, keySuffix));

@@ -88,13 +88,13 @@ export function standardPlugins(options: PluginOptions, others: readonly Admissi
 
 /** Loads CEL when the first match condition is evaluated. */
 function matchConditions(storage: ObjectStorage, authorizer: Authorizer): MatchConditions {
-  let engine: Promise<MatchConditions> | undefined;
+  let evaluator: Promise<MatchConditions> | undefined;
   return {
     async matches(conditions, request) {
-      engine ??= import("./policies/match.ts").then(
+      evaluator ??= import("./policies/match.ts").then(
         ({ MatchConditionEvaluator }) => new MatchConditionEvaluator(storage, authorizer),
       );
-      return (await engine).matches(conditions, request);
+      return (await evaluator).matches(conditions, request);
     },
   };
 }

@@ -38,7 +38,7 @@ const map = (name: string, data: Record<string, string> = {}, labels: Record<str
 const create = (name: string, data?: Record<string, string>) => cluster.create("configmaps", map(name, data));
 
 describe("a validating policy", () => {
-  test("denies with Kubernetes' words, code and reason", async () => {
+  test("denies with Kubernetes' message, code and reason", async () => {
     await policy(rule("object.data.size() < 2"));
     await create("small", { a: "" });
     const error = await rejectionOf(create("large", { a: "", b: "" }));
@@ -49,7 +49,7 @@ describe("a validating policy", () => {
     expect(error.details?.causes).toEqual([{ message: why }]);
   });
 
-  test("says why, by a message, an expression or a reason", async () => {
+  test("uses message, messageExpression and reason", async () => {
     const messageExpression = "'not ' + object.data.color";
     await policy(
       rule("object.data.color == 'blue'", { message: "wrong color", messageExpression, reason: "Forbidden" }),
@@ -62,7 +62,7 @@ describe("a validating policy", () => {
     expect((await rejectionOf(create("a"))).message).toEndWith("denied request: wrong color");
   });
 
-  test("does nothing without a binding, and is gone with it", async () => {
+  test("stops applying when its binding is deleted", async () => {
     await policy(rule("false"));
     await rejectionOf(create("a"));
     await cluster.delete("validatingadmissionpolicybindings", "test-binding");
@@ -91,13 +91,13 @@ describe("a validating policy", () => {
     expect((await rejectionOf(cluster.create("configmaps", map("b"), { identity: eve }))).message).toEndWith("who");
   });
 
-  test("sees deletions by the old object", async () => {
+  test("sees a deletion through oldObject", async () => {
     await policy(rule("request.operation != 'DELETE' || (object == null && !('keep' in oldObject.data))"));
     await create("a", { keep: "" });
     expect((await rejectionOf(cluster.delete("configmaps", "a"))).code).toBe(422);
   });
 
-  test("warns or writes down in place of denying", async () => {
+  test("can warn or audit instead of denying", async () => {
     await policy(rule("false", { message: "no" }), { validationActions: ["Warn", "Audit"] });
     const { warnings } = await cluster.send("create", "configmaps", {}, map("a"));
     expect(warnings).toEqual([
@@ -124,7 +124,7 @@ describe("a validating policy", () => {
     expect([...audited]).toEqual([["test/size", "has 1"]]);
   });
 
-  test("that goes wrong denies, or lets pass what its failurePolicy ignores", async () => {
+  test("denies on an evaluation error, unless its failurePolicy is Ignore", async () => {
     await policy({ ...rule("object.missing.field == 1") });
     expect((await rejectionOf(create("a"))).message).toEndWith(
       "denied request: expression 'object.missing.field == 1' resulted in error: no such key: missing",
@@ -134,7 +134,7 @@ describe("a validating policy", () => {
     await create("a");
   });
 
-  test("is for what its conditions, rules and selectors choose", async () => {
+  test("applies only to requests that its conditions, rules and selectors match", async () => {
     const matchConditions = [{ name: "not-skipped", expression: "!object.metadata.name.startsWith('skip')" }];
     const excludeResourceRules = [{ ...configMaps, resourceNames: ["except"] }];
     const objectSelector = { matchLabels: { checked: "yes" } };
@@ -148,7 +148,7 @@ describe("a validating policy", () => {
     await rejectionOf(cluster.create("configmaps", map("b", {}, checked)));
   });
 
-  test("asks the authorizer about others", async () => {
+  test("can query the authorizer, also for a ServiceAccount", async () => {
     const may = (verb: string) =>
       `authorizer.group('').resource('pods').namespace('default').check('${verb}').allowed()`;
     await policy(rule(`${may("create")} && authorizer.requestResource.check('create').allowed()`));
@@ -159,13 +159,13 @@ describe("a validating policy", () => {
     expect((await rejectionOf(create("b"))).code).toBe(422);
   });
 
-  test("that costs too much is stopped, and the request with it", async () => {
+  test("denies the request if it exceeds the cost limit", async () => {
     const data = Object.fromEntries(Array.from({ length: 2_000 }, (_, index) => [`k${index}`, ""]));
     await policy(rule("object.data.all(a, object.data.all(b, a != '' && b != ''))"));
     expect((await rejectionOf(create("a", data))).message).toEndWith("operation cancelled: actual cost limit exceeded");
   });
 
-  test("cannot lock anybody out of the policies", async () => {
+  test("cannot block changes to policies and bindings", async () => {
     const all = { operations: ["*"], apiGroups: ["*"], apiVersions: ["*"], resources: ["*"] };
     await policy({ ...rule("false"), matchConstraints: { resourceRules: [all] } });
     await rejectionOf(create("a"));
@@ -199,14 +199,14 @@ describe("parameters of a policy", () => {
     expect((await rejectionOf(create("b", { size: "4" }))).code).toBe(422);
   });
 
-  test("come from all objects that it selects, and each must agree", async () => {
+  test("come from all objects that the binding selects, and each must pass", async () => {
     await policy(limited, { paramRef: { selector: { matchLabels: { use: "limits" } }, ...elsewhere } });
     await rejectionOf(create("b", { size: "4" }));
     await cluster.delete("configmaps", "small", undefined, { namespace: "limits" });
     await create("b", { size: "4" });
   });
 
-  test("that are not there deny, or let pass, as the binding says", async () => {
+  test("that are missing deny or allow according to parameterNotFoundAction", async () => {
     await policy(limited, { paramRef: { name: "gone", ...elsewhere } });
     expect((await rejectionOf(create("a"))).message).toEndWith(
       "denied request: failed to configure binding: no params found for policy binding with `Deny` parameterNotFoundAction",
@@ -216,7 +216,7 @@ describe("parameters of a policy", () => {
     await create("a", { size: "99" });
   });
 
-  test("of a kind that does not exist are a mistake of the policy", async () => {
+  test("of an unknown kind are a policy configuration error", async () => {
     const unknown = { paramKind: { apiVersion: "example.com/v1", kind: "Limit" }, ...rule("params != null") };
     await policy(unknown, { paramRef: { name: "a", parameterNotFoundAction: "Allow" } });
     expect((await rejectionOf(create("a"))).message).toEndWith(
@@ -226,7 +226,7 @@ describe("parameters of a policy", () => {
 });
 
 describe("expressions are checked when they are stored:", () => {
-  test("a policy with a mistake is refused with its place", async () => {
+  test("an invalid policy is rejected with the field path", async () => {
     const spec = {
       matchConstraints: { resourceRules: [configMaps] },
       variables: [{ name: "a", expression: "variables.b" }],
@@ -243,7 +243,7 @@ describe("expressions are checked when they are stored:", () => {
     expect(error.message).toContain("must evaluate to bool but got string");
   });
 
-  test("a webhook's conditions too", async () => {
+  test("a webhook's match conditions are also checked", async () => {
     const webhook = {
       name: "a.example.com",
       admissionReviewVersions: ["v1"],
@@ -258,7 +258,7 @@ describe("expressions are checked when they are stored:", () => {
     );
   });
 
-  test("what a kind's types tell is a warning in the policy's status", async () => {
+  test("type errors for a matched kind are warnings in the policy's status", async () => {
     const matchConstraints = { resourceRules: [deployments] };
     const validations = [
       { expression: "object.spec.replicas > '1'" },
@@ -266,8 +266,8 @@ describe("expressions are checked when they are stored:", () => {
       { expression: "object.spec.maxRetries < 5" },
     ];
     const spec = { matchConstraints, validations };
-    const made = await cluster.create("validatingadmissionpolicies", { metadata: { name: "a" }, spec });
-    expect(made.status).toEqual({
+    const created = await cluster.create("validatingadmissionpolicies", { metadata: { name: "a" }, spec });
+    expect(created.status).toEqual({
       observedGeneration: 1,
       typeChecking: {
         expressionWarnings: [
@@ -318,8 +318,8 @@ describe("a mutating policy", () => {
       }`),
       apply("Object{spec: Object.spec{containers: [Object.spec.containers{name: 'a', command: ['run']}]}}"),
     ]);
-    const made = await cluster.create("pods", pod).catch((error) => error);
-    expect(made.message).toContain("may not mutate atomic arrays, maps or structs: .spec.containers[0].command");
+    const created = await cluster.create("pods", pod).catch((error) => error);
+    expect(created.message).toContain("may not mutate atomic arrays, maps or structs: .spec.containers[0].command");
     await cluster.delete("mutatingadmissionpolicies", "test");
     await mutating(
       [
@@ -338,17 +338,17 @@ describe("a mutating policy", () => {
     expect(valueAt(web, "spec.containers")).toEqual([expect.objectContaining({ image: "a", workingDir: "/srv" })]);
   });
 
-  test("applies a JSON patch; a test in it that fails means that nothing is to be done", async () => {
+  test("applies a JSON patch, and skips the patch if its test operation fails", async () => {
     const key = "jsonpatch.escapeKey('example.com/a')";
     await mutating([
       patch(`[JSONPatch{op: 'add', path: '/metadata/labels/' + ${key}, value: string(object.data.size())}]`),
       patch("[JSONPatch{op: 'test', path: '/data/x', value: 'y'}, JSONPatch{op: 'remove', path: '/data/x'}]"),
     ]);
-    const made = await cluster.create("configmaps", map("a", { x: "1" }, { own: "" }));
-    expect(made).toMatchObject({ data: { x: "1" }, metadata: { labels: { own: "", "example.com/a": "1" } } });
+    const created = await cluster.create("configmaps", map("a", { x: "1" }, { own: "" }));
+    expect(created).toMatchObject({ data: { x: "1" }, metadata: { labels: { own: "", "example.com/a": "1" } } });
   });
 
-  test("works one after the other, and again where it wants to see what others changed", async () => {
+  test("runs in order, and again with reinvocationPolicy IfNeeded", async () => {
     const count = (name: string) =>
       patch(`[JSONPatch{op: 'add', path: '/data/${name}-saw-' + string(object.data.size()), value: ''}]`);
     await mutating([count("first")], { reinvocationPolicy: "IfNeeded" }, "a-first");
@@ -361,7 +361,7 @@ describe("a mutating policy", () => {
     ]);
   });
 
-  test("that goes wrong denies, unless its failures are ignored", async () => {
+  test("denies on an error, unless its failurePolicy is Ignore", async () => {
     const misplaced = apply("Object{data: Object.spec{x: '1'}}");
     await mutating([misplaced]);
     const error = await rejectionOf(create("a"));
@@ -374,7 +374,7 @@ describe("a mutating policy", () => {
     await create("a");
   });
 
-  test("must make what its patch type says", async () => {
+  test("must evaluate to the type that its patchType requires", async () => {
     expect((await rejectionOf(mutating([apply("{'a': 1}")]))).message).toContain(
       "must evaluate to Object but got map(string, int)",
     );

@@ -5,7 +5,7 @@ import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from 
 import { newPodSpec } from "./new_pod.ts";
 
 /** The priority of pods if there is no default class. */
-const ordinary = { name: "", value: 0, preemptionPolicy: "PreemptLowerPriority" };
+const defaultPriority = { name: "", value: 0, preemptionPolicy: "PreemptLowerPriority" };
 
 /** Sets a pod's priority and preemption policy from its PriorityClass or from the default class. */
 export class Priority implements AdmissionPlugin {
@@ -19,24 +19,24 @@ export class Priority implements AdmissionPlugin {
   mutate(request: AdmissionRequest): void | Promise<void> {
     if (newPodSpec(request) === undefined) return;
     const loading = this.#classes.ready();
-    return loading ? loading.then(() => this.#settle(request)) : this.#settle(request);
+    return loading ? loading.then(() => this.#setPriority(request)) : this.#setPriority(request);
   }
 
   validate(request: AdmissionRequest): void | Promise<void> {
     const { kind, operation, object, name } = request;
     if (kind.group !== priorityClassKind.group || kind.plural !== priorityClassKind.plural) return;
     if ((operation !== "CREATE" && operation !== "UPDATE") || object?.globalDefault !== true) return;
-    const look = () => {
+    const check = () => {
       const other = this.#all().find((each) => each.globalDefault && each.metadata?.name !== name);
       if (other === undefined) return;
-      const said = `PriorityClass ${other.metadata?.name} is already marked as default. Only one default can exist`;
-      throw admissionForbidden(request, said);
+      const message = `PriorityClass ${other.metadata?.name} is already marked as default. Only one default can exist`;
+      throw admissionForbidden(request, message);
     };
     const loading = this.#classes.ready();
-    return loading ? loading.then(look) : look();
+    return loading ? loading.then(check) : check();
   }
 
-  #settle(request: AdmissionRequest): void {
+  #setPriority(request: AdmissionRequest): void {
     const spec = newPodSpec(request);
     if (spec === undefined) return;
     const { name, value, preemptionPolicy } = this.#classOf(request, spec.priorityClassName ?? "");
@@ -55,9 +55,9 @@ export class Priority implements AdmissionPlugin {
     spec.preemptionPolicy = preemptionPolicy;
   }
 
-  #classOf(request: AdmissionRequest, wanted: string): typeof ordinary {
+  #classOf(request: AdmissionRequest, wanted: string): typeof defaultPriority {
     const classes = this.#classes.in();
-    if (wanted === "" && classes.size === 0) return ordinary;
+    if (wanted === "" && classes.size === 0) return defaultPriority;
     // If there are several default classes, the lowest priority wins.
     const found =
       wanted === ""
@@ -67,8 +67,8 @@ export class Priority implements AdmissionPlugin {
         : this.#all().find(({ metadata }) => metadata?.name === wanted);
     if (found === undefined && wanted !== "")
       throw admissionForbidden(request, `no PriorityClass with name ${wanted} was found`);
-    if (found === undefined) return ordinary;
-    const { metadata, value, preemptionPolicy = ordinary.preemptionPolicy } = found;
+    if (found === undefined) return defaultPriority;
+    const { metadata, value, preemptionPolicy = defaultPriority.preemptionPolicy } = found;
     return { name: metadata?.name ?? "", value, preemptionPolicy };
   }
 

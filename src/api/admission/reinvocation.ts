@@ -22,7 +22,7 @@ class Round<Caller> {
   readonly #reinvocable = new Set<Caller>();
   readonly #due = new Set<Caller>();
   /** The object at the end of the previous round. */
-  #left: unknown;
+  #previous: unknown;
 
   constructor(request: AdmissionRequest) {
     this.#request = request;
@@ -31,7 +31,7 @@ class Round<Caller> {
   begin(): void {
     const { reinvocation, object } = this.#request;
     // If another plugin has changed the object since, all IfNeeded callers run again.
-    if (reinvocation.again && !equalJson(this.#left, object))
+    if (reinvocation.again && !equalJson(this.#previous, object))
       for (const caller of this.#reinvocable) this.#due.add(caller);
   }
 
@@ -48,6 +48,6 @@ class Round<Caller> {
   }
 
   end(): void {
-    this.#left = copyJson(this.#request.object);
+    this.#previous = copyJson(this.#request.object);
   }
 }

@@ -23,8 +23,8 @@ const report = (message: string) =>
     message,
   });
 
-describe("who is for another version of the resource sees the object in it", () => {
-  test("a validating policy, unless it wants an exact match", async () => {
+describe("the object is converted to the matched version", () => {
+  test("for a validating policy, unless its matchPolicy is Exact", async () => {
     const expression =
       "object.note != 'no' && request.kind.group == 'events.k8s.io' && request.requestKind.group == ''";
     const spec = { matchConstraints: { resourceRules: [rule] }, validations: [{ expression }] };
@@ -40,7 +40,7 @@ describe("who is for another version of the resource sees the object in it", () 
     await report("no");
   });
 
-  test("a mutating policy, and its change comes back", async () => {
+  test("for a mutating policy, whose change is converted back", async () => {
     const expression = "Object{note: object.note + '!'}";
     await cluster.create("mutatingadmissionpolicies", {
       metadata: { name: "a" },
@@ -54,17 +54,17 @@ describe("who is for another version of the resource sees the object in it", () 
     expect(await report("hello")).toMatchObject({ apiVersion: "v1", message: "hello!" });
   });
 
-  test("a webhook, and its patch comes back", async () => {
+  test("for a webhook, whose patch is converted back", async () => {
     await cluster.create("mutatingwebhookconfigurations", {
       metadata: { name: "a" },
       webhooks: [
         server.webhook("a", { rules: [rule], matchConditions: [{ name: "a", expression: "has(object.note)" }] }),
       ],
     });
-    server.answer = () => patchOf({ op: "replace", path: "/note", value: "bye" });
-    const made = await report("hello");
-    expect(made).toMatchObject({ apiVersion: "v1", message: "bye" });
-    expect(valueAt(made, "involvedObject.name")).toBe("web");
+    server.respond = () => patchOf({ op: "replace", path: "/note", value: "bye" });
+    const created = await report("hello");
+    expect(created).toMatchObject({ apiVersion: "v1", message: "bye" });
+    expect(valueAt(created, "involvedObject.name")).toBe("web");
     expect(server.requests[0]).toMatchObject({
       kind: { group: "events.k8s.io", version: "v1", kind: "Event" },
       resource: { group: "events.k8s.io", version: "v1", resource: "events" },

@@ -17,7 +17,7 @@ export class RuntimeClassAdmission implements AdmissionPlugin {
   mutate(request: AdmissionRequest): void | Promise<void> {
     const spec = newPodSpec(request);
     if (spec === undefined || (!spec.runtimeClassName && spec.overhead === undefined)) return;
-    const settle = () => {
+    const apply = () => {
       const runtimeClass = this.#classOf(request, spec.runtimeClassName);
       const overhead = runtimeClass?.overhead?.podFixed;
       if (spec.overhead !== undefined && overhead === undefined)
@@ -42,7 +42,7 @@ export class RuntimeClassAdmission implements AdmissionPlugin {
       if (more.length > 0) spec.tolerations = [...(spec.tolerations ?? []), ...structuredClone(more)];
     };
     const loading = this.#classes.ready();
-    return loading ? loading.then(settle) : settle();
+    return loading ? loading.then(apply) : apply();
   }
 
   #classOf(request: AdmissionRequest, name: string | undefined): RuntimeClass | undefined {

@@ -33,8 +33,8 @@ export class ServiceAccountAdmission implements AdmissionPlugin {
     if (kind.group !== "" || kind.plural !== "pods" || operation !== "CREATE" || subresource !== undefined) return;
     const spec = object?.spec;
     if (object === undefined || !isRecord(spec) || isMirrorPod(object)) return;
-    const said = spec.serviceAccountName;
-    const account = typeof said === "string" && said !== "" ? said : "default";
+    const requested = spec.serviceAccountName;
+    const account = typeof requested === "string" && requested !== "" ? requested : "default";
     // Set the name now, so that webhooks see it.
     spec.serviceAccountName = account;
     const entry = await this.#storage.get(objectKey(serviceAccounts, namespace, account));

@@ -39,7 +39,7 @@ export class ClaimResize implements AdmissionPlugin {
     if (compareQuantities(parseQuantity(after), parseQuantity(before)) <= 0) return;
     if (!isRecord(old.status) || old.status.phase !== "Bound")
       throw admissionForbidden(request, "Only bound persistent volume claims can be expanded");
-    const look = () => {
+    const check = () => {
       const name = classOf(object);
       const allowed = name !== "" && name === classOf(old) && this.#classes.in().get(name)?.allowVolumeExpansion;
       if (!allowed)
@@ -49,7 +49,7 @@ export class ClaimResize implements AdmissionPlugin {
         );
     };
     const loading = this.#classes.ready();
-    return loading ? loading.then(look) : look();
+    return loading ? loading.then(check) : check();
   }
 }
 
@@ -58,8 +58,8 @@ type Claim = Readonly<Fields> & {
 };
 
 function classOf({ metadata, spec }: Claim): string {
-  const said = metadata.annotations?.["volume.beta.kubernetes.io/storage-class"];
-  return said ?? (isRecord(spec) && typeof spec.storageClassName === "string" ? spec.storageClassName : "");
+  const annotated = metadata.annotations?.["volume.beta.kubernetes.io/storage-class"];
+  return annotated ?? (isRecord(spec) && typeof spec.storageClassName === "string" ? spec.storageClassName : "");
 }
 
 function sizeOf({ spec }: Claim): string | undefined {

@@ -11,7 +11,7 @@ export class ValidatingPolicies implements AdmissionPlugin {
   readonly name = "ValidatingAdmissionPolicy";
   readonly #options: PolicyOptions;
   readonly #source;
-  #engine: Promise<typeof import("./policies/enforce.ts")> | undefined;
+  #module: Promise<typeof import("./policies/enforce.ts")> | undefined;
 
   constructor(options: PolicyOptions & { readonly hub: WatchHub }) {
     this.#options = options;
@@ -33,8 +33,8 @@ export class ValidatingPolicies implements AdmissionPlugin {
   async #enforce(request: AdmissionRequest): Promise<void> {
     const hooks = this.#source.hooks();
     if (hooks.length === 0) return;
-    this.#engine ??= import("./policies/enforce.ts");
-    const { enforce } = await this.#engine;
+    this.#module ??= import("./policies/enforce.ts");
+    const { enforce } = await this.#module;
     await enforce(hooks, request, this.#options);
   }
 }

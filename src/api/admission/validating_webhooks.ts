@@ -18,16 +18,16 @@ export class ValidatingWebhooks implements AdmissionPlugin {
   validate(request: AdmissionRequest): void | Promise<void> {
     if (isExempt(request)) return;
     const loading = this.#source.ready();
-    if (loading) return loading.then(() => this.#ask(request));
-    if (this.#source.hooks().length > 0) return this.#ask(request);
+    if (loading) return loading.then(() => this.#callAll(request));
+    if (this.#source.hooks().length > 0) return this.#callAll(request);
   }
 
-  async #ask(request: AdmissionRequest): Promise<void> {
-    const answers = await Promise.allSettled(
+  async #callAll(request: AdmissionRequest): Promise<void> {
+    const results = await Promise.allSettled(
       this.#source.hooks().map(async (hook, index) => {
         const seen = await this.#webhooks.match(hook, request);
         if (seen === undefined) return;
-        const verdict = await this.#webhooks.ask(hook, seen, false);
+        const verdict = await this.#webhooks.call(hook, seen, false);
         if (verdict === undefined)
           request.auditAnnotations.set(
             `failed-open.validating.webhook.admission.k8s.io/round_0_index_${index}`,
@@ -35,6 +35,6 @@ export class ValidatingWebhooks implements AdmissionPlugin {
           );
       }),
     );
-    for (const answer of answers) if (answer.status === "rejected") throw answer.reason;
+    for (const result of results) if (result.status === "rejected") throw result.reason;
   }
 }

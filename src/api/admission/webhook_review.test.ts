@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { webhookDenied } from "./webhook_review.ts";
 
-test("a refusal is told though its status holds an integer beyond 2^53", () => {
+test("a denial is reported even if its status contains an integer above 2^53", () => {
   const error = webhookDenied("guard.example.com", {
     message: "too many",
     details: { retryAfterSeconds: 9007199254740993n },

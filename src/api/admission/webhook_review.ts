@@ -77,8 +77,8 @@ export interface Verdict {
 }
 
 /** Parses a webhook's response. Throws an Error with Kubernetes' message if it is invalid. */
-export function verdictOf(answer: unknown, uid: string, version: ReviewVersion, mutating: boolean): Verdict {
-  const read = review.safeParse(answer);
+export function verdictOf(body: unknown, uid: string, version: ReviewVersion, mutating: boolean): Verdict {
+  const read = review.safeParse(body);
   if (!read.success) throw new Error(z.prettifyError(read.error).replaceAll("\n", " "));
   const { response, apiVersion = "", kind = "" } = read.data;
   if (!response) throw new Error("webhook response was absent");
@@ -106,9 +106,9 @@ export function verdictOf(answer: unknown, uid: string, version: ReviewVersion, 
 }
 
 /** The error that the client gets if a webhook denies the request. */
-export function webhookDenied(webhook: string, said: Verdict["status"]): StatusError {
+export function webhookDenied(webhook: string, status: Verdict["status"]): StatusError {
   const by = `admission webhook ${JSON.stringify(webhook)} denied the request`;
-  const { message, reason, code, details } = readStatus(400, stringifyJson({ ...said, status: "Failure" }));
+  const { message, reason, code, details } = readStatus(400, stringifyJson({ ...status, status: "Failure" }));
   const text = message || reason;
   return new StatusError(Math.max(code, 400), reason, text ? `${by}: ${text}` : `${by} without explanation`, details);
 }

@@ -16,7 +16,7 @@ export class WebhookServer {
   readonly #listening: Listening;
   readonly caBundle: string;
   readonly requests: Fields[] = [];
-  answer: WebhookResponse = () => ({ allowed: true });
+  respond: WebhookResponse = () => ({ allowed: true });
   /** If set, replaces the entire HTTP response. */
   raw: ((review: Fields) => Response | Promise<Response>) | undefined;
 
@@ -26,15 +26,15 @@ export class WebhookServer {
   }
 
   static async start(): Promise<WebhookServer> {
-    const authority = await pki.createCa("webhooks", 1);
-    const certificate = await pki.issue(authority, {
+    const ca = await pki.createCa("webhooks", 1);
+    const certificate = await pki.issue(ca, {
       commonName: "hook.default.svc",
       dnsNames: ["hook.default.svc"],
       usages: ["server"],
       validDays: 1,
     });
     let server: WebhookServer | undefined;
-    const tls = { ...certificate, clientCaPem: authority.certificatePem };
+    const tls = { ...certificate, clientCaPem: ca.certificatePem };
     const listening = await realHttpServer(silentLog).listen(
       { address: "127.0.0.1", port: 0, tls },
       {
@@ -42,17 +42,20 @@ export class WebhookServer {
         upgrade: async () => new Response(null, { status: 404 }),
       },
     );
-    server = new WebhookServer(listening, authority.certificatePem);
+    server = new WebhookServer(listening, ca.certificatePem);
     return server;
   }
 
   async serve(request: Request): Promise<Response> {
     const review: unknown = await request.json();
-    const asked = valueAt(review, "request");
-    if (!isRecord(review) || !isRecord(asked)) return new Response("no review", { status: 400 });
-    this.requests.push(asked);
+    const admissionRequest = valueAt(review, "request");
+    if (!isRecord(review) || !isRecord(admissionRequest)) return new Response("no review", { status: 400 });
+    this.requests.push(admissionRequest);
     if (this.raw) return this.raw(review);
-    const response = { uid: asked.uid, ...(await this.answer(asked, new URL(request.url).pathname)) };
+    const response = {
+      uid: admissionRequest.uid,
+      ...(await this.respond(admissionRequest, new URL(request.url).pathname)),
+    };
     return Response.json({ apiVersion: review.apiVersion, kind: "AdmissionReview", response });
   }
 

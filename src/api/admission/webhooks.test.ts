@@ -12,7 +12,7 @@ beforeAll(async () => {
 afterAll(() => server.stop());
 beforeEach(async () => {
   server.requests.length = 0;
-  server.answer = () => ({ allowed: true });
+  server.respond = () => ({ allowed: true });
   server.raw = undefined;
   cluster = await server.cluster();
 });
@@ -23,9 +23,9 @@ const configMap = (name: string, data: Record<string, string> = {}) => ({ metada
 const create = (name: string, data?: Record<string, string>) => cluster.create("configmaps", configMap(name, data));
 
 describe("a validating webhook", () => {
-  test("is told who wants what, and its refusal is the client's answer", async () => {
+  test("receives the user and the request, and its denial is returned to the client", async () => {
     await configure("validating", server.webhook("no"));
-    server.answer = () => ({ allowed: false, status: { message: "not on Sundays", code: 403, reason: "Forbidden" } });
+    server.respond = () => ({ allowed: false, status: { message: "not on Sundays", code: 403, reason: "Forbidden" } });
     const error = await rejectionOf(create("a"));
     expect(error.message).toBe('admission webhook "no.example.com" denied the request: not on Sundays');
     expect([error.code, error.reason]).toEqual([403, "Forbidden"]);
@@ -50,17 +50,17 @@ describe("a validating webhook", () => {
 
   test("that gives no reason denies without explanation", async () => {
     await configure("validating", server.webhook("no"));
-    server.answer = () => ({ allowed: false });
+    server.respond = () => ({ allowed: false });
     const error = await rejectionOf(create("a"));
     expect(error.message).toBe('admission webhook "no.example.com" denied the request without explanation');
     expect(error.code).toBe(400);
   });
 
-  test("sees deletions with the object that goes, and can stop them", async () => {
+  test("receives deletions with the old object, and can deny them", async () => {
     const rules = [{ operations: ["DELETE"], apiGroups: ["*"], apiVersions: ["*"], resources: ["*"] }];
     await create("a");
     await configure("validating", server.webhook("keep", { rules }));
-    server.answer = () => ({ allowed: false, status: { message: "it stays" } });
+    server.respond = () => ({ allowed: false, status: { message: "it stays" } });
     expect((await rejectionOf(cluster.delete("configmaps", "a"))).message).toContain("it stays");
     expect(server.requests[0]).toMatchObject({
       operation: "DELETE",
@@ -75,12 +75,12 @@ describe("a validating webhook", () => {
 
   test("warns the client", async () => {
     await configure("validating", server.webhook("warn"));
-    server.answer = () => ({ allowed: true, warnings: ["this will be refused from May on"] });
+    server.respond = () => ({ allowed: true, warnings: ["this will be refused from May on"] });
     const { warnings } = await cluster.send("create", "configmaps", {}, configMap("a"));
     expect(warnings).toEqual(["this will be refused from May on"]);
   });
 
-  test("is asked only of what its selectors choose", async () => {
+  test("is called only for objects that its selectors match", async () => {
     await cluster.create("namespaces", { metadata: { name: "watched", labels: { hooks: "yes" } } });
     const namespaceSelector = { matchLabels: { hooks: "yes" } };
     const objectSelector = { matchExpressions: [{ key: "skip", operator: "DoesNotExist" }] };
@@ -94,33 +94,33 @@ describe("a validating webhook", () => {
 });
 
 describe("a mutating webhook", () => {
-  test("changes the object, which gets its defaults afterwards", async () => {
+  test("changes the object, which is then defaulted", async () => {
     await configure("mutating", server.webhook("sidecar"));
-    server.answer = () =>
+    server.respond = () =>
       patchOf({ op: "add", path: "/spec/initContainers", value: [{ name: "init", image: "init" }] });
     const pod = { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "a" }] } };
-    const made = await cluster.create("pods", pod);
-    expect(valueAt(made, "spec.initContainers.0")).toMatchObject({
+    const created = await cluster.create("pods", pod);
+    expect(valueAt(created, "spec.initContainers.0")).toMatchObject({
       name: "init",
       terminationMessagePolicy: "File",
       imagePullPolicy: "Always",
     });
   });
 
-  test("sees what the one before it made, and is called again where it wants to see more", async () => {
+  test("sees earlier changes, and is called again with reinvocationPolicy IfNeeded", async () => {
     await configure("mutating", server.webhook("first", { reinvocationPolicy: "IfNeeded" }), server.webhook("second"));
-    server.answer = ({ object }, path) => {
+    server.respond = ({ object }, path) => {
       const seen = Object.keys(Object(valueAt(object, "data"))).length;
       return patchOf({ op: "add", path: `/data/${path.slice(1)}-saw-${seen}`, value: "" });
     };
-    const made = await create("a", { own: "" });
-    expect(Object.keys(Object(made.data))).toEqual(["own", "first-saw-1", "second-saw-2", "first-saw-3"]);
+    const created = await create("a", { own: "" });
+    expect(Object.keys(Object(created.data))).toEqual(["own", "first-saw-1", "second-saw-2", "first-saw-3"]);
   });
 
-  test("leaves for the audit log what it notes and what it changed", async () => {
+  test("records its annotations and its patch in the audit annotations", async () => {
     await configure("mutating", server.webhook("note"));
     const patch = [{ op: "add", path: "/data/b", value: "" }];
-    server.answer = () => ({ ...patchOf(...patch), auditAnnotations: { why: "it was missing" } });
+    server.respond = () => ({ ...patchOf(...patch), auditAnnotations: { why: "it was missing" } });
     const auditAnnotations = new Map<string, string>();
     await cluster.create("configmaps", configMap("a", { a: "" }), { auditAnnotations });
     const hook = { configuration: "test-mutating", webhook: "note.example.com" };
@@ -131,15 +131,15 @@ describe("a mutating webhook", () => {
     });
   });
 
-  test("cannot make another object of it", async () => {
+  test("cannot change the object's UID", async () => {
     await configure("mutating", server.webhook("rename"));
-    server.answer = () => patchOf({ op: "replace", path: "/metadata/uid", value: "mine" });
+    server.respond = () => patchOf({ op: "replace", path: "/metadata/uid", value: "mine" });
     expect(valueAt(await create("a"), "metadata.uid")).not.toBe("mine");
   });
 
-  test("whose patch does not fit is an error of the server", async () => {
+  test("whose patch cannot be applied causes a 500", async () => {
     await configure("mutating", server.webhook("broken", { failurePolicy: "Ignore" }));
-    server.answer = () => patchOf({ op: "remove", path: "/spec/nothing" });
+    server.respond = () => patchOf({ op: "remove", path: "/spec/nothing" });
     const error = await rejectionOf(create("a"));
     expect(error.code).toBe(500);
     expect(error.message).toStartWith("Internal error occurred: ");
@@ -148,20 +148,24 @@ describe("a mutating webhook", () => {
 
 describe("a webhook that fails", () => {
   const failures: [string, object, string][] = [
-    ["is not there", { clientConfig: { service: { namespace: "default", name: "none" } } }, 'service "none" not found'],
+    [
+      "has no Service",
+      { clientConfig: { service: { namespace: "default", name: "none" } } },
+      'service "none" not found',
+    ],
     [
       "has another port",
       { clientConfig: { service: { namespace: "default", name: "hook", port: 8443 } } },
       'no service port 8443 found for service "hook"',
     ],
     [
-      "has a certificate of a stranger",
+      "has an untrusted certificate",
       { clientConfig: { service: { namespace: "default", name: "hook" } } },
       'Post "https://hook.default.svc:443/?timeout=10s": tls: failed to verify certificate: x509: certificate signed by unknown authority',
     ],
   ];
   for (const [what, change, reason] of failures)
-    test(`because it ${what} stops the request`, async () => {
+    test(`because it ${what} blocks the request`, async () => {
       await configure("validating", server.webhook("lost", change));
       const error = await rejectionOf(create("a"));
       expect(error.message).toBe(
@@ -170,7 +174,7 @@ describe("a webhook that fails", () => {
       expect(error.code).toBe(500);
     });
 
-  test("in time is given up, and its policy decides", async () => {
+  test("with a timeout is handled according to its failurePolicy", async () => {
     cluster = await server.cluster(fastClock(20));
     server.raw = () => new Promise<Response>(() => undefined);
     await configure("validating", server.webhook("slow", { timeoutSeconds: 1 }));
@@ -182,7 +186,7 @@ describe("a webhook that fails", () => {
     await create("a");
   });
 
-  const answers: [string, () => Response, string][] = [
+  const responses: [string, () => Response, string][] = [
     [
       "is for another request",
       () =>
@@ -198,22 +202,22 @@ describe("a webhook that fails", () => {
       () => new Response("x".repeat(4 << 20)),
       "failed to call webhook: the response is longer than 3145728 bytes",
     ],
-    ["is no JSON", () => new Response("hello"), "failed to call webhook: couldn't get version/kind; json parse error"],
+    ["is not JSON", () => new Response("hello"), "failed to call webhook: couldn't get version/kind; json parse error"],
     [
       "is an error",
       () => new Response("boom", { status: 500 }),
       'failed to call webhook: an error on the server ("boom") has prevented the request from succeeding',
     ],
   ];
-  for (const [what, answer, text] of answers)
-    test(`because its answer ${what} stops the request`, async () => {
-      server.raw = answer;
+  for (const [what, respondWith, text] of responses)
+    test(`because its response ${what} blocks the request`, async () => {
+      server.raw = respondWith;
       await configure("validating", server.webhook("odd"));
       expect((await rejectionOf(create("a"))).message).toContain(text);
     });
 });
 
-test("a webhook is asked when its match conditions hold; one that fails counts as the webhook's failure", async () => {
+test("a webhook is called if its match conditions are true, and a condition error counts as a webhook failure", async () => {
   const conditions = (expression: string) => ({
     matchConditions: [
       { name: "broken", expression },
@@ -235,22 +239,22 @@ test("a webhook is asked when its match conditions hold; one that fails counts a
   ]);
 });
 
-test("a webhook is told of a dry run", async () => {
+test("a webhook receives the dry-run flag", async () => {
   await configure("validating", server.webhook("dry"));
   await cluster.send("create", "configmaps", { query: { dryRun: "All" } }, configMap("a"));
   expect(server.requests[0]).toMatchObject({ dryRun: true, options: { dryRun: ["All"] } });
 });
 
-describe("what is sent to a subresource", () => {
+describe("a webhook for a subresource", () => {
   const about = (operation: string, resource: string) => ({
     rules: [{ operations: [operation], apiGroups: [""], apiVersions: ["v1"], resources: [resource] }],
   });
   beforeEach(async () => {
     await cluster.create("pods", { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "a" }] } });
-    server.answer = () => ({ allowed: false, status: { message: "no" } });
+    server.respond = () => ({ allowed: false, status: { message: "no" } });
   });
 
-  test("is shown to webhooks as what it is: the options of an exec", async () => {
+  test("receives PodExecOptions for exec", async () => {
     await configure("validating", server.webhook("exec", about("CONNECT", "pods/exec")));
     const where = { resource: { group: "", version: "v1", plural: "pods" }, namespace: "default", name: "web" };
     const options = { kind: "PodExecOptions", command: ["sh"], stdin: true };
@@ -266,12 +270,12 @@ describe("what is sent to a subresource", () => {
     });
   });
 
-  test("may be an eviction, which is asked about once", async () => {
+  test("is called once per eviction", async () => {
     await configure("validating", server.webhook("evict", about("*", "*/*")));
     const eviction = { apiVersion: "policy/v1", kind: "Eviction", metadata: { name: "web" } };
     const evict = () => cluster.send("create", "pods", { name: "web", subresource: "eviction" }, eviction);
     await rejectionOf(evict());
-    server.answer = () => ({ allowed: true });
+    server.respond = () => ({ allowed: true });
     await evict();
     expect(server.requests.map(({ operation, subResource }) => `${operation} ${subResource}`)).toEqual([
       "CREATE eviction",
@@ -279,14 +283,14 @@ describe("what is sent to a subresource", () => {
     ]);
   });
 
-  test("may be a Scale, which a webhook can change", async () => {
+  test("receives a Scale for /scale, and can change it", async () => {
     const template = { metadata: { labels: { a: "b" } }, spec: { containers: [{ name: "a", image: "a" }] } };
     const spec = { selector: { matchLabels: { a: "b" } }, template };
     await cluster.create("deployments", { metadata: { name: "web" }, spec });
     const resources = ["deployments/scale"];
     const rules = [{ operations: ["UPDATE"], apiGroups: ["apps"], apiVersions: ["v1"], resources }];
     await configure("mutating", server.webhook("scale", { rules }));
-    server.answer = () => patchOf({ op: "replace", path: "/spec/replicas", value: 2 });
+    server.respond = () => patchOf({ op: "replace", path: "/spec/replicas", value: 2 });
     const scale = { kind: "Scale", apiVersion: "autoscaling/v1", metadata: { name: "web" }, spec: { replicas: 50 } };
     await cluster.update("deployments", "web", scale, { subresource: "scale" });
     expect(server.requests[0]).toMatchObject({
@@ -297,9 +301,9 @@ describe("what is sent to a subresource", () => {
     expect(valueAt(await cluster.get("deployments", "web"), "spec.replicas")).toBe(2);
   });
 
-  test("is part of the object for status", async () => {
+  test("can change the status, but not the spec, through /status", async () => {
     await configure("mutating", server.webhook("status", about("UPDATE", "pods/status")));
-    server.answer = () =>
+    server.respond = () =>
       patchOf(
         { op: "add", path: "/status/reason", value: "Told" },
         { op: "replace", path: "/spec/containers/0/image", value: "other" },
@@ -308,12 +312,12 @@ describe("what is sent to a subresource", () => {
     expect([valueAt(pod, "status.reason"), valueAt(pod, "spec.containers.0.image")]).toEqual(["Told", "a"]);
   });
 
-  test("is the object without its status for resize", async () => {
+  test("can change the resources, but not the status, through /resize", async () => {
     const resources = { requests: { cpu: "100m" } };
     const containers = [{ name: "a", image: "a", resources }];
     await cluster.create("pods", { metadata: { name: "big" }, spec: { containers } });
     await configure("mutating", server.webhook("resize", about("UPDATE", "pods/resize")));
-    server.answer = () =>
+    server.respond = () =>
       patchOf(
         { op: "add", path: "/status/reason", value: "Told" },
         { op: "replace", path: "/spec/containers/0/resources/requests/cpu", value: "300m" },

@@ -42,9 +42,9 @@ export class Webhooks {
     const seen = await convertRequest(request, kind);
     if (matchConditions.length === 0) return seen;
     try {
-      const engine = this.#options.matchConditions;
-      if (engine === undefined) throw new Error("match conditions cannot be evaluated by this server");
-      return (await engine.matches(matchConditions, seen)) ? seen : undefined;
+      const evaluator = this.#options.matchConditions;
+      if (evaluator === undefined) throw new Error("match conditions cannot be evaluated by this server");
+      return (await evaluator.matches(matchConditions, seen)) ? seen : undefined;
     } catch (error) {
       if (webhook.failurePolicy === "Ignore") return undefined;
       throw admissionForbidden(request, error instanceof Error ? error.message : String(error));
@@ -55,7 +55,7 @@ export class Webhooks {
    * Calls the webhook. Throws StatusError if it denies the request or the call fails (500). Returns undefined if the
    * call fails and the failurePolicy is Ignore.
    */
-  async ask({ webhook }: Hook, request: AdmissionRequest, mutating: boolean): Promise<Verdict | undefined> {
+  async call({ webhook }: Hook, request: AdmissionRequest, mutating: boolean): Promise<Verdict | undefined> {
     const { name, sideEffects, timeoutSeconds = 10 } = webhook;
     if (request.dryRun && sideEffects !== "None" && sideEffects !== "NoneOnDryRun")
       throw badRequest(`admission webhook ${JSON.stringify(name)} does not support dry run`);
@@ -93,16 +93,16 @@ export class Webhooks {
         ? "v1beta1"
         : "v1";
     const review = reviewOf(request, uid, version);
-    let answer: unknown;
+    let body: unknown;
     try {
-      answer = await this.#options.client.post(webhook.clientConfig, review, timeoutSeconds);
+      body = await this.#options.client.post(webhook.clientConfig, review, timeoutSeconds);
     } catch (error) {
       throw new Error(`failed to call webhook: ${error instanceof Error ? error.message : String(error)}`, {
         cause: error,
       });
     }
     try {
-      return verdictOf(answer, uid, version, mutating);
+      return verdictOf(body, uid, version, mutating);
     } catch (error) {
       throw new Error(`received invalid webhook response: ${error instanceof Error ? error.message : String(error)}`, {
         cause: error,

@@ -64,28 +64,30 @@ let port = 0;
 let credentials: KeyPair;
 let caPem = "";
 /** The number of requests that the extension server has received. */
-let asked = 0;
+let requestCount = 0;
 
 beforeAll(async () => {
-  const [authority, frontProxy] = [await pki.createCa("boats-ca", 1), await pki.createCa("front", 1)];
+  const [ca, frontProxy] = [await pki.createCa("boats-ca", 1), await pki.createCa("front", 1)];
   const dnsNames = ["boats.harbour.svc"];
-  const own = await pki.issue(authority, { commonName: "boats", dnsNames, usages: ["server"], validDays: 1 });
+  const own = await pki.issue(ca, { commonName: "boats", dnsNames, usages: ["server"], validDays: 1 });
   credentials = await pki.issue(frontProxy, { commonName: "front-proxy-client", usages: ["client"], validDays: 1 });
-  caPem = authority.certificatePem;
+  caPem = ca.certificatePem;
   const tls = { cert: own.certificatePem, key: own.privateKeyPem, ca: frontProxy.certificatePem };
   extension = createServer({ ...tls, requestCert: true, rejectUnauthorized: false }, (request, response) => {
-    asked++;
+    requestCount++;
     const trusted = (request.socket as TLSSocket).authorized;
-    const answers: Record<string, unknown> = {
+    const documents: Record<string, unknown> = {
       "/apis/boats.example.com/v1": resourceList,
       "/openapi/v3": openApi,
       "/openapi/v2": swagger,
     };
     const { url = "", rawHeaders } = request;
-    const said = rawHeaders.flatMap((name, at) => (/^x-remote/i.test(name) ? [`${name}: ${rawHeaders[at + 1]}`] : []));
+    const identityHeaders = rawHeaders.flatMap((name, at) =>
+      /^x-remote/i.test(name) ? [`${name}: ${rawHeaders[at + 1]}`] : [],
+    );
     response.setHeader("content-type", "application/json");
     if (url === "/stalls") return void response.write("{");
-    response.end(JSON.stringify(answers[url] ?? { trusted, url, method: request.method, said }));
+    response.end(JSON.stringify(documents[url] ?? { trusted, url, method: request.method, identityHeaders }));
   });
   await new Promise<void>((resolve) => extension.listen(0, "127.0.0.1", resolve));
   const address = extension.address();
@@ -101,7 +103,7 @@ function apiService(spec: Partial<APIService["spec"]> = {}): Observed<APIService
     creationTimestamp: "2026-01-01T00:00:00Z",
   };
   const service = { namespace: "harbour", name: "boats", port };
-  const whole = {
+  const fullSpec = {
     group: "boats.example.com",
     version: "v1",
     groupPriorityMinimum: 100,
@@ -110,7 +112,7 @@ function apiService(spec: Partial<APIService["spec"]> = {}): Observed<APIService
     caBundle: btoa(caPem),
     ...spec,
   };
-  return { apiVersion: apiServiceKind.apiVersion, kind: "APIService", metadata, spec: whole, status: {} };
+  return { apiVersion: apiServiceKind.apiVersion, kind: "APIService", metadata, spec: fullSpec, status: {} };
 }
 
 function serverWith(...apiServices: Observed<APIService>[]) {
@@ -126,7 +128,7 @@ function serverWith(...apiServices: Observed<APIService>[]) {
   return { ...testServer({ aggregator }), extensions };
 }
 
-test("a request goes on with who asked, whatever the client claims to be", async () => {
+test("a request is forwarded with the authenticated user, not with the client's X-Remote headers", async () => {
   const { fetch } = serverWith(apiService());
   const response = await fetch("/apis/boats.example.com/v1/namespaces/a/boats/tern?x=1", {
     method: "DELETE",
@@ -136,11 +138,11 @@ test("a request goes on with who asked, whatever the client claims to be", async
     trusted: true,
     url: "/apis/boats.example.com/v1/namespaces/a/boats/tern?x=1",
     method: "DELETE",
-    said: ["x-remote-user: admin", "x-remote-group: system:masters", "x-remote-group: system:authenticated"],
+    identityHeaders: ["x-remote-user: admin", "x-remote-group: system:masters", "x-remote-group: system:authenticated"],
   });
 });
 
-test("its group is in discovery and OpenAPI beside our own", async () => {
+test("the extension's group appears in discovery and OpenAPI next to the built-in groups", async () => {
   const { fetch } = serverWith(apiService());
   const json = async (path: string, accept = "application/json") => (await fetch(path, { headers: { accept } })).json();
   const groups = (await json("/apis")).groups.map(({ name }: { name: string }) => name);
@@ -167,28 +169,28 @@ test("its group is in discovery and OpenAPI beside our own", async () => {
   expect(Object.keys(paths)).toEqual(expect.arrayContaining(["apis/apps/v1", "apis/boats.example.com/v1"]));
 });
 
-test("a server that is away takes nothing from the rest", async () => {
+test("an unreachable server does not affect the other groups", async () => {
   const { fetch } = serverWith(apiService({ service: { namespace: "harbour", name: "boats", port: 1 } }));
   const accept = "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList";
   const { items } = await (await fetch("/apis", { headers: { accept } })).json();
   expect(items.length).toBeGreaterThan(3);
   expect(items.at(-1).versions).toEqual([{ version: "v1", resources: [], freshness: "Stale" }]);
   expect((await fetch("/openapi/v3")).status).toBe(200);
-  const refused = await fetch("/apis/boats.example.com/v1/boats");
-  expect(refused.status).toBe(503);
-  expect((await refused.json()).message).toContain("connect: connection refused");
+  const response = await fetch("/apis/boats.example.com/v1/boats");
+  expect(response.status).toBe(503);
+  expect((await response.json()).message).toContain("connect: connection refused");
 });
 
-test("a server whose Service is gone is away: what it serves is not", async () => {
+test("a missing Service yields 503, not 404", async () => {
   const { fetch, extensions } = serverWith(apiService());
   extensions.core.respond = () => {
     throw new StatusError(404, "NotFound", 'services "boats" not found');
   };
-  const refused = await fetch("/apis/boats.example.com/v1/namespaces/a/boats/tern");
-  expect([refused.status, (await refused.json()).reason]).toEqual([503, "ServiceUnavailable"]);
+  const response = await fetch("/apis/boats.example.com/v1/namespaces/a/boats/tern");
+  expect([response.status, (await response.json()).reason]).toEqual([503, "ServiceUnavailable"]);
 });
 
-test("OpenAPI v2 has the definitions of its own version, which take no name or kind of ours", async () => {
+test("OpenAPI v2 includes the definitions of the extension's version, which cannot replace built-in names or kinds", async () => {
   const ours = await (await testServer().fetch("/openapi/v2")).json();
   const { fetch } = serverWith(apiService());
   const response = await fetch("/openapi/v2");
@@ -210,16 +212,16 @@ test("OpenAPI v2 has the definitions of its own version, which take no name or k
   expect(await (await fetch("/openapi/v2", { headers: { accept } })).text()).toContain("com.example.Boat");
 });
 
-test("one that is known to be away is not asked, and is asked at once when it is back", async () => {
-  const said = { ...apiService() };
-  const { fetch } = serverWith(said);
+test("an unavailable server is not queried, and is queried immediately when it recovers", async () => {
+  const service = { ...apiService() };
+  const { fetch } = serverWith(service);
   const accept = "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList";
   const seen = async (status: "True" | "False", lastTransitionTime: string) => {
-    said.status = { conditions: [{ type: "Available", status, lastTransitionTime }] };
-    const before = asked;
+    service.status = { conditions: [{ type: "Available", status, lastTransitionTime }] };
+    const before = requestCount;
     const { items } = await (await fetch("/apis", { headers: { accept } })).json();
     const [{ freshness, resources }] = items.at(-1).versions;
-    return [freshness, resources.length, asked - before];
+    return [freshness, resources.length, requestCount - before];
   };
   expect(await seen("False", "2026-01-01T00:00:00Z")).toEqual(["Stale", 0, 0]);
   expect(await seen("True", "2026-01-01T00:00:01Z")).toEqual(["Current", 1, 1]);
@@ -228,14 +230,14 @@ test("one that is known to be away is not asked, and is asked at once when it is
   expect(await seen("True", "2026-01-01T00:00:03Z")).toEqual(["Current", 1, 1]);
 });
 
-test("one that begins an answer and does not end it is not waited for", async () => {
+test("a response whose body stalls times out", async () => {
   const { extensions } = serverWith();
   const schedule: typeof realClock.schedule = (delayMs, callback) => realClock.schedule(delayMs / 10, callback);
   const hasty = { ...extensions, clock: { ...realClock, schedule } };
   await expect(readExtension(hasty, apiService(), "/stalls")).rejects.toThrow();
 });
 
-test("its condition says whether it answers, by a certificate of its bundle for its Service's name", async () => {
+test("the Available condition requires a response with a certificate from the CA bundle for the Service name", async () => {
   const { extensions } = serverWith();
   const check = (spec: Partial<APIService["spec"]>) => checkExtensionServer(extensions, apiService(spec));
   expect(await check({})).toEqual({ status: "True", reason: "Passed", message: "all checks passed" });

@@ -15,20 +15,20 @@ export interface AggregatorOptions extends ExtensionOptions {
 }
 
 /** How long an extension server's documents are cached. Failures are cached too, so that not every request waits. */
-const freshMs = 10_000;
+const cacheTtlMs = 10_000;
 
-interface Known {
-  readonly askedAt: number;
+interface CachedDocument {
+  readonly fetchedAt: number;
   /** The Available condition's lastTransitionTime. If it changes, the document is fetched again immediately. */
   readonly since: string | undefined;
-  readonly asked: Promise<unknown>;
+  readonly pending: Promise<unknown>;
   /** The last successfully fetched value. */
   last: unknown;
 }
 
 export class Aggregator {
   readonly #options: AggregatorOptions;
-  readonly #documents = new Map<string, Known>();
+  readonly #documents = new Map<string, CachedDocument>();
 
   constructor(options: AggregatorOptions) {
     this.#options = options;
@@ -39,7 +39,7 @@ export class Aggregator {
     return this.#remote().find(({ spec }) => spec.group === group && spec.version === version);
   }
 
-  ask(
+  proxy(
     apiService: Observed<APIService>,
     request: Request,
     identity: Identity,
@@ -142,27 +142,27 @@ export class Aggregator {
   ): Promise<{ value: unknown; isFresh: boolean }> {
     const key = `${apiService.metadata.uid} ${path}`;
     const now = this.#options.clock.monotonicMs();
-    let known = this.#documents.get(key);
+    let cached = this.#documents.get(key);
     const available = apiService.status.conditions?.find(({ type }) => type === "Available");
     // Do not wait for a server that control/extensions/api_service.ts has marked as unavailable.
-    if (available?.status === "False") return { value: known?.last, isFresh: false };
+    if (available?.status === "False") return { value: cached?.last, isFresh: false };
     const since = available?.lastTransitionTime;
-    if (known === undefined || now - known.askedAt > freshMs || known.since !== since) {
-      known = {
-        askedAt: now,
+    if (cached === undefined || now - cached.fetchedAt > cacheTtlMs || cached.since !== since) {
+      cached = {
+        fetchedAt: now,
         since,
-        asked: readExtension(this.#options, apiService, path).then(read),
-        last: known?.last,
+        pending: readExtension(this.#options, apiService, path).then(read),
+        last: cached?.last,
       };
-      known.asked.catch(() => undefined);
-      this.#documents.set(key, known);
+      cached.pending.catch(() => undefined);
+      this.#documents.set(key, cached);
     }
     try {
-      known.last = await known.asked;
-      return { value: known.last, isFresh: true };
+      cached.last = await cached.pending;
+      return { value: cached.last, isFresh: true };
     } catch {
       // The APIService's Available condition reports the cause.
-      return { value: known.last, isFresh: false };
+      return { value: cached.last, isFresh: false };
     }
   }
 }

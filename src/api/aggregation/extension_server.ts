@@ -30,9 +30,9 @@ export interface ExtensionOptions {
 
 /** The identity for discovery requests and availability checks. */
 const self: Identity = { name: "system:kube-aggregator", groups: ["system:masters"] };
-const ownRequestLimitMs = 5000;
+const requestTimeoutMs = 5000;
 /** The size limit for responses. OpenAPI documents are the largest. */
-const longestAnswer = 16 << 20;
+const maxResponseBytes = 16 << 20;
 
 export interface Availability {
   readonly status: "True" | "False";
@@ -49,7 +49,7 @@ export async function proxyToExtension(
   clientAddress: string,
 ): Promise<Response | ProtocolSwitch> {
   const url = new URL(request.url);
-  const { origin, tls } = await reach(options, apiService).catch((error: unknown) => {
+  const { origin, tls } = await connectionTo(options, apiService).catch((error: unknown) => {
     // Do not return the Service's 404, because controllers would conclude that the requested object was deleted.
     if (!isNotFound(error)) throw error;
     throw new StatusError(503, "ServiceUnavailable", `service unavailable: ${describeError(error)}`);
@@ -68,8 +68,8 @@ export async function readExtension(
   apiService: Observed<APIService>,
   path: string,
 ): Promise<unknown> {
-  return ask(options, apiService, path, async ({ status, body }) => {
-    const text = await readBodyText(body, longestAnswer);
+  return fetchFromExtension(options, apiService, path, async ({ status, body }) => {
+    const text = await readBodyText(body, maxResponseBytes);
     if (status === 200) return JSON.parse(text);
     throw readStatus(status, text);
   });
@@ -95,7 +95,7 @@ export async function checkExtensionServer(
   }
   const path = `/apis/${group}/${version}`;
   try {
-    return await ask(options, apiService, path, async ({ status, body }, url) => {
+    return await fetchFromExtension(options, apiService, path, async ({ status, body }, url) => {
       await body?.cancel();
       // Only a 2xx response counts as available.
       if (status >= 200 && status < 300) return { status: "True", reason: "Passed", message: "all checks passed" };
@@ -110,26 +110,26 @@ export async function checkExtensionServer(
 }
 
 /** The timeout also covers `read`, because the server may stall in the middle of the body. */
-async function ask<T>(
+async function fetchFromExtension<T>(
   options: ExtensionOptions,
   apiService: Observed<APIService>,
   path: string,
-  take: (answer: RelayedResponse, url: string) => Promise<T>,
+  read: (response: RelayedResponse, url: string) => Promise<T>,
 ): Promise<T> {
-  const { origin, tls } = await reach(options, apiService);
+  const { origin, tls } = await connectionTo(options, apiService);
   const url = `${origin}${path}`;
-  const limit = abortAfter(options.clock, ownRequestLimitMs);
+  const limit = abortAfter(options.clock, requestTimeoutMs);
   try {
     const headers = new Headers({ accept: "application/json" });
     const repeated = identityHeaders(self);
     const request = { url, method: "GET", headers, repeated, body: null, tls, signal: limit.signal };
-    return await take(await options.relay.send(request), url);
+    return await read(await options.relay.send(request), url);
   } finally {
     limit.cancel();
   }
 }
 
-async function reach(
+async function connectionTo(
   options: ExtensionOptions,
   apiService: Observed<APIService>,
 ): Promise<{ readonly origin: string; readonly tls: NonNullable<RelayedRequest["tls"]> }> {

@@ -43,8 +43,8 @@ export class Audit {
       objectRef: "path" in attributes ? undefined : referenceOf(attributes, ctx),
       requestReceivedTimestamp: rfc3339Micro(clock.now()),
     });
-    ctx.core = record.listening(core);
-    record.tell("RequestReceived");
+    ctx.core = record.recording(core);
+    record.emit("RequestReceived");
     return record;
   }
 }
@@ -64,25 +64,25 @@ export class AuditRecord {
   }
 
   /** Wraps the core to record the request and response objects, as far as the audit level requires. */
-  listening(core: ApiCore): ApiCore {
+  recording(core: ApiCore): ApiCore {
     return {
       watch: (request, signal) => core.watch(request, signal),
       connect: (request) => core.connect({ ...request, auditAnnotations: this.#annotations }),
       call: async (request) => {
         // Copy the body now, because the core mutates it.
         if (request.body !== undefined && this.#decision.level !== "Metadata")
-          this.#event.requestObject = this.#shown(request.body);
-        const isShown = this.#decision.level === "RequestResponse";
-        const byPages = request.byPages === true && !isShown;
+          this.#event.requestObject = this.#snapshot(request.body);
+        const recordsResponse = this.#decision.level === "RequestResponse";
+        const byPages = request.byPages === true && !recordsResponse;
         const response = await core.call({ ...request, byPages, auditAnnotations: this.#annotations });
-        if (isShown) this.#event.responseObject = this.#shown(response.object);
+        if (recordsResponse) this.#event.responseObject = this.#snapshot(response.object);
         return response;
       },
     };
   }
 
   /** Records the response status. A stream may last for hours, so it also gets a ResponseStarted event. */
-  answered(code: number, isStream = false): void {
+  responded(code: number, isStream = false): void {
     this.#event.responseStatus = { metadata: {}, code };
     // A webhook's patch reveals object contents, so the Metadata level omits it.
     const shown = [...this.#annotations].filter(
@@ -92,28 +92,28 @@ export class AuditRecord {
       ...Object.fromEntries(shown),
       "authorization.k8s.io/decision": code === 403 ? "forbid" : "allow",
     };
-    if (isStream) this.tell("ResponseStarted");
+    if (isStream) this.emit("ResponseStarted");
   }
 
   failed(error: unknown): void {
     const status = error instanceof StatusError ? error : undefined;
     const { message, reason, details, code = 500 } = status?.toStatus() ?? {};
-    this.answered(code);
+    this.responded(code);
     this.#event.responseStatus = { metadata: {}, status: "Failure", message, reason, details, code };
-    this.tell("ResponseComplete");
+    this.emit("ResponseComplete");
   }
 
   written(): void {
-    this.tell("ResponseComplete");
+    this.emit("ResponseComplete");
   }
 
-  tell(stage: Stage): void {
+  emit(stage: Stage): void {
     if (this.#decision.omitStages.has(stage)) return;
     const stageTimestamp = rfc3339Micro(this.#options.clock.now());
     this.#options.write(stringifyJson({ ...this.#event, stage, stageTimestamp }));
   }
 
-  #shown(object: unknown): unknown {
+  #snapshot(object: unknown): unknown {
     const copy: unknown = parseJson(stringifyJson(object));
     if (!this.#decision.omitManagedFields || !isRecord(copy)) return copy;
     const items = Array.isArray(copy.items) ? copy.items : [];

@@ -12,7 +12,7 @@ function open(disk: SimulatedDisk, clock: VirtualClock, more = {}) {
   return new AuditFile({ disk, clock, log: silentLog, path, maxAgeDays: 0, maxBackup: 2, maxSizeMb: 1, ...more });
 }
 
-test("lines are appended, also after a restart; a full file makes room for a new one, and old ones go", async () => {
+test("lines are appended across restarts, a full file is rotated, and old files are pruned", async () => {
   const [disk, clock] = [new SimulatedDisk({ random: new SeededRandom(1) }), new VirtualClock()];
   let file = open(disk, clock);
   file.write("one");
@@ -34,7 +34,7 @@ test("lines are appended, also after a restart; a full file makes room for a new
   expect((await text(disk)).slice(0, 3)).toBe("444");
 });
 
-test("a disk that hangs holds up nobody: what does not fit into memory is lost and counted", async () => {
+test("a stalled disk does not block writers, and lines beyond the buffer are dropped and counted", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   disk.open = () => new Promise(() => undefined);
   const file = open(disk, new VirtualClock());

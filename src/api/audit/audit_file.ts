@@ -110,8 +110,8 @@ export class AuditFile {
       .reverse();
     for (const [at, each] of old.entries()) {
       const [date, time] = each.slice(stem.length + 1, stem.length + 24).split("T");
-      const madeAt = Date.parse(`${date}T${time?.replaceAll("-", ":")}Z`);
-      const isOld = maxAgeDays > 0 && madeAt < clock.now() - maxAgeDays * dayMs;
+      const rotatedAt = Date.parse(`${date}T${time?.replaceAll("-", ":")}Z`);
+      const isOld = maxAgeDays > 0 && rotatedAt < clock.now() - maxAgeDays * dayMs;
       if (isOld || (maxBackup > 0 && at >= maxBackup)) await disk.remove(`${directory}/${each}`);
     }
   }

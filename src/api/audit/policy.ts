@@ -8,18 +8,18 @@ export type Level = z.infer<typeof Level>;
 const Stage = z.enum(["RequestReceived", "ResponseStarted", "ResponseComplete", "Panic"]);
 export type Stage = z.infer<typeof Stage>;
 
-const words = z.array(z.string()).default([]);
+const strings = z.array(z.string()).default([]);
 
 const Rule = z.strictObject({
   level: Level,
-  users: words,
-  userGroups: words,
-  verbs: words,
+  users: strings,
+  userGroups: strings,
+  verbs: strings,
   resources: z
-    .array(z.strictObject({ group: z.string().default(""), resources: words, resourceNames: words }))
+    .array(z.strictObject({ group: z.string().default(""), resources: strings, resourceNames: strings }))
     .default([]),
-  namespaces: words,
-  nonResourceURLs: words,
+  namespaces: strings,
+  nonResourceURLs: strings,
   omitStages: z.array(Stage).default([]),
   omitManagedFields: z.boolean().optional(),
 });

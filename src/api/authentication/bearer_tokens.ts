@@ -39,8 +39,8 @@ export interface TokenVerifier {
 }
 
 /** How long a verified token is cached. Deleting its ServiceAccount or pod can take this long to invalidate it. */
-const rememberedMs = 10_000;
-const rememberedTokens = 4096;
+const cacheTtlMs = 10_000;
+const maxCachedTokens = 4096;
 
 export interface BearerTokensOptions {
   /** Static tokens, such as the administrator's. */
@@ -54,7 +54,7 @@ export interface BearerTokensOptions {
 /** Authenticates all types of bearer tokens. Recently verified tokens are looked up synchronously by their hash. */
 export class BearerTokens {
   readonly #options: BearerTokensOptions;
-  readonly #remembered = new Map<string, { readonly identity: Identity; readonly untilMs: number }>();
+  readonly #cache = new Map<string, { readonly identity: Identity; readonly untilMs: number }>();
 
   constructor(options: BearerTokensOptions) {
     this.#options = options;
@@ -70,10 +70,10 @@ export class BearerTokens {
     const known = this.#known(hash);
     if (known) return known;
     const key = hash.toString("base64");
-    const remembered = this.#remembered.get(key);
-    if (remembered && remembered.untilMs > this.#options.clock.monotonicMs()) return remembered.identity;
+    const cached = this.#cache.get(key);
+    if (cached && cached.untilMs > this.#options.clock.monotonicMs()) return cached.identity;
     return this.#verify(token, this.#options.audiences).then(
-      (verified) => verified && this.#remember(key, verified.identity),
+      (verified) => verified && this.#addToCache(key, verified.identity),
       (error: unknown) => {
         if (error instanceof InvalidToken) return undefined;
         throw error;
@@ -105,12 +105,12 @@ export class BearerTokens {
     return undefined;
   }
 
-  #remember(key: string, identity: Identity): Identity {
-    this.#remembered.delete(key);
-    this.#remembered.set(key, { identity, untilMs: this.#options.clock.monotonicMs() + rememberedMs });
-    if (this.#remembered.size > rememberedTokens)
-      for (const oldest of this.#remembered.keys()) {
-        this.#remembered.delete(oldest);
+  #addToCache(key: string, identity: Identity): Identity {
+    this.#cache.delete(key);
+    this.#cache.set(key, { identity, untilMs: this.#options.clock.monotonicMs() + cacheTtlMs });
+    if (this.#cache.size > maxCachedTokens)
+      for (const oldest of this.#cache.keys()) {
+        this.#cache.delete(oldest);
         break;
       }
     return identity;

@@ -33,12 +33,12 @@ export class BootstrapTokens implements TokenVerifier {
       return typeof value === "string" ? atob(value) : "";
     };
     const hash = (value: string) => createHash("sha256").update(value).digest();
-    const isRight =
+    const isValid =
       timingSafeEqual(hash(text("token-secret")), hash(secret)) &&
       text("token-id") === id &&
       stored?.type === bootstrapTokenType &&
       stored.metadata.deletionTimestamp === undefined;
-    if (!isRight) throw new InvalidToken("unknown bootstrap token");
+    if (!isValid) throw new InvalidToken("unknown bootstrap token");
     const expiration = text("expiration");
     if (expiration !== "" && !(Date.parse(expiration) > this.#clock.now()))
       throw new InvalidToken("the bootstrap token has expired");

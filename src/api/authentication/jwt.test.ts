@@ -7,7 +7,7 @@ const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256
 const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 });
 const part = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64url");
 
-test("what was signed is read and counts, and nothing else does", () => {
+test("a signed token verifies only with its key and its original claims", () => {
   const token = signJwt({ sub: "ann", aud: "a" }, privateKey, "k1");
   const jwt = readJwt(token);
   expect(jwt?.header).toEqual({ alg: "ES256", kid: "k1" });
@@ -19,7 +19,7 @@ test("what was signed is read and counts, and nothing else does", () => {
   expect(forged && isSignedBy(forged, publicKey)).toBeFalse();
 });
 
-test("the token does not choose how its signature is looked at", () => {
+test("the token's alg header cannot weaken verification", () => {
   const body = part({ sub: "root" });
   const none = readJwt(`${part({ alg: "none" })}.${body}.AA`);
   expect(none && isSignedBy(none, publicKey)).toBeFalse();
@@ -34,13 +34,13 @@ test("the token does not choose how its signature is looked at", () => {
   }
 });
 
-test("RS256 is taken, as most issuers sign", () => {
+test("RS256, which most issuers use, is accepted", () => {
   const signed = `${part({ alg: "RS256" })}.${part({ sub: "ann" })}`;
   const jwt = readJwt(`${signed}.${sign("sha256", Buffer.from(signed), rsa.privateKey).toString("base64url")}`);
   expect(jwt && isSignedBy(jwt, createPublicKey(rsa.privateKey))).toBeTrue();
 });
 
-test("a token has its time", () => {
+test("exp and nbf are checked with a leeway", () => {
   const problem = (claims: object) => {
     const jwt = readJwt(signJwt({ ...claims }, privateKey, "k"));
     return jwt && timeProblem(jwt, 1_000_000, 10_000);
@@ -52,7 +52,7 @@ test("a token has its time", () => {
   expect(problem({ nbf: 1011 })).toBe("token is not valid yet");
 });
 
-describe("whatever comes as a token,", () => {
+describe("for arbitrary input,", () => {
   const anyToken = fc.oneof(
     fc.string({ unit: "binary", maxLength: 200 }),
     fc
@@ -61,7 +61,7 @@ describe("whatever comes as a token,", () => {
     fc.array(fc.base64String(), { maxLength: 5 }).map((parts) => parts.join(".")),
   );
 
-  test("the reader does not throw, and it counts for nothing", () => {
+  test("parsing does not throw, and verification fails", () => {
     fc.assert(
       fc.property(anyToken, (token) => {
         const jwt = readJwt(token);
@@ -74,7 +74,7 @@ describe("whatever comes as a token,", () => {
     );
   });
 
-  test("a single changed character voids it", () => {
+  test("changing one character invalidates a token", () => {
     const token = signJwt({ sub: "ann" }, privateKey, "k1");
     fc.assert(
       fc.property(fc.nat(token.length - 3), fc.constantFrom(..."Aa0_-."), (at, char) => {
@@ -85,7 +85,7 @@ describe("whatever comes as a token,", () => {
     );
   });
 
-  test("one of megabytes is not even looked at", () => {
+  test("an oversized token is rejected without parsing", () => {
     expect(readJwt(`${"a".repeat(5_000_000)}.e30.AA`)).toBeUndefined();
   });
 });

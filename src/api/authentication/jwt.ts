@@ -4,7 +4,7 @@ import { isRecord } from "../../lib/record.ts";
 import type { Fields } from "../registry/object.ts";
 
 /** Longer than any legitimate token. Longer input is rejected without parsing. */
-const longestToken = 16 * 1024;
+const maxTokenLength = 16 * 1024;
 
 export interface Jwt {
   readonly header: Readonly<Fields>;
@@ -41,7 +41,7 @@ const decoder = new TextDecoder("utf-8", { fatal: true });
 
 /** Returns undefined if the token is not a JWT. Do not trust the result before calling `isSignedBy`. */
 export function readJwt(token: string): Jwt | undefined {
-  if (token.length > longestToken) return undefined;
+  if (token.length > maxTokenLength) return undefined;
   const [header = "", claims = "", signature = "", more] = token.split(".");
   if (signature === "" || more !== undefined) return undefined;
   try {

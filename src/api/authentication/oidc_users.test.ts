@@ -17,65 +17,65 @@ function idToken(claims: object, kid = "k1", key = rsa.privateKey): string {
 }
 
 function users(changes: Partial<OidcSettings> = {}) {
-  const asked: string[] = [];
+  const fetched: string[] = [];
   const jwk = { ...rsa.publicKey.export({ format: "jwk" }), kid: "k1", use: "sig" };
-  const answers: Record<string, unknown> = {
+  const documents: Record<string, unknown> = {
     [`${issuerUrl}/.well-known/openid-configuration`]: { issuer: issuerUrl, jwks_uri: `${issuerUrl}/keys` },
     [`${issuerUrl}/keys`]: { keys: [{ kty: "odd" }, jwk] },
   };
   const settings = { issuerUrl, clientId: "wherry", usernameClaim: "sub", groupsPrefix: "", ...changes };
   const httpClient = {
     fetch: async (url: string) => {
-      asked.push(url);
-      return Response.json(answers[url] ?? {}, { status: answers[url] ? 200 : 404 });
+      fetched.push(url);
+      return Response.json(documents[url] ?? {}, { status: documents[url] ? 200 : 404 });
     },
   };
   const verifier = new OidcUsers({ settings, httpClient, clock, log: silentLog });
-  const who = async (claims: object, ...rest: [string?, typeof rsa.privateKey?]) =>
+  const identityOf = async (claims: object, ...rest: [string?, typeof rsa.privateKey?]) =>
     (await verifier.verify(idToken(claims, ...rest)))?.identity;
-  return { asked, who, verifier };
+  return { fetched, identityOf, verifier };
 }
 
-test("a person is who the issuer says, under its name, and the issuer is asked for its keys once", async () => {
-  const { who, asked } = users({ groupsClaim: "groups", groupsPrefix: "oidc:" });
-  expect(await who({ groups: ["clerks"] })).toEqual({ name: `${issuerUrl}#42`, groups: ["oidc:clerks"] });
-  expect(await who({ groups: "night" })).toEqual({ name: `${issuerUrl}#42`, groups: ["oidc:night"] });
-  expect(asked).toHaveLength(2);
+test("the username is prefixed with the issuer, and the issuer's keys are fetched once", async () => {
+  const { identityOf, fetched } = users({ groupsClaim: "groups", groupsPrefix: "oidc:" });
+  expect(await identityOf({ groups: ["clerks"] })).toEqual({ name: `${issuerUrl}#42`, groups: ["oidc:clerks"] });
+  expect(await identityOf({ groups: "night" })).toEqual({ name: `${issuerUrl}#42`, groups: ["oidc:night"] });
+  expect(fetched).toHaveLength(2);
 });
 
-test("an e-mail address stands by itself, when it was verified", async () => {
-  const { who } = users({ usernameClaim: "email" });
-  expect((await who({ email: "jane@example.com", email_verified: true }))?.name).toBe("jane@example.com");
-  expect(who({ email: "jane@example.com", email_verified: false })).rejects.toThrow("email not verified");
-  expect(who({})).rejects.toThrow('no claim "email"');
+test("an email username has no prefix, and must not be unverified", async () => {
+  const { identityOf } = users({ usernameClaim: "email" });
+  expect((await identityOf({ email: "jane@example.com", email_verified: true }))?.name).toBe("jane@example.com");
+  expect(identityOf({ email: "jane@example.com", email_verified: false })).rejects.toThrow("email not verified");
+  expect(identityOf({})).rejects.toThrow('no claim "email"');
 });
 
-test("no issuer makes administrators", async () => {
-  const { who } = users({ groupsClaim: "groups" });
-  expect((await who({ groups: ["system:masters", "clerks"] }))?.groups).toEqual(["clerks"]);
+test("an issuer cannot grant system groups", async () => {
+  const { identityOf } = users({ groupsClaim: "groups" });
+  expect((await identityOf({ groups: ["system:masters", "clerks"] }))?.groups).toEqual(["clerks"]);
 });
 
-test("tokens for others, of others, without an end, ended or signed by others do not count", async () => {
-  const { who, verifier, asked } = users();
-  expect(who({ aud: "shop" })).rejects.toThrow("expected audience");
-  expect(who({ exp: undefined })).rejects.toThrow("no expiry");
-  expect(who({ exp: seconds() - 60 })).rejects.toThrow("expired");
+test("tokens with a wrong audience, issuer or signature, or a missing or past expiry, are not accepted", async () => {
+  const { identityOf, verifier, fetched } = users();
+  expect(identityOf({ aud: "shop" })).rejects.toThrow("expected audience");
+  expect(identityOf({ exp: undefined })).rejects.toThrow("no expiry");
+  expect(identityOf({ exp: seconds() - 60 })).rejects.toThrow("expired");
   expect(await verifier.verify(idToken({ iss: "https://else.example.com" }))).toBeUndefined();
   const other = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey;
-  expect(who({}, "k1", other)).rejects.toThrow("signature");
+  expect(identityOf({}, "k1", other)).rejects.toThrow("signature");
   // An unknown key triggers a fetch, but at a limited rate.
-  await who({}, "k1");
-  const before = asked.length;
-  for (let again = 0; again < 5; again++) expect(who({}, "made-up")).rejects.toThrow("signature");
-  expect(asked).toHaveLength(before);
+  await identityOf({}, "k1");
+  const before = fetched.length;
+  for (let again = 0; again < 5; again++) expect(identityOf({}, "made-up")).rejects.toThrow("signature");
+  expect(fetched).toHaveLength(before);
   clock.advance(11_000);
-  await who({}, "made-up").catch(() => undefined);
-  expect(asked).toHaveLength(before + 2);
+  await identityOf({}, "made-up").catch(() => undefined);
+  expect(fetched).toHaveLength(before + 2);
 });
 
 test("tokens that arrive while the keys are being fetched wait for them", async () => {
-  const { who, asked } = users();
-  const identities = await Promise.all([who({}), who({}), who({})]);
+  const { identityOf, fetched } = users();
+  const identities = await Promise.all([identityOf({}), identityOf({}), identityOf({})]);
   expect(identities.map((identity) => identity?.name)).toEqual(Array(3).fill(`${issuerUrl}#42`));
-  expect(asked).toHaveLength(2);
+  expect(fetched).toHaveLength(2);
 });

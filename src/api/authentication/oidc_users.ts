@@ -33,8 +33,8 @@ const leewayMs = 10_000;
 /** The limits are short, because an API request may be waiting. */
 const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
 /** The minimum interval between fetches, so that tokens with unknown key IDs cannot flood the issuer. */
-const askAgainMs = 10_000;
-const keysLastMs = 3_600_000;
+const minFetchIntervalMs = 10_000;
+const keysTtlMs = 3_600_000;
 
 /** Verifies the ID tokens of an OpenID Connect issuer (OpenID Connect Core 1.0, section 2). */
 export class OidcUsers implements TokenVerifier {
@@ -92,7 +92,10 @@ export class OidcUsers implements TokenVerifier {
       return this.#keys.size === 1 ? [...this.#keys.values()][0] : undefined;
     };
     const ageMs = () => this.#options.clock.monotonicMs() - this.#readMs;
-    if (ageMs() > keysLastMs || (find() === undefined && (ageMs() > askAgainMs || this.#reading !== undefined))) {
+    if (
+      ageMs() > keysTtlMs ||
+      (find() === undefined && (ageMs() > minFetchIntervalMs || this.#reading !== undefined))
+    ) {
       this.#reading ??= this.#read().finally(() => {
         this.#reading = undefined;
       });

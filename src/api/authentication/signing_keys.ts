@@ -138,7 +138,7 @@ export class SigningKeys {
     const signsFromMs = clock.now() + (stored === undefined ? 0 : publishedForMs);
     const keys: StoredKeys = {
       version: 1,
-      keys: [{ signsFromMs, key: makeKey(random) }, ...(stored?.keys ?? [])].slice(0, 100),
+      keys: [{ signsFromMs, key: generateKey(random) }, ...(stored?.keys ?? [])].slice(0, 100),
     };
     const plain = new TextEncoder().encode(JSON.stringify(keys));
     const value = this.#options.cipher?.encrypt(signingKeysStoreKey, plain) ?? plain;
@@ -196,12 +196,18 @@ function read({ key, signsFromMs }: StoredKeys["keys"][number]): SigningKey {
 }
 
 /** Uses the injected random source, so that a simulation generates the same key from the same seed. */
-function makeKey(random: Random): StoredKeys["keys"][number]["key"] {
+function generateKey(random: Random): StoredKeys["keys"][number]["key"] {
   const curve = createECDH("prime256v1");
   const secret = random.bytes(32);
   curve.setPrivateKey(secret);
   // An uncompressed point: the byte 4, then 32 bytes each for x and y.
   const point = curve.getPublicKey();
-  const word = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64url");
-  return { kty: "EC", crv: "P-256", d: word(secret), x: word(point.subarray(1, 33)), y: word(point.subarray(33)) };
+  const encode = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64url");
+  return {
+    kty: "EC",
+    crv: "P-256",
+    d: encode(secret),
+    x: encode(point.subarray(1, 33)),
+    y: encode(point.subarray(33)),
+  };
 }

@@ -17,8 +17,8 @@ import { podTokenSeconds, type ServiceAccountTokens, type TokenSpec } from "./se
 
 const kind = { group: "authentication.k8s.io", version: "v1", kind: "TokenRequest" };
 const defaultSeconds = 3600;
-const leastSeconds = 600;
-const mostSeconds = 2 ** 32;
+const minSeconds = 600;
+const maxSeconds = 2 ** 32;
 const extendedSeconds = 365 * 86_400;
 
 export interface TokenRequestOptions {
@@ -37,9 +37,9 @@ export function requestToken({ tokens, objects, audiences: own }: TokenRequestOp
     const { boundObjectRef } = tokenSpec.spec;
     const expirationSeconds = Number(tokenSpec.spec.expirationSeconds ?? defaultSeconds);
     const errors: FieldError[] = [];
-    const refuse = (detail: string) => errors.push(invalidValue("spec.expirationSeconds", expirationSeconds, detail));
-    if (expirationSeconds < leastSeconds) refuse("may not specify a duration less than 10 minutes");
-    if (expirationSeconds > mostSeconds) refuse("may not specify a duration larger than 2^32 seconds");
+    const addError = (detail: string) => errors.push(invalidValue("spec.expirationSeconds", expirationSeconds, detail));
+    if (expirationSeconds < minSeconds) addError("may not specify a duration less than 10 minutes");
+    if (expirationSeconds > maxSeconds) addError("may not specify a duration larger than 2^32 seconds");
     // Tokens for webhooks are behind a feature gate that is off, so `boundTo` rejects those references.
     const { attestations } = tokenSpec.spec;
     const detail = "attestations may only be specified with a webhook bound object reference";

@@ -26,13 +26,13 @@ async function tokenOf(cluster: TestCluster, spec: object = {}, name = "till"): 
   return String(valueAt(object, "status.token"));
 }
 
-const whoIs = async (cluster: TestCluster, token: string) =>
+const userOf = async (cluster: TestCluster, token: string) =>
   (await cluster.core.authentication.tokens.identityOf(token))?.name;
 
 const account = "system:serviceaccount:default:till";
 
 describe("a ServiceAccount's token", () => {
-  test("says who it is, until it ends", async () => {
+  test("identifies the ServiceAccount until it expires", async () => {
     const cluster = await started();
     const token = await tokenOf(cluster, { expirationSeconds: 3600 });
     expect(await cluster.core.authentication.tokens.identityOf(token)).toMatchObject({
@@ -40,23 +40,23 @@ describe("a ServiceAccount's token", () => {
       groups: ["system:serviceaccounts", "system:serviceaccounts:default", "system:authenticated"],
     });
     cluster.clock.advance(hourMs - 1000);
-    expect(await whoIs(cluster, token)).toBe(account);
+    expect(await userOf(cluster, token)).toBe(account);
     cluster.clock.advance(20_000);
-    expect(await whoIs(cluster, token)).toBeUndefined();
+    expect(await userOf(cluster, token)).toBeUndefined();
   });
 
-  test("ends with the account, also when one of the same name follows", async () => {
+  test("is invalid after the account is deleted, even if it is re-created", async () => {
     const cluster = await started();
     const token = await tokenOf(cluster);
-    expect(await whoIs(cluster, token)).toBe(account);
+    expect(await userOf(cluster, token)).toBe(account);
     await cluster.delete("serviceaccounts", "till");
     await cluster.create("serviceaccounts", { metadata: { name: "till" } });
     // Verified tokens are cached for ten seconds.
     cluster.clock.advance(10_001);
-    expect(await whoIs(cluster, token)).toBeUndefined();
+    expect(await userOf(cluster, token)).toBeUndefined();
   });
 
-  test("that is bound to a pod ends with it", async () => {
+  test("that is bound to a pod is invalid after the pod is deleted", async () => {
     const cluster = await started();
     const spec = { serviceAccountName: "till", containers: [{ name: "a", image: "x" }] };
     const pod = await cluster.create("pods", { metadata: { name: "web" }, spec });
@@ -67,10 +67,10 @@ describe("a ServiceAccount's token", () => {
     });
     await cluster.delete("pods", "web", { gracePeriodSeconds: 0 });
     cluster.clock.advance(10_001);
-    expect(await whoIs(cluster, token)).toBeUndefined();
+    expect(await userOf(cluster, token)).toBeUndefined();
   });
 
-  test("is bound only to what is there, and to a pod of its own", async () => {
+  test("can be bound only to an existing object, and only to a pod that uses the account", async () => {
     const cluster = await started();
     await cluster.create("pods", { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "x" }] } });
     const bind = (reference: object) =>
@@ -82,10 +82,10 @@ describe("a ServiceAccount's token", () => {
     expect((await rejectionOf(tokenOf(cluster, { expirationSeconds: 599 }))).message).toContain("less than 10 minutes");
   });
 
-  test("for somebody else is not taken here, and a TokenReview for them takes it", async () => {
+  test("for another audience is rejected by the API, but passes a TokenReview for that audience", async () => {
     const cluster = await started();
     const token = await tokenOf(cluster, { audiences: ["vault"] });
-    expect(await whoIs(cluster, token)).toBeUndefined();
+    expect(await userOf(cluster, token)).toBeUndefined();
     const review = (audiences: string[]) => cluster.create("tokenreviews", { spec: { token, audiences } });
     expect(valueAt(await review(["vault", "other"]), "status")).toMatchObject({
       authenticated: true,
@@ -95,7 +95,7 @@ describe("a ServiceAccount's token", () => {
     expect(valueAt(await review([]), "status.error")).toContain("invalid bearer token");
   });
 
-  test("is taken by every server of the cluster, and after a restart", async () => {
+  test("is accepted by every server of the cluster, and after a restart", async () => {
     const cluster = await started();
     const token = await tokenOf(cluster);
     const other = createApiCore({
@@ -110,7 +110,7 @@ describe("a ServiceAccount's token", () => {
     expect((await other.authentication.tokens.identityOf(token))?.name).toBe(account);
   });
 
-  test("outlives its key's year: a new key is published a day before it signs, and the old one still verifies", async () => {
+  test("survives key rotation: a new key is published a day before it signs, and the old key still verifies", async () => {
     const cluster = await started();
     const { keys } = cluster.core.authentication;
     await keys.load();
@@ -129,7 +129,7 @@ describe("a ServiceAccount's token", () => {
   });
 });
 
-test("a token in a Secret counts for as long as the Secret has it", async () => {
+test("a legacy token is valid only while its Secret contains it", async () => {
   const cluster = await started();
   const { accounts, tokens } = cluster.core.authentication;
   const uid = String(valueAt(await cluster.get("serviceaccounts", "till"), "metadata.uid"));
@@ -151,7 +151,7 @@ async function serverToken({ core, clock }: Awaited<ReturnType<typeof started>>,
   return signJwt({ iss: "wherry/server", sub, exp: Math.floor(clock.now() / 1000) + 600 }, privateKey, id);
 }
 
-test("a token that says nothing of audiences is for this API only: a TokenReview for others does not take it", async () => {
+test("a token without audiences is valid only for this API server, also in a TokenReview", async () => {
   const cluster = await started();
   const { tokens } = cluster.core.authentication;
   const token = await serverToken(cluster, "boat");
@@ -161,7 +161,7 @@ test("a token that says nothing of audiences is for this API only: a TokenReview
   expect(await tokens.review(token, [])).toMatchObject({ audiences: [own] });
 });
 
-test("a bootstrap token signs in where it is meant to, as a bootstrapper", async () => {
+test("a bootstrap token authenticates as a bootstrapper only if it is enabled for authentication", async () => {
   const cluster = await started();
   await cluster.create("namespaces", { metadata: { name: "kube-system" } }, { namespace: undefined });
   const expiresAt = new Date(cluster.clock.now() + hourMs).toISOString();

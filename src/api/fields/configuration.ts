@@ -27,11 +27,11 @@ function itemShape(shape: Items): Shape {
 
 /** The fields that a configuration specifies, which its applier then owns. */
 export function fieldsOf(schema: Message, value: unknown): FieldSet {
-  return said(shapeOfMessage(schema), value) ?? emptySet;
+  return specifiedFields(shapeOfMessage(schema), value) ?? emptySet;
 }
 
 /** Returns undefined if the value specifies no fields, as with an empty list. */
-function said(from: Shape, value: unknown): FieldSet | undefined {
+function specifiedFields(from: Shape, value: unknown): FieldSet | undefined {
   const shape = resolved(from, value);
   const set: Record<string, FieldSet> = {};
   if (shape.how === "message" || shape.how === "map") {
@@ -40,14 +40,14 @@ function said(from: Shape, value: unknown): FieldSet | undefined {
       if (inner === undefined) continue;
       const isNothing = inner === null || (isRecord(inner) && Object.keys(inner).length === 0);
       const known = shape.how === "message" && shape.field(name) !== undefined;
-      const deeper = isNothing ? member : said(fieldShape(shape, name), inner);
+      const deeper = isNothing ? member : specifiedFields(fieldShape(shape, name), inner);
       const whole = deeper === undefined ? undefined : known || isMember(deeper) ? deeper : { ".": member, ...deeper };
       if (whole !== undefined) set[fieldStep(name)] = whole;
       else if (!known) set[fieldStep(name)] = member;
     }
   } else if (shape.how === "items" || shape.how === "set") {
     for (const item of Array.isArray(value) ? value : []) {
-      const deeper = shape.how === "items" ? said(shape.item(), item) : undefined;
+      const deeper = shape.how === "items" ? specifiedFields(shape.item(), item) : undefined;
       const step = liveStep(shape, item);
       if (step !== undefined)
         set[step] = deeper === undefined || isEmptySet(deeper) ? member : { ".": member, ...deeper };
@@ -72,7 +72,7 @@ function merge(from: Shape, live: unknown, config: unknown, path: string): unkno
     for (const [name, value] of Object.entries(config)) {
       if (value === undefined) continue;
       const present = isRecord(live) ? ownField(live, name) : undefined;
-      if (present === undefined && leavesOut(shape, name, value)) continue;
+      if (present === undefined && isOmitted(shape, name, value)) continue;
       setField(result, name, merge(fieldShape(shape, name), present, value, `${path}.${name}`));
     }
     return result;
@@ -83,7 +83,7 @@ function merge(from: Shape, live: unknown, config: unknown, path: string): unkno
 }
 
 /** Go omits an empty optional map or list, so it is not stored. The applier still owns the field. */
-function leavesOut(shape: Named, name: string, value: unknown): boolean {
+function isOmitted(shape: Named, name: string, value: unknown): boolean {
   if (shape.how !== "message" || !shape.schema.name.startsWith("io.k8s.")) return false;
   const field = shape.schema.fields[name];
   if (field === undefined || field.required) return false;

@@ -23,7 +23,7 @@ const set: fc.Arbitrary<FieldSet> = fc
   .inner.map(({ ".": _, ...root }) => root);
 const paths = (of: FieldSet) => pathsOf(of).sort();
 
-describe("sets of fields are sets of paths:", () => {
+describe("field sets behave like sets of paths:", () => {
   test("union, difference and intersection", () => {
     fc.assert(
       fc.property(set, set, (a, b) => {
@@ -35,7 +35,7 @@ describe("sets of fields are sets of paths:", () => {
     );
   });
 
-  test("what changes nothing returns the very set", () => {
+  test("an operation that changes nothing returns the same instance", () => {
     fc.assert(
       fc.property(set, set, (a, b) => {
         expect(union(a, intersection(a, b))).toBe(a);
@@ -45,7 +45,7 @@ describe("sets of fields are sets of paths:", () => {
     );
   });
 
-  test("a deep difference takes all that is below a member", () => {
+  test("a deep difference also removes a member's descendants", () => {
     const a = { "f:spec": { "f:replicas": {}, "f:template": { "f:metadata": {} } } };
     expect(difference(a, setOf("f:spec", "f:template"), true)).toEqual({ "f:spec": { "f:replicas": {} } });
     expect(isEmptySet(difference(a, setOf("f:spec"), true))).toBe(true);
@@ -53,7 +53,7 @@ describe("sets of fields are sets of paths:", () => {
   });
 });
 
-test("paths read as Kubernetes prints them", () => {
+test("paths are formatted as in Kubernetes", () => {
   const owned = {
     "f:metadata": { "f:finalizers": { 'v:"a.b/c"': {} } },
     "f:ports": { 'k:{"containerPort":80,"protocol":"TCP"}': { ".": {}, "f:name": {} } },
@@ -66,7 +66,7 @@ test("paths read as Kubernetes prints them", () => {
   expect([isMember({}), isMember({ "f:a": {} }), isMember({ ".": {}, "f:a": {} })]).toEqual([true, false, true]);
 });
 
-test("steps are written in Kubernetes' order, and what has it already is returned as it is", () => {
+test("steps are sorted in Kubernetes' order, and a sorted set is returned unchanged", () => {
   const port = (number: number) => `k:{"port":${number},"protocol":"TCP"}`;
   const owned = {
     "f:spec": { "f:ports": { [port(443)]: { "f:port": {}, "f:name": {}, ".": {} }, [port(80)]: {} } },

@@ -6,7 +6,7 @@ import { type Changes, changesOf } from "./changes.ts";
 import { difference, emptySet, type FieldSet, isEmptySet, sortedSet, union } from "./field_set.ts";
 
 /** The maximum number of Update entries. Beyond it, the oldest entries are merged. */
-const updateManagers = 10;
+const maxUpdateManagers = 10;
 const ancient = "ancient-changes";
 
 /** The identity of an entry in metadata.managedFields. */
@@ -60,7 +60,7 @@ export function withoutIdentity(set: FieldSet): FieldSet {
 }
 
 /** Sets that have been validated. Revisions share sets, so each is checked only once. */
-const sound = new WeakSet<object>();
+const validated = new WeakSet<object>();
 
 /** Returns undefined if any entry is invalid. */
 export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined): Owned[] | undefined {
@@ -70,8 +70,8 @@ export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined):
       return undefined;
     // `isFieldSet` checks the type below.
     const set = (fieldsV1 ?? emptySet) as FieldSet;
-    if (!sound.has(set) && !isFieldSet(set)) return undefined;
-    sound.add(set);
+    if (!validated.has(set) && !isFieldSet(set)) return undefined;
+    validated.add(set);
     read.push({ manager, operation, apiVersion, subresource: subresource || undefined, set, time });
   }
   return read;
@@ -184,12 +184,12 @@ export function afterUpdate(owned: readonly Owned[], changes: ChangesByVersion, 
 /** Merges the oldest Update entries into one per apiVersion, until the limit is met. */
 function capped(owned: Owned[]): Owned[] {
   const updates = owned.filter(({ operation }) => operation === "Update");
-  if (updates.length <= updateManagers) return owned;
+  if (updates.length <= maxUpdateManagers) return owned;
   updates.sort((a, b) => compareText(a.time ?? "", b.time ?? "") || compareText(a.manager, b.manager));
   const merged = new Map<string, Owned>();
   const gone = new Set<Owned>();
   for (const entry of updates) {
-    if (updates.length - gone.size + merged.size <= updateManagers) break;
+    if (updates.length - gone.size + merged.size <= maxUpdateManagers) break;
     const { apiVersion, time } = entry;
     const bucket = merged.get(apiVersion);
     const set = bucket ? union(bucket.set, entry.set) : entry.set;

@@ -27,11 +27,11 @@ const exceptions: Readonly<Record<string, boolean>> = {
   "ReplicationControllerSpec.template": false,
 };
 
-const made = new WeakMap<Message, Fields>();
+const cache = new WeakMap<Message, Fields>();
 
 /** The zero value of the Go struct. The creator of an object owns the fields that differ from it. */
 export function zeroObject(schema: Message): Readonly<Fields> {
-  const known = made.get(schema);
+  const known = cache.get(schema);
   if (known) return known;
   const zero: Fields = {};
   // A custom resource has no Go struct.
@@ -50,6 +50,6 @@ export function zeroObject(schema: Message): Readonly<Fields> {
       else if (type.type === "int32" || type.type === "int64" || type.type === "double") zero[name] = 0;
     }
   deepFreeze(zero);
-  made.set(schema, zero);
+  cache.set(schema, zero);
   return zero;
 }

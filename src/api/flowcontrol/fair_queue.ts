@@ -21,7 +21,7 @@ interface Flow {
   readonly waiting: Set<(result: AdmitResult) => void>;
 }
 
-const mostOfOneFlow = 3 / 4;
+const maxSharePerFlow = 3 / 4;
 
 export class FairQueue {
   readonly #clock: Clock;
@@ -68,7 +68,7 @@ export class FairQueue {
 
   #hasSeatFor({ seated }: Flow): boolean {
     const { seats } = this.limits;
-    return this.#seated < seats && seated < Math.max(1, Math.floor(seats * mostOfOneFlow));
+    return this.#seated < seats && seated < Math.max(1, Math.floor(seats * maxSharePerFlow));
   }
 
   leave(name: string): void {

@@ -18,9 +18,9 @@ function control(options = {}) {
 }
 
 /** A client that keeps `concurrency` requests of 100 ms each in flight. Records how long each request waited. */
-function client(clock: VirtualClock, flows: FlowControl, name: string, many: number) {
+function client(clock: VirtualClock, flows: FlowControl, name: string, concurrency: number) {
   const waits: number[] = [];
-  const counts = { served: 0, refused: 0 };
+  const counts = { served: 0, rejected: 0 };
   const one = async (): Promise<void> => {
     const from = clock.monotonicMs();
     try {
@@ -30,12 +30,12 @@ function client(clock: VirtualClock, flows: FlowControl, name: string, many: num
       counts.served++;
       leave();
     } catch {
-      counts.refused++;
+      counts.rejected++;
       await new Promise<void>((resolve) => clock.schedule(1000, resolve));
     }
     return one();
   };
-  for (let at = 0; at < many; at++) void one();
+  for (let at = 0; at < concurrency; at++) void one();
   return { waits, counts };
 }
 
@@ -49,17 +49,17 @@ test("a greedy client does not starve a modest one", async () => {
   expect(Math.max(...modest.waits)).toBeLessThanOrEqual(100);
   expect(modest.counts.served).toBeGreaterThan(90);
   expect(greedy.counts.served).toBeGreaterThan(500);
-  expect(greedy.counts.refused).toBeGreaterThan(1000);
+  expect(greedy.counts.rejected).toBeGreaterThan(1000);
 });
 
-test("whoever keeps all the seats that it gets leaves some for others", async () => {
+test("a client that never releases its seats leaves some for other clients", async () => {
   const { flows } = control();
   const kept = Array.from({ length: 100 }, () => flows.admit(request("slow"), false));
   expect(kept.filter((result) => !(result instanceof Promise)).length).toBeLessThan(40);
   expect(flows.admit(request("modest"), false)).not.toBeInstanceOf(Promise);
 });
 
-test("administrators and nodes are served while everybody else waits", async () => {
+test("administrators and nodes are served while other users wait", async () => {
   const { clock, flows } = control();
   for (const name of ["greedy", "greedier"]) client(clock, flows, name, 2000);
   await clock.advance(1000);
@@ -68,7 +68,7 @@ test("administrators and nodes are served while everybody else waits", async () 
   expect(flows.admit(request("somebody"), false)).toBeInstanceOf(Promise);
 });
 
-test("streams take no seats, and one client has so many at most", async () => {
+test("streams take no seats, and are limited per client", async () => {
   const { flows } = control({ streamsPerFlow: 2 });
   const streams = [await flows.admit(request("ann"), true), await flows.admit(request("ann"), true)];
   expect(() => flows.admit(request("ann"), true)).toThrow(/too many requests/);
@@ -78,7 +78,7 @@ test("streams take no seats, and one client has so many at most", async () => {
   expect(flows.metrics().every(({ seated }) => seated === 0)).toBe(true);
 });
 
-test("a schema of one's own puts a client's requests on another level", async () => {
+test("a custom FlowSchema assigns a client's requests to another priority level", async () => {
   const metadata = (name: string) => ({ name, uid: `uid-${name}` });
   const level = (name: string, type: string, limited?: object) => ({
     metadata: metadata(name),

@@ -75,14 +75,14 @@ export class FlowControl {
     // This happens only if the catch-all FlowSchema was changed.
     if (schema === undefined) return { flowSchema: "", priorityLevel: "", leave: () => undefined };
     const { object, level } = schema;
-    const told = { flowSchema: object.metadata?.uid ?? "", priorityLevel: level.uid };
+    const uids = { flowSchema: object.metadata?.uid ?? "", priorityLevel: level.uid };
     const { queue } = level;
-    if (queue === undefined) return { ...told, leave: () => undefined };
+    if (queue === undefined) return { ...uids, leave: () => undefined };
     const flow = `${object.metadata?.name}/${distinguisher(object, attributes)}`;
-    if (isStream) return { ...told, leave: this.#openStream(flow) };
+    if (isStream) return { ...uids, leave: this.#openStream(flow) };
     const admitted = (result: string): Admitted => {
       if (result !== "entered") throw tooMany();
-      return { ...told, leave: () => queue.leave(flow) };
+      return { ...uids, leave: () => queue.leave(flow) };
     };
     const result = queue.enter(flow, waitMs);
     return result instanceof Promise ? result.then(admitted) : admitted(result);

@@ -236,7 +236,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     const [group = "", version = ""] = [context.req.param("group"), context.req.param("version")];
     const extension = aggregator?.find(group, version);
     if (!extension || discovery.kindsOf(group, version)) return pretty(context, discovery.resources(group, version));
-    return expectResponse(await aggregator?.ask(extension, context.req.raw, identity, context.env.peer));
+    return expectResponse(await aggregator?.proxy(extension, context.req.raw, identity, context.env.peer));
   });
   getServed("/openapi/v2", async (context) => openApi.v2(context.req.raw, await aggregator?.definitions()));
   getServed("/openapi/v3", () => aggregator?.withOpenApi(openApi.index()) ?? openApi.index());
@@ -245,7 +245,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     const local = await openApi.document(path, context.req.raw);
     const extension = local.status === 404 ? aggregator?.findDocument(path) : undefined;
     if (!extension) return local;
-    return expectResponse(await aggregator?.ask(extension, context.req.raw, identity, context.env.peer));
+    return expectResponse(await aggregator?.proxy(extension, context.req.raw, identity, context.env.peer));
   });
   get("/", (context) => pretty(context, jsonResponse(200, { paths: rootPaths(discovery) })));
   const resources = authenticated(async (context, identity) => {
@@ -360,7 +360,9 @@ async function forwardToAggregator(
   identity: Identity,
 ): Promise<Response | ProtocolSwitch> {
   const extension = path && options.aggregator?.find(path.group, path.version);
-  return extension && options.aggregator ? options.aggregator.ask(extension, request, identity, peer) : pathNotFound();
+  return extension && options.aggregator
+    ? options.aggregator.proxy(extension, request, identity, peer)
+    : pathNotFound();
 }
 
 /** Narrows the result of a non-upgrade request, which must not be a protocol switch. */

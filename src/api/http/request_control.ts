@@ -135,7 +135,7 @@ export class RequestControl {
       const response = await handle();
       if (ctx.isTimedOut) throw timedOut();
       if (isStream || record) {
-        record?.answered(response.status, isStream);
+        record?.responded(response.status, isStream);
         const { leave } = admitted ?? {};
         admitted = undefined;
         whenWritten(response, () => {
@@ -172,7 +172,7 @@ export class RequestControl {
       admitted?.leave();
       throw error;
     }
-    record?.answered(response instanceof Response ? response.status : 101, !(response instanceof Response));
+    record?.responded(response instanceof Response ? response.status : 101, !(response instanceof Response));
     const complete = () => {
       record?.written();
       admitted?.leave();

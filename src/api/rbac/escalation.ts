@@ -78,17 +78,17 @@ export class RoleEscalation implements AdmissionPlugin {
 
   #confirmHeld(request: AdmissionRequest, rules: readonly Rule[]): void {
     const { kind, name, identity } = request;
-    const refuse = (why: string) => forbiddenObject({ group: kind.group, resource: kind.plural }, name, why);
+    const forbidden = (why: string) => forbiddenObject({ group: kind.group, resource: kind.plural }, name, why);
     let missing: readonly Rule[];
     try {
       missing = rulesOfGrants(missingGrants(this.#held(request), rules));
     } catch (error) {
-      if (error instanceof TooManyGrants) throw refuse(`its rules cannot be compared with yours: ${error.message}`);
+      if (error instanceof TooManyGrants) throw forbidden(`its rules cannot be compared with yours: ${error.message}`);
       throw error;
     }
     if (missing.length === 0) return;
     const texts = [...new Set(missing.map(ruleText))].sort();
-    throw refuse(
+    throw forbidden(
       `user ${JSON.stringify(identity.name)} (groups=${goList(identity.groups)}) is attempting to grant RBAC permissions not currently held:\n${texts.join("\n")}`,
     );
   }

@@ -3,7 +3,7 @@ import type { Identity } from "../core.ts";
 import { rejectionOf, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 
 const boat: Identity = { name: "system:node:boat", groups: ["system:nodes", "system:authenticated"] };
-const nowhere = { namespace: undefined };
+const clusterScope = { namespace: undefined };
 const as = { identity: boat };
 
 describe("a node", () => {
@@ -12,8 +12,8 @@ describe("a node", () => {
 
   beforeAll(async () => {
     cluster = await TestCluster.started();
-    await cluster.create("namespaces", { metadata: { name: "kube-node-lease" } }, nowhere);
-    for (const name of ["mine", "theirs", "nobodys"]) {
+    await cluster.create("namespaces", { metadata: { name: "kube-node-lease" } }, clusterScope);
+    for (const name of ["mine", "theirs", "unused"]) {
       await cluster.create("secrets", { metadata: { name } });
       await cluster.create("configmaps", { metadata: { name } });
       await cluster.create("serviceaccounts", { metadata: { name } });
@@ -31,11 +31,11 @@ describe("a node", () => {
     }
   });
 
-  test("reads the Secrets and ConfigMaps of its own pods, one by one", async () => {
+  test("can read the Secrets and ConfigMaps of its own pods, but only by name", async () => {
     await cluster.get("secrets", "mine", as);
     await cluster.get("configmaps", "mine", as);
     expect(await cluster.list("secrets", { fieldSelector: "metadata.name=mine" }, as)).toHaveLength(1);
-    for (const name of ["theirs", "nobodys", "absent"]) {
+    for (const name of ["theirs", "unused", "absent"]) {
       expect(await code(cluster.get("secrets", name, as))).toBe(403);
       expect(await code(cluster.get("configmaps", name, as))).toBe(403);
     }
@@ -45,16 +45,18 @@ describe("a node", () => {
     );
   });
 
-  test("sees its own pods and itself", async () => {
+  test("can read only its own pods and its own Node", async () => {
     await cluster.get("pods", "mine", as);
-    expect(await cluster.list("pods", { fieldSelector: "spec.nodeName=boat" }, { ...as, ...nowhere })).toHaveLength(1);
+    expect(
+      await cluster.list("pods", { fieldSelector: "spec.nodeName=boat" }, { ...as, ...clusterScope }),
+    ).toHaveLength(1);
     expect(await code(cluster.list("pods", {}, as))).toBe(403);
     expect(await code(cluster.list("pods", { fieldSelector: "spec.nodeName!=ship" }, as))).toBe(403);
     expect(await code(cluster.get("pods", "theirs", as))).toBe(403);
-    expect(await code(cluster.get("nodes", "ship", { ...as, ...nowhere }))).toBe(403);
+    expect(await code(cluster.get("nodes", "ship", { ...as, ...clusterScope }))).toBe(403);
   });
 
-  test("gets tokens for its own pods only, and bound to them", async () => {
+  test("can request only tokens that are bound to its own pods", async () => {
     const token = async (name: string, pod?: string, audiences: string[] = []) => {
       const uid = pod && valueAt(await cluster.get("pods", pod), "metadata.uid");
       const spec = pod ? { boundObjectRef: { apiVersion: "v1", kind: "Pod", name: pod, uid } } : {};
@@ -72,8 +74,8 @@ describe("a node", () => {
     expect(await code(token("mine", "theirs"))).toBe(403);
   });
 
-  test("writes its own Node and Lease, no taints, and no labels that draw pods", async () => {
-    const where = { ...as, ...nowhere };
+  test("can write its own Node and Lease, but not taints, owners or restricted labels", async () => {
+    const where = { ...as, ...clusterScope };
     const labels = { "kubernetes.io/hostname": "boat", tier: "a" };
     expect(await code(cluster.create("nodes", { metadata: { name: "ship" } }, where))).toBe(403);
     const restricted = { ...labels, "node-restriction.kubernetes.io/vault": "1" };
@@ -98,7 +100,7 @@ describe("a node", () => {
     expect(await code(lease("boat", "default"))).toBe(403);
   });
 
-  test("reports and removes its own pods, and makes none", async () => {
+  test("can update and delete its own pods, and can create only mirror pods", async () => {
     const status = { status: { phase: "Running" } };
     const report = (name: string) =>
       cluster.patch("pods", name, "application/merge-patch+json", status, { ...as, subresource: "status" });
@@ -108,7 +110,7 @@ describe("a node", () => {
     const pod = { metadata: { name: "new" }, spec: { nodeName: "boat", containers: [{ name: "a", image: "x" }] } };
     expect((await rejectionOf(cluster.create("pods", pod, as))).message).toContain("can only create mirror pods");
     // A mirror pod gets no token volume, which would let the node read more.
-    const boat = await cluster.get("nodes", "boat", { ...as, ...nowhere });
+    const boat = await cluster.get("nodes", "boat", { ...as, ...clusterScope });
     const ownerReferences = [{ apiVersion: "v1", kind: "Node", name: "boat", uid: valueAt(boat, "metadata.uid") }];
     const annotations = { "kubernetes.io/config.mirror": "1" };
     const copy = { ...pod, metadata: { name: "copy", annotations, ownerReferences } };
@@ -122,25 +124,25 @@ describe("a node", () => {
     expect(await code(cluster.get("secrets", "mine", as))).toBe(403);
   });
 
-  test("asks for certificates of its own name only", async () => {
-    const ask = (name: string, request: string) => {
+  test("can request certificates only for its own name", async () => {
+    const createRequest = (name: string, request: string) => {
       const usages = ["digital signature", "client auth"];
       const pem = btoa(`-----BEGIN CERTIFICATE REQUEST-----\n${request}\n-----END CERTIFICATE REQUEST-----\n`);
       const spec = { signerName: "kubernetes.io/kube-apiserver-client-kubelet", request: pem, usages };
-      return cluster.create("certificatesigningrequests", { metadata: { name }, spec }, { ...as, ...nowhere });
+      return cluster.create("certificatesigningrequests", { metadata: { name }, spec }, { ...as, ...clusterScope });
     };
-    await ask("own", requests.boat);
-    expect((await rejectionOf(ask("theirs", requests.ship))).message).toEndWith(
+    await createRequest("own", requests.boat);
+    expect((await rejectionOf(createRequest("theirs", requests.ship))).message).toEndWith(
       "can only create a node CSR with CN=system:node:boat",
     );
   });
 });
 
-test("a node gets the Secrets and tokens that storage drivers want for its own pods' volumes", async () => {
+test("a node gets the Secrets and tokens that CSI drivers need for its own pods' volumes", async () => {
   const cluster = await TestCluster.started();
   const driver = "boats.example.com";
   const tokenRequests = [{ audience: "harbour" }];
-  await cluster.create("csidrivers", { metadata: { name: driver }, spec: { tokenRequests } }, nowhere);
+  await cluster.create("csidrivers", { metadata: { name: driver }, spec: { tokenRequests } }, clusterScope);
   await cluster.create("serviceaccounts", { metadata: { name: "default" } });
   const uids = new Map<string, unknown>();
   for (const [name, nodeName] of [
@@ -153,7 +155,7 @@ test("a node gets the Secrets and tokens that storage drivers want for its own p
     const csi = { driver, volumeHandle: name, nodeStageSecretRef: secret(name), controllerPublishSecretRef };
     const claimRef = { namespace: "default", name };
     const spec = { capacity: { storage: "1Gi" }, accessModes: ["ReadWriteOnce"], csi, claimRef };
-    await cluster.create("persistentvolumes", { metadata: { name }, spec }, nowhere);
+    await cluster.create("persistentvolumes", { metadata: { name }, spec }, clusterScope);
     const volumes = [{ name: "v", persistentVolumeClaim: { claimName: name } }];
     const pod = { nodeName, containers: [{ name: "a", image: "x" }], volumes };
     uids.set(name, valueAt(await cluster.create("pods", { metadata: { name }, spec: pod }), "metadata.uid"));

@@ -10,8 +10,8 @@ import { ruleAllows } from "./rules.ts";
 
 const prefix = "system:node:";
 const allowed: Decision = { allowed: true };
-const refused: Decision = { allowed: false };
-const refuse = (reason: string): Decision => ({ allowed: false, reason });
+const denied: Decision = { allowed: false };
+const deny = (reason: string): Decision => ({ allowed: false, reason });
 
 /** The identity's node name, or undefined if the identity is not a node. */
 export function nodeNameOf({ name, groups }: Identity): string | undefined {
@@ -40,7 +40,7 @@ export class NodeAuthorizer implements Authorizer {
 
   decide(attributes: Attributes): Decision {
     const node = nodeNameOf(attributes.identity);
-    if (node === undefined || !this.#rules.some((rule) => ruleAllows(rule, attributes))) return refused;
+    if (node === undefined || !this.#rules.some((rule) => ruleAllows(rule, attributes))) return denied;
     return "path" in attributes ? allowed : this.#narrowed(node, attributes);
   }
 
@@ -62,7 +62,7 @@ export class NodeAuthorizer implements Authorizer {
         return this.#needed(node, attributes, ({ serviceAccount }) => serviceAccount === name);
       case "/nodes":
         if (!reads || subresource !== "" || name === node) return allowed;
-        return refuse(
+        return deny(
           name === ""
             ? `node '${node}' cannot read all nodes, only its own Node object`
             : `node '${node}' cannot read '${name}', only its own Node object`,
@@ -71,14 +71,14 @@ export class NodeAuthorizer implements Authorizer {
         return reads && subresource === "" ? this.#pods(node, attributes) : allowed;
       case "coordination.k8s.io/leases":
         if (attributes.namespace !== "kube-node-lease")
-          return refuse('can only access leases in the "kube-node-lease" system namespace');
+          return deny('can only access leases in the "kube-node-lease" system namespace');
         return verb === "create" || name === node
           ? allowed
-          : refuse("can only access node lease with the same name as the requesting node");
+          : deny("can only access node lease with the same name as the requesting node");
       case "storage.k8s.io/csinodes":
         return verb === "create" || name === node
           ? allowed
-          : refuse("can only access CSINode with the same name as the requesting node");
+          : deny("can only access CSINode with the same name as the requesting node");
       case "storage.k8s.io/volumeattachments":
         // The kubelet polls for an attachment that does not exist yet, and expects 404.
         return (this.#index.nodeOfAttachment(name) ?? node) === node ? allowed : unrelated(node);
@@ -91,14 +91,14 @@ export class NodeAuthorizer implements Authorizer {
             : unrelated(node);
         return selectsNode(attributes.fieldSelector ?? "", node)
           ? allowed
-          : refuse("can only list/watch podcertificaterequests with nodeName field selector");
+          : deny("can only list/watch podcertificaterequests with nodeName field selector");
       case "resource.k8s.io/resourceclaims":
         // Wherry's kubelet does not prepare ResourceClaims.
         return unrelated(node);
       case "resource.k8s.io/resourceslices":
         return selectsNode(attributes.fieldSelector ?? "", node)
           ? allowed
-          : refuse("can only deletecollection resourceslices with spec.nodeName field selector");
+          : deny("can only deletecollection resourceslices with spec.nodeName field selector");
       default:
         return allowed;
     }
@@ -113,14 +113,14 @@ export class NodeAuthorizer implements Authorizer {
     { namespace = "", name = "" }: ResourceAttributes,
     isNeeded: (namespace: string) => boolean,
   ): Decision {
-    if (namespace === "") return refuse("can only read namespaced object of this type");
-    if (name === "") return refuse("No Object name found");
+    if (namespace === "") return deny("can only read namespaced object of this type");
+    if (name === "") return deny("No Object name found");
     return isNeeded(namespace) ? allowed : unrelated(node);
   }
 
   #pods(node: string, { verb, namespace = "", name = "", fieldSelector = "" }: ResourceAttributes): Decision {
     if (verb !== "get" && selectsNode(fieldSelector, node)) return allowed;
-    if (name === "") return refuse("can only list/watch pods with spec.nodeName field selector");
+    if (name === "") return deny("can only list/watch pods with spec.nodeName field selector");
     return this.#index.nodeOf(namespace, name) === node ? allowed : unrelated(node);
   }
 
@@ -131,7 +131,7 @@ export class NodeAuthorizer implements Authorizer {
 }
 
 function unrelated(node: string): Decision {
-  return refuse(`no relationship found between node '${node}' and this object`);
+  return deny(`no relationship found between node '${node}' and this object`);
 }
 
 function selectsNode(selector: string, node: string): boolean {

@@ -23,7 +23,7 @@ async function started(): Promise<TestCluster> {
   return cluster;
 }
 
-async function refusal(work: Promise<unknown>): Promise<StatusError> {
+async function rejection(work: Promise<unknown>): Promise<StatusError> {
   try {
     await work;
   } catch (error) {
@@ -42,21 +42,21 @@ const binding = (name: string, kind: string, roleName: string, ...subjects: obje
 const user = (name: string) => ({ kind: "User", name });
 const readPods = { verbs: ["get", "list"], apiGroups: [""], resources: ["pods"] };
 
-describe("a right", () => {
-  test("counts from the moment its binding is there, in its namespace, and ends with it", async () => {
+describe("a permission", () => {
+  test("applies only in its binding's namespace, and only while the binding exists", async () => {
     const cluster = await started();
     const list = (where: object) => cluster.list("pods", {}, { identity: jane, ...where });
     await cluster.create("roles", role("reader", readPods), { namespace: "shop" });
-    expect((await refusal(list({ namespace: "shop" }))).code).toBe(403);
+    expect((await rejection(list({ namespace: "shop" }))).code).toBe(403);
     await cluster.create("rolebindings", binding("jane", "Role", "reader", user("jane")), { namespace: "shop" });
     expect(await list({ namespace: "shop" })).toEqual([]);
-    expect((await refusal(list({ namespace: "default" }))).code).toBe(403);
-    expect((await refusal(list(everywhere))).code).toBe(403);
+    expect((await rejection(list({ namespace: "default" }))).code).toBe(403);
+    expect((await rejection(list(everywhere))).code).toBe(403);
     await cluster.delete("rolebindings", "jane", undefined, { namespace: "shop" });
-    expect((await refusal(list({ namespace: "shop" }))).code).toBe(403);
+    expect((await rejection(list({ namespace: "shop" }))).code).toBe(403);
   });
 
-  test("to patch makes nothing: who applies what is absent needs the one to create too", async () => {
+  test("to patch does not allow apply to create an object", async () => {
     const cluster = await started();
     const where = { namespace: "shop" };
     const grant = (...verbs: string[]) =>
@@ -68,13 +68,13 @@ describe("a right", () => {
       const body = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "a" } };
       return cluster.send("patch", "configmaps", { ...how, identity: jane, ...where }, body);
     };
-    expect((await refusal(apply())).message).toContain('cannot create resource "configmaps"');
+    expect((await rejection(apply())).message).toContain('cannot create resource "configmaps"');
     await grant("create");
     await cluster.create("rolebindings", binding("jane-too", "Role", "create", user("jane")), where);
     expect((await apply()).code).toBe(201);
   });
 
-  test("is not lost, and the API starts, where one stored role or pod cannot be read", async () => {
+  test("still applies after a restart if another stored role or pod is unreadable", async () => {
     const cluster = await started();
     await cluster.create("roles", role("reader", readPods), { namespace: "shop" });
     await cluster.create("rolebindings", binding("jane", "Role", "reader", user("jane")), { namespace: "shop" });
@@ -95,7 +95,7 @@ describe("a right", () => {
     expect(await restarted.list("pods", {}, { identity: jane, namespace: "shop" })).toEqual([]);
   });
 
-  test("of a group and of a ServiceAccount is found by them", async () => {
+  test("can be granted to a group or a ServiceAccount", async () => {
     const cluster = await started();
     const subjects = [
       { kind: "Group", name: "clerks" },
@@ -107,39 +107,39 @@ describe("a right", () => {
     for (const identity of [jane, account])
       expect(await cluster.list("configmaps", {}, { identity, namespace: "shop" })).toEqual([]);
     const stranger = { ...account, name: "system:serviceaccount:default:till" };
-    expect((await refusal(cluster.list("configmaps", {}, { identity: stranger, namespace: "shop" }))).code).toBe(403);
+    expect((await rejection(cluster.list("configmaps", {}, { identity: stranger, namespace: "shop" }))).code).toBe(403);
   });
 
-  test("to one object by name covers a list that asks for it alone", async () => {
+  test("for one name covers a list that selects only that name", async () => {
     const cluster = await started();
     const rule = { verbs: ["get", "list", "watch"], apiGroups: [""], resources: ["configmaps"], resourceNames: ["a"] };
     await cluster.create("roles", role("one", rule));
     await cluster.create("rolebindings", binding("one", "Role", "one", user("jane")));
     const list = (query: Record<string, string>) => cluster.list("configmaps", query, { identity: jane });
     expect(await list({ fieldSelector: "metadata.name=a" })).toEqual([]);
-    expect((await refusal(list({ fieldSelector: "metadata.name=b" }))).code).toBe(403);
-    expect((await refusal(list({ fieldSelector: "metadata.name!=a" }))).code).toBe(403);
-    expect((await refusal(list({}))).code).toBe(403);
+    expect((await rejection(list({ fieldSelector: "metadata.name=b" }))).code).toBe(403);
+    expect((await rejection(list({ fieldSelector: "metadata.name!=a" }))).code).toBe(403);
+    expect((await rejection(list({}))).code).toBe(403);
   });
 
-  test("whose role is gone is explained to who has it", async () => {
+  test("whose role is missing yields an error that names the role", async () => {
     const cluster = await started();
     await cluster.create("clusterrolebindings", binding("lost", "ClusterRole", "lost", user("jane")), everywhere);
-    expect((await refusal(cluster.get("pods", "web", { identity: jane }))).message).toBe(
+    expect((await rejection(cluster.get("pods", "web", { identity: jane }))).message).toBe(
       'pods "web" is forbidden: User "jane" cannot get resource "pods" in API group "" in the namespace "default": RBAC: clusterrole.rbac.authorization.k8s.io "lost" not found',
     );
   });
 
-  test("is asked for before anything is told: which resources there are, which objects, which versions", async () => {
+  test("is checked before the response reveals whether a resource or subresource exists", async () => {
     const cluster = await started();
     const request = cluster.request("get", "pods", { name: "x", identity: jane });
     const pots = { ...request, resource: { group: "", version: "v1", plural: "pots" } };
-    expect((await refusal(cluster.core.call(pots))).code).toBe(403);
-    expect((await refusal(cluster.core.call({ ...request, subresource: "salt" }))).code).toBe(403);
+    expect((await rejection(cluster.core.call(pots))).code).toBe(403);
+    expect((await rejection(cluster.core.call({ ...request, subresource: "salt" }))).code).toBe(403);
   });
 });
 
-describe("who grants", () => {
+describe("a user who grants permissions", () => {
   let cluster: TestCluster;
   const clerk: Identity = { name: "clerk", groups: ["system:authenticated"] };
   const as = { identity: clerk, namespace: "shop" };
@@ -156,9 +156,9 @@ describe("who grants", () => {
     await cluster.create("roles", role("ok", { ...readPods, verbs: ["get"] }), as);
   });
 
-  test("is told which rules of a role they do not hold", async () => {
+  test("gets an error that lists the rules that they do not hold", async () => {
     const wanted = { verbs: ["get", "delete"], apiGroups: [""], resources: ["pods", "secrets"] };
-    expect((await refusal(cluster.create("roles", role("more", wanted), as))).message).toBe(
+    expect((await rejection(cluster.create("roles", role("more", wanted), as))).message).toBe(
       'roles.rbac.authorization.k8s.io "more" is forbidden: user "clerk" (groups=["system:authenticated"]) is attempting to grant RBAC permissions not currently held:\n' +
         '{APIGroups:[""], Resources:["pods"], Verbs:["delete"]}\n' +
         '{APIGroups:[""], Resources:["secrets"], Verbs:["get" "delete"]}',
@@ -168,18 +168,18 @@ describe("who grants", () => {
   test("may bind a role whose rules they hold, or that they may bind", async () => {
     await cluster.create("rolebindings", binding("b1", "Role", "chief", user("bob")), as);
     const admin = binding("b2", "ClusterRole", "cluster-admin", user("clerk"));
-    expect((await refusal(cluster.create("rolebindings", admin, as))).message).toContain("not currently held");
+    expect((await rejection(cluster.create("rolebindings", admin, as))).message).toContain("not currently held");
     const missing = binding("b3", "ClusterRole", "nothing", user("clerk"));
-    expect((await refusal(cluster.create("rolebindings", missing, as))).code).toBe(404);
+    expect((await rejection(cluster.create("rolebindings", missing, as))).code).toBe(404);
     const bind = { verbs: ["bind"], apiGroups: ["rbac.authorization.k8s.io"], resources: ["clusterroles"] };
     await cluster.create("roles", role("binder", { ...bind, resourceNames: ["view"] }), { namespace: "shop" });
     await cluster.create("rolebindings", binding("binder", "Role", "binder", user("clerk")), { namespace: "shop" });
     await cluster.create("rolebindings", binding("b4", "ClusterRole", "view", user("bob")), as);
   });
 
-  test("cannot make the server compare for ever", async () => {
+  test("cannot cause an unbounded rule comparison", async () => {
     const many = Array.from({ length: 300 }, (_, at) => `r${at}`);
-    const error = await refusal(
+    const error = await rejection(
       cluster.create("roles", role("huge", { verbs: many, apiGroups: many, resources: many }), as),
     );
     expect([error.code, error.message]).toEqual([403, expect.stringContaining("cannot be compared")]);
@@ -187,7 +187,7 @@ describe("who grants", () => {
 });
 
 describe("the default roles", () => {
-  test("are written once, and again only where something is missing", async () => {
+  test("are written once, and again only if something is missing", async () => {
     const cluster = await started();
     const writes = cluster.store.writes;
     await ensureDefaultRoles(cluster.core);
@@ -205,17 +205,17 @@ describe("the default roles", () => {
     await cluster.delete("clusterroles", "edit", undefined, everywhere);
     await ensureDefaultRoles(cluster.core);
 
-    const mended = await cluster.get("clusterroles", "system:aggregate-to-view", everywhere);
-    const mendedRules = Array.isArray(mended.rules) ? mended.rules : [];
-    expect(mendedRules[0]).toEqual(rules[0]);
+    const reconciled = await cluster.get("clusterroles", "system:aggregate-to-view", everywhere);
+    const reconciledRules = Array.isArray(reconciled.rules) ? reconciled.rules : [];
+    expect(reconciledRules[0]).toEqual(rules[0]);
     expect(
-      mendedRules.some((rule) => ruleAllows(rule, { identity: jane, verb: "get", group: "", resource: "pods" })),
+      reconciledRules.some((rule) => ruleAllows(rule, { identity: jane, verb: "get", group: "", resource: "pods" })),
     ).toBeTrue();
     expect((await cluster.get("clusterrolebindings", "system:discovery", everywhere)).subjects).toBeUndefined();
     expect((await cluster.get("clusterroles", "edit", everywhere)).aggregationRule).toBeDefined();
   });
 
-  test("let everybody who signed in ask what is served, and administrators do everything", async () => {
+  test("let authenticated users use discovery, and administrators do everything", async () => {
     const { core } = await started();
     await core.authorizer.loading;
     const may = (identity: Identity, path: string) => core.authorizer.decide({ identity, verb: "get", path }).allowed;
@@ -238,7 +238,7 @@ test("a rule matches as in Kubernetes", () => {
   expect(allows({ resources: ["deployments/*"] }, "deployments", "scale")).toBeFalse();
 });
 
-test("what rules lack is found grant by grant", () => {
+test("missing permissions are computed one at a time", () => {
   const held = [
     { verbs: ["get"], apiGroups: [""], resources: ["*"] },
     { verbs: ["*"], nonResourceURLs: ["/healthz/*"] },

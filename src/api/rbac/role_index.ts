@@ -94,7 +94,7 @@ export class RoleIndex implements Authorizer {
     for (const grant of this.#grantsOf(attributes.identity, namespace))
       for (const rule of this.rulesOfRole(grant.roleRef, grant.namespace) ?? noRules)
         if (ruleAllows(rule, attributes)) return new Allowed(grant);
-    return new Refused(() => this.rulesOf(attributes.identity, namespace).problems);
+    return new Denied(() => this.rulesOf(attributes.identity, namespace).problems);
   }
 
   rulesOf(identity: Identity, namespace: string): EffectiveRules {
@@ -149,7 +149,7 @@ class Allowed implements Decision {
   }
 }
 
-class Refused implements Decision {
+class Denied implements Decision {
   readonly allowed = false;
   readonly #problems: () => readonly string[];
 

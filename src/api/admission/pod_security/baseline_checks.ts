@@ -55,8 +55,8 @@ export const hostPorts: Check = ({ spec }) => {
   const bad = containersOf(spec).filter((container) => portsOf(container).length > 0);
   if (bad.length === 0) return undefined;
   const ports = unique(bad.flatMap(portsOf));
-  const [uses, word] = [plural(bad.length, "uses", "use"), plural(ports.length, "hostPort", "hostPorts")];
-  return { reason: "hostPort", detail: `${namesOf(bad)} ${uses} ${word} ${ports.join(", ")}` };
+  const [uses, noun] = [plural(bad.length, "uses", "use"), plural(ports.length, "hostPort", "hostPorts")];
+  return { reason: "hostPort", detail: `${namesOf(bad)} ${uses} ${noun} ${ports.join(", ")}` };
 };
 
 export const hostProbes: Check = ({ spec }) => {
@@ -75,10 +75,10 @@ export const hostProbes: Check = ({ spec }) => {
   const bad = containersOf(spec).filter((container) => hostsOf(container).length > 0);
   if (bad.length === 0) return undefined;
   const hosts = unique(bad.flatMap(hostsOf));
-  const word = plural(hosts.length, "hostProbeOrHostLifecycle", "hostProbesOrHostLifecycles");
+  const noun = plural(hosts.length, "hostProbeOrHostLifecycle", "hostProbesOrHostLifecycles");
   return {
     reason: "hostProbesOrHostLifecycle",
-    detail: `${namesOf(bad)} ${plural(bad.length, "uses", "use")} ${word} ${quoted(hosts)}`,
+    detail: `${namesOf(bad)} ${plural(bad.length, "uses", "use")} ${noun} ${quoted(hosts)}`,
   };
 };
 
@@ -129,14 +129,14 @@ export function seLinuxOptions(...allowedTypes: readonly string[]): Check {
     const types = unique(options.flatMap((each) => each?.type ?? [])).filter(
       (type) => !["", ...allowedTypes].includes(type),
     );
-    const faults = [
+    const problems = [
       ...(types.length > 0 ? [`${plural(types.length, "type", "types")} ${quoted(types)}`] : []),
       ...(options.some((each) => each?.user) ? ["user may not be set"] : []),
       ...(options.some((each) => each?.role) ? ["role may not be set"] : []),
     ];
     return {
       reason: "seLinuxOptions",
-      detail: `${setters} set forbidden securityContext.seLinuxOptions: ${faults.join("; ")}`,
+      detail: `${setters} set forbidden securityContext.seLinuxOptions: ${problems.join("; ")}`,
     };
   };
 }
@@ -159,8 +159,8 @@ export const seccompAnnotation: Check = ({ annotations }) => {
     .map(([key, value]) => `${key}=${JSON.stringify(value)}`)
     .sort();
   if (bad.length === 0) return undefined;
-  const word = plural(bad.length, "annotation", "annotations");
-  return { reason: "seccompProfile", detail: `forbidden ${word} ${bad.join(", ")}` };
+  const noun = plural(bad.length, "annotation", "annotations");
+  return { reason: "seccompProfile", detail: `forbidden ${noun} ${bad.join(", ")}` };
 };
 
 export const seccompProfile: Check = ({ spec }) => {
@@ -170,10 +170,10 @@ export const seccompProfile: Check = ({ spec }) => {
   const setters = settersOf(badType(podType), bad);
   if (setters === undefined) return undefined;
   const types = [podType, ...bad.map(({ securityContext }) => securityContext?.seccompProfile?.type)];
-  const said = quoted(unique(types.flatMap((type) => (badType(type) ? (type ?? []) : []))));
+  const forbidden = quoted(unique(types.flatMap((type) => (badType(type) ? (type ?? []) : []))));
   return {
     reason: "seccompProfile",
-    detail: `${setters} must not set securityContext.seccompProfile.type to ${said}`,
+    detail: `${setters} must not set securityContext.seccompProfile.type to ${forbidden}`,
   };
 };
 

@@ -6,14 +6,14 @@ import { type Standard, violationsOf } from "./standards.ts";
 
 const label = (mode: string) => `pod-security.kubernetes.io/${mode}`;
 const container = (change: object = {}) => ({ name: "a", image: "a", ...change });
-const careful = {
+const hardened = {
   allowPrivilegeEscalation: false,
   capabilities: { drop: ["ALL"] },
   runAsNonRoot: true,
   seccompProfile: { type: "RuntimeDefault" },
 };
 
-function told(standard: Partial<Standard>, spec: object, annotations: Record<string, string> = {}): string[] {
+function violations(standard: Partial<Standard>, spec: object, annotations: Record<string, string> = {}): string[] {
   // In production, the API has checked the pod against the schema.
   const pod = { annotations, spec: { containers: [container()], ...spec } } as CheckedPod;
   return violationsOf({ level: "baseline", minor: "latest", ...standard }, pod).map(
@@ -70,39 +70,39 @@ describe("the baseline forbids", () => {
       'hostProcess (container "a" must not set securityContext.windowsOptions.hostProcess=true)',
     ],
   ];
-  for (const [spec, text] of cases) test(text, () => expect(told({}, spec)).toEqual([text]));
+  for (const [spec, text] of cases) test(text, () => expect(violations({}, spec)).toEqual([text]));
 });
 
 describe("the restricted level", () => {
   const level = "restricted";
-  test("wants four things of a container that says nothing", () => {
-    expect(told({ level }, {})).toEqual([
+  test("reports four violations for a container without a securityContext", () => {
+    expect(violations({ level }, {})).toEqual([
       'allowPrivilegeEscalation != false (container "a" must set securityContext.allowPrivilegeEscalation=false)',
       'unrestricted capabilities (container "a" must set securityContext.capabilities.drop=["ALL"])',
       'runAsNonRoot != true (pod or container "a" must set securityContext.runAsNonRoot=true)',
       'seccompProfile (pod or container "a" must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost")',
     ]);
-    expect(told({ level }, { containers: [container({ securityContext: careful })] })).toEqual([]);
+    expect(violations({ level }, { containers: [container({ securityContext: hardened })] })).toEqual([]);
   });
 
-  test("names a hostPath once, by its own check", () => {
+  test("reports a hostPath volume only once", () => {
     const spec = {
-      containers: [container({ securityContext: careful })],
+      containers: [container({ securityContext: hardened })],
       volumes: [{ name: "v", hostPath: { path: "/" } }],
     };
-    expect(told({ level }, spec)).toEqual([
+    expect(violations({ level }, spec)).toEqual([
       'restricted volume types (volume "v" uses restricted volume type "hostPath")',
     ]);
   });
 
-  test("lets root be who has users of his own, from 1.35 on", () => {
-    const root = { hostUsers: false, containers: [container({ securityContext: { ...careful, runAsUser: 0 } })] };
-    expect(told({ level }, root)).toEqual([]);
-    expect(told({ level, minor: 34 }, root)).toEqual(['runAsUser=0 (container "a" must not set runAsUser=0)']);
+  test("allows root in a user namespace since 1.35", () => {
+    const root = { hostUsers: false, containers: [container({ securityContext: { ...hardened, runAsUser: 0 } })] };
+    expect(violations({ level }, root)).toEqual([]);
+    expect(violations({ level, minor: 34 }, root)).toEqual(['runAsUser=0 (container "a" must not set runAsUser=0)']);
   });
 });
 
-test("a namespace's labels are a policy; who enforces a level is warned and noted by it too", () => {
+test("a namespace's labels define its policy, and warn and audit default to the enforced level", () => {
   const restricted = { level: "restricted", minor: 30 } as const;
   const labels = {
     [label("enforce")]: "restricted",
@@ -119,7 +119,7 @@ test("a namespace's labels are a policy; who enforces a level is warned and note
   expect([misspelt.enforce.level, misspelt.warn.level]).toEqual(["restricted", "privileged"]);
 });
 
-describe("in a namespace that enforces", () => {
+describe("in a namespace that enforces a level", () => {
   const pod = (name: string, securityContext?: object) => ({
     metadata: { name },
     spec: { containers: [container(securityContext ? { securityContext } : {})] },
@@ -130,7 +130,7 @@ describe("in a namespace that enforces", () => {
     return cluster.send("update", "namespaces", { name: "default", namespace: undefined }, { ...namespace, metadata });
   };
 
-  test("a pod is refused, a workload only warned of", async () => {
+  test("a pod is rejected, and a workload gets a warning", async () => {
     const cluster = await TestCluster.started();
     await relabel(cluster, { [label("enforce")]: "baseline" });
     const detail = 'privileged (container "a" must not set securityContext.privileged=true)';
@@ -144,17 +144,17 @@ describe("in a namespace that enforces", () => {
     expect(warnings).toEqual([`would violate PodSecurity "baseline:latest": ${detail}`]);
   });
 
-  test("an ephemeral container is held to it too", async () => {
+  test("an ephemeral container is also checked", async () => {
     const cluster = await TestCluster.started();
     await relabel(cluster, { [label("enforce")]: "baseline" });
-    const made = await cluster.create("pods", pod("web"));
+    const created = await cluster.create("pods", pod("web"));
     const ephemeralContainers = [container({ name: "debug", securityContext: { privileged: true } })];
-    const debugged = { ...made, spec: { ...Object(made.spec), ephemeralContainers } };
+    const debugged = { ...created, spec: { ...Object(created.spec), ephemeralContainers } };
     const error = await rejectionOf(cluster.update("pods", "web", debugged, { subresource: "ephemeralcontainers" }));
     expect(error.message).toContain('privileged (container "debug"');
   });
 
-  test("the pods that are there are told of when it becomes stricter, and labels must be right", async () => {
+  test("a stricter level warns about existing pods, and invalid labels are rejected", async () => {
     const cluster = await TestCluster.started();
     for (const name of ["b", "a", "c"]) await cluster.create("pods", pod(name, { privileged: true }));
     const { warnings } = await relabel(cluster, { [label("enforce")]: "baseline" });

@@ -28,7 +28,7 @@ const templates: ReadonlyMap<string, readonly string[]> = new Map([
 /** These subresources cannot change a pod's privileges. */
 const harmless = ["attach", "binding", "eviction", "exec", "log", "portforward", "proxy", "status"];
 /** The maximum number of existing pods that are checked when a namespace's level becomes stricter. */
-const mostPods = 3000;
+const maxCheckedPods = 3000;
 
 /**
  * Pod Security Admission (KEP-2579). A namespace's labels select the Pod Security Standards to enforce, to audit and to
@@ -52,14 +52,14 @@ export class PodSecurity implements AdmissionPlugin {
     const isPod = resource === "pods.";
     const template = templates.get(resource);
     if (isPod ? harmless.includes(subresource ?? "") : template === undefined || subresource !== undefined) return;
-    const look = () => {
+    const check = () => {
       const policy = policyOf(this.#namespaces.in().get(request.namespace ?? "")?.metadata.labels);
       if (levelsOf(policy).every((level) => level === "privileged")) return;
       if (isPod) checkPod(request, policy);
       else checkTemplate(request, policy, template ?? []);
     };
     const loading = this.#namespaces.ready();
-    return loading ? loading.then(look) : look();
+    return loading ? loading.then(check) : check();
   }
 
   async #checkNamespace({ kind, name, object, old, warnings }: AdmissionRequest): Promise<void> {
@@ -76,7 +76,9 @@ export class PodSecurity implements AdmissionPlugin {
    * Warnings for existing pods that violate the new level. They keep running, but their replacements will be rejected.
    */
   async #existingPods(namespace: string, enforce: Standard): Promise<string[]> {
-    const { entries, count } = await this.#storage.list(collectionPrefix(podKind, namespace), { limit: mostPods });
+    const { entries, count } = await this.#storage.list(collectionPrefix(podKind, namespace), {
+      limit: maxCheckedPods,
+    });
     const found = new Map<string, string[]>();
     for (const { object } of entries) {
       const reasons = violationsOf(enforce, podOf(object))
@@ -84,7 +86,7 @@ export class PodSecurity implements AdmissionPlugin {
         .join(", ");
       if (reasons !== "") found.set(reasons, [...(found.get(reasons) ?? []), object.metadata.name]);
     }
-    const said = [...found].map(([reasons, [first = "", ...others]]) => {
+    const summaries = [...found].map(([reasons, [first = "", ...others]]) => {
       const more = others.length === 0 ? "" : ` (and ${others.length} other pod${others.length === 1 ? "" : "s"})`;
       return `${first}${more}: ${reasons}`;
     });
@@ -93,12 +95,12 @@ export class PodSecurity implements AdmissionPlugin {
       ...(count > entries.length
         ? [`new PodSecurity enforce level only checked against the first ${entries.length} of ${count} existing pods`]
         : []),
-      ...(said.length > 0
+      ...(summaries.length > 0
         ? [
             `existing pods in namespace ${JSON.stringify(namespace)} violate the new PodSecurity enforce level ${JSON.stringify(text)}`,
           ]
         : []),
-      ...said.sort(),
+      ...summaries.sort(),
     ];
   }
 }
@@ -121,13 +123,13 @@ function checkPod(request: AdmissionRequest, policy: Policy): void {
   const violations = violationsOf(enforce, pod);
   auditAnnotations.set(`${domain}enforce-policy`, standardText(enforce));
   if (violations.length > 0) {
-    noteForAudit(request, policy, pod);
+    annotateAudit(request, policy, pod);
     throw admissionForbidden(
       request,
       `violates PodSecurity ${JSON.stringify(standardText(enforce))}: ${detailsOf(violations)}`,
     );
   }
-  warnOf(request, policy, pod);
+  warnAndAudit(request, policy, pod);
 }
 
 function checkTemplate(request: AdmissionRequest, policy: Policy, path: readonly string[]): void {
@@ -135,16 +137,16 @@ function checkTemplate(request: AdmissionRequest, policy: Policy, path: readonly
   for (const step of path) template = isRecord(template) ? template[step] : undefined;
   if (!isRecord(template)) return;
   const { metadata, spec } = checkMessage(PodTemplateSpec, template).object;
-  if (spec !== undefined) warnOf(request, policy, { annotations: metadata?.annotations ?? {}, spec });
+  if (spec !== undefined) warnAndAudit(request, policy, { annotations: metadata?.annotations ?? {}, spec });
 }
 
-function warnOf(request: AdmissionRequest, policy: Policy, pod: CheckedPod): void {
-  noteForAudit(request, policy, pod);
+function warnAndAudit(request: AdmissionRequest, policy: Policy, pod: CheckedPod): void {
+  annotateAudit(request, policy, pod);
   const violations = violationsOf(policy.warn, pod);
   if (violations.length > 0) request.warnings.push(wouldViolate(policy.warn, violations));
 }
 
-function noteForAudit({ auditAnnotations }: AdmissionRequest, { audit, errors }: Policy, pod: CheckedPod): void {
+function annotateAudit({ auditAnnotations }: AdmissionRequest, { audit, errors }: Policy, pod: CheckedPod): void {
   if (errors.length > 0) {
     const texts = errors.map(({ field, message }) => `${field}: ${message}`);
     auditAnnotations.set(`${domain}error`, `Failed to parse policy: ${texts.join(", ")}`);

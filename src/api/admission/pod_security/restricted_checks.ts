@@ -55,26 +55,26 @@ export const restrictedVolumes: Check = ({ spec }) => {
   if (bad.length === 0) return undefined;
   const names = `${plural(bad.length, "volume", "volumes")} ${quoted(bad.map(({ name }) => name))}`;
   const types = unique(bad.map(typeOf));
-  const word = plural(types.length, "restricted volume type", "restricted volume types");
+  const noun = plural(types.length, "restricted volume type", "restricted volume types");
   return {
     reason: "restricted volume types",
-    detail: `${names} ${plural(bad.length, "uses", "use")} ${word} ${quoted(types)}`,
+    detail: `${names} ${plural(bad.length, "uses", "use")} ${noun} ${quoted(types)}`,
   };
 };
 
 export const runAsNonRoot: Check = ({ spec }) => {
   const reason = "runAsNonRoot != true";
-  const said = ({ securityContext }: AnyContainer) => securityContext?.runAsNonRoot;
+  const settingOf = ({ securityContext }: AnyContainer) => securityContext?.runAsNonRoot;
   const byPod = spec.securityContext?.runAsNonRoot;
   const containers = containersOf(spec);
   const setters = settersOf(
     byPod === false,
-    containers.filter((each) => said(each) === false),
+    containers.filter((each) => settingOf(each) === false),
   );
   if (setters !== undefined) return { reason, detail: `${setters} must not set securityContext.runAsNonRoot=false` };
-  const silent = byPod ? [] : containers.filter((each) => said(each) === undefined);
-  if (silent.length === 0) return undefined;
-  return { reason, detail: `pod or ${namesOf(silent)} must set securityContext.runAsNonRoot=true` };
+  const unset = byPod ? [] : containers.filter((each) => settingOf(each) === undefined);
+  if (unset.length === 0) return undefined;
+  return { reason, detail: `pod or ${namesOf(unset)} must set securityContext.runAsNonRoot=true` };
 };
 
 export const runAsUser: Check = ({ spec }) => {
@@ -87,10 +87,10 @@ export const runAsUser: Check = ({ spec }) => {
 export const requiredSeccompProfile: Check = (pod) => {
   const wrong = seccompProfile(pod);
   if (wrong !== undefined || pod.spec.securityContext?.seccompProfile !== undefined) return wrong;
-  const silent = containersOf(pod.spec).filter(({ securityContext }) => securityContext?.seccompProfile === undefined);
-  if (silent.length === 0) return undefined;
+  const unset = containersOf(pod.spec).filter(({ securityContext }) => securityContext?.seccompProfile === undefined);
+  if (unset.length === 0) return undefined;
   return {
     reason: "seccompProfile",
-    detail: `pod or ${namesOf(silent)} must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"`,
+    detail: `pod or ${namesOf(unset)} must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"`,
   };
 };

@@ -44,8 +44,8 @@ export async function enforce(
   options: PolicyOptions,
 ): Promise<void> {
   const run = new Enforcement(request, options);
-  for await (const call of invocationsFor(hooks, request, options)) await run.ask(call);
-  run.settle();
+  for await (const call of invocationsFor(hooks, request, options)) await run.evaluate(call);
+  run.finish();
 }
 
 class Enforcement {
@@ -62,7 +62,7 @@ class Enforcement {
     this.#options = options;
   }
 
-  async ask(call: Call): Promise<void> {
+  async evaluate(call: Call): Promise<void> {
     const { policy, binding, params, problem } = call;
     const failsOpen = policy.spec.failurePolicy === "Ignore";
     if (problem !== undefined || binding === undefined) {
@@ -71,13 +71,13 @@ class Enforcement {
     }
     const values = await valuesFor(this.#request, call.seenAs, this.#values, this.#options);
     this.#values = values;
-    const { answers } = values;
+    const { decisions } = values;
     const program = compiled.get(policy.spec) ?? compileValidatingPolicy(policy.spec);
     compiled.set(policy.spec, program);
     const plain = values.variables(params);
     try {
-      if (!(await allConditionsMatch(program.conditions, plain, answers))) return;
-      const budget = new Budget(answers);
+      if (!(await allConditionsMatch(program.conditions, plain, decisions))) return;
+      const budget = new Budget(decisions);
       const scope = { ...plain, variables: new PolicyVariables(program.variables, plain, budget) };
       for (const [index, each] of program.validations.entries()) {
         const result = await budget.evaluate(each.expression, scope);
@@ -128,7 +128,7 @@ class Enforcement {
     plain: Record<string, Value | undefined>,
   ) {
     if (annotations.length === 0 || this.#values === undefined) return;
-    const budget = new Budget(this.#values.answers);
+    const budget = new Budget(this.#values.decisions);
     const scope = { ...plain, variables: new PolicyVariables(variables, plain, budget) };
     for (const { annotation, value } of annotations) {
       const result = await budget.evaluate(value, scope);
@@ -138,19 +138,19 @@ class Enforcement {
       } else if (typeof result.value === "string" && result.value.trim() !== "") {
         const key = `${call.policy.name}/${annotation.key}`;
         const values = this.#annotations.get(key) ?? new Set();
-        this.#annotations.set(key, values.add(result.value.trim().slice(0, longestAnnotation)));
+        this.#annotations.set(key, values.add(result.value.trim().slice(0, maxAnnotationLength)));
       }
     }
   }
 
   /** Records the audit annotations, then throws for the first denial. */
-  settle(): void {
+  finish(): void {
     const { auditAnnotations } = this.#request;
     for (const [key, values] of this.#annotations) auditAnnotations.set(key, [...values].join(", "));
     if (this.#audited.length > 0)
       auditAnnotations.set(
         "validation.policy.admission.k8s.io/validation_failure",
-        JSON.stringify(this.#audited.slice(0, mostAudited)),
+        JSON.stringify(this.#audited.slice(0, maxAuditedFailures)),
       );
     const [first] = this.#denied;
     if (first === undefined) return;
@@ -159,9 +159,9 @@ class Enforcement {
   }
 }
 
-const longestAnnotation = 10 * 1024;
-const mostAudited = 50;
-const longestMessage = 5 * 1024;
+const maxAnnotationLength = 10 * 1024;
+const maxAuditedFailures = 50;
+const maxMessageLength = 5 * 1024;
 
 /** Evaluates a messageExpression. Returns "" if it fails or its result is not a usable message. */
 async function text(expression: Expression | undefined, scope: Record<string, Value | undefined>, budget: Budget) {
@@ -174,8 +174,8 @@ async function text(expression: Expression | undefined, scope: Record<string, Va
       throw new Error(`failed messageExpression: ${error.message}`, { cause: error });
     throw error;
   }
-  const said = "error" in result || typeof result.value !== "string" ? "" : result.value.trim();
-  return said.length > longestMessage || said.includes("\n") ? "" : said;
+  const message = "error" in result || typeof result.value !== "string" ? "" : result.value.trim();
+  return message.length > maxMessageLength || message.includes("\n") ? "" : message;
 }
 
 function defaultMessage({ message, expression }: DeepReadonly<Validation>): string {

@@ -124,7 +124,7 @@ export function compileExpression(environment: Environment, source: string, want
 
 /** The values that all expressions share for one request. */
 export class RequestValues {
-  readonly answers = new AccessDecisionCache();
+  readonly decisions = new AccessDecisionCache();
   /** The request in the version that the policy or webhook matches. */
   readonly request: AdmissionRequest;
   readonly #namespace: StoredObject | undefined;
@@ -161,9 +161,9 @@ export class RequestValues {
 
 function authorizerFor(identity: Identity, authorizer: Authorizer): CelAuthorizer {
   return ({ verb, group = "", resource = "", subresource, namespace, name, path, serviceAccount }) => {
-    const asked = serviceAccount === undefined ? identity : accountIdentity(serviceAccount);
-    if (path !== undefined) return authorizer.decide({ identity: asked, verb, path });
-    return authorizer.decide({ identity: asked, verb, group, resource, subresource, namespace, name });
+    const user = serviceAccount === undefined ? identity : accountIdentity(serviceAccount);
+    if (path !== undefined) return authorizer.decide({ identity: user, verb, path });
+    return authorizer.decide({ identity: user, verb, group, resource, subresource, namespace, name });
   };
 }
 
@@ -187,15 +187,15 @@ export class BudgetExceeded extends Error {
 /** Evaluates expressions against a shared cost budget. */
 export class Budget {
   #left: number;
-  readonly #answers: AccessDecisionCache;
+  readonly #decisions: AccessDecisionCache;
 
-  constructor(answers: AccessDecisionCache, cost = maxRequestCost) {
-    this.#answers = answers;
+  constructor(decisions: AccessDecisionCache, cost = maxRequestCost) {
+    this.#decisions = decisions;
     this.#left = cost;
   }
 
-  get answers(): AccessDecisionCache {
-    return this.#answers;
+  get decisions(): AccessDecisionCache {
+    return this.#decisions;
   }
 
   /** Throws BudgetExceeded. */
@@ -207,7 +207,7 @@ export class Budget {
   /** Rejects with BudgetExceeded. */
   async evaluate({ source, program, problem }: Expression, variables: Variables): Promise<Result> {
     if (program === undefined) return { error: `compilation error: ${problem}` };
-    const outcome = await program.settle(variables, { decisions: this.#answers });
+    const outcome = await program.settle(variables, { decisions: this.#decisions });
     this.spend(outcome.cost);
     return "error" in outcome ? { error: `expression '${source}' resulted in error: ${outcome.error}` } : outcome;
   }

@@ -22,9 +22,9 @@ const maxConditionsCost = 2_500_000;
 export async function allConditionsMatch(
   conditions: readonly Expression[],
   variables: Variables,
-  answers: RequestValues["answers"],
+  decisions: RequestValues["decisions"],
 ): Promise<boolean> {
-  const budget = new Budget(answers, maxConditionsCost);
+  const budget = new Budget(decisions, maxConditionsCost);
   const problems: string[] = [];
   for (const condition of conditions) {
     const result = await budget.evaluate(condition, variables);
@@ -70,6 +70,6 @@ export class MatchConditionEvaluator implements MatchConditions {
     const compiled = this.#compiled.get(conditions) ?? compileConditions(conditions);
     this.#compiled.set(conditions, compiled);
     const values = new RequestValues(request, await namespaceOf(request, this.#storage), this.#authorizer);
-    return allConditionsMatch(compiled, values.variables(undefined), values.answers);
+    return allConditionsMatch(compiled, values.variables(undefined), values.decisions);
   }
 }

@@ -85,10 +85,10 @@ async function applyPolicy(
   compiled.set(policy.spec, program);
   let changed = false;
   try {
-    if (!(await allConditionsMatch(program.conditions, values.variables(params), values.answers))) return false;
+    if (!(await allConditionsMatch(program.conditions, values.variables(params), values.decisions))) return false;
     for (const { patchType, expression } of program.mutations) {
       if (values.request.object === undefined) break;
-      const budget = new Budget(values.answers);
+      const budget = new Budget(values.decisions);
       const plain = values.variables(params);
       const scope = { ...plain, variables: new PolicyVariables(program.variables, plain, budget) };
       const result = await budget.evaluate(expression, scope);

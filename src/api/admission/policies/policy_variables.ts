@@ -79,7 +79,7 @@ export class PolicyVariables extends MapValue {
       return failed("evaluate", `variable references are nested more than ${maxDepth} levels deep`);
     this.#depth++;
     try {
-      const outcome = program.run(this.#scope, { decisions: this.#budget.answers });
+      const outcome = program.run(this.#scope, { decisions: this.#budget.decisions });
       this.#budget.spend(outcome.cost);
       return "error" in outcome ? failed("evaluate", outcome.error) : outcome.value;
     } finally {

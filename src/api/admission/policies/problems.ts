@@ -22,10 +22,10 @@ import { kindText } from "./invocations.ts";
 
 /** Reports compilation errors in expressions that are being stored. The kinds' validation rejects empty expressions. */
 
-type Placed = readonly [path: string, expression: Expression | undefined];
+type ExpressionAt = readonly [path: string, expression: Expression | undefined];
 
-function problemsOf(placed: readonly Placed[]): FieldError[] {
-  return placed.flatMap(([path, expression]) =>
+function problemsOf(expressions: readonly ExpressionAt[]): FieldError[] {
+  return expressions.flatMap(([path, expression]) =>
     expression === undefined || expression.problem === "" || expression.source.trim() === ""
       ? []
       : [invalidValue(path, expression.source, expression.problem)],
@@ -33,21 +33,21 @@ function problemsOf(placed: readonly Placed[]): FieldError[] {
 }
 
 const conditionsAt = (path: string, conditions: readonly Expression[]) =>
-  conditions.map((condition, index): Placed => [`${path}[${index}].expression`, condition]);
+  conditions.map((condition, index): ExpressionAt => [`${path}[${index}].expression`, condition]);
 
 export function conditionProblems(conditions: readonly DeepReadonly<MatchCondition>[], path: string): FieldError[] {
   return problemsOf(conditionsAt(path, compileConditions(conditions)));
 }
 
-function validationsAt({ validations }: CompiledValidatingPolicy): Placed[] {
-  return validations.flatMap(({ expression, message }, index): Placed[] => [
+function validationsAt({ validations }: CompiledValidatingPolicy): ExpressionAt[] {
+  return validations.flatMap(({ expression, message }, index): ExpressionAt[] => [
     [`spec.validations[${index}].expression`, expression],
     [`spec.validations[${index}].messageExpression`, message],
   ]);
 }
 
 const variablesAt = (variables: ReadonlyMap<string, Expression>) =>
-  [...variables.values()].map((variable, index): Placed => [`spec.variables[${index}].expression`, variable]);
+  [...variables.values()].map((variable, index): ExpressionAt => [`spec.variables[${index}].expression`, variable]);
 
 export function validatingPolicyProblems(spec: DeepReadonly<ValidatingAdmissionPolicySpec>): FieldError[] {
   const compiled = compileValidatingPolicy(spec);
@@ -56,7 +56,7 @@ export function validatingPolicyProblems(spec: DeepReadonly<ValidatingAdmissionP
     ...variablesAt(compiled.variables.expressions),
     ...validationsAt(compiled),
     ...compiled.annotations.map(
-      ({ value }, index): Placed => [`spec.auditAnnotations[${index}].valueExpression`, value],
+      ({ value }, index): ExpressionAt => [`spec.auditAnnotations[${index}].valueExpression`, value],
     ),
   ]);
 }
@@ -66,7 +66,7 @@ export function mutatingPolicyProblems(spec: DeepReadonly<MutatingAdmissionPolic
   return problemsOf([
     ...conditionsAt("spec.matchConditions", conditions),
     ...variablesAt(variables.expressions),
-    ...mutations.map(({ patchType, expression }, index): Placed => {
+    ...mutations.map(({ patchType, expression }, index): ExpressionAt => {
       const field = patchType === "JSONPatch" ? "jsonPatch" : "applyConfiguration";
       return [`spec.mutations[${index}].${field}.expression`, expression];
     }),
@@ -74,7 +74,7 @@ export function mutatingPolicyProblems(spec: DeepReadonly<MutatingAdmissionPolic
 }
 
 /** The maximum number of kinds that are type-checked per policy. */
-const mostKinds = 10;
+const maxCheckedKinds = 10;
 
 /**
  * Type-checks a policy against the kinds that it matches, which finds errors such as unknown fields. The errors are
@@ -92,8 +92,8 @@ export function typeWarnings(
     const compiled = compileValidatingPolicy(spec, { object: messageType(checked.schema), params });
     for (const [path, expression] of validationsAt(compiled)) {
       // The result type was already checked, so report only compilation errors.
-      const mistakes = /^compilation failed: ([\s\S]*)$/.exec(expression?.problem ?? "")?.[1];
-      if (mistakes !== undefined) texts.set(path, [...(texts.get(path) ?? []), `${kindText(checked)}: ${mistakes}\n`]);
+      const errors = /^compilation failed: ([\s\S]*)$/.exec(expression?.problem ?? "")?.[1];
+      if (errors !== undefined) texts.set(path, [...(texts.get(path) ?? []), `${kindText(checked)}: ${errors}\n`]);
     }
   }
   return [...texts].map(([fieldRef, warnings]) => ({ fieldRef, warning: warnings.join("\n") }));
@@ -111,5 +111,5 @@ function matchedKinds(rules: readonly DeepReadonly<NamedRuleWithOperations>[], k
         }
   }
   const named = (kind: AnyKind) => `${kind.group} ${kind.version} ${kind.kind}`;
-  return [...found].sort((a, b) => (named(a) < named(b) ? -1 : 1)).slice(0, mostKinds);
+  return [...found].sort((a, b) => (named(a) < named(b) ? -1 : 1)).slice(0, maxCheckedKinds);
 }
