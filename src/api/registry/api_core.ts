@@ -50,8 +50,10 @@ import { StoredValueError } from "./storage/stored_value.ts";
 import { TtlLeases } from "./storage/ttl_leases.ts";
 import { admitSubresource } from "./verbs/admit.ts";
 import { dispatch, methodNotAllowed, unknownResource } from "./verbs/dispatch.ts";
+import { expired } from "./watch/change_feed.ts";
 import { WatchHub } from "./watch/hub.ts";
-import { expired, ObjectWatch, watchPlan } from "./watch/watch.ts";
+import { ObjectWatch, watchPlan } from "./watch/watch.ts";
+import { WatchFilters } from "./watch/watch_filter.ts";
 import { WatchedObjects } from "./watch/watched_objects.ts";
 
 export interface ApiCoreOptions {
@@ -132,6 +134,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
       ...(nodeRules ? [nodeRules.admission] : []),
     ]),
     hub,
+    watchFilters: new WatchFilters(),
     indexes: new FieldIndexes(storage, hub),
     expiry: new TtlLeases(store, clock),
     renewals: new LeaseRenewals(clock, (nodeName) => options.isServerReachable?.(nodeName) === true),

@@ -16,6 +16,7 @@ import type { LeaseRenewals } from "./storage/lease_renewals.ts";
 import type { ObjectStorage } from "./storage/object_storage.ts";
 import type { TtlLeases } from "./storage/ttl_leases.ts";
 import type { WatchHub } from "./watch/hub.ts";
+import type { WatchFilters } from "./watch/watch_filter.ts";
 
 /** The dependencies that all verbs share. */
 export interface Registry {
@@ -28,6 +29,7 @@ export interface Registry {
   readonly authorizer: Authorizer;
   readonly admission: readonly AdmissionPlugin[];
   readonly hub: WatchHub;
+  readonly watchFilters: WatchFilters;
   readonly indexes: FieldIndexes;
   readonly expiry: TtlLeases;
   readonly renewals: LeaseRenewals;

@@ -48,9 +48,14 @@ export class WatchEventQueue {
 
   push(event: CoreEvent, size: number): void {
     if (this.#isClosing) return;
-    this.#events.push({ event, size });
-    this.#bytes += size;
-    this.#serve();
+    const reader = this.#reader;
+    this.#reader = undefined;
+    // A reader waits only while the queue is empty.
+    if (reader) reader.resolve({ done: false, value: event });
+    else {
+      this.#events.push({ event, size });
+      this.#bytes += size;
+    }
   }
 
   get isFull(): boolean {

@@ -39,7 +39,8 @@ interface Feed {
   floor: number;
   readonly events: HubEvent[];
   bytes: number;
-  readonly listeners: Set<HubListener>;
+  /** A listener may start ahead of the hub, so it receives only the events after its `fromRevision`. */
+  readonly listeners: Set<{ readonly listener: HubListener; readonly fromRevision: number }>;
 }
 
 /**
@@ -79,15 +80,9 @@ export class WatchHub {
     const feed = this.#feed(resourcePrefix);
     if (fromRevision < feed.floor) return this.#readHistory(resourcePrefix, fromRevision, listener);
     for (const event of feed.events) if (event.revision > fromRevision) listener.event(event);
-    // `fromRevision` may be ahead of the hub, so skip events up to that revision.
-    const later: HubListener = {
-      event: (event) => {
-        if (event.revision > fromRevision) listener.event(event);
-      },
-      ended: (reason) => listener.ended(reason),
-    };
-    feed.listeners.add(later);
-    return { revision: () => Math.max(this.#revision, fromRevision), cancel: () => feed.listeners.delete(later) };
+    const entry = { listener, fromRevision };
+    feed.listeners.add(entry);
+    return { revision: () => Math.max(this.#revision, fromRevision), cancel: () => feed.listeners.delete(entry) };
   }
 
   /** Resolves once every change up to `revision` was delivered, or every watch has ended. */
@@ -148,7 +143,7 @@ export class WatchHub {
     this.#expiry = undefined;
     const feeds = [...this.#feeds.values()];
     this.#feeds.clear();
-    for (const feed of feeds) for (const listener of feed.listeners) listener.ended(reason);
+    for (const feed of feeds) for (const { listener } of feed.listeners) listener.ended(reason);
     this.#advance(Number.POSITIVE_INFINITY);
     this.#revision = 0;
   }
@@ -173,7 +168,7 @@ export class WatchHub {
         feed.floor = oldest.revision;
       }
       this.#expireLater();
-      for (const listener of feed.listeners) listener.event(event);
+      for (const { listener, fromRevision } of feed.listeners) if (event.revision > fromRevision) listener.event(event);
     }
   }
 

@@ -1,0 +1,97 @@
+import { describeError } from "../../../env/log.ts";
+import type { AnyKind } from "../../../kinds/kind.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { StoreError } from "../../../store/store.ts";
+import { collectionPrefix } from "../storage/keys.ts";
+import { ConvertedEvents } from "../versions.ts";
+import type { WatchEventQueue } from "./event_queue.ts";
+import type { HubEvent, WatchHub } from "./hub.ts";
+import { type PacedListener, PacedSubscription } from "./paced_subscription.ts";
+import type { WatchFilter } from "./watch_filter.ts";
+
+/** The maximum number of events that wait for conversion, which may call a webhook for each. */
+const maxPendingConversions = 100;
+
+/** Fills one client's queue with the changes after a revision, converted to the client's version and filtered. */
+export class ChangeFeed implements PacedListener {
+  readonly #queue: WatchEventQueue;
+  readonly #filter: WatchFilter;
+  readonly #from: number;
+  readonly #conversion: ConvertedEvents | undefined;
+  /** Undefined while the constructor delivers the hub's retained events. */
+  readonly #subscription: PacedSubscription | undefined;
+
+  /** The feed releases `filter` when it is cancelled. */
+  constructor(hub: WatchHub, kind: AnyKind, from: number, filter: WatchFilter, queue: WatchEventQueue) {
+    this.#queue = queue;
+    this.#filter = filter;
+    this.#from = from;
+    if (kind.versions !== undefined)
+      this.#conversion = new ConvertedEvents(kind, {
+        event: (event) => this.#converted(event),
+        failed: (error) => queue.fail(conversionFailed(error)),
+      });
+    this.#subscription = new PacedSubscription(hub, collectionPrefix(kind), from, this);
+  }
+
+  /** Every change up to this revision has been queued or filtered out. */
+  revision(): number {
+    const delivered = this.#subscription?.revision() ?? this.#from;
+    return this.#conversion?.revision(delivered) ?? delivered;
+  }
+
+  resume(): void {
+    this.#subscription?.resume();
+  }
+
+  cancel(): void {
+    this.#subscription?.cancel();
+    this.#filter.release();
+  }
+
+  isFull(): boolean {
+    return this.#queue.isFull || (this.#conversion?.waiting ?? 0) >= maxPendingConversions;
+  }
+
+  event(event: HubEvent): void {
+    if (!this.#filter.isInNamespace(event)) return;
+    if (this.#conversion) this.#conversion.event(event);
+    else this.#enqueue(event);
+  }
+
+  ended(reason: StoreError): void {
+    this.#queue.fail(endOf(reason, this.#from));
+  }
+
+  #converted(event: HubEvent): void {
+    this.#enqueue(event);
+    // If the last converted event was filtered out, the client's queue stays empty and would not trigger a resume.
+    if (this.#conversion?.waiting === 1) this.resume();
+  }
+
+  #enqueue(event: HubEvent): void {
+    const shown = this.#filter.translate(event);
+    if (shown) this.#queue.push(shown, event.size);
+  }
+}
+
+function conversionFailed(error: unknown): StatusError {
+  if (error instanceof StatusError) return error;
+  return new StatusError(500, "InternalError", `Internal error occurred: ${describeError(error)}`, undefined, error);
+}
+
+function endOf(reason: StoreError, from: number): StatusError {
+  if (reason.code === "Compacted")
+    return expired(`too old resource version: ${from} (${reason.compactRevision ?? "unknown"})`);
+  return new StatusError(
+    503,
+    "ServiceUnavailable",
+    `the watch ended: ${reason.message}`,
+    { retryAfterSeconds: 1 },
+    reason,
+  );
+}
+
+export function expired(message: string, cause?: unknown): StatusError {
+  return new StatusError(410, "Expired", message, undefined, cause);
+}

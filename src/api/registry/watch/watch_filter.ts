@@ -1,0 +1,57 @@
+import type { AnyKind } from "../../../kinds/kind.ts";
+import type { CoreEvent } from "../../core.ts";
+import type { Subject } from "../registry.ts";
+import { collectionPrefix } from "../storage/keys.ts";
+import { type Query, type Selection, selectionOf } from "../verbs/query.ts";
+import { atRevision, type HubEvent } from "./hub.ts";
+
+/** A watch's namespace and selectors. Call `release` once, when the watch ends. */
+export class WatchFilter {
+  /** Undefined for a watch of all namespaces. */
+  readonly #prefix: string | undefined;
+  readonly #selection: Selection;
+  readonly release: () => void;
+
+  constructor({ kind, namespace }: Subject, selectors: Query, release: () => void) {
+    this.#prefix = namespace === undefined ? undefined : collectionPrefix(kind, namespace);
+    this.#selection = selectionOf(kind, selectors);
+    this.release = release;
+  }
+
+  isInNamespace({ key }: HubEvent): boolean {
+    return this.#prefix === undefined || key.startsWith(this.#prefix);
+  }
+
+  /** Converts a change to the event that a client with these selectors receives, if any. */
+  translate({ type, object, previous, revision }: HubEvent): CoreEvent | undefined {
+    const selection = this.#selection;
+    const before = previous !== undefined && (selection.everything || selection.matches(previous));
+    if (type === "delete") return before ? { type: "DELETED", object } : undefined;
+    const now = selection.everything || selection.matches(object);
+    if (now) return { type: before ? "MODIFIED" : "ADDED", object };
+    // The object left the selection. Send its last matching state with the revision of this change.
+    return before ? { type: "DELETED", object: atRevision(previous, revision) } : undefined;
+  }
+}
+
+/**
+ * Shares one filter among the watches of the same objects. With many watchers, delivering an event is limited by CPU
+ * cache misses, and a compiled selector consists of a dozen objects.
+ */
+export class WatchFilters {
+  /** By kind, because a new version of a definition can have other selectable fields. */
+  readonly #byKind = new WeakMap<AnyKind, Map<string, { readonly filter: WatchFilter; users: number }>>();
+
+  acquire(subject: Subject, selectors: Query): WatchFilter {
+    const filters = this.#byKind.get(subject.kind) ?? new Map<string, { filter: WatchFilter; users: number }>();
+    this.#byKind.set(subject.kind, filters);
+    const key = JSON.stringify([subject.namespace, selectors]);
+    const release = () => {
+      if (--shared.users === 0) filters.delete(key);
+    };
+    const shared = filters.get(key) ?? { filter: new WatchFilter(subject, selectors, release), users: 0 };
+    shared.users++;
+    filters.set(key, shared);
+    return shared.filter;
+  }
+}
