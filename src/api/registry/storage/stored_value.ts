@@ -31,7 +31,8 @@ export function decodeStored(key: string, value: Uint8Array, modRevision: number
     );
   let object: unknown;
   try {
-    object = parseJson(decoder.decode(value.subarray(1)));
+    // Not `subarray`, which would allocate an ArrayBuffer that lives as long as the stored value.
+    object = parseJson(decoder.decode(value).slice(1));
   } catch (error) {
     throw new StoredValueError(`Cannot read ${key}: the stored value is not JSON`, { cause: error });
   }

@@ -58,8 +58,10 @@ export function admissionOptions({
 
 /** The printable characters of a User-Agent, truncated to the maximum length of a manager name. */
 function managerOf(userAgent: string): string {
+  const printable = userAgent.replace(/\p{C}/gu, "");
+  if (byteLength(printable) <= 128) return printable;
   let name = "";
-  for (const char of userAgent.replace(/\p{C}/gu, "")) {
+  for (const char of printable) {
     if (byteLength(name + char) > 128) break;
     name += char;
   }

@@ -2,7 +2,7 @@ import type { Clock } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { type Store, StoreError, type Watch, type WatchEvent } from "../../../store/store.ts";
 import { deepFreeze, type StoredObject } from "../object.ts";
-import { keyBytes, keyText, prefixEnd } from "../storage/keys.ts";
+import { keyBytes, keyText, prefixEnd, storeNameOf } from "../storage/keys.ts";
 import type { ObjectStorage } from "../storage/object_storage.ts";
 
 /** A change to one object. For a deletion, `object` is its last state with the deletion's revision. */
@@ -151,7 +151,7 @@ export class WatchHub {
   #deliver(revision: number, events: readonly WatchEvent[]): void {
     this.#revision = revision;
     for (const stored of events) {
-      const feed = this.#feeds.get(resourceOf(stored.kv.key));
+      const feed = this.#feeds.get(resourceOf(storeNameOf(stored.kv)));
       if (feed === undefined) {
         // An Event that expires is deleted by the store, and would otherwise stay in the cache of decoded objects.
         if (stored.type === "delete") this.#storage.forget(stored.kv);
@@ -226,11 +226,10 @@ export class WatchHub {
 }
 
 /** Maps "/registry/core/pods/default/web" to "/registry/core/pods/". */
-function resourceOf(key: Uint8Array): string {
+function resourceOf(key: string): string {
   let slashes = 0;
-  for (let at = 0; at < key.length; at++)
-    if (key[at] === 0x2f && ++slashes === 4) return keyText(key.subarray(0, at + 1));
-  return keyText(key);
+  for (let at = 0; at < key.length; at++) if (key[at] === "/" && ++slashes === 4) return key.slice(0, at + 1);
+  return key;
 }
 
 /** The same object under another resourceVersion. */
