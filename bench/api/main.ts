@@ -16,10 +16,10 @@ const usage = `Usage: bun run bench api [OPTIONS]
 
 Measures a server without kubelet and proxy, with its store on the real disk. 64 clients in a separate process use
 HTTP/2 over TLS, as client-go does. The same handler is also measured in process, without a socket. This takes about
-three minutes. "bench watch" runs only the watcher load.
+four minutes. "bench watch" runs only the watcher load.
 
 Options:
-  --rounds N            One-second rounds for each load (default: 5)
+  --rounds N            One-second rounds for each load, after as many warm-up rounds (default: 5)
   --operations LIST     Any of: get, create, patch, list of 100, list of 5000, event to 1000 watchers (default: all)
   --no-in-process       Skip the in-process measurements
   --against kubernetes  Alternate rounds with kube-apiserver and etcd, from $KUBERNETES_BIN or the PATH
@@ -176,6 +176,10 @@ async function compare(checkouts: readonly string[], rounds: number): Promise<vo
   for (const [name, question] of Object.entries(loads)) {
     if (!asked.includes(name)) continue;
     for (const { node, client } of sides) await node.measure(client, question);
+    // The JIT compiler needs several seconds of a new load, so the first rounds are reported separately.
+    for (let round = 0; round < rounds; round++)
+      for (const [index, { node, client }] of sides.entries())
+        note(index, `${name} rate during warm-up, over TLS`, (await node.measure(client, question)).rate ?? 0);
     for (let round = 0; round < rounds; round++)
       for (const [index, { node, client }] of sides.entries())
         for (const [what, value] of Object.entries(await node.measure(client, question)))
