@@ -77,7 +77,7 @@ describe("Balancer", () => {
     const first = under.pick("a");
     for (const client of ["b", "c", "d"]) under.pick(client);
     under.pick("e");
-    // "a" has been forgotten: it takes the next turn, which is the other one's.
+    // "a" was evicted, so round robin assigns it the other endpoint.
     expect(under.pick("a")).not.toEqual(first);
   });
 

@@ -3,22 +3,22 @@ import type { EndpointAddress } from "./state.ts";
 export interface BalancerOptions {
   /** Monotonic milliseconds. */
   readonly nowMs: () => number;
-  /** For how long an endpoint that refused is passed over while others are there. */
+  /** How long a failed endpoint is skipped if other endpoints are available. */
   readonly failureMemoryMs?: number;
-  /** Clients remembered for session affinity; the longest silent one is forgotten first. */
+  /** The maximum number of session affinity entries. The least recently used entry is evicted first. */
   readonly affinityLimit?: number;
 }
 
 /**
- * Chooses an endpoint for one new connection or flow: in turn, passing over those that failed a moment ago. By fewest connections only where
- * that is asked for, because an endpoint that accepts and drops at once then draws all the traffic.
- * Pure: no I/O, no clock of its own. An endpoint that left is never chosen again; what runs on it is not its concern.
+ * Picks an endpoint for a new connection or UDP flow in round-robin order, and skips endpoints that failed recently.
+ * Least-connections is opt-in, because with it an endpoint that accepts and immediately closes attracts all traffic. A
+ * removed endpoint is never picked again, but its open connections are not affected. Does no I/O.
  */
 export class Balancer<E extends EndpointAddress = EndpointAddress> {
   readonly #nowMs: () => number;
   readonly #failureMemoryMs: number;
   readonly #affinityLimit: number;
-  /** Takes the endpoint with the fewest of the connections that `took` and `left` tell of. */
+  /** Picks the endpoint with the fewest open connections, as counted by `connectionOpened` and `connectionClosed`. */
   prefersIdle = false;
   readonly #open = new Map<string, number>();
   #endpoints: readonly E[] = [];
@@ -38,14 +38,14 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
     return this.#endpoints;
   }
 
-  /** Whether it matters who the client is. */
+  /** Whether session affinity is enabled. */
   get isSticky(): boolean {
     return this.#affinityMs > 0;
   }
 
   /**
-   * `affinitySeconds` 0: none. Returns since when (by `nowMs`) an endpoint that left has certainly not been chosen: the
-   * moment of the last choice; minus infinity when none left.
+   * Replaces the endpoints. An `affinitySeconds` of 0 disables session affinity. If an endpoint was removed, returns
+   * the time of the last pick, which is the latest time at which it can have been picked. Otherwise returns -Infinity.
    */
   replace(endpoints: readonly E[], affinitySeconds = 0): number {
     const before = this.#endpoints;
@@ -62,7 +62,7 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
     return this.#endpoints.some(({ address, port }) => address === endpoint.address && port === endpoint.port);
   }
 
-  /** Undefined when there is no endpoint, or none that is not in `tried`. */
+  /** Returns undefined if there is no endpoint outside `tried`. */
   pick(client: string, tried?: ReadonlySet<E>): E | undefined {
     const chosen = (this.isSticky ? this.#remembered(client, tried) : undefined) ?? this.#inTurn(tried);
     this.#lastPickMs = this.#nowMs();
@@ -78,13 +78,12 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
     if (this.#failedUntilMs.size > 0) this.#failedUntilMs.delete(endpointKey(endpoint));
   }
 
-  /** A connection to it begins. */
   took(endpoint: E): void {
     const key = endpointKey(endpoint);
     this.#open.set(key, (this.#open.get(key) ?? 0) + 1);
   }
 
-  /** It has ended, or never came about. */
+  /** Also called if the connection attempt failed. */
   left(endpoint: E): void {
     const key = endpointKey(endpoint);
     const count = (this.#open.get(key) ?? 1) - 1;
@@ -136,7 +135,7 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
   }
 
   #remember(client: string, endpoint: E): void {
-    // Deleted first, so that the map's order is the order of use.
+    // Delete first, so that the map stays in least-recently-used order.
     this.#affinity.delete(client);
     this.#affinity.set(client, { key: endpointKey(endpoint), untilMs: this.#nowMs() + this.#affinityMs });
     if (this.#affinity.size <= this.#affinityLimit) return;

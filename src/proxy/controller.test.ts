@@ -21,7 +21,7 @@ import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 
-/** A link whose acknowledgements a test may hold back or refuse. */
+/** A link whose acknowledgements a test can delay or reject. */
 class HeldLink implements ProxyLink {
   readonly states: ProxyState[] = [];
   acknowledged = 0;
@@ -99,8 +99,7 @@ class World {
     return this.clock.runUntil(condition, 20_000, what);
   }
 
-  /** Whether the withdrawal has resolved, after all that can go on now has gone on. */
-  /** Of this node. */
+  /** Starts an informer for this node's pods. */
   pods(): Informer<Pod> {
     const { clock, client } = this;
     const pods = new Informer(podKind, { client, clock, random: new SeededRandom(3), log: silent });
@@ -288,7 +287,7 @@ describe("the proxy's controller", () => {
     const events = new EventRecorder({ client, clock, log: silent, component: "kube-proxy" });
     world.start({ pods: world.pods(), events, listeningPorts: async () => listeningPorts });
     await world.until(() => world.link.endpoints.length === 1, "the pod's port");
-    // The SSH server came up after Wherry.
+    // The SSH server started after Wherry.
     listeningPorts = [{ protocol: "TCP", address: "0.0.0.0", port: 22 }];
     await clock.advance(31_000);
     expect(world.link.endpoints).toEqual([]);

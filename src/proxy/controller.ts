@@ -27,19 +27,19 @@ export interface ProxyControllerOptions extends RuleOptions {
   readonly informers: Informers;
   /** This node's pods, for their host ports. The caller starts the informer. */
   readonly pods?: Informer<Pod> | undefined;
-  /** What the proxy needs to be the cluster's DNS server. Absent: it is none. */
+  /** The inputs of the cluster DNS server. If absent, the proxy does not serve DNS. */
   readonly dns?: DnsOptions | undefined;
-  /** By which it sees Ingresses and what they name. Absent: it serves no HTTP. */
+  /** The sources of Ingresses, Gateways and the objects that they refer to. If absent, the proxy serves no HTTP. */
   readonly http?: RouteSources | undefined;
   /** If absent, the defaults apply. */
   readonly httpSettings?: HttpSettings;
-  /** Somebody will call `restrict`. No state is made before: it would open what policies have closed. */
+  /** Delays the first state until `restrict` is called, because an earlier state would bypass NetworkPolicies. */
   readonly isPoliced?: boolean;
-  /** TCP, where this server listens: no pod's host port takes their place. */
+  /** The TCP ports on which this server listens. Pods cannot use them as host ports. */
   readonly serverPorts?: readonly number[];
-  /** Where other programs of the machine listen now: nor theirs. */
+  /** Lists the ports on which host processes listen. Pods cannot use these as host ports either. */
   readonly listeningPorts?: () => Promise<readonly HostListeningPort[]>;
-  /** Tells of host ports that do not lead to their pods. */
+  /** Records events for host ports that are not forwarded and for Services that are not fully applied. */
   readonly events?: EventRecorder;
   readonly link: ProxyLink;
   readonly clock: Clock;
@@ -47,30 +47,31 @@ export interface ProxyControllerOptions extends RuleOptions {
   readonly serviceCidr: string;
   readonly clusterCidr: string;
   readonly nodePortRange: { readonly from: number; readonly to: number };
-  /** Changes that come within so long are one state. */
+  /** Changes within this interval are sent as one state. */
   readonly coalesceMs?: number;
-  /** How long `withdrawn` waits at most. */
+  /** The timeout of `withdrawn`. */
   readonly withdrawLimitMs?: number;
 }
 
 export interface ProxyController {
-  /** Resolves when the proxy has acknowledged the first whole state. */
+  /** Resolves when the proxy has acknowledged the first state. */
   readonly ready: Promise<void>;
   /**
-   * For the kubelet, before it ends the containers of a pod that is deleted: resolves when no new connection goes to the
-   * pod any more, that is when no EndpointSlice offers `address` as ready and the proxy has acknowledged a state that
-   * knows so; at once when no Service ever had it. Also resolves, after 5 s or when `signal` is aborted, when that does not
-   * come: a pod must not live for ever because the proxy is away. Never rejects. `podUid` tells apart pods that share their
-   * node's address. An endpoint that is the last of its Service may still be used while it terminates (KEP-1669).
+   * Resolves when the pod gets no new connections: no EndpointSlice lists `address` as ready, and the proxy has
+   * acknowledged a state that reflects this. The kubelet calls it before it stops the containers of a deleted pod.
+   *
+   * Resolves immediately if the address was never an endpoint. Also resolves after 5 s or when `signal` is aborted, so
+   * that an unreachable proxy cannot block a deletion. Never rejects. `podUid` distinguishes host-network pods. The
+   * last endpoint of a Service may still be used while it terminates (KEP-1669).
    */
   withdrawn(address: string, signal: AbortSignal, podUid?: string): Promise<void>;
-  /** All pods whose callers NetworkPolicies choose, by their addresses, and whom they admit. */
+  /** Sets the IPs of all pods whose ingress is restricted by NetworkPolicies, and the clients that they admit. */
   restrict(addresses: ReadonlySet<string>, admitted: AdmittedClients): void;
-  /** Why the proxy does not take its state, from when that has lasted for some seconds until it does. */
+  /** The reason why the proxy rejects its state, once it has done so for several seconds. */
   problem(): string | undefined;
 }
 
-/** Follows Services and EndpointSlices and keeps the proxy at what they say, until `signal` is aborted. */
+/** Watches Services and EndpointSlices and keeps the proxy in sync with them, until `signal` is aborted. */
 export function startProxyController(options: ProxyControllerOptions, signal: AbortSignal): ProxyController {
   const controller = new Controller(options, signal);
   controller.run().catch((error: unknown) => {
@@ -82,15 +83,15 @@ export function startProxyController(options: ProxyControllerOptions, signal: Ab
 const zoneLabel = "topology.kubernetes.io/zone";
 const firstPauseMs = 100;
 const longestPauseMs = 5000;
-/** So many in a row take three seconds: longer than a proxy that is being replaced is away. */
+/** This many consecutive failures take three seconds, which is longer than the replacement of a proxy takes. */
 const lastingFailures = 6;
-/** A program of the machine that begins to listen after a pod got its port has it back after so long. */
+/** The poll interval for host processes that start listening on a port that a pod uses as a host port. */
 const listeningPortsMs = 30_000;
 
 interface Waiter {
   readonly address: string;
   readonly podUid: string | undefined;
-  /** The observation from which on the address was not offered. */
+  /** The value of `#observed` since which the address has not been a ready endpoint. */
   clearSince: number | undefined;
   resolve(): void;
 }
@@ -105,19 +106,19 @@ class Controller implements ProxyController {
   readonly #observedServices: ObservedServices;
   readonly #names: ObservedDns | undefined;
   readonly #routes: ObservedRoutes | undefined;
-  /** By the Service's namespace and name. */
+  /** ClusterIPs outside the primary Service CIDR, keyed by the Service's namespace and name. */
   readonly #otherClusterIps = new Map<string, string>();
   readonly #waiters = new Set<Waiter>();
   #markReady: () => void = () => {};
-  /** Counts what was observed; `#acknowledged` is the count that the proxy's state accounts for. */
+  /** Counts observed changes. `#acknowledged` is the count that the proxy's current state reflects. */
   #observed = 1;
   #acknowledged = 0;
   #generation = 0;
   #applied: ProxyState | undefined;
   #acceptedServices: ServicesView | undefined;
-  /** Host ports and routes of that state. */
+  /** The other parts of the applied state, such as host ports and routes, as JSON for comparison. */
   #appliedRest = "";
-  /** Host ports that do not lead to their pods, as they were told. */
+  /** The rejected host ports that have already been reported. */
   #refused: ReadonlySet<string> = new Set();
   #reportedProblems: readonly ServiceProblem[] = [];
   #routed: RoutedEndpoints = new Map();
@@ -125,9 +126,9 @@ class Controller implements ProxyController {
   #admitted: AdmittedClients = () => undefined;
   readonly #policiesKnown = Promise.withResolvers<void>();
   #lookAgain: Timer | undefined;
-  /** What was last sent, acknowledged or not. */
+  /** The last state that was sent, whether or not it was acknowledged. */
   #sent: ProxyState | undefined;
-  /** Attempts that failed since the last one that did not, and why the latest did. */
+  /** The number of consecutive failed attempts, and the cause of the latest. */
   #failures: { readonly count: number; readonly cause: string } | undefined;
   #wake: () => void = () => {};
 
@@ -192,7 +193,7 @@ class Controller implements ProxyController {
         changed();
       },
     });
-    // Pods change often, and few have ports of the node.
+    // Pods change often, and few of them have host ports.
     const podChanged = (pod: Observed<Pod>) => {
       if (hasHostPorts(pod)) this.#changed();
     };
@@ -209,7 +210,7 @@ class Controller implements ProxyController {
 
   async run(): Promise<void> {
     const { clock, log, pods, coalesceMs = 3 } = this.#options;
-    // Half a view would take away what serves well since before the restart.
+    // A state built from partially synced caches would remove rules that still work from before the restart.
     await Promise.all([
       this.#services.synced,
       this.#slices.synced,
@@ -363,7 +364,7 @@ class Controller implements ProxyController {
     return applyRoutePolicies(routes, this.#admitted, frontends);
   }
 
-  /** Where this node answers as DNS server too. */
+  /** This node's additional DNS server addresses. */
   #ownDnsAddresses(): string[] {
     return dnsAddressesOf(this.#observedServices.slicesOf("kube-system/kube-dns"), this.#options.nodeName);
   }
@@ -402,7 +403,7 @@ class Controller implements ProxyController {
     }
   }
 
-  /** Each once, as long as it stays so. */
+  /** Reports each rejected host port once, for as long as it stays rejected. */
   #tell(refused: readonly RejectedHostPort[]): void {
     const { log, events } = this.#options;
     const told = new Set<string>();
@@ -418,7 +419,7 @@ class Controller implements ProxyController {
   }
 }
 
-/** Whether somebody may be led there, by a listener or by a name. */
+/** Whether a listener or a DNS record in the state points to the address. */
 function mentions(state: ProxyState | undefined, address: string): boolean {
   const isIt = (endpoint: { readonly address: string }) => endpoint.address === address;
   return (

@@ -48,7 +48,7 @@ export function weightedEndpoints(
   });
   const used = shares.filter(({ count }) => count > 0);
   const divisor = used.reduce((common, { count }) => gcd(common, count), 0);
-  // Interleaved, because the userspace proxy takes them in turn.
+  // Interleave the endpoints, because the userspace proxy uses round robin.
   return used
     .flatMap(({ endpoint, count }) =>
       Array.from({ length: count / divisor }, (_, at) => ({ endpoint, position: (at + 0.5) / count })),

@@ -5,7 +5,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { isStrictSubnet, parseCidr } from "../lib/ip.ts";
 import type { HostListeningPort, Listener } from "./state.ts";
 
-/** Whether the node has ports that lead to the pod. */
+/** Whether the pod has host ports that need forwarding. */
 export function hasHostPorts({ spec }: Observed<Pod>): boolean {
   return !spec.hostNetwork && containersOf(spec).some(({ ports }) => ports?.some(({ hostPort }) => hostPort));
 }
@@ -14,18 +14,18 @@ const containersOf = ({ containers, initContainers = [] }: Observed<Pod>["spec"]
 
 export interface HostPortOptions {
   readonly serviceCidr: string;
-  /** TCP, where this server itself listens. */
+  /** The TCP ports on which this server listens. */
   readonly serverPorts?: readonly number[] | undefined;
-  /** The record of the API's Service. Undefined on a node that serves no Ingresses or Gateways. */
+  /** The port record of the `kubernetes` Service. Undefined on a node that serves no Ingresses or Gateways. */
   readonly httpRecord?: ReadonlySet<string> | undefined;
   readonly listeningPorts?: readonly HostListeningPort[] | undefined;
-  /** Listeners of Services on all addresses of the node. The host's processes keep theirs. */
+  /** Service listeners on all addresses of the node. Host processes take precedence over them. */
   readonly everywhere?: readonly Listener[] | undefined;
 }
 
 export interface RejectedHostPort {
   readonly pod: Observed<Pod>;
-  /** "22/TCP" */
+  /** For example "22/TCP". */
   readonly port: string;
   readonly why: string;
 }
@@ -33,16 +33,18 @@ export interface RejectedHostPort {
 export interface HostPorts {
   /** Sorted by key. */
   readonly listeners: Listener[];
-  /** Those that do not lead to their pod. */
+  /** The host ports that are not forwarded. */
   readonly refused: RejectedHostPort[];
-  /** Where only the machine itself reaches a program, on a port that leads to a pod for all others. */
+  /** Host-local sockets on a forwarded port. Connections to their addresses are exempt from forwarding. */
   readonly kept: HostListeningPort[];
 }
 
 /**
- * Ports of this node that lead to its pods, as long as those have an address and have not ended. Not where others would lose what is theirs: the server's
- * own ports, without which nobody could take the pod away again; those of the machine's programs, among them the SSH server by which people come to
- * repair it; and Services' addresses, whose calls a pod would get while they have no endpoint.
+ * Computes the host port listeners of the pods that have an IP and have not terminated. A host port is rejected if it
+ * would intercept:
+ * - a port of the server, without which the pod could not be deleted;
+ * - a port of a host process, such as the SSH server that an administrator needs for repairs;
+ * - a Service's address, whose traffic the pod would get while the Service has no endpoints.
  */
 export function hostPorts(
   pods: Iterable<Observed<Pod>>,
@@ -95,13 +97,16 @@ export function hostPorts(
     kept.push(...programs);
     listeners.push(listener);
   }
-  // The kernel lists them in any order, and another order is no other state.
+  // The kernel lists sockets in any order. Sort them, so that a different order does not cause a new state.
   kept.sort((a, b) => (`${a.protocol}${a.port} ${a.address}` < `${b.protocol}${b.port} ${b.address}` ? -1 : 1));
   listeners.sort((a, b) => (a.key < b.key ? -1 : 1));
   return { listeners, refused, kept };
 }
 
-/** Whether a host port cannot be shared with a program of the machine. What is reached from the machine alone keeps its own calls (`kept`). */
+/**
+ * Whether the host port conflicts with a host process. A process on a loopback or link-local address does not conflict
+ * with a wildcard host port: it is exempted instead (`kept`).
+ */
 function meets({ address }: HostListeningPort, hostIP: string): boolean {
   if (address === "0.0.0.0" || address === hostIP) return true;
   return (hostIP === "" || hostIP === "0.0.0.0") && !/^(127|169\.254)\./.test(address);

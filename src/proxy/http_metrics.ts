@@ -3,21 +3,21 @@ import type { Family, Labels, Sample } from "../lib/prometheus_text.ts";
 /** Metrics of one Ingress or Gateway route since the proxy started. */
 export interface HttpMetrics {
   readonly requests: number;
-  /** By the first digit of the answer's status; 0: the client was gone before. */
+  /** Request counts by the first digit of the status. Index 0 counts clients that disconnected before the response. */
   readonly classes: readonly number[];
-  /** Of bodies. */
+  /** Body bytes only. */
   readonly receivedBytes: number;
   readonly sentBytes: number;
-  /** Of all requests together. */
+  /** The total duration of all requests. */
   readonly durationMs: number;
-  /** By `durationBounds`, and one more for what took longer; each request counts once. */
+  /** Non-cumulative counts for each of `durationBounds`, plus one overflow bucket. */
   readonly durations: readonly number[];
 }
 
-/** Milliseconds. */
+/** The upper bounds of the duration buckets, in milliseconds. */
 export const durationBounds = [5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000] as const;
 
-/** For Prometheus. */
+/** Converts route metrics to Prometheus metric families. */
 export function httpFamilies(routes: Readonly<Record<string, HttpMetrics>>): readonly Family[] {
   const all = Object.entries(routes).filter(([, { requests }]) => requests > 0);
   const family = (

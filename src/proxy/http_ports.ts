@@ -20,8 +20,8 @@ export interface HttpPortsOptions {
 const lookAgainMs = 30_000;
 
 /**
- * The link, whose states are looked after until `signal` is aborted: a condition of the node says which of the ports for HTTP it serves, and which
- * another program has. There is none before the first port is asked for.
+ * Wraps the link, and maintains a node condition that reports which HTTP ports are open and which are held by another
+ * process, until `signal` is aborted. The condition is absent until a state has an HTTP port.
  */
 export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, signal: AbortSignal): ProxyLink {
   const { log, clock } = options;
@@ -69,8 +69,8 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
 }
 
 /**
- * Where programs of the machine listen, less the proxy's own ports for HTTP: nobody loses anything when a pod or a Service takes those, and who runs
- * another Ingress controller wants just that.
+ * Lists the ports of host processes, excluding the proxy's own HTTP ports. A pod or Service may take those over, which
+ * is how another Ingress controller is run.
  */
 export function portsOfOthers(
   listeningPorts: () => Promise<readonly HostListeningPort[]>,
@@ -107,7 +107,7 @@ async function tell(
     try {
       await client.updateStatus(nodeKind, copy);
     } catch (error) {
-      // The kubelet writes there too.
+      // The kubelet also updates the node's status.
       if (isConflict(error)) continue;
       throw error;
     }

@@ -20,29 +20,29 @@ import type { Observed } from "../kinds/kind.ts";
 /** The inputs of the cluster DNS server in the proxy. The caller starts the informers. */
 export interface DnsOptions {
   readonly domain: string;
-  /** Where pods ask. */
+  /** The nameserver address that pods use. */
   readonly address: string;
   readonly forwards: readonly ForwardedZone[];
   readonly namespaces: Informer<Namespace>;
   readonly nodes: Informer<Node>;
-  /** Together, they have the ConfigMaps `dnsConfigMapNames` of kube-system. */
+  /** Informers that together cover the ConfigMaps `dnsConfigMapNames` in kube-system. */
   readonly configMaps: readonly Informer<ConfigMap>[];
   readonly log: Log;
   readonly events?: EventRecorder | undefined;
 }
 
-/** Where people give CoreDNS names of their own: k3s reads the first, kubeadm has the second. */
+/** The ConfigMaps with custom CoreDNS configuration. k3s uses the first, and kubeadm the second. */
 export const dnsConfigMapNames: readonly string[] = ["coredns-custom", "coredns"];
 
-/** All that has a name, besides Services and their endpoints, as it is now. */
+/** Maintains the DNS records that do not come from Services or their endpoints. */
 export class ObservedDns {
   readonly #options: DnsOptions;
   readonly synced: Promise<unknown>;
   #given = noRecords;
   #last: ClusterRecords | undefined;
-  /** Of the last ones, all but the Services. */
+  /** The last records without the Services, as JSON for comparison. */
   #rest = "";
-  /** A namespace, a node or a ConfigMap has changed since the last records were made. */
+  /** Whether a namespace, node or ConfigMap has changed since the records were last built. */
   #isStale = true;
 
   constructor(options: DnsOptions, notify: () => void) {
@@ -56,7 +56,7 @@ export class ObservedDns {
     namespaces.on({ add: changed, delete: changed });
     nodes.on({
       add: changed,
-      // A node reports often, and moves hardly ever.
+      // A node's status changes often, but its address rarely does.
       update: (node, old) => nodeHost(node)?.address !== nodeHost(old)?.address && changed(),
       delete: changed,
     });
@@ -68,11 +68,11 @@ export class ObservedDns {
     for (const informer of configMaps) informer.on({ add: read, update: read, delete: read });
   }
 
-  /** `ofNode` are addresses of this node where it answers too. The same object as before when nothing has changed. */
+  /** `nodeAddresses` are this node's additional DNS server addresses. Returns the same object if nothing changed. */
   current(services: readonly NamedService[], ofNode: readonly string[]): ClusterRecords {
     const { domain, address, namespaces, nodes, forwards } = this.#options;
     const addresses = [address, ...ofNode];
-    // Nearly every change is one of endpoints, and must not cost more in a cluster with many nodes.
+    // Nearly all changes affect only endpoints, and their cost must not grow with the number of nodes.
     if (!this.#isStale && this.#last?.addresses.join() === addresses.join()) {
       if (this.#last.services !== services) this.#last = { ...this.#last, services };
       return this.#last;
@@ -129,7 +129,7 @@ function namesIn({ data = {} }: Observed<ConfigMap>): StaticRecords {
   return joined(parts);
 }
 
-/** A node is found by its name, as on k3s. */
+/** A node's name resolves to its IP, as on k3s. */
 function nodeHost({ metadata, status }: Observed<Node>): HostEntry | undefined {
   const address = status.addresses?.find(({ type }) => type === "InternalIP")?.address;
   return address === undefined ? undefined : { address, names: [metadata.name] };

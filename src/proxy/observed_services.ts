@@ -18,23 +18,23 @@ import type { HealthCheck, Listener } from "./state.ts";
 /** The combined result for all Services. An unchanged part is the same object as before. */
 export interface ServicesView {
   readonly listeners: readonly Listener[];
-  /** Further listeners on all addresses of the node, which must give way to the host's processes. */
+  /** Additional listeners on all addresses of the node. Host processes take precedence over them. */
   readonly everywhere: readonly Listener[];
   readonly ownEndpoints: readonly string[];
   readonly healthChecks: readonly HealthCheck[];
   readonly named: readonly NamedService[];
-  /** Of Services that do not get what they ask for. */
+  /** Parts of Services' configuration that cannot be applied. */
   readonly problems: readonly ServiceProblem[];
 }
 
 export interface ServiceProblem {
   readonly service: Observed<Service>;
-  /** Of the event. */
+  /** The event's reason. */
   readonly reason: string;
   readonly message: string;
 }
 
-/** What one Service comes to. */
+/** The result for one Service. */
 interface Known {
   readonly listeners: readonly Listener[];
   readonly everywhere: readonly Listener[];
@@ -47,14 +47,17 @@ interface Known {
 const nothing: Known = { listeners: [], everywhere: [], ownEndpoints: [], healthChecks: [], named: [], problems: [] };
 const byService = "service";
 
-/** Follows Services and their slices, and works out anew only those that changed: there may be thousands, and they change one by one. */
+/**
+ * Watches Services and their EndpointSlices. Recomputes only the Services that changed, because there may be thousands
+ * and they usually change one at a time.
+ */
 export class ObservedServices {
   readonly #services: Informer<Service>;
   readonly #slices: Informer<EndpointSlice>;
   readonly #options: RuleOptions;
   readonly #known = new Map<string, Known>();
   readonly #changed = new Set<string>();
-  /** Keys of Services. */
+  /** The sorted keys of the Services. */
   #order: readonly string[] = [];
   #view: ServicesView = nothing;
 
@@ -83,17 +86,17 @@ export class ObservedServices {
     return this.#slices.byIndex(byService, key);
   }
 
-  /** For when this node's own place has changed. */
+  /** Call when an input that affects all Services has changed, such as this node's zone. */
   workOutAll(): void {
     for (const { metadata } of this.#services.list()) this.#changed.add(`${metadata.namespace}/${metadata.name}`);
   }
 
-  /** For when the routes behind a Gateway's Service have changed. */
+  /** Call when the routes behind a Gateway's Service have changed. */
   recompute(key: string): void {
     this.#changed.add(key);
   }
 
-  /** For when other pods are restricted: that matters to Services with private sockets. */
+  /** Call when the set of restricted pods has changed. That affects only Services that use the userspace proxy. */
   workOutRelayed(): void {
     for (const service of this.#services.list())
       if (parseProxyAnnotations(service).relay !== undefined)
@@ -114,7 +117,7 @@ export class ObservedServices {
     this.#changed.clear();
     if (stale.size === 0) return this.#view;
     if (this.#order.length !== this.#known.size || this.#order.some((key) => !this.#known.has(key)))
-      // Their listeners' keys go on with a colon, and so follow in the same order.
+      // Append a colon, as listener keys do, so that the listeners end up sorted by key too.
       this.#order = [...this.#known.keys()].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1));
     const before = this.#view;
     const all = <P extends keyof ServicesView>(part: P): ServicesView[P][number][] => {
@@ -165,7 +168,7 @@ function serviceKeyOf({ metadata }: Observed<EndpointSlice>): [string] | undefin
   return name === undefined ? undefined : [`${metadata.namespace}/${name}`];
 }
 
-/** Those that are as they were, as the objects that they were. */
+/** Reuses the old object for each unchanged listener. */
 function sameAsBefore(old: readonly Listener[], now: readonly Listener[]): Listener[] {
   return now.map((listener) => {
     const before = old.find(({ key }) => key === listener.key);

@@ -10,7 +10,7 @@ export function applyRoutePolicies(state: HttpState, admitted: AdmittedClients, 
   const podsOf = ({ endpoints }: HttpBackend) => endpoints.flatMap((one) => frontends?.podsBehind(one) ?? one);
   const policedFilter = (filter: HttpFilter): HttpFilter => {
     if (!("backend" in filter)) return filter;
-    // An authentication subrequest is made for the client, so auth-url cannot reach a pod past its policy.
+    // An authentication subrequest is sent on the client's behalf, so auth-url cannot bypass a pod's policy.
     if (filter.type !== "mirror") return { ...filter, backend: policedBackend(filter.backend) };
     // A mirrored request has no client to check.
     const endpoints = podsOf(filter.backend).filter(({ address, port }) => admitted(address, port) === undefined);

@@ -450,7 +450,7 @@ test("an address counts as offered only while a slice calls it ready and not ter
   expect(offersAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.5")).toBe(true);
   expect(offersAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.6")).toBe(false);
   expect(offersAsReady([slice("web", [endpoint("10.42.0.5", { ready: false })])], "10.42.0.5")).toBe(false);
-  // publishNotReadyAddresses: ready for ever, so that only `terminating` tells.
+  // With publishNotReadyAddresses, an endpoint stays ready, so only `terminating` shows that it is going away.
   expect(offersAsReady([slice("web", [endpoint("10.42.0.5", { ready: true, terminating: true })])], "10.42.0.5")).toBe(
     false,
   );

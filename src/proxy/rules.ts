@@ -12,30 +12,36 @@ import { parseProxyAnnotations } from "./service_annotations.ts";
 import { candidatesFor, type NodeTopology, usableEndpoints } from "./service_endpoints.ts";
 import type { EndpointAddress, HealthCheck, Listener } from "./state.ts";
 
-/** On a slice: the Service that it belongs to. */
+/** The EndpointSlice label that names its Service. */
 export const serviceNameLabel = "kubernetes.io/service-name";
-/** On a Service: some other proxy serves it. */
+/** The Service label that assigns it to another proxy. */
 const otherProxyLabel = "service.kubernetes.io/service-proxy-name";
-/** What Kubernetes fills in for sessionAffinity ClientIP. */
+/** Kubernetes' default timeout for sessionAffinity ClientIP. */
 const defaultAffinitySeconds = 10_800;
 
 export interface RuleOptions extends NodeTopology {
-  /** Behind default/kubernetes as long as no EndpointSlice says otherwise. */
+  /** The endpoint of default/kubernetes while no EndpointSlice provides one. */
   readonly apiServer?: EndpointAddress | undefined;
-  /** The TCP ports on which this node listens. No Service gets them, or nobody could reach the API to undo that. */
+  /** The server's TCP ports on this node. A Service that intercepted them would make the API unreachable. */
   readonly serverPorts?: readonly number[] | undefined;
-  /** The record of the API's Service, with the servers' ports. Undefined until the leader has written all records. */
+  /**
+   * The servers' ports, from the record on the `kubernetes` Service. Undefined until the leader has written all
+   * records.
+   */
   readonly recordedServerPorts?: ReadonlySet<string> | undefined;
-  /** Where the proxy itself answers as DNS server, unless a Service has the address and selects pods that do. */
+  /** The address of the built-in DNS server. A Service with this address and a selector replaces that server. */
   readonly dnsAddress?: string | undefined;
   readonly nodeIp?: string | undefined;
-  /** Whether NetworkPolicies choose who calls the pod at `address`. */
+  /** Whether NetworkPolicies restrict ingress to the pod at `address`. */
   readonly restricts?: ((address: string) => boolean) | undefined;
   /** The backends of a TCPRoute or UDPRoute, if the Service holds this port ("53/UDP") for a Gateway's listener. */
   readonly routedEndpoints?: ((service: string, port: string) => readonly EndpointAddress[] | undefined) | undefined;
 }
 
-/** Services and EndpointSlices to listeners, sorted by key. Headless and ExternalName Services have none; a Service without endpoints has one that refuses. */
+/**
+ * Returns the listeners of all Services, sorted by key. Headless and ExternalName Services have none. A Service without
+ * endpoints has a listener that rejects connections.
+ */
 export function proxyListeners(
   services: Iterable<Observed<Service>>,
   slices: Iterable<Observed<EndpointSlice>>,
@@ -47,7 +53,7 @@ export function proxyListeners(
   );
 }
 
-/** Those of one Service; `slices` are its own. */
+/** Returns the listeners of one Service. `slices` must belong to that Service. */
 export function serviceListeners(
   service: Observed<Service>,
   slices: readonly Observed<EndpointSlice>[],
@@ -102,7 +108,7 @@ function otherPortsListener(
   };
 }
 
-/** Behind a private socket nobody can tell who calls, so it leads to no pod for which that matters. */
+/** Removes the pods that NetworkPolicies restrict, because the userspace proxy hides the source IP. */
 function unrestricted(listener: Listener, { restricts = () => false }: RuleOptions): Listener {
   const { endpoints, inside } = listener;
   const isOpen = ({ address }: EndpointAddress) => !restricts(address);
@@ -113,7 +119,7 @@ function unrestricted(listener: Listener, { restricts = () => false }: RuleOptio
   };
 }
 
-/** Why a Service that asks for what only private sockets do leaves out some of its pods; for people. */
+/** Returns a user-facing message if a Service that uses the userspace proxy has to skip restricted pods. */
 export function restrictedProblems(
   service: Observed<Service>,
   slices: readonly Observed<EndpointSlice>[],
@@ -147,10 +153,10 @@ function portListeners(
   const affinitySeconds = affinityOf(service);
   const key = `${id}:${port.name ?? ""}/${protocol}`;
   const shared = { protocol, ...(affinitySeconds === undefined ? {} : { affinitySeconds }) } as const;
-  /** Nobody here, though elsewhere: the caller's next try may reach another node. */
+  /** If only other nodes have endpoints, drop instead of rejecting: the client's retry may reach another node. */
   const onlyHere =
     local.length === 0 && cluster.length > 0 ? ({ endpoints: local, isSilent: true } as const) : { endpoints: local };
-  // Replies then pass this node anyway, so the client's address can be preserved, as Docker does.
+  // If all endpoints are local, replies pass this node anyway, so the source IP can be preserved as in Docker.
   const isAllLocal = cluster.every(({ address }) => local.some((own) => own.address === address));
   const fromOutside =
     spec.externalTrafficPolicy === "Local" && routed === undefined
@@ -215,7 +221,7 @@ function grantedFrontends(service: Observed<Service>, options: RuleOptions): IsG
   };
 }
 
-/** Of a Service, when balancers in front of it ask for its health. */
+/** The Service's health check for external load balancers, if it has one. */
 export function healthCheckOf(
   service: Observed<Service>,
   slices: readonly Observed<EndpointSlice>[],
@@ -233,7 +239,10 @@ export function healthCheckOf(
 
 const keyOf = ({ metadata }: Observed<Service>) => `${metadata.namespace ?? "default"}/${metadata.name}`;
 
-/** Where a balancer in front leads to the address itself. With ipMode Proxy it comes by the node ports, and has to be gone through from inside too. */
+/**
+ * The load balancer IPs that nodes forward themselves. IPs with ipMode Proxy are excluded: that load balancer uses the
+ * node ports, and traffic from inside the cluster must pass through it too.
+ */
 function loadBalancerAddresses({ spec, status }: Observed<Service>): string[] {
   if (spec.type !== "LoadBalancer") return [];
   const { ingress = [] } = status?.loadBalancer ?? {};
@@ -246,7 +255,7 @@ function byKey(listeners: Listener[]): Listener[] {
   return listeners.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
 }
 
-/** Whether a slice still offers `address` (or the pod `podUid` at it) as ready; one that terminates does not count. */
+/** Whether a slice lists `address` (or the pod `podUid` at that address) as ready and not terminating. */
 export function offersAsReady(
   slices: Iterable<Observed<EndpointSlice>>,
   address: string,
@@ -263,7 +272,7 @@ export function offersAsReady(
   return false;
 }
 
-/** Where the endpoints of the Service kube-dns say that this node answers. */
+/** The addresses of this node's built-in DNS server, from the endpoints of the Service kube-dns. */
 export function dnsAddressesOf(slices: Iterable<Observed<EndpointSlice>>, nodeName: string | undefined): string[] {
   const own = new Set<string>();
   for (const { metadata, endpoints } of slices)
@@ -274,7 +283,7 @@ export function dnsAddressesOf(slices: Iterable<Observed<EndpointSlice>>, nodeNa
   return [...own].sort();
 }
 
-/** Endpoints on this node, as far as slices say where they are. */
+/** The addresses of the endpoints on this node, including endpoints that specify no node. */
 export function ownEndpointsOf(slices: Iterable<Observed<EndpointSlice>>, nodeName: string | undefined): string[] {
   const own = new Set<string>();
   for (const { addressType, endpoints } of slices)

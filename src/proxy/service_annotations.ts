@@ -4,15 +4,15 @@ import type { Observed } from "../kinds/kind.ts";
 import type { RelayOptions } from "./state.ts";
 
 interface ProxyAnnotations {
-  /** Undefined: nothing. */
+  /** Undefined if the Service does not request the userspace proxy. */
   readonly relay?: RelayOptions;
-  /** Of what cannot be understood, for people. */
+  /** User-facing messages about invalid values. */
   readonly problems: readonly string[];
 }
 
 const none: ProxyAnnotations = { problems: [] };
 
-/** Each annotation: what its value means, or undefined; and what it may be. */
+/** For each annotation: a parser that returns undefined for an invalid value, and a description of valid values. */
 const known: Readonly<Record<string, readonly [(value: string) => RelayOptions | undefined, string]>> = {
   "wherry.io/retry-refused": [(value) => (value === "true" ? {} : undefined), '"true"'],
   "wherry.io/balance": [

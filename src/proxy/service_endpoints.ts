@@ -5,7 +5,7 @@ import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { EndpointAddress } from "./state.ts";
 
-/** Where the proxy itself is. Absent parts: every endpoint counts as local; no zone. */
+/** The proxy's node. Without `nodeName`, every endpoint counts as local. */
 export interface NodeTopology {
   readonly nodeName?: string | undefined;
   readonly zone?: string | undefined;
@@ -18,7 +18,7 @@ export interface Candidate extends EndpointAddress {
   readonly zoneHints: readonly string[];
 }
 
-/** The endpoints of one port, each once, in the order of their addresses. */
+/** The unique endpoints of one port, sorted by address. */
 export function candidatesFor(
   slices: readonly Observed<EndpointSlice>[],
   port: DeepReadonly<ServicePort>,
@@ -31,14 +31,14 @@ export function candidatesFor(
       if ((slicePort.name ?? "") !== (port.name ?? "")) continue;
       if ((slicePort.protocol ?? "TCP") !== (port.protocol ?? "TCP") || !slicePort.port) continue;
       for (const endpoint of slice.endpoints) {
-        // The addresses of one endpoint are the same pod: consumers use the first.
+        // All addresses of an endpoint belong to the same pod, and consumers use the first.
         const address = endpoint.addresses[0];
         if (address === undefined) continue;
         const { ready, serving, terminating } = endpoint.conditions ?? {};
         const state = ready !== false ? "ready" : serving !== false && terminating === true ? "terminating" : undefined;
         if (state === undefined) continue;
         const key = `${address}:${slicePort.port}`;
-        // While an endpoint moves from one slice to another both list it: ready wins.
+        // An endpoint that moves between slices is briefly in both. The ready entry wins.
         if (found.get(key)?.state === "ready") continue;
         const { forNodes = [], forZones = [] } = endpoint.hints ?? {};
         found.set(key, {
@@ -63,8 +63,9 @@ export interface UsableEndpoints {
 }
 
 /**
- * Ready ones, and where there is none those that terminate but still serve (KEP-1669), for each policy by itself. `cluster` heeds the hints of
- * trafficDistribution: this node's, else its zone's, where every ready endpoint has such a hint and one is meant for here.
+ * Selects, for each traffic policy, the ready endpoints, or the serving terminating ones if none is ready (KEP-1669).
+ * `cluster` applies the trafficDistribution hints for this node, or else for its zone, if every ready endpoint has such
+ * a hint and at least one hint matches.
  */
 export function usableEndpoints(candidates: readonly Candidate[], topology: NodeTopology): UsableEndpoints {
   const ready = candidates.filter(({ state }) => state === "ready");

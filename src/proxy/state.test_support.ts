@@ -1,6 +1,6 @@
 import type { ProxyState } from "./state.ts";
 
-/** The first state of a cluster with the usual networks, and nothing in it but what is given. */
+/** An empty first state with the default CIDRs, plus the given fields. */
 export const proxyState = (given: Partial<ProxyState> = {}): ProxyState => ({
   version: 1,
   generation: 1,

@@ -10,93 +10,96 @@ import type { HttpMetrics } from "./http_metrics.ts";
  */
 export interface ProxyState {
   readonly version: 1;
-  /** Grows with each state of one control-plane run; only for logs and acknowledgements. */
+  /** Increases with each state during one run of the control plane. Used only for logs and acknowledgements. */
   readonly generation: number;
   readonly serviceCidr: string;
   /**
    * The ClusterIPs from additional ServiceCIDRs. Only addresses in use are listed, so that a range that overlaps the
-   * host's network cannot cut the node off. Absent: there are none.
+   * host's network cannot cut the node off.
    */
   readonly otherClusterIps?: readonly string[];
   readonly clusterCidr: string;
   readonly nodePortRange: { readonly from: number; readonly to: number };
-  /** One that has not changed is the same object as in the state before. */
+  /** An unchanged listener is the same object as in the previous state. */
   readonly listeners: readonly Listener[];
-  /** Endpoints on this node: who of them calls its own Service has to hear the answer from the node. Absent: none. */
+  /** The endpoints on this node. If one reaches itself through its Service (hairpin), it must be masqueraded. */
   readonly ownEndpoints?: readonly string[];
-  /** Calls to them stay with the machine's programs, though a listener has the port on every address. Absent: there are none. */
+  /** Sockets of host processes that are exempt from forwarding, although a listener has their port on all addresses. */
   readonly keptPorts?: readonly HostListeningPort[];
-  /** Node ports at which load balancers ask whether this node has endpoints. Absent: there are none. */
+  /** The node ports at which load balancers check whether this node has endpoints. */
   readonly healthChecks?: readonly HealthCheck[];
-  /** What the proxy answers as the cluster's DNS server. Absent: it is none. */
+  /** The records of the cluster DNS server. If absent, the proxy does not serve DNS. */
   readonly names?: ClusterRecords;
-  /** What it serves as HTTP, for Ingresses and Gateways. Absent: nothing. */
+  /** The configuration for Ingresses and Gateways. If absent, the proxy serves no HTTP. */
   readonly http?: HttpState;
 }
 
-/** Of a Service with externalTrafficPolicy Local. */
+/** The health check of a Service with externalTrafficPolicy Local. */
 export interface HealthCheck {
   readonly port: number;
   readonly namespace: string;
   readonly name: string;
-  /** Ready ones on this node. */
+  /** The number of ready endpoints on this node. */
   readonly localEndpoints: number;
 }
 
-/** Where a program of the machine itself is reached. */
+/** A socket on which a host process listens. */
 export interface HostListeningPort {
   readonly protocol: "TCP" | "UDP";
-  /** IPv4; 0.0.0.0 is each of the machine's. */
+  /** An IPv4 address. 0.0.0.0 means all addresses of the host. */
   readonly address: string;
   readonly port: number;
 }
 
-/** One frontend (an address or every address of the node, and a port) and the endpoints behind it. */
+/** A frontend (a port on one or all addresses of the node) and its endpoints. */
 export interface Listener {
   /**
-   * "namespace/name:portName/TCP", plus "/node" for a NodePort, "/at/ADDRESS" for an address from outside, "/host" for a host port of the pod of
-   * that name: stable over changes of its endpoints.
+   * "namespace/name:portName/TCP", plus "/node" for a node port, "/at/ADDRESS" for an external address, or "/host" for
+   * a host port, in which case the name is the pod's. The key does not depend on the endpoints.
    */
   readonly key: string;
   readonly protocol: "TCP" | "UDP";
-  /** "clusterIP": on one address, whoever's it is. "nodePort": on every address of the node. */
+  /** "clusterIP" is any single address, not only a ClusterIP. "nodePort" is every address of the node. */
   readonly frontend:
     | { readonly type: "clusterIP"; readonly address: string; readonly port: number }
     | { readonly type: "nodePort"; readonly port: number };
-  /** Absent, as states of earlier versions have it: "cluster" on one address, "outside" on every one. */
+  /** States from earlier versions omit it. The default is "cluster" for one address, and "outside" for all. */
   readonly exposure?: Exposure;
-  /** Those that get new connections. Connections to one that has left are not cut: they drain. */
+  /** The endpoints that get new connections. Connections to a removed endpoint drain. */
   readonly endpoints: readonly EndpointAddress[];
-  /** With exposure "local": for callers that are pods, or the node itself. */
+  /** With exposure "local": the endpoints for connections from pods and from the node itself. */
   readonly inside?: readonly EndpointAddress[];
-  /** Without endpoints its callers hear nothing, instead of being refused: other nodes have some. */
+  /** Drops packets instead of rejecting them if there are no endpoints. Set if other nodes have endpoints. */
   readonly isSilent?: true;
-  /** sessionAffinity ClientIP: a client keeps its endpoint until it was silent for so long. Seconds; absent: none. */
+  /** The idle timeout of sessionAffinity ClientIP. If absent, there is no session affinity. */
   readonly affinitySeconds?: number;
-  /** IPv4 networks; others are not heard. Absent: everybody is. */
+  /** The IPv4 CIDRs of the allowed clients. Other clients are dropped. If absent, all are allowed. */
   readonly sources?: readonly string[];
   /**
    * Forwards every protocol and port of the address that no other listener has, to the same port of an endpoint. The
    * listener's protocol and ports are placeholders. Only the kernel can do this.
    */
   readonly otherPorts?: true;
-  /** What only the proxy in user space does. Absent: the kernel carries it, where it can. */
+  /** Features that require the userspace proxy. If absent, the kernel forwards the traffic where it can. */
   readonly relay?: RelayOptions;
 }
 
 /**
- * Who calls there, and whose address the endpoints see. "cluster": pods keep theirs, others come as the node. "outside": all come as the node, for
- * the endpoint may be on another one, and answers have to come back this way. "local" (externalTrafficPolicy Local): callers from outside keep theirs and reach
- * only endpoints of this node; pods, and the node as itself, reach `inside`. "host": all keep theirs.
+ * Determines the source IP that endpoints see.
+ * - "cluster": pods keep their IP, and other clients are masqueraded.
+ * - "outside": all clients are masqueraded, because replies from another node must return through this one.
+ * - "local" (externalTrafficPolicy Local): external clients keep their IP and reach only this node's endpoints. Pods
+ * and the node reach `inside`.
+ * - "host": all clients keep their IP.
  */
 export type Exposure = "cluster" | "outside" | "local" | "host";
 
 export interface RelayOptions {
-  /** Absent: in turn. */
+  /** The default is round robin. */
   readonly balance?: "leastConnections";
-  /** HAProxy's PROXY protocol of that version, before the client's first byte. */
+  /** Sends a PROXY protocol header of this version before the client's first byte. */
   readonly proxyProtocol?: 1 | 2;
-  /** At a time, on this node; more wait for none: they are reset. */
+  /** The limit of concurrent connections on this node. Further connections are reset. */
   readonly maxConnections?: number;
 }
 
@@ -107,12 +110,12 @@ export interface EndpointAddress {
 
 /** The control plane's end of the control socket. */
 export interface ProxyLink {
-  /** Resolves when the proxy has carried the state out: a kubelet that waits for it may then end a container. */
+  /** Resolves when the proxy has applied the state. The kubelet can then safely stop a removed endpoint's container. */
   apply(state: ProxyState): Promise<void>;
-  /** Of the ports in `http`; one with a problem takes no clients. Absent: all are open. */
+  /** The status of the HTTP ports. A port with a `problem` is not open. If absent, all ports count as open. */
   status?(): Promise<{
     readonly http?: { readonly listeners: readonly { readonly port: number; readonly problem?: string }[] };
   }>;
-  /** What happened on routes of HTTP, by their keys. */
+  /** The HTTP metrics, by route key. */
   figures?(): Promise<Readonly<Record<string, HttpMetrics>>>;
 }

@@ -24,7 +24,7 @@ import { bunUdp } from "./relay/udp_sockets.ts";
 
 const address = "127.0.0.1";
 
-/** Remembers what the kernel was told, and fails on demand. */
+/** Records the applied kernel views, and fails on demand. */
 class RememberedNetwork implements HostNetwork {
   readonly views: KernelView[] = [];
   prepared = 0;
@@ -52,7 +52,7 @@ class RememberedNetwork implements HostNetwork {
   async remove(): Promise<void> {
     this.removed++;
   }
-  /** The private port behind "10.43.0.1 . tcp . 80". */
+  /** The private port of a frontend such as "10.43.0.1 . tcp . 80". */
   port(frontend: string): number | undefined {
     const elements = [...(this.views.at(-1)?.parts.values() ?? [])].flat();
     const found = elements.find(({ setName, key }) => setName.endsWith("relays") && key === frontend);
@@ -373,7 +373,7 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
       expect(network.port("10.43.0.1 . tcp . 80")).toBeUndefined();
       (await connect(port)).destroy();
       await clock.advance(101);
-      // The thread carries its orders out in turn.
+      // The thread executes commands in order, so this also waits for the socket to close.
       await under.abort();
       await expect(connect(port)).rejects.toThrow("ECONNREFUSED");
     });

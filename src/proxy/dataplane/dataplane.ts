@@ -18,21 +18,19 @@ import type { ConnectionBudget } from "./relay/tcp.ts";
 import type { FlowBudget } from "./relay/udp.ts";
 import type { UdpSockets } from "./relay/udp_sockets.ts";
 
-/**
- * The data plane's interface to the ingress proxy (http/engine.ts), which is loaded with the first state that needs it.
- */
+/** The interface to the ingress proxy (http/ingress_proxy.ts), which is loaded with the first state that needs it. */
 export interface HttpServer {
   readonly status: HttpStatus;
-  /** By the keys of routes. */
+  /** By route key. */
   readonly metrics: Readonly<Record<string, HttpMetrics>>;
-  /** Routes and endpoints are in force when it returns, ports once `opened` resolves. */
+  /** Routes and endpoints take effect immediately, and ports when `opened` resolves. */
   apply(state: HttpState): { readonly lastChoiceMs: number; readonly opened: Promise<void> };
   leave(): void;
   stop(): void;
   abort(): void;
 }
 
-/** A port with a problem takes no clients; it is tried again. */
+/** A port with a `problem` is not open. Opening it is retried. */
 export interface HttpStatus {
   readonly listeners: readonly { readonly port: number; readonly address?: string; readonly problem?: string }[];
 }
@@ -42,28 +40,31 @@ export interface DataplaneOptions {
   readonly udp: UdpSockets;
   readonly network: HostNetwork;
   readonly ports: PrivatePorts;
-  /** Answers as the cluster's DNS server. */
+  /** The resolver of the cluster DNS server. */
   readonly resolver: Resolver;
   readonly loadHttp: (budget: ConnectionBudget) => Promise<HttpServer>;
-  /** For Services whose every caller goes through user space; called for the first of them. Absent: they are carried like the others. */
+  /**
+   * Starts the thread for Services whose traffic all goes through the userspace proxy, when the first one appears. If
+   * absent, they are forwarded on the main thread.
+   */
   readonly startThread?: ((budget: SharedBudget) => Promise<TcpRelays>) | undefined;
   readonly clock: Clock;
   readonly log: Log;
   /** Where the private sockets are bound. */
   readonly privateAddress?: string;
   readonly maxConnections: number;
-  /** UDP clients at a time. */
+  /** The limit of concurrent UDP flows. */
   readonly maxFlows: number;
-  /** How often what others removed is looked for. */
+  /** The interval of the check for rules that another process has removed. */
   readonly restoreEveryMs?: number;
 }
 
 /** A private socket. */
 interface Bound {
-  /** Of its listener. */
+  /** The listener's key. */
   readonly key: string;
   readonly relay: LiveRelay;
-  /** It was made for all callers of its Service, not for the few that the kernel cannot lead. */
+  /** Whether the socket gets all of its Service's traffic, rather than the little that the kernel cannot forward. */
   readonly isBusy: boolean;
 }
 
@@ -71,7 +72,7 @@ interface Live {
   readonly frontend: string;
   listener: Listener;
   readonly relays: Map<Relay["of"], Bound>;
-  /** What the kernel is told of it, when it has its frontend. */
+  /** The nftables elements of the listener, which are programmed if it wins its frontend. */
   elements: readonly Element[];
 }
 
@@ -85,14 +86,15 @@ export interface DataplaneStatus {
 }
 
 /**
- * A connection that was made just before its endpoint left may still wait to be accepted there. Whoever hears that the
- * endpoint is out may stop it from listening, which resets what waits: so it hears so a little later.
+ * A connection from just before an endpoint's removal may still be in the endpoint's accept queue. The endpoint may
+ * stop listening once the removal is acknowledged, which would reset that connection, so the acknowledgement is
+ * delayed.
  */
 const settleMs = 100;
 const dnsPort = 53;
 const noHttp: HttpState = { listeners: [], certificates: [] };
 
-/** Carries out states: private sockets and balancers in this process, the table in the kernel. One state at a time. */
+/** Applies states, one at a time, to the private sockets and balancers of this process and to the nftables table. */
 export class Dataplane {
   readonly #options: DataplaneOptions;
   readonly #address: string;
@@ -101,18 +103,18 @@ export class Dataplane {
   #thread: Promise<TcpRelays> | undefined;
   readonly #flows: FlowBudget;
   readonly #live = new Map<string, Live>();
-  /** Sockets of Services that the kernel, or the thread, has taken over a moment ago. */
+  /** The sockets of Services that the kernel or the thread has just taken over. */
   readonly #leaving = new Set<Bound>();
   #names: DnsServer | undefined;
   readonly #health: HealthChecks;
   #http: HttpServer | undefined;
   #generation = 0;
-  /** What the kernel was told last. Another program may take or give back a port for HTTP later. */
+  /** The state that was last programmed. It is needed again if another process takes or releases an HTTP port. */
   #state: ProxyState | undefined;
   #programmedHttpPorts = "";
-  /** Undefined until it was asked. */
+  /** Undefined until the kernel has been probed. */
   #kernelForwards: boolean | undefined;
-  /** It may lead callers to endpoints that have left. */
+  /** Whether the kernel may still forward to removed endpoints. */
   #kernelOwes = false;
   #preparedCidr = "";
   #complaint = "";
@@ -146,8 +148,8 @@ export class Dataplane {
   }
 
   /**
-   * Resolves when the state is what happens; rejects when a part of it could not be carried out, after everything else
-   * was. Endpoints that left are not chosen any more either way.
+   * Resolves when the state is in effect. If a part fails, applies the other parts and then rejects. In both cases, the
+   * userspace proxy no longer picks removed endpoints.
    */
   async apply(state: ProxyState): Promise<void> {
     const { clock } = this.#options;
@@ -156,7 +158,7 @@ export class Dataplane {
     if (waitMs > 0) await sleep(clock, waitMs);
   }
 
-  /** No new connection; rules are left alone for a successor, or taken away. */
+  /** Stops accepting connections, and either removes the rules or leaves them for a successor. */
   stop(options: { readonly removeRules: boolean }): Promise<void> {
     return this.#inTurn(async () => {
       this.#ownsRules = false;
@@ -172,14 +174,14 @@ export class Dataplane {
     });
   }
 
-  /** Leaves the rules to a successor, but goes on accepting on its own sockets. */
+  /** Leaves the rules to a successor, but keeps accepting connections on this proxy's sockets. */
   disown(): void {
     this.#http?.leave();
     this.#ownsRules = false;
     this.#restoring?.cancel();
   }
 
-  /** Cuts every connection. */
+  /** Resets every connection. */
   async abort(): Promise<void> {
     this.#http?.abort();
     await this.#relays.abort();
@@ -192,7 +194,7 @@ export class Dataplane {
     return done;
   }
 
-  /** Returns when an endpoint that left was chosen last, at the latest. */
+  /** Returns the latest time at which a removed endpoint can have been picked. */
   async #apply(state: ProxyState): Promise<number> {
     if (!this.#ownsRules) throw new Error("Cannot apply a state: this proxy is being stopped or replaced");
     this.#kernelForwards ??= await this.#askKernel();
@@ -203,11 +205,11 @@ export class Dataplane {
         problems.push(`${what}: ${describeError(error)}`);
       });
 
-    // Endpoints first: what has left must get nothing new, whatever fails below.
+    // Update endpoints first, so that a removed endpoint gets no new connections even if a later step fails.
     const { someLeftKernel, idle, takenOver, ...chosen } = await this.#replaceEndpoints(wanted);
     let { lastChoiceMs } = chosen;
     await attempt("HTTP", async () => {
-      // A state without Ingresses and Gateways has an empty part, as a rule.
+      // Without Ingresses and Gateways, `http` is usually present but empty.
       if ((state.http?.listeners ?? []).length === 0 && this.#http === undefined) return;
       this.#http ??= await this.#options.loadHttp(this.#budget);
       const { lastChoiceMs: httpMs, opened } = this.#http.apply(state.http ?? noHttp);
@@ -223,7 +225,7 @@ export class Dataplane {
       if (this.#live.get(key)?.listener !== listener) await attempt(`listener ${key}`, () => this.#open(listener));
     await attempt("names", () => this.#serveNames(state));
     await attempt("health checks", () => this.#health.serve(state.healthChecks ?? []));
-    // What the kernel did not take over yet, it still does.
+    // The kernel uses the removed endpoints until it is programmed successfully.
     this.#kernelOwes ||= someLeftKernel;
     const isSettled = !this.#kernelOwes;
     await attempt("kernel rules", async () => {
@@ -255,8 +257,8 @@ export class Dataplane {
   }
 
   /**
-   * Sockets that the state has no use for are returned: to be closed when the kernel leads nobody there. Those of a Service that the kernel takes over go on
-   * for whom they were led there last.
+   * Returns the sockets that are no longer needed, to be closed once the kernel stops redirecting to them. The sockets
+   * of a Service that the kernel takes over stay open a little longer, for connections that were just redirected.
    */
   async #replaceEndpoints(wanted: ReadonlyMap<string, Listener>) {
     const choices: Promise<number>[] = [];
@@ -308,7 +310,7 @@ export class Dataplane {
     const parts = new Map<string, readonly Element[]>();
     const served = new Set<string>();
     for (const { frontend, listener, elements } of this.#live.values()) {
-      // Two that claim one frontend: the first in the order of keys that has endpoints.
+      // If two listeners claim one frontend, the first one in key order that has endpoints wins.
       if (served.has(frontend)) continue;
       const isServed = listener.endpoints.length > 0 || (listener.inside?.length ?? 0) > 0;
       if (isServed) served.add(frontend);
@@ -367,7 +369,7 @@ export class Dataplane {
     ports.remember(tcpKey, this.#names.tcpPort);
   }
 
-  /** Makes the sockets that it needs and has not. */
+  /** Opens the listener's missing private sockets. */
   async #open(listener: Listener): Promise<void> {
     const forwards = this.#kernelForwards === true;
     const live: Live = this.#live.get(listener.key) ?? {
@@ -398,7 +400,7 @@ export class Dataplane {
         : openUdpRelay({ sockets: udp, clock, address, port, budget: this.#flows }, targets);
     const frontend = frontendKey(listener) + of;
     const preferred = ports.recall(frontend);
-    // On the port that the frontend had before, if that is free.
+    // Reuse the frontend's previous port if it is free.
     const relay = await (preferred === undefined ? open(0) : open(preferred).catch(() => open(0)));
     ports.remember(frontend, relay.port);
     return { key: listener.key, relay, isBusy };
@@ -440,7 +442,7 @@ export class Dataplane {
     } catch (error) {
       complaint = `cannot check the nftables rules: ${describeError(error)}`;
     }
-    // Once: what goes on for days must not fill the disk.
+    // Log only once, so that a persistent problem does not fill the disk.
     if (complaint !== "" && complaint !== this.#complaint) log.warn(complaint);
     this.#complaint = complaint;
   }
@@ -452,7 +454,7 @@ function frontendKey({ protocol, frontend, otherPorts }: Listener): string {
   return `${setName}/${protocol}`;
 }
 
-/** Whether a caller may have been led to an endpoint that it would not be led to now. */
+/** Whether `old` has an endpoint that `now` lacks. */
 function someLeft(old: Listener, now: Listener | undefined): boolean {
   const present = new Set([...(now?.endpoints ?? []), ...(now?.inside ?? [])].map(endpointKey));
   return [...old.endpoints, ...(old.inside ?? [])].some((endpoint) => !present.has(endpointKey(endpoint)));

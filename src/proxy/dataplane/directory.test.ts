@@ -32,11 +32,11 @@ test("what was written last is read again: a state, and the changes of it alone"
     let last = change(state(1, 1), state(2, 1, 2));
     last = change(last, state(3, 2));
     expect(read()).toEqual(last);
-    // The end of a line that was never acknowledged.
+    // A torn line, which was never acknowledged.
     for (const name of readdirSync(path).filter((one) => one.startsWith("changes")))
       appendFileSync(join(path, name), '{"from":3,"to"');
     expect(read()).toEqual(last);
-    // Another run counts its states from the beginning: the old changes would fit.
+    // A new run numbers its states from 1 again, so the old changes would match its generations.
     directory = new ProxyDirectory(path);
     directory.readState(silent);
     directory.writeState(state(1, 7));

@@ -21,7 +21,7 @@ import { TlsKeyStore } from "./tls_key_store.ts";
 /** When the log of changes exceeds this size, the full state is rewritten. */
 const mostChangesBytes = 1024 * 1024;
 
-/** The proxy's folder: control socket, last state and changes since, ports, pid, log. */
+/** The proxy's directory: the control socket, the last state and its change log, ports, the PID file and the log. */
 export class ProxyDirectory {
   readonly path: string;
   #changesBytes = 0;
@@ -30,7 +30,7 @@ export class ProxyDirectory {
   constructor(path: string) {
     this.path = path;
     const socket = this.socketPath;
-    // sockaddr_un holds 108 bytes, with the zero at its end.
+    // sockaddr_un holds 108 bytes, including the terminating zero.
     if (Buffer.byteLength(socket) > 107)
       throw new Error(
         `Cannot use ${path} for the proxy: its socket path is ${socket.length} bytes long, and the limit is 107. Use a shorter --data-dir`,
@@ -50,7 +50,7 @@ export class ProxyDirectory {
     chmodSync(this.path, 0o700);
   }
 
-  /** The state of last time; undefined, with a line in the log, when there is none that can be used. */
+  /** Reads the saved state. Returns undefined if there is none, or if it is unusable, which is logged. */
   readState(log: Log): ProxyState | undefined {
     const path = join(this.path, "state.json");
     if (!existsSync(path)) return undefined;
@@ -66,19 +66,19 @@ export class ProxyDirectory {
     }
   }
 
-  /** Those since state.json. A last line without its end was never acknowledged. */
+  /** Reads the changes since state.json. A last line without a newline was never acknowledged, and is ignored. */
   #readChanges(): StateChange[] {
     const path = this.#changesPath;
     const lines = existsSync(path) ? readFileSync(path, "utf8").split("\n").slice(0, -1) : [];
     return lines.map((line) => checkChange(JSON.parse(line)));
   }
 
-  /** Each state.json names its own: so a new state and the end of the old one's changes are one step. */
+  /** Each state.json names its own change log, so writing a state atomically discards the previous log. */
   get #changesPath(): string {
     return join(this.path, `changes-${this.#changesNumber}.jsonl`);
   }
 
-  /** `state` with `change` made, which was written before without it. */
+  /** Persists a change. `state` is the result of applying it to the last written state. */
   writeChange(change: StateChange, state: ProxyState): void {
     const line = `${JSON.stringify(change)}\n`;
     this.#changesBytes += line.length;
@@ -86,7 +86,7 @@ export class ProxyDirectory {
     else appendFileSync(this.#changesPath, line, { mode: 0o600 });
   }
 
-  /** Private keys are kept elsewhere: this folder is on a disk. */
+  /** Private keys are stored elsewhere, because this directory is on disk. */
   writeState(state: ProxyState): void {
     const before = this.#changesPath;
     this.#changesNumber++;
@@ -114,7 +114,7 @@ export class ProxyDirectory {
           Array.isArray(entry) && typeof entry[0] === "string" && Number.isInteger(entry[1]) && entry[1] < 65536,
       );
     } catch {
-      // Only a preference: without it flows of UDP clients that go on through a restart are slower to recover.
+      // The ports are only a preference. Without them, UDP flows take longer to recover after a restart.
       return [];
     }
   }
@@ -124,8 +124,8 @@ export class ProxyDirectory {
   }
 
   /**
-   * Claims the folder for this process. Throws when a living proxy has it. A pid file that was left by a process that is
-   * gone, or whose number now belongs to another, is replaced.
+   * Locks the directory for this process. Throws if a running proxy holds it. Replaces a PID file whose process has
+   * exited or whose PID has been reused.
    */
   claim(pid: number): void {
     const path = join(this.path, "proxy.pid");
@@ -145,25 +145,28 @@ export class ProxyDirectory {
     throw new Error(`Cannot lock ${path}: other processes are trying to lock it at the same time`);
   }
 
-  /** Gives the folder up, if it is still this process's. */
+  /** Unlocks the directory if this process still holds it. */
   release(pid: number): void {
     if (this.holder() !== pid) return;
     rmSync(this.socketPath, { force: true });
     rmSync(join(this.path, "proxy.pid"), { force: true });
   }
 
-  /** The pid file came here with the rest of another folder, whose proxy it names. */
+  /** Whether this directory is a copy, whose PID file names the proxy of the original directory. */
   isCopy(): boolean {
     const holder = this.holder();
     if (holder === undefined) return false;
     const [, , directoryId] = this.#pidFile();
     if (directoryId !== undefined) return directoryId !== directoryIdOf(this.path);
-    // Of a version that did not write it.
+    // Earlier versions did not write the directory ID.
     const other = proxyDirectoryOf(holder);
     return other !== undefined && directoryIdOf(other) !== directoryIdOf(this.path);
   }
 
-  /** The proxy of the folder that this one is a copy of, if it has the same network: there its rules are in the way of the next one's. */
+  /**
+   * The proxy of the directory that this one was copied from, if it runs in the same network namespace, where its rules
+   * would conflict with a new proxy's.
+   */
   predecessor(): { readonly pid: number; readonly directory: ProxyDirectory } | undefined {
     const pid = this.holder();
     if (pid === undefined || !this.isCopy() || networkOf(pid) !== networkOf("self")) return undefined;
@@ -175,7 +178,7 @@ export class ProxyDirectory {
     return readFileSync(join(this.path, "proxy.pid"), "utf8").trim().split(" ");
   }
 
-  /** The process that has the folder. */
+  /** The PID of the process that holds the directory. */
   holder(): number | undefined {
     try {
       const [pid, started] = this.#pidFile();
@@ -194,7 +197,9 @@ export class ProxyDirectory {
     this.#keys().remove();
   }
 
-  /** Atomic for readers and for a crash of this process; not synced: after a power cut the control plane says it anew. */
+  /**
+   * Replaces a file atomically. It is not synced, because the control plane resends the state after a power failure.
+   */
   #replace(name: string, content: string): void {
     const path = join(this.path, name);
     writeFileSync(`${path}.new`, content, { mode: 0o600 });
@@ -203,24 +208,24 @@ export class ProxyDirectory {
 }
 
 /**
- * When a process started, in the kernel's ticks since boot: tells it from a later one with the same number. Throws when there is
- * none, or only its end, which nobody has waited for yet.
+ * A process's start time in clock ticks since boot, which distinguishes it from a later process with the same PID.
+ * Throws if the process does not exist or is a zombie.
  */
 function startTime(pid: number): string {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-  // The second field, the name in brackets, may hold anything.
+  // The second field, the command name in parentheses, can contain any character.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   if (fields[0] === "Z" || fields[0] === "X") throw new Error(`process ${pid} has exited`);
   return fields[19] ?? "";
 }
 
-/** Tells a folder from its copies, wherever it is mounted; "" when it is not there. */
+/** Distinguishes a directory from its copies, wherever it is mounted. Returns "" if it does not exist. */
 function directoryIdOf(path: string): string {
   const found = statSync(path, { bigint: true, throwIfNoEntry: false });
   return found === undefined ? "" : `${found.dev}:${found.ino}`;
 }
 
-/** The folder that a proxy was started for, by whatever command; undefined: the process is none. */
+/** The --directory argument of a proxy process, or undefined if the process is not a proxy. */
 function proxyDirectoryOf(pid: number): string | undefined {
   const words = readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
   const at = words.indexOf("--directory");

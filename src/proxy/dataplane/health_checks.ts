@@ -9,7 +9,10 @@ interface Served {
 /** No genuine health check request is longer than this. */
 const headLimitBytes = 8192;
 
-/** What load balancers in front ask at a Service's healthCheckNodePort: whether this node has ready endpoints of it. In kube-proxy's words. */
+/**
+ * Serves healthCheckNodePort, where load balancers check whether this node has ready endpoints of a Service. The
+ * response has kube-proxy's format.
+ */
 export class HealthChecks {
   readonly #sockets: TcpSockets;
   readonly #address: string;
@@ -37,7 +40,7 @@ export class HealthChecks {
     }
   }
 
-  /** Node ports, and where they are answered. */
+  /** Each node port with the private port that serves it. */
   *ports(): Iterable<readonly [nodePort: number, privatePort: number]> {
     for (const [port, { listening }] of this.#served) yield [port, listening.port];
   }

@@ -30,7 +30,7 @@ const deno = join(import.meta.dirname, `../../../node_modules/@deno/linux-${proc
 const inside = (namespace: string) => ["netns", "exec", namespace, process.execPath];
 const proxyCommand = ["ip", ...inside(host), proxyMain, "data-plane"];
 
-/** Most conditions here start a process, and wait for the proxy's next round of upkeep. */
+/** A long timeout, because most conditions here start a process and wait for the proxy's next periodic check. */
 const until = (condition: () => boolean) => untilWithin(condition, 20, 60_000);
 
 function ip(...args: string[]): string {
@@ -42,12 +42,12 @@ function nft(namespace: string, ...args: string[]): string {
 
 const describeBoth = describe.skipIf(missing !== undefined).each(["kernel", "user space"] as const);
 
-/** One suite for both data planes: Services are carried by the kernel, or by the proxy's own sockets. */
+/** One suite for both forwarding paths: the kernel and the userspace proxy. */
 describeBoth("the proxy in network namespaces, forwarding in the %s (needs root, ip and nft)", (carrier) => {
   const byKernel = carrier === "kernel";
   let directory = "";
   const children: ChildProcess[] = [];
-  /** Proxies that outlive whoever started them. */
+  /** Proxies that outlive the process that started them. */
   const pids: number[] = [];
   let link: ProxyConnection;
   let generation = 0;
@@ -65,7 +65,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     return execFileSync("ip", args, { encoding: "utf8" }).trim();
   }
 
-  /** A datagram that is rejected on its way out of the same machine fails in send, before an ICMP error can come. */
+  /** A datagram that the sending host itself rejects fails in send() with EPERM, not with an ICMP error. */
   const refusedUdp = (from: string) => (from === host ? "EPERM" : "ECONNREFUSED");
   const vip = (n: number, port: number, protocol: "TCP" | "UDP", endpoints: EndpointAddress[]): Listener => ({
     key: `default/svc-${n}:${port}/${protocol}`,
@@ -121,9 +121,9 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     };
     wire(pod, "10.42.0.1/24", "10.42.0.5/24");
     wire(outside, "198.51.100.1/24", "198.51.100.2/24");
-    // The host's way out: what must never carry a packet for the service CIDR.
+    // The host's default route, which must never get a packet for the Service CIDR.
     ip("-n", host, "route", "add", "default", "via", "198.51.100.2");
-    // The kernel answers one client with so many ICMP errors a second; here it is asked for more.
+    // Disable the ICMP rate limit, because these tests trigger many ICMP errors.
     const settings = "echo 1 > /proc/sys/net/ipv4/ip_forward; echo 0 > /proc/sys/net/ipv4/icmp_ratelimit";
     execFileSync("ip", ["netns", "exec", host, "sh", "-c", settings]);
     nft(outside, "add table ip leak");
@@ -160,7 +160,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       expect(ask(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
       expect(ask(from, "udp", "10.43.0.10", 53)).toBe("echo hello");
       expect(ask(from, "tcp", "127.0.0.1", 80)).toBe(`wildcard-${from} hello`);
-      // A virtual IP of another Service, on the wildcard listener's port.
+      // The virtual IP of another Service, on the wildcard listener's port.
       expect(ask(from, "tcp", "10.43.0.10", 80)).toBe("ECONNREFUSED");
       expect(ask(from, "udp", "10.43.0.9", 53)).toBe(refusedUdp(from));
     }
@@ -240,7 +240,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
         expect(lookup(from, server, "web.default.svc.cluster.local")).toBe("1 10.43.0.9");
         expect(lookup(from, server, "nope.default.svc.cluster.local")).toBe("ENOTFOUND");
       }
-    // Too many for a datagram.
+    // This response is too large for UDP.
     expect(lookup(pod, "10.43.0.53", "crowd.default.svc.cluster.local")).toBe("100 10.42.0.100");
     expect(lookup(pod, "10.43.0.53", "elsewhere.example")).toBe("ESERVFAIL");
 
@@ -281,7 +281,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       "10.43.0.9 . tcp . 80 . 0 : 10.42.0.5 . 8081",
     ];
     expect(changed).toBe(byKernel ? table.replace(before, after) : table);
-    // Nor is the table made anew for one more: that would take a second where there are thousands.
+    // Adding endpoints does not re-create the table either, which would take a second with thousands of Services.
     const handle = () => /# handle \d+/.exec(nft(host, "-a", "list", "table", "ip", "wherry-proxy-10.43.0.0-16"))?.[0];
     const made = handle();
     await apply(vip(9, 80, "TCP", [web, { ...web, port: 8081 }, { ...web, port: 8082 }]), ...standard.slice(1));
@@ -397,10 +397,10 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       link.close();
       const copy = mkdtempSync(join(tmpdir(), "wherry-proxy-copy-"));
       execFileSync("cp", ["-a", `${directory}/.`, copy]);
-      // An older version notes no place.
+      // An earlier version wrote no directory ID.
       const pidFile = join(copy, "proxy.pid");
       if (!isGone) writeFileSync(pidFile, readFileSync(pidFile, "utf8").split(" ").slice(0, 2).join(" "));
-      // The disk that it was on may be out of the machine already.
+      // The original disk may already have been removed from the host.
       if (isGone) renameSync(directory, `${directory}.gone`);
       directory = copy;
       link = await connect();
@@ -435,7 +435,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     expect(await kept.say("old")).toBe("web old");
     expect(await client.say("new")).toBe("echo new");
     expect((await link.status()).connections).toBe(0);
-    // Where the kernel carries, the old one holds no connection, and may have gone already.
+    // With in-kernel forwarding, the old proxy holds no connections and may already have exited.
     if (!byKernel) expect(alive(old)).toBe(true);
     kept.child.kill();
     await until(() => !alive(old));
@@ -452,7 +452,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       link.close();
       const control = await connectControl(join(directory, "control.sock"), realClock);
       await control.request({ type: "retire" });
-      // Longer than it goes on beside a successor.
+      // Longer than the 5 s for which it keeps serving after a successor has started.
       await sleep(realClock, 5500);
       expect(ask(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
       link = await connect();
@@ -489,7 +489,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     nft(host, "delete table ip wherry-proxy-10.43.0.0-16");
     ip("-n", host, "route", "del", "10.43.0.0/16");
     ip("-n", host, "address", "del", "169.254.43.1/32", "dev", "lo");
-    // A round of upkeep may fall between these, so that each is told of in a line of its own.
+    // A periodic check may run between these deletions, so they may be logged on separate lines.
     await until(() => [/restored .*nft table /, /restored .*route /].every((told) => told.test(log().slice(earlier))));
     await until(() => ip("-n", host, "route", "show", "10.43.0.0/16").includes("src 169.254.43.1"));
     for (const from of [host, pod]) expect(ask(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
@@ -521,8 +521,8 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   );
 
   /**
-   * Each rule is there once, however often they are looked after: for private ports, and for endpoints that are the host. That a Service answers does not
-   * say that they are there: what the kernel leads to a pod never passes INPUT.
+   * Waits for the two accept rules (for private ports, and for endpoints on the host), and checks that they are not
+   * duplicated. A reachable Service would not prove that they exist, because traffic forwarded to a pod skips INPUT.
    */
   async function untilOpened(rules: () => string): Promise<void> {
     const opened = () => rules().match(/wherry-proxy/g)?.length ?? 0;
@@ -551,7 +551,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   test.skipIf(spawnSync("iptables-legacy", ["--version"]).status !== 0)(
     "so does one that closes it by iptables' older tables (needs iptables-legacy)",
     async () => {
-      // The older tables have one lock for the whole machine, which the proxy takes as soon as the first rule is there.
+      // The legacy tables have one host-wide lock, which the proxy takes as soon as the first rule exists.
       const input = (...args: string[]) => ip("netns", "exec", host, "iptables-legacy", "--wait", ...args);
       input("-A", "INPUT", "-i", "lo", "-j", "ACCEPT");
       input("-A", "INPUT", "-m", "conntrack", "--ctstate", "ESTABLISHED,RELATED", "-j", "ACCEPT");
@@ -584,7 +584,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   test.skipIf(!byKernel || !conntrack)(
     "a call to an endpoint that never answers goes on to another one when the first has left (needs in-kernel forwarding and conntrack)",
     async () => {
-      // What is sent to it is lost without a word.
+      // Packets to this address are silently dropped.
       const lost = { address: "10.42.0.66", port: 8080 };
       ip("-n", host, "neighbour", "replace", lost.address, "lladdr", "02:00:00:00:00:66", "dev", `to-${pod}`);
       await apply(vip(9, 80, "TCP", [lost]));
@@ -646,7 +646,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   );
 });
 
-/** A child whose lines are read one at a time. */
+/** A child process whose output is read one line at a time. */
 class Running {
   readonly child: ChildProcess;
   readonly #lines: string[] = [];

@@ -22,7 +22,7 @@ export class PrivatePorts {
     this.#ports.set(frontend, port);
   }
 
-  /** Forgets the oldest of those that are not in use, down to the limit. */
+  /** Evicts the oldest unused entries until the limit is met. */
   keepOnly(inUse: () => Iterable<string>): void {
     if (this.#ports.size <= this.#limit) return;
     const used = new Set(inUse());
@@ -32,7 +32,7 @@ export class PrivatePorts {
     }
   }
 
-  /** Undefined when there is nothing that the last call did not have. */
+  /** Returns undefined if nothing has changed since the last call. */
   changedEntries(): [string, number][] | undefined {
     if (!this.#hasChanged) return undefined;
     this.#hasChanged = false;

@@ -23,30 +23,30 @@ import { takeOver } from "./takeover.ts";
 export interface ProxyProcessOptions {
   /** An absolute path. The directory is created if it does not exist. */
   readonly directory: string;
-  /** Of the executable. */
+  /** The version of the executable. */
   readonly version: string;
-  /** Path of the executable's entry, for the thread (thread/DESIGN.md). Absent: there is none. */
+  /** The path of the executable's entry point, for the thread (relay/thread/DESIGN.md). If absent, none is started. */
   readonly entry?: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** The machine's own DNS servers, as they are now: asked for names that are not the cluster's. */
+  /** The host's current DNS servers, which resolve names outside the cluster. */
   readonly dnsServers: () => readonly ServerAddress[];
-  /** Aborted by SIGTERM: ends at once and leaves the rules; the next proxy finds them and state.json. */
+  /** Aborted on SIGTERM. The proxy then exits immediately, and leaves its rules and state.json for the next one. */
   readonly signal?: AbortSignal;
   /** For tests without root. */
   readonly network?: HostNetwork;
   readonly privateAddress?: string;
-  /** How often rules and route that others removed are looked for; 30 s when absent. */
+  /** The interval of the check for rules and routes that another process has removed. The default is 5 s. */
   readonly restoreEveryMs?: number;
 }
 
-/** After a successor took over: how long its first state may take to lead new connections there. */
+/** How long this proxy keeps accepting after its successor has started, until the kernel redirects to the successor. */
 const handoverMs = 5000;
-/** So long a successor is waited for: twice what the control plane gives it to start. */
+/** How long a retired proxy waits for its successor to start. */
 const successorMs = 20_000;
 
-/** The whole life of the proxy process. Resolves when it has nothing left to do. Rejects when it cannot start. */
+/** Runs the proxy process. Resolves when it should exit, and rejects if it cannot start. */
 export async function runProxyProcess(options: ProxyProcessOptions): Promise<void> {
   const { clock, log, version } = options;
   const directory = new ProxyDirectory(options.directory);
@@ -82,7 +82,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     resolver,
     network: options.network ?? new LinuxNetwork(),
     ports,
-    // Its code takes memory that nodes without Ingresses have no use for.
+    // Loaded lazily, to save memory on nodes without Ingresses.
     loadHttp: async (budget) => {
       const { IngressProxy } = await import("./http/ingress_proxy.ts");
       const wires = isBun
@@ -126,7 +126,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     ended.resolve();
   };
 
-  /** On a slow machine a successor takes seconds to start. It has its control socket once it serves. */
+  /** A successor can take seconds to start on a slow host. It creates its control socket once it is serving. */
   const untilSucceeded = async () => {
     const giveUpMs = clock.monotonicMs() + successorMs;
     do await sleep(clock, 50, options.signal);
@@ -134,7 +134,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     await sleep(clock, handoverMs, options.signal);
   };
 
-  /** What was asked for last, whether all of it was possible or not. */
+  /** The last requested state, even if parts of it could not be applied. */
   let current: ProxyState | undefined;
   const carryOut = async (state: ProxyState, write: () => void) => {
     current = state;
@@ -142,7 +142,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     await dataplane.apply(state).catch((error: unknown) => {
       failure = error;
     });
-    // Also after a failure: what has left must not come back with the next start.
+    // Save the state even after a failure, so that removed endpoints do not return after a restart.
     write();
     const changedPorts = ports.changedEntries();
     if (changedPorts !== undefined) directory.writePorts(changedPorts);
@@ -171,7 +171,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         ending = true;
         log.info("shutting down", { drainMs: request.drainMs, removeRules: request.removeRules });
         await dataplane.stop({ removeRules: request.removeRules });
-        // After the answer has gone out.
+        // Defer this until the response has been sent.
         clock.schedule(0, () => finish(request.drainMs));
         return {};
       case "retire":
@@ -179,7 +179,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         ending = true;
         log.info("handing over to a new proxy", { connections: dataplane.status.connections });
         dataplane.disown();
-        // After the answer, which still goes out by this socket.
+        // Defer this until the response has been sent on the control socket.
         clock.schedule(0, () => {
           retired = true;
           control.close();
@@ -209,13 +209,13 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   log.info("proxy stopped");
 }
 
-/** A connection holds two descriptors, a flow one; the rest is for listeners, files and tools. */
+/** A connection uses two file descriptors and a UDP flow one. The rest are for listeners, files and tools. */
 function limits(): { maxConnections: number; maxFlows: number } {
   let descriptors = 1024;
   try {
     descriptors = Number(/^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1] ?? 1024);
   } catch {
-    // No Linux: what POSIX systems usually give.
+    // Not Linux: keep the usual POSIX default.
   }
   const free = Math.max(descriptors - 256, 256);
   return { maxConnections: Math.floor(free * 0.35), maxFlows: Math.floor(free * 0.15) };

@@ -8,21 +8,21 @@ export interface Command {
   readonly args: readonly string[];
 }
 
-/** There exactly where systemd is process 1 of what this process sees: sd_booted(3). Not in a container. */
+/** This path exists if the host was booted with systemd (sd_booted(3)). It is normally absent in a container. */
 export const bootedPath = "/run/systemd/system";
 
-/** The names of all scopes of proxies begin so. */
+/** The prefix of the names of all proxy scopes. */
 export const scopePrefix = "wherry-proxy-";
 
 /**
- * The command inside a scope. systemd-run registers its own process and then becomes the command: pid, output and environment
- * are the command's. `id` must be new in each call: a scope of that name may still hold the proxy before.
+ * Wraps the command in a scope. systemd-run registers its own process and then executes the command, so the PID, output
+ * and environment are the command's. `id` must be unique, because an older scope may still hold the previous proxy.
  */
 export function inScope({ executable, args }: Command, id: string, directory: string): Command {
   const options = [
     "--scope",
     "--quiet",
-    // A scope whose processes have failed is forgotten too.
+    // Unload the scope even if its processes have failed.
     "--collect",
     `--unit=${scopePrefix}${id}.scope`,
     `--description=Wherry's Service proxy for ${directory.replaceAll("%", "%%")}`,

@@ -8,8 +8,9 @@ const handoverTimeoutMs = 3000;
 const pollMs = 20;
 
 /**
- * A folder that was copied to another disk brings the pid of a proxy that may still run. It answers in the old folder, and gives way as to a newer
- * version: its connections live on. Or it answers nowhere, since that folder is gone: then it is ended.
+ * Replaces the proxy of the directory that this one was copied from, which may still be running. If that proxy responds
+ * on the old control socket, it hands over as in an upgrade and keeps its connections. Otherwise, for example if the
+ * old directory is gone, it is killed.
  */
 export async function takeOver(copy: ProxyDirectory, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
   const before = copy.predecessor();

@@ -27,7 +27,7 @@ describe("private keys", () => {
   });
 
   test("are their owner's alone, and on no disk", () => {
-    // This folder is on a disk, as a rule, and the other one in memory.
+    // The first directory is normally on disk, and the second in memory.
     const memory = new TlsKeyStore("of-this-test", [folder, "/dev/shm"]);
     memory.keep({ listeners: [], certificates: [{ hosts: [], certificate: "c", key: "secret" }] });
     const place = "/dev/shm/wherry-proxy/of-this-test";

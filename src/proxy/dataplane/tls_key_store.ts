@@ -18,20 +18,21 @@ const memoryTypes: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
 const candidates = ["/run", "/dev/shm"];
 
 /**
- * Where private keys of certificates survive the end of the proxy, but not that of the machine: never on a disk, which may be sold, copied or backed
- * up. Without such a place they are not kept, and a proxy that starts anew waits for the control plane to tell them.
+ * Stores private keys so that they survive a restart of the proxy, but not a reboot. They are never written to a disk,
+ * which may be sold, copied or backed up. Without an in-memory file system they are not stored, and a restarted proxy
+ * waits for the control plane to send them.
  */
 export class TlsKeyStore {
   readonly #directory: string | undefined;
 
-  /** `place` tells one proxy from another on the same machine. */
+  /** `directoryId` distinguishes the proxies on one host. */
   constructor(directoryId: string, directories: readonly string[] = candidates) {
     const directory = directories.find(isInMemory);
     this.#directory =
       directory === undefined ? undefined : join(directory, "wherry-proxy", directoryId.replace(/\W/g, "-"));
   }
 
-  /** Returns the state as it may lie on a disk. */
+  /** Stores the keys, and returns the state without them, which is safe to write to disk. */
   keep(state: HttpState): HttpState {
     if (state.certificates.length === 0) this.remove();
     else if (this.#directory !== undefined) {
@@ -45,7 +46,7 @@ export class TlsKeyStore {
     return { ...state, certificates: state.certificates.map((certificate) => ({ ...certificate, key: "" })) };
   }
 
-  /** Certificates whose keys are not there any more stay without, and are not served. */
+  /** Adds the stored keys to a state. A certificate whose key is missing is not served. */
   recall(state: HttpState): HttpState {
     const keys = this.#read();
     return {
@@ -60,7 +61,7 @@ export class TlsKeyStore {
     try {
       rmdirSync(dirname(this.#directory));
     } catch {
-      // Another proxy of this machine has its keys there.
+      // Another proxy on this host still has keys there.
     }
   }
 

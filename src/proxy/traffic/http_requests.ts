@@ -2,7 +2,7 @@ import type { HttpState } from "../../ingress/http_state.ts";
 import type { HttpMetrics } from "../http_metrics.ts";
 import type { ProxyLink } from "../state.ts";
 
-/** Wraps the link, and calls `seen` with the HTTP part of each state. */
+/** Wraps the link, and calls `observe` with the HTTP part of each state. */
 export function withHttpObserver(link: ProxyLink, seen: (http: HttpState | undefined) => void): ProxyLink {
   return {
     apply(state) {
@@ -19,7 +19,10 @@ export interface ServiceRequests {
   readonly bytes: number;
 }
 
-/** By "namespace/service", since the proxy started. A route to several Services is shared out by their weights, as its requests are. */
+/**
+ * The totals since the proxy started, by "namespace/service". A route's totals are split among its Services by weight,
+ * like its requests.
+ */
 export function requestsByService(
   http: HttpState | undefined,
   figures: Readonly<Record<string, HttpMetrics>>,
@@ -30,7 +33,7 @@ export function requestsByService(
     hosts.flatMap(({ routes }) => routes),
   )) {
     const route = figures[key];
-    // A route stands on several ports, and is counted once.
+    // A route can appear on several ports, and is counted only once.
     if (route === undefined || counted.has(key)) continue;
     counted.add(key);
     const weights = backends.reduce((sum, { weight }) => sum + weight, 0);

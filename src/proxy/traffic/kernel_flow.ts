@@ -1,25 +1,25 @@
 /** Parses conntrack entries (<linux/netfilter/nfnetlink_conntrack.h>), of which there may be 100,000. Pure. */
 
 export interface KernelFlow {
-  /** The kernel's number for it. */
+  /** The conntrack ID. */
   readonly id: number;
-  /** IPv4 addresses as numbers. Who called, whom, and who answered: another one where a Service led there. */
+  /** The original source and destination, as numbers. `replyFrom` differs from `to` if a Service forwarded the flow. */
   readonly from: number;
   readonly to: number;
   readonly port: number;
   readonly answeredBy: number;
-  /** Both ways, since it began. */
+  /** The total of both directions since the flow began. */
   readonly bytes: number;
 }
 
-/** All that the kernel remembers now, in pieces, so that others have their turn between them. Throws where this machine does not tell. */
+/** Lists all conntrack entries in batches, so that other work can run in between. Throws if they cannot be read. */
 export type ReadFlows = () => AsyncIterable<readonly KernelFlow[]>;
 
 const [original, reply, counted, countedReply, number] = [1, 2, 9, 10, 12];
 const [addresses, protocol] = [1, 2];
 const headBytes = 4;
 
-/** `payload`: of one message. Undefined: neither TCP nor UDP over IPv4. */
+/** Parses the payload of one netlink message. Returns undefined unless it is a TCP or UDP flow over IPv4. */
 export function kernelFlowIn(payload: Uint8Array): KernelFlow | undefined {
   const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
   const called = endsIn(view, original);
@@ -45,13 +45,13 @@ function endsIn(view: DataView, tuple: number) {
   return { from: view.getUint32(from), to: view.getUint32(to), port: view.getUint16(port) };
 }
 
-/** None where the kernel does not count. */
+/** Returns 0 if byte accounting is off. */
 function bytesIn(view: DataView, counters: number): number {
   const at = inside(view, [counters, 2]);
   return at === undefined ? 0 : Number(view.getBigUint64(at));
 }
 
-/** Where the value of an attribute begins, by its path. */
+/** The offset of a nested attribute's value. */
 function inside(view: DataView, path: readonly number[]): number | undefined {
   let [at, end] = [headBytes, view.byteLength];
   for (const wanted of path) {

@@ -18,13 +18,16 @@ export interface NodeTrafficOptions {
 /** The minimum time between two reads of conntrack, regardless of the number of clients. */
 const lookAgainMs = 2500;
 
-/** What this node counts while somebody looks; two minutes after the last one it has forgotten all. */
+/**
+ * Collects this node's traffic statistics while clients request them. It discards its data two minutes after the last
+ * request.
+ */
 export class NodeTrafficCollector {
   readonly #options: NodeTrafficOptions;
   #watch: Watch | undefined;
   #forgetting: Timer | undefined;
   #looking: Promise<NodeTraffic> | undefined;
-  /** Infinite while one goes on: there is one at a time. */
+  /** When the last sample finished. Infinity while a sample is in progress, so that only one runs at a time. */
   #lookedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: NodeTrafficOptions) {
@@ -63,7 +66,7 @@ class Watch {
   async look(nowMs: number): Promise<NodeTraffic> {
     const { readFlows, http, figures } = this.#options;
     await this.#counter.look(readFlows(), nowMs);
-    // A proxy that is being replaced tells nothing for a moment.
+    // A proxy that is being replaced has no metrics for a moment.
     const totals = requestsByService(http(), await figures().catch(() => ({})));
     const last = this.#last;
     if (last !== undefined) {
@@ -90,7 +93,7 @@ class Watch {
   }
 }
 
-/** One that shrank began anew. */
+/** The increase of a counter. A counter that decreased was reset. */
 function growth<T>(of: (one: T) => number, now: T, before: T | undefined): number {
   const more = of(now) - (before === undefined ? 0 : of(before));
   return more < 0 ? of(now) : more;

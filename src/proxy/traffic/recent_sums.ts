@@ -8,7 +8,7 @@ export class RecentSums {
     this.#windowMs = windowMs;
   }
 
-  /** `added`: between `fromMs` and `toMs`. */
+  /** Records the values that were added between `fromMs` and `toMs`. */
   add(fromMs: number, toMs: number, added: ReadonlyMap<string, number>): void {
     this.#steps.push({ fromMs, toMs, added });
     while ((this.#steps[0]?.toMs ?? toMs) < toMs - this.#windowMs) this.#steps.shift();

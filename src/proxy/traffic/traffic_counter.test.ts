@@ -9,7 +9,7 @@ const networks = {
   nodeIp: "192.0.2.11",
 };
 const number = (address: string) => address.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
-/** "FROM TO" or "FROM TO ENDPOINT". */
+/** `addresses` is "FROM TO" or "FROM TO ENDPOINT". */
 function flow(id: number, ends: string, bytes = 0): KernelFlow {
   const [from = "", to = "", endpoint = to] = ends.split(" ");
   return { id, from: number(from), to: number(to), port: 80, answeredBy: number(endpoint), bytes };
@@ -26,11 +26,11 @@ test("each call is counted by one node, and probes and the nodes' own connection
     "10.42.1.5 10.43.0.9 10.42.2.7",
     "10.42.1.5 10.43.0.9 10.42.2.7",
     "10.42.1.5 10.42.2.8",
-    // By a pod of another node, which counts it.
+    // From a pod on another node, which counts it.
     "10.42.2.7 10.42.1.5",
     "192.0.2.99 192.0.2.11 10.42.2.7",
     "192.0.2.11 10.43.0.9 10.42.2.7",
-    // A probe; servers among themselves; to the internet.
+    // A probe, a connection between servers, and a connection to the internet.
     "10.42.1.1 10.42.1.5",
     "192.0.2.12 192.0.2.11",
     "10.42.1.5 198.51.100.1",

@@ -10,7 +10,7 @@ import type { KernelFlow } from "./kernel_flow.ts";
 import { RecentSums } from "./recent_sums.ts";
 
 export interface TrafficNetworks {
-  /** Of this node's pods: "10.42.0.0/24". */
+  /** This node's pod CIDR, such as "10.42.0.0/24". */
   readonly podCidr: string;
   readonly clusterCidr: string;
   readonly serviceCidr: string;
@@ -29,7 +29,7 @@ interface CountedCall {
 export class TrafficCounter {
   readonly #callOf: (flow: KernelFlow) => Call | undefined;
   readonly #bytes = new RecentSums(rememberedMs);
-  /** Bytes of each connection at the last look; none before the first. */
+  /** The byte count of each connection at the last sample. Undefined before the first sample. */
   #last: { readonly atMs: number; readonly flows: ReadonlyMap<number, number> } | undefined;
   #calls: ReadonlyMap<string, CountedCall> = new Map();
 
@@ -50,7 +50,7 @@ export class TrafficCounter {
         if (known === undefined) calls.set(key, { call, connections: 1 });
         else known.connections++;
         seen.set(flow.id, flow.bytes);
-        // What went before the first look went at an unknown time.
+        // Bytes from before the first sample were transferred at an unknown time, so they are not counted.
         const more = flow.bytes - (this.#last?.flows.get(flow.id) ?? 0);
         if (this.#last !== undefined && more > 0) added.set(key, (added.get(key) ?? 0) + more);
       }
@@ -70,7 +70,7 @@ export class TrafficCounter {
   }
 }
 
-/** Undefined: it is none between applications, or another node's to count. */
+/** The classifier returns undefined for a flow that is not between applications, or that another node counts. */
 function callsAt(networks: TrafficNetworks): (flow: KernelFlow) => Call | undefined {
   const isOwnPod = isInside(networks.podCidr);
   const isPod = isInside(networks.clusterCidr);
@@ -94,7 +94,7 @@ function callsAt(networks: TrafficNetworks): (flow: KernelFlow) => Call | undefi
   };
 }
 
-/** One address is a network too. */
+/** `network` is a CIDR or a single address. */
 function isInside(network: string): (address: number) => boolean {
   const { value, length } = parseCidr(network.includes("/") ? network : `${network}/32`) ?? { value: -1n, length: 32 };
   const size = 2 ** (32 - length);

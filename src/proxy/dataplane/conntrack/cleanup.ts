@@ -21,7 +21,10 @@ export async function deleteFlows(stale: readonly StaleEntry[], netlink: Netlink
   }
 }
 
-/** At a start: flows that lead elsewhere than the table would lead them, for their endpoint left, or the proxy that served them. */
+/**
+ * At startup, deletes the UDP flows whose destination differs from the table's, because their endpoint was removed or
+ * the previous proxy's socket is gone.
+ */
 export async function deleteStaleFlowsAtStartup(view: KernelView, netlink: Netlink | undefined): Promise<void> {
   if (netlink === undefined) {
     await forget(["--reply-src", view.privateAddress]);
@@ -41,17 +44,18 @@ function forgetThose(isMeant: (flow: Flow) => boolean, netlink: Netlink): void {
 
 const option = (name: string, value: string | undefined) => (value === undefined ? [] : [name, value]);
 
-/** Fails when there was no such flow, and when the tool is not installed. */
+/** Ignores failures: the tool fails if no flow matches, and it may not be installed. */
 async function forget(which: readonly string[]): Promise<void> {
   await runOrThrow("conntrack", ["-D", "-p", "udp", ...which]).catch(() => {});
 }
 
-/** By then an endpoint that lives has answered the calls that were under way when it left. */
+/** Within this time, a live endpoint replies to the SYNs that were in flight when it was removed. */
 const answerMs = 200;
 
 /**
- * Calls by TCP to an endpoint that left and never answered them: its node is lost. The kernel would lead there each repetition of their first packet, and
- * for two minutes each new call that comes from the same port. Forgotten, they reach an endpoint of now. Nobody waits for it.
+ * Deletes the conntrack entries of TCP connections to a removed endpoint that never replied, usually because its node
+ * is down. Otherwise the kernel would send it every retransmitted SYN, and for two minutes every new connection from
+ * the same source port. The deletion runs in the background.
  */
 export class UnrepliedConnections {
   readonly #netlink: Netlink;
@@ -66,7 +70,7 @@ export class UnrepliedConnections {
     for (const memory of left) this.#left.set(memory.endpoint, [...(this.#left.get(memory.endpoint) ?? []), memory]);
   }
 
-  /** All that have left meanwhile share one look at the kernel's table, when the last of them has had its time. */
+  /** Batches the endpoints removed so far into one conntrack dump, which runs after the last one's grace period. */
   #takeDue(): void {
     const left = this.#left;
     this.#left = new Map();
@@ -82,7 +86,7 @@ export class UnrepliedConnections {
           this.#netlink.request(deleteRequest(flow));
       }
     } catch {
-      // They end by their time-out then.
+      // The entries then expire after their timeout.
     }
   }
 }

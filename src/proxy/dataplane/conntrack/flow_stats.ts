@@ -5,22 +5,22 @@ import { type KernelFlow, kernelFlowIn, type ReadFlows } from "../../traffic/ker
 import { flowsRequest } from "./messages.ts";
 
 const counting = "/proc/sys/net/netfilter/nf_conntrack_acct";
-/** So long nobody else has a turn. */
+/** The longest time for which reading blocks the event loop. */
 const turnMs = 5;
 
-/** Has the kernel count from now on: connections that are older have no bytes. */
+/** Enables byte accounting in conntrack. Existing connections get no byte counts. */
 export async function countFlows(): Promise<void> {
   try {
     if ((await readFile(counting, "utf8")).trim() === "0") await writeFile(counting, "1");
   } catch {
-    // In a container whose /proc/sys is read-only: connections are known, their bytes are not.
+    // /proc/sys is read-only in some containers. Connections are then listed without byte counts.
   }
 }
 
-/** Opened when somebody asks first: that takes as long as a list. */
+/** Opened on first use, because opening takes as long as a dump. */
 let opened: Promise<Netlink | undefined> | undefined;
 
-/** One at a time. */
+/** Must not be called concurrently. */
 export const readKernelFlows: ReadFlows = async function* (): AsyncGenerator<readonly KernelFlow[]> {
   opened ??= openNetlink();
   const netlink = await opened;

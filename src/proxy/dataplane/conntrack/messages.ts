@@ -4,13 +4,13 @@ import { ackFlag, attributesIn, dumpFlag, netlinkMessage } from "../../../env/re
 import { anyPort, type StaleEntry } from "./stale_entries.ts";
 
 export interface Flow {
-  /** Where the client sends to. */
+  /** The original destination. */
   readonly address: string;
   readonly port: number;
-  /** Who answers: "10.42.0.5 . 8080". */
+  /** The source of replies, such as "10.42.0.5 . 8080". */
   readonly endpoint: string;
   readonly isAnswered: boolean;
-  /** As the kernel wrote it: how it is known again. */
+  /** The raw original tuple, which identifies the entry in a delete request. */
   readonly tuple: Uint8Array;
 }
 
@@ -18,12 +18,12 @@ const connectionTracking = 1;
 const [get, remove] = [1, 2].map((message) => connectionTracking * 256 + message);
 const ipv4 = 2;
 const protocols = { tcp: 6, udp: 17 } as const;
-/** Attributes, and the last byte of a status that says "answered". */
+/** CTA_STATUS, CTA_STATUS_MASK and the status bit IPS_SEEN_REPLY. */
 const [status, statusMask, answered] = [3, 26, 2];
 
 export const flowsRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 });
 
-/** Linux before 5.15 lists the others too. */
+/** Linux before 5.15 ignores the filter and lists all entries. */
 export const unrepliedRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 }, [
   [status, new Uint8Array(4)],
   [statusMask, Uint8Array.of(0, 0, 0, answered)],
@@ -33,7 +33,7 @@ export function deleteRequest({ tuple }: Flow): Uint8Array {
   return netlinkMessage({ type: remove ?? 0, flags: ackFlag, family: ipv4 }, [[1, tuple]]);
 }
 
-/** Undefined: it is none of that protocol over IPv4. */
+/** Returns undefined if the entry is not an IPv4 flow of that protocol. */
 export function parseFlow({ payload }: NetlinkMessage, protocol: keyof typeof protocols): Flow | undefined {
   const attributes = attributesIn(payload, 4);
   const tuple = attributes.get(1);
@@ -62,7 +62,7 @@ export function isStale({ address, port, endpoint }: Flow, memory: StaleEntry): 
   return (
     (memory.address === undefined || memory.address === address) &&
     memory.port === port &&
-    // Of flows that were not translated the one who answers is the one who was called.
+    // If a flow was not translated, replies come from its original destination.
     endpoint === (memory.endpoint ?? `${address} . ${port}`)
   );
 }

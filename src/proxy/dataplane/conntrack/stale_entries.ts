@@ -6,7 +6,7 @@ import { parseCidr } from "../../../lib/ip.ts";
 import type { Element } from "../nftables/forwarding.ts";
 import type { ElementChange, KernelView } from "../nftables/table.ts";
 
-/** Where callers were led from: one address, or every one of the node. */
+/** The original destination of a flow. Without `address`, it matches every address of the node. */
 export interface TrackedFrontend {
   readonly address?: string;
   readonly protocol: string;
@@ -14,14 +14,14 @@ export interface TrackedFrontend {
 }
 
 export interface StaleEntry extends TrackedFrontend {
-  /** "10.42.0.5 . 8080"; absent: nowhere, the packets stayed as they were. */
+  /** For example "10.42.0.5 . 8080". If absent, the flow was not translated. */
   readonly endpoint?: string;
 }
 
-/** Whether it leads callers of UDP somewhere. */
+/** Whether the element maps a UDP frontend to an endpoint or a private socket. */
 const isUdpDestination = ({ setName, key }: Element) => /(endpoints|relays)$/.test(setName) && key.includes("udp . ");
 
-/** Flows of UDP that lead elsewhere than a caller would be led now. */
+/** The UDP flows whose destination the change makes invalid. */
 export function staleFlows(change: ElementChange, privateAddress: string): StaleEntry[] {
   return [...staleListedFlows(change, privateAddress), ...staleOtherPorts(change)];
 }
@@ -51,13 +51,13 @@ function staleListedFlows({ added, removed, parts }: ElementChange, privateAddre
   for (const element of removed.filter(isUdpDestination))
     if (!now.has(idOf(element)))
       stale.set(idOf(element), { ...frontendOf(element), endpoint: endpointOf(element, privateAddress) });
-  // A client that sent before there was anybody was answered by the machine itself, or by somebody outside.
+  // A flow that started before the frontend existed was not translated, and goes to the host or beyond.
   for (const element of added.filter(isUdpDestination))
     if (!before.has(frontendId(element))) stale.set(frontendId(element), frontendOf(element));
   return [...stale.values()];
 }
 
-/** Endpoints to which the kernel leads callers of TCP no more. */
+/** The TCP endpoints that the change removes. */
 export function removedTcpEndpoints({ removed, parts }: ElementChange): StaleEntry[] {
   const isTcp = ({ setName, key }: Element) => setName.endsWith("endpoints") && key.includes("tcp . ");
   if (!removed.some(isTcp)) return [];
@@ -69,8 +69,8 @@ export function removedTcpEndpoints({ removed, parts }: ElementChange): StaleEnt
 }
 
 /**
- * For a start, when nobody knows what was before: whether a UDP flow leads where the table would lead it, or was never its concern. `address` and `port` are
- * those that the client sends to.
+ * For startup, when the previous table is unknown. Returns a predicate that is true if a UDP flow's destination matches
+ * the table, or if the flow is unrelated to Services. `address` and `port` are the original destination.
  */
 export function hasCurrentDestination(view: KernelView): (address: string, port: number, endpoint: string) => boolean {
   const rightly = new Map<string, Set<string>>();
@@ -94,7 +94,7 @@ function isInside(cidr: string): (address: string) => boolean {
   return (address) => network !== undefined && parseCidr(`${address}/${network.length}`)?.value === network.value;
 }
 
-/** Choices of clients with session affinity that hold no more. Without `endpoint`: all of the frontend. */
+/** The session affinity entries that are no longer valid. An entry without `endpoint` covers the whole frontend. */
 export function staleAffinities({ removed, parts }: ElementChange): StaleEntry[] {
   const stale: StaleEntry[] = [];
   const isSticky = ({ setName }: Element) => setName === "sticky" || setName === "sticky_node_ports";

@@ -10,20 +10,20 @@ export type ControlResponse = Extract<Reply, { ok: true }>;
 /** One connection to a proxy's control socket. */
 export interface ControlConnection {
   readonly hello: Hello;
-  /** Rejects with the proxy's words, or when the connection breaks first. */
+  /** Rejects with the proxy's error message, or if the connection breaks first. */
   request(question: Question): Promise<ControlResponse>;
   readonly isOpen: boolean;
-  /** Resolves when the connection is gone, for whatever reason. */
+  /** Resolves when the connection closes for any reason. */
   readonly closed: Promise<void>;
   close(): void;
 }
 
-/** A proxy that says nothing for so long (it is stopped, or no proxy) counts as not there. */
+/** A peer that sends no greeting within this time is suspended or is not a proxy. */
 const helloLimitMs = 3000;
 
 /**
- * Resolves when the proxy has said hello. Rejects with the system's code (ENOENT, ECONNREFUSED) when nobody is there, and
- * after 3 s of silence.
+ * Resolves when the proxy has sent its greeting. Rejects with the system error (ENOENT, ECONNREFUSED) if no process
+ * listens, or after a timeout of 3 s.
  */
 export function connectControl(path: string, clock: Clock): Promise<ControlConnection> {
   const socket = connect({ path });

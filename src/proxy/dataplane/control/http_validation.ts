@@ -13,7 +13,7 @@ export function checkHttp(value: unknown, at: string): HttpState {
     text(certificate.certificate, `${itemPath}.certificate`);
     text(certificate.key, `${itemPath}.key`);
   });
-  // Sound: what must be there is, and of what may be there the engine checks nothing but its type.
+  // The cast is sound: required fields were checked above, and the ingress proxy checks the optional ones.
   return value as HttpState;
 }
 

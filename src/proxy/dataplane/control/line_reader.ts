@@ -9,7 +9,7 @@ export class LineReader {
     this.#maxBytes = maxBytes;
   }
 
-  /** The lines that `chunk` completes. Throws when one is too long. */
+  /** Returns the lines that `chunk` completes. Throws if a line is too long. */
   push(chunk: Uint8Array): string[] {
     const lines: string[] = [];
     let start = 0;

@@ -12,14 +12,17 @@ import { checkListener, protocolOf } from "./listener_validation.ts";
 import type { ListChange, StateChange } from "./state_change.ts";
 import { array, cidr, integer, ipv4, listOf, object, ProtocolError, port, text } from "./validation.ts";
 
-/** 2 knows names, 3 HTTP, 4 exposures and changes, 5 ingress-nginx's filters, 6 other ports, 7 TLSRoutes. A proxy of another version is replaced. */
+/**
+ * Version 2 added DNS, 3 HTTP, 4 exposures and changes, 5 ingress-nginx's filters, 6 other ports and 7 TLSRoutes. A
+ * proxy with another version is replaced.
+ */
 export const protocolVersion = 7;
 export const maxLineBytes = 16 * 1024 * 1024;
 
-/** What the proxy says first. */
+/** The first message from the proxy. */
 export interface Hello {
   readonly protocol: number;
-  /** Of the executable. */
+  /** The version of the executable. */
   readonly version: string;
   readonly pid: number;
 }
@@ -38,7 +41,7 @@ export type Reply =
       readonly ok: true;
       readonly generation?: number;
       readonly status?: DataplaneStatus;
-      /** By the keys of HTTP's routes. */
+      /** The HTTP metrics, by route key. */
       readonly figures?: Readonly<Record<string, HttpMetrics>>;
     }
   | { readonly id: number; readonly ok: false; readonly error: string };
@@ -91,7 +94,7 @@ export function parseReply(line: string): Reply {
   };
 }
 
-/** A state as the file or the socket gave it, checked; what it says goes into nft commands. */
+/** Validates a state from the state file or the control socket. Its values end up in nft commands. */
 export function checkState(value: unknown): ProxyState {
   const state = object(value, "state");
   if (state.version !== 1) throw new ProtocolError(`state.version is ${JSON.stringify(state.version)}, expected 1`);
@@ -111,7 +114,7 @@ export function checkState(value: unknown): ProxyState {
   };
 }
 
-/** What is in a state and in a change alike. */
+/** Validates the lists that states and changes have in common. */
 function checkLists(given: Readonly<Record<"ownEndpoints" | "keptPorts" | "healthChecks", unknown>>) {
   const { ownEndpoints, keptPorts, healthChecks } = given;
   return {
@@ -121,7 +124,7 @@ function checkLists(given: Readonly<Record<"ownEndpoints" | "keptPorts" | "healt
   };
 }
 
-/** As checkState: from the socket, or a file. */
+/** Validates a change from the change log or the control socket. */
 export function checkChange(value: unknown): StateChange {
   const { from, to, listeners, named, ownEndpoints, keptPorts, healthChecks } = object(value, "change");
   return {

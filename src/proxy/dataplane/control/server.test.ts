@@ -54,7 +54,7 @@ describe("the control socket", () => {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  /** Sends raw text; resolves with the lines that came back when `lines` have, or the end came. */
+  /** Sends raw text. Resolves with the response lines once there are `lines` of them or the connection closes. */
   function raw(text: string, lines: number): Promise<string[]> {
     const socket = net.connect({ path });
     const reader = new LineReader(1 << 20);

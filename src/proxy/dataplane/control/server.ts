@@ -16,10 +16,10 @@ export interface ControlServerOptions {
 }
 
 const maxClients = 4;
-/** A client that sends so many requests without reading answers is cut off. */
+/** A client with more pending requests than this is disconnected. */
 const maxWaiting = 64;
 
-/** Serves the control socket. A stale socket file is removed: the caller holds the folder. */
+/** Serves the control socket. It is safe to remove a stale socket file, because the caller has locked the directory. */
 export async function serveControl(options: ControlServerOptions): Promise<ControlServer> {
   rmSync(options.path, { force: true });
   const server = typeof Bun === "undefined" ? await serveByNode(options) : serveByBun(options);
@@ -27,7 +27,7 @@ export async function serveControl(options: ControlServerOptions): Promise<Contr
   return server;
 }
 
-/** One client, whatever the runtime: bytes in, bytes out. */
+/** The runtime-independent handling of one client connection. */
 class ControlClient {
   readonly #options: ControlServerOptions;
   readonly #send: (bytes: Uint8Array) => void;
@@ -70,7 +70,7 @@ class ControlClient {
       const reply = await this.#options.handle(request);
       this.#send(encode({ id, ok: true, ...reply } satisfies Reply));
     } catch (error) {
-      // A request that cannot be read still names its id, when it is an object at all.
+      // Return the ID of an invalid request too, if it has one.
       id = id || idOf(line);
       this.#send(encode({ id, ok: false, error: describeError(error) } satisfies Reply));
     } finally {

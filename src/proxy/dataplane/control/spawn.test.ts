@@ -13,7 +13,7 @@ import { connectProxy, type ProxyConnection } from "./spawn.ts";
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 const stateOf = (generation: number) => proxyState({ generation });
 
-/** The link against a control server of the test's own; network.test.ts has it against real proxies. */
+/** Tests the link against a fake control server. network.test.ts tests it against real proxies. */
 describe("the link to the proxy", () => {
   let directory = "";
   let server: ControlServer | undefined;
@@ -41,7 +41,7 @@ describe("the link to the proxy", () => {
     const hello = { protocol: protocolVersion, version, pid: 42 };
     server = await serveControl({ path: join(directory, "control.sock"), hello, log: silent, handle });
   }
-  /** `executable` is what it starts when nobody answers. */
+  /** The link starts `executable` if no proxy is listening. */
   const connect = (executable = "/nonexistent/wherry", args: string[] = []) =>
     connectProxy({ directory, executable, args, version: "1.0.0", clock: realClock, log: silent });
   const generations = () => requests.flatMap((request) => (request.type === "apply" ? [request.state.generation] : []));
@@ -103,7 +103,7 @@ describe("the link to the proxy", () => {
 
   test("waits a minute for a proxy that starts slowly, as all does after a power cut", async () => {
     let nowMs = 0;
-    // A second passes at each look, until it is there.
+    // Each poll advances the clock by a second, until the server starts.
     const monotonicMs = () => {
       if (nowMs === 59_000) void serve();
       nowMs = Math.min(nowMs + 1000, 60_000);
@@ -154,7 +154,7 @@ describe("the link to the proxy", () => {
     afterEach(() => {
       process.env.PATH = path;
     });
-    /** Stands for systemd-run on the search path. */
+    /** Puts a fake systemd-run on the PATH. */
     const standIn = (script: string) => {
       writeFileSync(join(directory, "..", "systemd-run"), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
       process.env.PATH = `${join(directory, "..")}:${path}`;

@@ -16,38 +16,38 @@ import { changeBetween } from "./state_change.ts";
 export interface ConnectProxyOptions {
   /** The absolute path of the proxy's directory, inside the data directory. */
   readonly directory: string;
-  /** What starts a proxy: `executable ...args --directory DIR`. */
+  /** A proxy is started with `executable ...args --directory DIR`. */
   readonly executable: string;
   readonly args: readonly string[];
-  /** Of the executable: a running proxy of another version is asked to give way to a new one. */
+  /** The version of the executable. A running proxy of another version is replaced. */
   readonly version: string;
   readonly clock: Clock;
   readonly log: Log;
-  /** Starts it in a systemd scope where it can. */
+  /** Starts the proxy in a systemd scope if possible. */
   readonly systemd?: boolean;
 }
 
-/** The control plane's end. Keeps a proxy running, and in the last state that was given, until `close`. */
+/** The control plane's connection. Keeps a proxy running with the last applied state, until `close`. */
 export interface ProxyConnection extends ProxyLink {
   readonly pid: number;
   status(): Promise<DataplaneStatus>;
-  /** Lets go of the proxy, which runs on. What waits for an acknowledgement is rejected. */
+  /** Disconnects and leaves the proxy running. Pending `apply` calls are rejected. */
   close(): void;
 }
 
-/** One that fails to start says so at once; this is for a small machine on which everything starts together. */
+/** A failed start is detected immediately. This timeout is long for small hosts on which everything starts at once. */
 const startTimeoutMs = 120_000;
 const giveWayMs = 10_000;
 const pollMs = 20;
 const firstPauseMs = 50;
 const longestPauseMs = 5000;
-/** A whole table of thousands of Services takes a second. */
+/** Writing a full table with thousands of Services takes about a second. */
 const answerLimitMs = 20_000;
 const logLimitBytes = 4 * 1024 * 1024;
 
 /**
- * Resolves when a proxy is connected: the one that runs, else a new one in a session of its own, with its output in
- * DIR/proxy.log and no pipe to this process. Rejects when none can be started within two minutes.
+ * Connects to the running proxy, or starts one in a new session, with its output in DIR/proxy.log and no pipe to this
+ * process. Rejects if no proxy can be started within two minutes.
  */
 export async function connectProxy(options: ConnectProxyOptions): Promise<ProxyConnection> {
   const link = new Link(options, new ProxyDirectory(options.directory));
@@ -67,7 +67,7 @@ class Link implements ProxyConnection {
   readonly #closing = new AbortController();
   #connection: ControlConnection | undefined;
   #desired: ProxyState | undefined;
-  /** What this connection's proxy has, or will have when it has answered. */
+  /** The last state that was sent on this connection, which is the base of the next change. */
   #told: ProxyState | undefined;
   #waiters: Waiter[] = [];
 
@@ -113,7 +113,7 @@ class Link implements ProxyConnection {
     for (const waiter of this.#waiters.splice(0)) waiter.reject(new Error("The link to the proxy was closed"));
   }
 
-  /** A state that is answered answers every older one too: each is whole. */
+  /** States are complete, so the response to one state also settles the waiters of all older states. */
   #send(connection: ControlConnection, state: ProxyState): void {
     const settle = (settleOne: (waiter: Waiter) => void) => {
       const answered = this.#waiters.filter((waiter) => waiter.generation <= state.generation);
@@ -134,9 +134,9 @@ class Link implements ProxyConnection {
       },
       (error: Error) => {
         limit.cancel();
-        // Whatever it has now, the next state is told whole.
+        // The proxy's state is now unknown, so send the next state in full.
         this.#told = undefined;
-        // A broken connection answers nothing: the state is sent again on the next one.
+        // If the connection broke, the waiters stay pending, because the state is resent after reconnecting.
         if (connection.isOpen) settle((waiter) => waiter.reject(error));
       },
     );
@@ -173,7 +173,7 @@ class Link implements ProxyConnection {
     }
   }
 
-  /** A connection to a proxy of our version, started if need be. */
+  /** Connects to a proxy of this version, and starts one if necessary. */
   async #ensure(): Promise<ControlConnection> {
     const { clock, version, log } = this.#options;
     const running = await connectControl(this.#directory.socketPath, clock).catch(() => undefined);
@@ -187,7 +187,7 @@ class Link implements ProxyConnection {
         return await this.#start((command) => inScope(command, this.#newScopeId(), this.#directory.path));
       } catch (error) {
         if (this.#closing.signal.aborted) throw error;
-        // A proxy that ends with its unit is better than none.
+        // A proxy that stops with the unit is better than no proxy.
         log.warn("cannot start the proxy in a systemd scope; it will stop when this unit stops", {
           error: describeError(error),
         });
@@ -196,7 +196,7 @@ class Link implements ProxyConnection {
     return this.#start((command) => command);
   }
 
-  /** Unique on this machine until its next boot: a scope does not outlive that. */
+  /** Unique on this host until the next boot, which no scope survives. */
   #newScopeId(): string {
     return `${process.pid}-${Math.round(this.#options.clock.now())}`;
   }
@@ -216,7 +216,7 @@ class Link implements ProxyConnection {
     throw new Error(`The proxy did not respond within ${startTimeoutMs / 1000} s; see ${this.#directory.logPath}`);
   }
 
-  /** Rejects when the proxy does not give way in time: a second one beside it would take its rules from it. */
+  /** Rejects if the proxy does not hand over in time, because two proxies would overwrite each other's rules. */
   async #retire(running: ControlConnection): Promise<void> {
     const { clock } = this.#options;
     const { pid, version } = running.hello;
@@ -247,7 +247,7 @@ class Link implements ProxyConnection {
         detached: true,
         stdio: ["ignore", logFile, logFile],
         cwd: "/",
-        // Not ours: it may hold the token, and the proxy has no use for it.
+        // Do not pass on this process's environment: it may contain the token, which the proxy does not need.
         env: { PATH: process.env.PATH ?? "/usr/sbin:/usr/bin:/sbin:/bin", LANG: "C.UTF-8" },
       });
       child.on("error", (cause) => {
@@ -268,7 +268,7 @@ class Link implements ProxyConnection {
 export interface StopProxyOptions {
   readonly clock: Clock;
   readonly log: Log;
-  /** How long connections may go on. */
+  /** How long open connections may drain. */
   readonly drainMs?: number;
   /** Leave the table, route and address, because another node's proxy uses them. */
   readonly keepsRules?: boolean;
@@ -276,7 +276,7 @@ export interface StopProxyOptions {
   readonly keepsDirectory?: boolean;
 }
 
-/** For uninstall: ends the proxy of this folder, and removes its table, route and address, and the folder. */
+/** For uninstall: stops this directory's proxy, and removes its table, route, address and directory. */
 export async function stopProxy(path: string, options: StopProxyOptions): Promise<void> {
   if (!existsSync(path)) return;
   const { clock, log, drainMs = 0, keepsRules = false } = options;
@@ -303,7 +303,7 @@ export async function stopProxy(path: string, options: StopProxyOptions): Promis
   else directory.remove();
 }
 
-/** Why a process ended, in its own words, if its log is still there. */
+/** The last line of the log, which usually explains why the process exited. */
 function lastLine(path: string): string {
   try {
     return readFileSync(path, "utf8").trimEnd().split("\n").at(-1)?.slice(0, 500) ?? "";

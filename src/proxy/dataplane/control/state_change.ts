@@ -7,11 +7,11 @@ import type { ClusterRecords, NamedService } from "../../../dns/cluster_records.
 import type { Listener, ProxyState } from "../../state.ts";
 
 export interface StateChange {
-  /** Generations. */
+  /** The generations before and after the change. */
   readonly from: number;
   readonly to: number;
   readonly listeners: ListChange<Listener>;
-  /** Absent: as before. */
+  /** This and the following fields are absent if they are unchanged. */
   readonly ownEndpoints?: NonNullable<ProxyState["ownEndpoints"]>;
   readonly keptPorts?: NonNullable<ProxyState["keptPorts"]>;
   readonly healthChecks?: NonNullable<ProxyState["healthChecks"]>;
@@ -20,17 +20,17 @@ export interface StateChange {
 
 export interface ListChange<T> {
   readonly put: readonly T[];
-  /** Keys. */
+  /** The keys of the removed items. */
   readonly drop: readonly string[];
 }
 
 export const listenerKey = ({ key }: Listener) => key;
-/** With an end, so that its order is that of the listeners' keys. */
+/** The trailing colon makes these keys sort like the listeners' keys. */
 export const namedKey = ({ namespace, name }: NamedService) => `${namespace}/${name}:`;
 
 const isSame = (a: unknown, b: unknown) => a === b || JSON.stringify(a) === JSON.stringify(b);
 
-/** Undefined: it is not worth it, or more than lists has changed; then the whole state is to be told. */
+/** Returns undefined if the full state must be sent: the change is too large, or affects more than the lists. */
 export function changeBetween(from: ProxyState, to: ProxyState): StateChange | undefined {
   const rest = (state: ProxyState) => {
     const { serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names } = state;
@@ -74,7 +74,7 @@ export function changedState(from: ProxyState, change: StateChange): ProxyState 
   };
 }
 
-/** Lists are compared with the next one, and so looked at twice. */
+/** A cache, because each list is checked twice: first as the new list, then as the old one. */
 const knownInOrder = new WeakSet<readonly unknown[]>();
 
 function isInOrder<T>(list: readonly T[], keyOf: (item: T) => string): boolean {
@@ -89,7 +89,7 @@ function isInOrder<T>(list: readonly T[], keyOf: (item: T) => string): boolean {
   return true;
 }
 
-/** Both in the order of their keys. What is the same object is taken for unchanged. */
+/** Both lists must be sorted by key. An item counts as unchanged if it is the same object. */
 function listChange<T>(old: readonly T[], now: readonly T[], keyOf: (item: T) => string): ListChange<T> {
   const put: T[] = [];
   const drop: string[] = [];

@@ -5,7 +5,7 @@
 
 import { parseIpv4 } from "../../../lib/ipv4.ts";
 
-/** A message that is not what it should be: says where. */
+/** An invalid message. The error names the offending field. */
 export class ProtocolError extends Error {
   override readonly name = "ProtocolError";
 }
@@ -13,7 +13,7 @@ export class ProtocolError extends Error {
 export function object(value: unknown, at: string): Readonly<Record<string, unknown>> {
   if (typeof value !== "object" || value === null || Array.isArray(value))
     throw new ProtocolError(`${at} is not an object`);
-  // Sound: any object that is not null may be read by string keys, and each value is checked before use.
+  // The cast is sound: any non-null object can be read by string keys, and each value is checked before use.
   return value as Readonly<Record<string, unknown>>;
 }
 

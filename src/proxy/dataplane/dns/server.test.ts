@@ -32,7 +32,7 @@ async function serve(tcp: TcpSockets, exchange: Exchange) {
   return server;
 }
 
-/** An upstream server with 3000 addresses for every name, which it gives only over TCP. */
+/** An upstream server with 3000 addresses for every name, which it returns only over TCP. */
 const large: Exchange = async (_, query, over) => {
   const { id = 0, questions = [] } = decode(Buffer.from(query));
   if (over === "udp") return encode({ type: "response", id, flags: TRUNCATED_RESPONSE, questions });

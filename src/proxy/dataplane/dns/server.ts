@@ -20,7 +20,7 @@ export interface DnsServer {
   close(): void;
 }
 
-/** Clients over TCP at a time, and how long one may be silent: few ask so, and none for long. */
+/** The limit and the idle timeout of TCP connections. Few clients use TCP, and only briefly. */
 const mostStreams = 256;
 const idleMs = 10_000;
 /** Pipelined queries in progress per connection. Each response can have 64 KiB. */
@@ -36,7 +36,7 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
       if (reply instanceof Promise) reply.then((bytes) => socket.send(bytes, from));
       else if (reply !== undefined) socket.send(reply, from);
     },
-    // A client went away before its answer came.
+    // An error means that a client closed its socket before the response arrived.
     error: () => {},
   });
   let listening: Listening;
@@ -62,7 +62,7 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
   };
 }
 
-/** One client over TCP: each message has its length before it, in two bytes (RFC 7766). */
+/** One TCP client. Each message has a two-byte length prefix (RFC 7766). */
 class QueryStream implements StreamEvents {
   readonly stream: Stream;
   readonly #options: DnsServerOptions;
@@ -88,7 +88,7 @@ class QueryStream implements StreamEvents {
     this.#proceed();
   }
 
-  /** Starts the queries that have arrived, and stops reading while the client does not take its responses. */
+  /** Starts the queries that have arrived, and pauses reading while the client does not read its responses. */
   #proceed(): void {
     if (this.#closed.signal.aborted) return;
     const isBusy = () => this.#isFull || this.#answering >= maxPipelined;

@@ -24,7 +24,7 @@ async function byDatagram(
   signal: AbortSignal,
 ): Promise<Uint8Array> {
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
-  // It may be rejected while the socket is being made, when nobody listens yet.
+  // The promise can be rejected while the socket is being opened, before it is awaited.
   promise.catch(() => undefined);
   const stop = () => reject(new Error("the query was cancelled"));
   signal.addEventListener("abort", stop, { once: true });

@@ -17,8 +17,9 @@ const flushMs = 1000;
 const maxBytes = 64 << 20;
 
 /**
- * A line for each request, in the form that web servers share ("combined"), with seconds and route behind it. On while its file is there: who wants it
- * makes an empty one, and removes it again. It is cut at 64 MiB, and one older piece is kept.
+ * Logs each request in the "combined" format, followed by the duration in seconds, the route and the host. Logging is
+ * on while the file exists: create an empty file to enable it, and remove the file to disable it. The file is rotated
+ * at 64 MiB, and one old file is kept.
  */
 export class AccessLog {
   readonly #path: string;
@@ -32,7 +33,7 @@ export class AccessLog {
     this.#clock = clock;
   }
 
-  /** Looks for the file now and then: `nowMs` is monotonic. */
+  /** Checks for the file at most every 5 s. `nowMs` is monotonic. */
   isOn(nowMs: number): boolean {
     if (nowMs < this.#lookAgainMs) return this.#isOn;
     this.#lookAgainMs = nowMs + lookMs;
@@ -61,7 +62,7 @@ export class AccessLog {
       }
       await appendFile(this.#path, text);
     } catch {
-      // It was removed, which turns it off; or the disk is full, and requests are worth more than their log.
+      // The file was removed, which disables the log, or the disk is full, which must not affect requests.
       this.#isOn = false;
     }
   }

@@ -1,17 +1,17 @@
 import type { Clock, Timer } from "../../../env/clock.ts";
 
 export interface Expiring {
-  /** Monotonic. */
+  /** On the monotonic clock. */
   deadlineMs: number;
-  /** Belongs to Deadlines: the item's index while it is watched, else -1. */
+  /** The item's index while it is watched, or else -1. Only Deadlines may change it. */
   slot: number;
-  /** Called once after the deadline; it is not watched any more. */
+  /** Called once after the deadline. The item is no longer watched by then. */
   expired(): void;
 }
 
 /**
- * Many deadlines with one timer, which runs only while there are any. Every request passes through here, so the items are
- * in an array: JavaScriptCore's Set retains deleted entries until the next full garbage collection.
+ * Many deadlines with one timer, which runs only while there are any. Every request passes through here, so the items
+ * are in an array: JavaScriptCore's Set retains deleted entries until the next full garbage collection.
  */
 export class Deadlines {
   readonly #clock: Clock;
@@ -23,7 +23,7 @@ export class Deadlines {
     this.#clock = clock;
   }
 
-  /** Call it again after moving `deadlineMs` forward in time; a later deadline needs no call. */
+  /** Call again after making `deadlineMs` earlier. A later deadline needs no call. */
   watch(item: Expiring): void {
     if (item.slot < 0) item.slot = this.#watched.push(item) - 1;
     if (item.deadlineMs + precisionMs < this.#sweepMs) this.#schedule(item.deadlineMs);
@@ -49,12 +49,12 @@ export class Deadlines {
 
   readonly #sweep = (): void => {
     this.#timer = undefined;
-    // No `watch` from the callbacks below sets a timer.
+    // Prevents `watch` calls in the callbacks below from setting a timer.
     this.#sweepMs = Number.NEGATIVE_INFINITY;
     const nowMs = this.#clock.monotonicMs();
     try {
       for (const item of this.#watched.filter(({ deadlineMs }) => deadlineMs <= nowMs)) {
-        // An earlier callback may have ended it.
+        // An earlier callback may have removed the item or extended its deadline.
         if (item.slot < 0 || item.deadlineMs > nowMs) continue;
         this.forget(item);
         item.expired();
@@ -68,5 +68,5 @@ export class Deadlines {
 }
 
 const precisionMs = 50;
-/** So that the timer does not outlive the last item for long. */
+/** The maximum timer delay, so that the timer stops soon after the last item is removed. */
 const longestWaitMs = 5000;

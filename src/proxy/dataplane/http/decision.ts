@@ -12,7 +12,7 @@ import type { Match, NoMatch, RouteTable } from "./routing/route_table.ts";
 import { type Affinity, affinityOf } from "./upstream/affinity.ts";
 
 export interface DecisionTools {
-  /** In [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly fraction: () => number;
   readonly requestId: () => string;
   /** Wall-clock time. */
@@ -20,15 +20,15 @@ export interface DecisionTools {
   readonly access: AccessControl;
 }
 
-/** What becomes of a request: an answer of our own, or a back end that is asked. */
+/** The result of routing a request: either a local response, or a backend to forward it to. */
 export interface Decision {
-  /** Absent: no route fits. */
+  /** Absent if no route matches. */
   readonly live?: LiveRoute;
   readonly route?: HttpRoute;
   readonly answer?: LocalResponse;
-  /** Of every answer. */
+  /** Applied to both local and backend responses. */
   readonly answerChanges: readonly HttpHeaderChange[];
-  /** To be called when the request is over. */
+  /** To be called when the request completes. */
   readonly releases?: readonly (() => void)[];
   readonly call?: {
     readonly backend: LiveBackend;
@@ -90,7 +90,7 @@ export function decide(
     if (stop === undefined) return finish();
     const otherMatch = stop.next > own.length ? inherited[stop.next - own.length - 1]?.match : undefined;
     const proceed = ({ denial, requestChange, responseChange, release }: AccessVerdict) => {
-      // The identity headers of the route's own authentication take precedence over those of another route's.
+      // The identity headers from the matched route's authentication take precedence over those from another route.
       if (requestChange !== undefined) plan.requestChanges[otherMatch ? "unshift" : "push"](requestChange);
       if (responseChange !== undefined) plan.answerChanges.push(responseChange);
       if (release !== undefined) releases.push(release);

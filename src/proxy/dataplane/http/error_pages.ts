@@ -4,11 +4,11 @@ import type { Headers } from "./messages/head.ts";
 export interface LocalResponse {
   readonly status: number;
   readonly headers: Headers;
-  /** Text; sent as UTF-8. */
+  /** Sent as UTF-8. */
   readonly body: string;
 }
 
-/** What visitors read in their browser: what happened, and what they can do. */
+/** The texts that visitors see in their browser: what happened, and what they can do. */
 const explanations: Readonly<Record<number, readonly [title: string, text: string]>> = {
   400: ["Bad request", "The server cannot read this request. Deleting this site's cookies may help."],
   401: ["Sign-in required", "You must sign in to see this page."],

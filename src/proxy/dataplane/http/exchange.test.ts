@@ -10,7 +10,7 @@ beforeEach(() => {
 });
 afterEach(() => bench.close());
 
-/** A server of bytes: what it does with each connection is the test's. */
+/** Starts a raw TCP server that passes each connection to `serve`. */
 async function server(serve: (socket: net.Socket) => void): Promise<Endpoint> {
   const sockets = new Set<net.Socket>();
   const listening = net.createServer((socket) => {
@@ -27,7 +27,7 @@ async function server(serve: (socket: net.Socket) => void): Promise<Endpoint> {
   return { address, port: typeof bound === "object" ? (bound?.port ?? 0) : 0 };
 }
 
-/** Nobody listens there. */
+/** Returns an endpoint on which nothing listens. */
 async function nobody(): Promise<Endpoint> {
   const listening = net.createServer();
   await new Promise<void>((resolve) => listening.listen(0, address, resolve));
@@ -201,7 +201,7 @@ describe("what streams", () => {
         before = sent;
         await Bun.sleep(100);
       }
-      // The kernel's buffers of two connections are most of it.
+      // Most of this is in the kernel's socket buffers of the two connections.
       expect(sent).toBeLessThan(32 << 20);
     }
   });
@@ -218,7 +218,7 @@ describe("an endpoint", () => {
     const fickle = await server((socket) => {
       socket.once("data", () => {
         socket.write(ok("one"));
-        // The next request on it finds it closed.
+        // Close the connection when the next request arrives.
         socket.once("data", () => socket.destroy());
       });
     });
@@ -328,7 +328,7 @@ describe("a back end", () => {
     const failed = await requestHttp2(session, { ...head, ":path": "/fail" });
     expect(failed.headers["grpc-status"]).toBe("5");
     expect(failed.headers["content-length"]).toBeUndefined();
-    // A client of HTTP/1.1 is served by it as well.
+    // The backend also serves an HTTP/1.1 client.
     expect(await bench.text("a", "/", { method: "POST", body: "plain" })).toBe("plain");
   });
 

@@ -26,7 +26,7 @@ import { joinWires, type TunnelOwner } from "./tunnel.ts";
 import type { Affinity } from "./upstream/affinity.ts";
 import type { Endpoint, EndpointConnection, EndpointOutcome } from "./upstream/endpoints.ts";
 
-/** What all exchanges share. */
+/** The dependencies that all exchanges share. */
 export interface ExchangeTools extends DecisionTools {
   readonly monotonicMs: () => number;
   /** The wall clock. */
@@ -38,10 +38,10 @@ export interface ExchangeTools extends DecisionTools {
 
 /** Methods that may be executed twice (RFC 9110, 9.2.2). */
 const idempotent: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);
-/** Of a request's body, kept so that the request can be resent. */
+/** The maximum size of a request body that is buffered so that the request can be resent. */
 const maxKeptBytes = 64 << 10;
 const defaultMaxAttempts = 8;
-/** A request that crashes its backend takes down this many at most. */
+/** The maximum number of backends that one request can crash. */
 const maxFailedSends = 3;
 /** The pause between retries doubles, up to this multiple of the route's backoff. */
 const maxBackoffFactor = 10;
@@ -66,17 +66,17 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   #endpoint: Endpoint | undefined;
   #tried: Set<Endpoint> | undefined;
   #failedSends = 0;
-  /** Under the route's retry policy. */
+  /** The number of retries under the route's retry policy. */
   #retries = 0;
   #backoff: { cancel(): void } | undefined;
-  /** The connection was open before. */
+  /** Whether the connection came from the keep-alive pool. */
   #isReused = false;
   #connecting: { cancel(): void } | undefined;
   #call: UpstreamRequest | undefined;
   /** The backend's side of a WebSocket. */
   #tunnel: Wire | undefined;
   #mirrors: readonly Mirror[] = [];
-  /** The request's body from its beginning, for as long as it may have to be sent. */
+  /** The request body from its start, for as long as it may have to be resent. */
   #kept: Uint8Array[] | undefined = [];
   #keptBytes = 0;
   #receivedBytes = 0;
@@ -85,10 +85,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   #isBackendFull = false;
   #isClientFull = false;
   #answerChanges: readonly HttpHeaderChange[] = [];
-  /** Of the response, once it has started. */
+  /** The response status, or 0 until the response starts. */
   #status = 0;
   #hasConnectTimedOut = false;
-  /** The Gateway API's timeouts, as monotonic times: for the response headers of this attempt, and for everything. */
+  /** The Gateway API's deadlines on the monotonic clock: for this attempt's response headers, and for the request. */
   #responseDeadlineMs = never;
   #endMs = never;
   #isOver = false;
@@ -175,7 +175,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     return mirror;
   }
 
-  // The choice of endpoint.
+  // Choosing an endpoint.
 
   #attempt(): void {
     const endpoint = this.#mayRetry() ? this.#pick() : undefined;
@@ -213,7 +213,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     return true;
   }
 
-  /** After an endpoint has failed. */
+  /** Called after an endpoint has failed. */
   #tryAnother(): void {
     if (this.#route?.retryPolicy === undefined) this.#attempt();
     else if (!this.#retryByPolicy()) this.#answerOwn(errorPage(this.#hasConnectTimedOut ? 504 : 502));
@@ -240,7 +240,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#call = call;
     this.#isBackendFull = false;
     for (const part of this.#kept ?? []) this.#isBackendFull = !call.send(part, 0, part.length);
-    // The backend may act on it from now on, whether or not it responds. Only a status to retry on says that it has not.
+    // The backend may now act on the request even if it does not respond. Only a retryable status shows that it did
+    // not.
     if (!idempotent.has(this.#request.method) && !this.#route?.retryPolicy?.codes.length) this.#kept = undefined;
     this.#restartTimeout();
     if (this.#isRequestComplete) call.finish(undefined);
@@ -268,7 +269,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
       this.#cut();
       return;
     }
-    // A connection that was open before may only have been stale, so its endpoint is tried again.
+    // A reused connection may just have been stale, so its endpoint is tried again.
     if (!this.#isReused) {
       this.#passOver();
       this.#failedSends++;
@@ -293,7 +294,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     return this.#isRequestComplete ? "responseHead" : "requestBody";
   }
 
-  /** After progress, or when the exchange starts to wait for something else. */
+  /** Call after progress, or when the exchange starts to wait for something else. */
   #restartTimeout(): void {
     if (this.#isOver) return;
     const { edge, deadlines, monotonicMs } = this.#tools;
@@ -317,7 +318,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.refused("connect timeout");
   }
 
-  // What the client sends.
+  // Events from the client.
 
   requestData(bytes: Uint8Array, from: number, to: number): void {
     if (this.#isOver) return;
@@ -363,7 +364,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#finish();
   }
 
-  /** Responds with `status`, or cuts off a response that has started. */
+  /** Responds with `status`, or aborts a response that has already started. */
   #fail(status: number): void {
     this.#letGo();
     if (this.#status === 0) this.#answerOwn(errorPage(status));
@@ -379,7 +380,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#call = undefined;
   }
 
-  // What comes back.
+  // Events from the backend.
 
   informed(status: number, headers: Headers): void {
     this.#restartTimeout();
@@ -477,7 +478,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#client.finish(undefined);
   }
 
-  /** The response has started, and cannot be finished. */
+  /** Aborts a response that has started and cannot be finished. */
   #cut(): void {
     this.#finish();
     this.#client.cut();

@@ -1,26 +1,26 @@
-/** Which timeout applies to an exchange at each moment. Pure. */
+/** Selects the timeout that applies to an exchange at each moment. Pure. */
 import type { HttpSettings } from "../../../ingress/http_settings.ts";
 import type { HttpRoute } from "../../../ingress/http_state.ts";
 
-/** What an exchange is waiting for. */
+/** The event that an exchange is waiting for. */
 export type Wait =
-  /** The access filters, which have shorter timeouts of their own. */
+  /** The access filters, which have their own shorter timeouts. */
   | "decision"
   /** The pause before a retry, which has its own timer. */
   | "backoff"
   | "connection"
   /** More of the request body from the client. */
   | "requestBody"
-  /** The backend to read the request body. */
+  /** The backend reading the request body. */
   | "backendRead"
   | "responseHead"
   /** Traffic in either direction: a started response, a gRPC call or a WebSocket. */
   | "stream"
-  /** The client to read the response. Its connection has the timeout for that. */
+  /** The client reading the response. The client's connection enforces this timeout. */
   | "clientRead";
 
 const podConnectMs = 2000;
-/** Includes DNS, and the round trips of the internet. */
+/** Includes the DNS lookup and internet latency. */
 const externalConnectMs = 10_000;
 
 export function timeoutOf(

@@ -8,7 +8,7 @@ import { HttpBench, requestHttp2 } from "./ingress_proxy.test_support.ts";
 import { bunWires } from "./transport/wire_bun.ts";
 import { nodeWires } from "./transport/wire_node.ts";
 
-/** What every runtime's sockets must do. */
+/** The behaviour that the sockets of every runtime must provide. */
 describe.each([
   ["Bun's sockets", bunWires],
   ["node's sockets", nodeWires],

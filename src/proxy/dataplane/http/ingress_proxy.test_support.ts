@@ -23,7 +23,7 @@ export interface Endpoint {
 
 export type TestRoute = Omit<HttpRoute, "key" | "backends" | "path"> & {
   readonly path?: HttpRoute["path"];
-  /** All of one back end. */
+  /** Shorthand for a single backend with these endpoints. */
   readonly to?: readonly Endpoint[];
   readonly backends?: readonly HttpBackend[];
   readonly protocol?: HttpBackend["protocol"];
@@ -34,19 +34,19 @@ let count = 0;
 export class HttpBench {
   readonly ingressProxy: IngressProxy;
   readonly budget = { limit: 1000, open: 0, refused: 0 };
-  /** For the next `apply`. */
+  /** Takes effect with the next `apply`. */
   settings: Partial<HttpSettings> = {};
-  /** False: every IPv4 and IPv6 address. */
+  /** If false, the proxy listens on every IPv4 and IPv6 address. */
   isLoopbackOnly = true;
-  /** What DNS resolves. */
+  /** The fake DNS records. */
   readonly names = new Map<string, readonly string[]>();
   readonly warnings: string[] = [];
-  /** Without TLS, and with it. */
+  /** The ports for plain HTTP and for TLS. */
   port = 0;
   securePort = 0;
   readonly #cleanUps: (() => unknown)[] = [];
 
-  /** In a folder that is not there until a test makes it. */
+  /** Its directory does not exist until a test creates it. */
   readonly accessLogPath = join(tmpdir(), `wherry-http-${process.pid}-${count++}`, "access.log");
 
   constructor(wires: Wires = bunWires, clock: Clock = realClock) {
@@ -79,7 +79,7 @@ export class HttpBench {
     return { address, port: server.port ?? 0 };
   }
 
-  /** Both listeners have the same hosts. */
+  /** Applies the same hosts to both listeners. */
   async apply(
     hosts: Readonly<Record<string, readonly TestRoute[]>>,
     certificates: readonly HttpCertificate[] = [],
@@ -111,7 +111,7 @@ export class HttpBench {
     return (await this.get(host, path, init)).text();
   }
 
-  /** Sends bytes as they are, and returns all that comes back until the connection ends or `isWhole` says so. */
+  /** Sends raw bytes. Returns everything received until the connection closes or `isComplete` returns true. */
   async raw(text: string, isWhole: (heard: string) => boolean = () => false): Promise<string> {
     const done = Promise.withResolvers<string>();
     let heard = "";
@@ -148,7 +148,7 @@ const routeOf =
     ...rest,
   });
 
-/** One request on a connection of HTTP/2. */
+/** Sends one request on an HTTP/2 session. */
 export function requestHttp2(
   session: http2.ClientHttp2Session,
   headers: http2.OutgoingHttpHeaders,

@@ -30,7 +30,7 @@ export interface IngressProxyOptions {
   readonly log: Log;
   /** See AccessLog. */
   readonly accessLogPath: string;
-  /** Of clients' connections, shared with others. */
+  /** The limit on client connections, shared with the Service proxy. */
   readonly budget: ConnectionBudget;
   /** For backends outside the cluster. */
   readonly lookup: Lookup;
@@ -38,7 +38,7 @@ export interface IngressProxyOptions {
   readonly localAddresses?: () => readonly string[];
 }
 
-/** How often a port is tried that another program had. */
+/** The retry interval for a port that another process holds. */
 const retryMs = 5000;
 const fallbackName = "wherry.invalid";
 
@@ -51,7 +51,7 @@ export class IngressProxy implements HttpServer {
   readonly #backends: Backends;
   readonly #metrics = new Map<string, RouteMetrics>();
   readonly #listeners = new Map<string, Listener>();
-  /** They take no more clients, and have some. */
+  /** Listeners that accept no new clients but still have connections. */
   readonly #draining = new Set<Listener>();
   readonly #pairs: KeyPairs;
   readonly #edge: Edge;
@@ -122,19 +122,19 @@ export class IngressProxy implements HttpServer {
     };
   }
 
-  /** By the keys of routes. */
+  /** By route key. */
   get metrics(): Readonly<Record<string, RouteMetrics>> {
     return Object.fromEntries(this.#metrics);
   }
 
-  /** For tests, which ask for port 0. */
+  /** For tests, which listen on port 0. */
   get boundPorts(): readonly number[] {
     return [...this.#listeners.values()].map(({ boundPort }) => boundPort);
   }
 
   /**
-   * Routes, certificates and endpoints are in force when it returns; `opened` resolves once every port was tried. `lastChoiceMs`: when an endpoint
-   * that left was chosen last, at the latest.
+   * Routes, certificates and endpoints take effect immediately. `opened` resolves once every port has been tried.
+   * `lastPickMs` is the latest time at which a removed endpoint can have been picked.
    */
   apply(state: HttpState): { readonly lastChoiceMs: number; readonly opened: Promise<void> } {
     this.#certificates = this.#certificatesOf(state.certificates);
@@ -168,20 +168,21 @@ export class IngressProxy implements HttpServer {
     for (const [key] of replaced) this.#listeners.delete(key);
     for (const [key, listener] of wanted) this.#listeners.set(key, listener);
     this.#pruneMetrics(state);
-    // A port that gets its first TLSRoute has a new socket, and must not refuse clients in between.
+    // Open new listeners before closing the old ones. A port that gets its first TLSRoute has a new socket, and must
+    // not refuse clients in between.
     const opened = this.#open().finally(() => {
       for (const [, listener] of replaced) this.#retire(listener);
     });
     return { lastChoiceMs, opened };
   }
 
-  /** A successor has come: it gets the clients, and what is under way here ends by itself. */
+  /** Hands over to a successor, which gets the new clients. Requests in flight here finish normally. */
   leave(): void {
     this.#retrying?.cancel();
     for (const listener of this.#listeners.values()) listener.leave();
   }
 
-  /** Takes no more clients. */
+  /** Stops accepting clients. */
   stop(): void {
     this.#retrying?.cancel();
     for (const listener of this.#listeners.values()) this.#retire(listener);
@@ -189,7 +190,7 @@ export class IngressProxy implements HttpServer {
     this.#endpoints.close();
   }
 
-  /** Cuts every connection. */
+  /** Resets every connection. */
   abort(): void {
     for (const listener of [...this.#listeners.values(), ...this.#draining]) listener.abort();
   }
@@ -214,7 +215,7 @@ export class IngressProxy implements HttpServer {
       const before = listener.problem;
       await listener.open();
       const { problem, port } = listener;
-      // Once: what goes on for days must not fill the disk.
+      // Log only once, so that a persistent problem does not fill the disk.
       if (problem !== undefined && problem !== before) log.warn("cannot serve HTTP on a port", { port, problem });
     }
     const isAnyClosed = [...this.#listeners.values()].some(({ isOpen }) => !isOpen);

@@ -1,7 +1,7 @@
 import type { Headers, Spellings } from "./messages/fields.ts";
 import type { ClientTrust, PeerCertificate, Wire } from "./transport/wire.ts";
 
-/** The two sides of an exchange: the client, and the connection to an endpoint. Each speaks HTTP/1.1 or HTTP/2. */
+/** The two sides of an exchange: the client, and the connection to an endpoint. Each uses HTTP/1.1 or HTTP/2. */
 
 export interface ClientRequest {
   readonly method: string;
@@ -9,21 +9,21 @@ export interface ClientRequest {
   readonly target: string;
   /** In lower case, without port. */
   readonly host: string;
-  /** As the client wrote it. */
+  /** As the client sent it. */
   readonly authority: string;
   readonly headers: Headers;
   /** Absent with HTTP/2. */
   readonly spellings?: Spellings;
-  /** Of the body: bytes, or `chunkedBody`. */
+  /** The body length in bytes, or `chunkedBody`. */
   readonly length: number;
   readonly upgrade: string | undefined;
   readonly expectsContinue: boolean;
 }
 
-/** The port and scheme that the client called: the listener's, or those that a trusted proxy reports. */
+/** The port and scheme that the client connected to: the listener's, or those that a trusted proxy reports. */
 export interface PublicListener {
   readonly port: number;
-  /** The same, for headers. */
+  /** The port as a string, for headers. */
   readonly portText: string;
   readonly isSecure: boolean;
   /** The X-Forwarded-Host of a trusted proxy. It is passed on, and has no effect on routing. */
@@ -31,31 +31,31 @@ export interface PublicListener {
 }
 
 export interface Client {
-  /** Of HTTP. */
+  /** The HTTP version. */
   readonly version: "1.1" | "2";
   readonly entrance: PublicListener;
-  /** Behind a trusted proxy, the address that it reports. */
+  /** The client's address. Behind a trusted proxy, this is the address that the proxy reports. */
   address(): string;
   peerCertificate(trust: ClientTrust): PeerCertificate;
   /** Sends a 1xx response other than 101. */
   inform(status: number, headers: Headers): void;
   /**
-   * Starts the response. `length` of the body: bytes, `chunkedBody`, `untilClose` or `noBody`. The headers contain no
-   * framing, except for the Content-Length of a response without a body, as after HEAD.
+   * Starts the response. `length` is the body length in bytes, `chunkedBody`, `untilClose` or `noBody`. The headers
+   * contain no framing, except for the Content-Length of a response without a body, as after HEAD.
    */
   answer(status: number, headers: Headers, length: number, spellings?: Spellings): void;
-  /** Sends part of the response body. False: wait for `clientWritable`. */
+  /** Sends part of the response body. If it returns false, wait for `clientWritable`. */
   send(bytes: Uint8Array, from: number, to: number): boolean;
   finish(trailers: Headers | undefined): void;
-  /** The response has started and cannot be finished: the client must notice. */
+  /** Aborts a response that has started, in a way that the client detects as an error. */
   cut(): void;
-  /** Tells the client that the request was not processed, so that it can resend it. False if its protocol cannot. */
+  /** Signals that the request was not processed, so the client can resend it. Returns false if the protocol cannot. */
   decline(): boolean;
   /** Pauses or resumes the request body. A client that waits for 100 Continue gets it. */
   readBody(isWanted: boolean): void;
   /** Sends 101 and hands over the connection, with the bytes that followed the request. */
   leaveHttp(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined;
-  /** The exchange's `bufferedBytes` have grown. The connection is reset if that exceeds a limit. */
+  /** Reports that the exchange's `bufferedBytes` have grown. The connection is reset if that exceeds a limit. */
   buffered(): void;
 }
 
@@ -65,16 +65,16 @@ export interface Upgraded {
   readonly rest: Uint8Array;
 }
 
-/** What a client tells its exchange. */
+/** The events that a client connection delivers to its exchange. */
 export interface ClientEvents {
   /** Bytes of the request that the exchange holds for the backend. */
   readonly bufferedBytes: number;
-  /** It is a gRPC call, whose client may stop reading for long. */
+  /** Whether this is a gRPC call, whose client may stop reading for a long time. */
   readonly isGrpc: boolean;
   /** Called first, except that `requestEnded` precedes it for a request without a body. */
   begin(): void;
   requestData(bytes: Uint8Array, from: number, to: number): void;
-  /** Request trailers are dropped, as by nginx: some backends merge them into the headers, past every filter. */
+  /** Request trailers are dropped, as in nginx: some backends merge them into the headers, which bypasses filters. */
   requestEnded(): void;
   clientWritable(): void;
   clientGone(): void;
@@ -82,7 +82,7 @@ export interface ClientEvents {
 
 /** The HTTP protocol on a ClientLink. */
 export interface ClientConnection {
-  /** Held for this connection, apart from what its wire has not written. */
+  /** The bytes buffered for this connection, excluding the wire's unwritten bytes. */
   readonly bufferedBytes: number;
   /** Enforces the timeouts between requests. */
   check(nowMs: number): void;
@@ -95,33 +95,35 @@ export interface UpstreamRequestHead {
   readonly target: string;
   readonly authority: string;
   readonly headers: Headers;
-  /** Of the body: bytes, or `chunkedBody`. */
+  /** The body length in bytes, or `chunkedBody`. */
   readonly length: number;
   readonly upgrade: string | undefined;
 }
 
 /** One request on a connection to an endpoint. */
 export interface UpstreamRequest {
-  /** Of the request, not written yet. */
+  /** The bytes of the request that are not written yet. */
   readonly bufferedBytes: number;
-  /** False: wait for `callWritable`. */
+  /** If it returns false, wait for `callWritable`. */
   send(bytes: Uint8Array, from: number, to: number): boolean;
   finish(trailers: Headers | undefined): void;
   /** Pauses or resumes the response body. */
   readAnswer(isWanted: boolean): void;
-  /** The response is not needed any more. No event follows. */
+  /** Cancels the request. No event follows. */
   cancel(): void;
 }
 
 export interface UpstreamEvents {
   informed(status: number, headers: Headers): void;
-  /** As Client.answer. */
+  /** The parameters are those of `Client.startResponse`. */
   answered(status: number, headers: Headers, length: number, spellings?: Spellings): void;
   answerData(bytes: Uint8Array, from: number, to: number): void;
   answerEnded(trailers: Headers | undefined): void;
-  /** After a 101 that the request asked for. `rest` came with it. */
+  /** Called after a 101 response to an upgrade request. `rest` has the bytes that followed the response. */
   leftHttp(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void;
   callWritable(): void;
-  /** No event follows. `wasSeen` is false only if an HTTP/2 backend has declared that it did not process the request. */
+  /**
+   * No event follows. `mayBeProcessed` is false only if an HTTP/2 backend declared that it did not process the request.
+   */
   callFailed(reason: string, wasSeen: boolean): void;
 }

@@ -109,7 +109,7 @@ describe("a port", () => {
     await bench.ingressProxy.apply({ listeners: both, certificates: [] }).opened;
     expect(bench.ingressProxy.status.listeners.map(({ problem }) => problem)).toEqual([undefined, undefined]);
     bench.ingressProxy.leave();
-    // Longer than a successor would be looked for.
+    // Longer than the interval at which the proxy polls for a successor.
     await Bun.sleep(120);
     for (const place of [address, "127.0.0.3"])
       expect(await (await fetch(`http://${place}:${port}/`)).text()).toBe("served");
@@ -164,7 +164,7 @@ test("no request fails while one engine takes over from another", async () => {
   const end = new AbortController();
   const failures: unknown[] = [];
   let answers = 0;
-  /** Kept connections, new ones, and HTTP/2: each client asks without a pause. */
+  /** Clients with keep-alive connections and with new connections. Each sends requests without a pause. */
   const clients = [true, true, false, false].map(async (keepalive) => {
     while (!end.signal.aborted) {
       const answer = await fetch(`http://${address}:${port}/`, { method: "POST", body: "x", keepalive }).catch(String);
@@ -173,7 +173,7 @@ test("no request fails while one engine takes over from another", async () => {
     }
   });
   await until(() => answers > 100, "answers");
-  // There and back, several times: what matters is the moment of the change.
+  // Hand over in both directions several times, because failures can occur only during the handover.
   let [serving, next] = [bench, successor];
   for (let change = 0; change < 6; change++) {
     serving.ingressProxy.leave();

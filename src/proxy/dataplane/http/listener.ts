@@ -23,7 +23,7 @@ export interface ListenerOptions {
 }
 
 const successorPollMs = 50;
-/** Errors of a host that has IPv6 turned off. */
+/** The errors on a host that has IPv6 disabled. */
 const noIpv6 = /EAFNOSUPPORT|EADDRNOTAVAIL|EPROTONOSUPPORT/;
 
 /** A port of the node, and the clients that are connected to it. */
@@ -42,7 +42,7 @@ export class Listener implements ClientOwner, LinkOwner {
   readonly #state: HttpListener;
   readonly #hasPreamble: boolean;
   readonly #links = new Set<ClientLink>();
-  /** Those that were asked to leave. */
+  /** The connections on which `drain` has been called. */
   readonly #asked = new WeakSet<ClientConnection>();
   /** IPv4 first, then IPv6 if the host has it. */
   #sockets: readonly WireListening[] = [];
@@ -66,7 +66,7 @@ export class Listener implements ClientOwner, LinkOwner {
     return this.#state.address;
   }
 
-  /** Where it really listens; for tests, which ask for port 0. */
+  /** The port that is actually bound. For tests, which listen on port 0. */
   get boundPort(): number {
     return this.#sockets[0]?.port ?? 0;
   }
@@ -79,7 +79,7 @@ export class Listener implements ClientOwner, LinkOwner {
     return this.#sockets.length > 0;
   }
 
-  /** Tries to listen. Never rejects: `problem` says why not. */
+  /** Tries to listen. Never rejects: a failure is stored in `problem`. */
   open(): Promise<void> {
     this.#opening ??= this.#open().finally(() => {
       this.#opening = undefined;
@@ -93,7 +93,7 @@ export class Listener implements ClientOwner, LinkOwner {
       this.problem = unavailable;
       return;
     }
-    // Some programs would share the port with us, and each would get half of the clients.
+    // With SO_REUSEPORT, the bind could succeed, and each process would get half of the clients.
     const others = port === 0 ? [] : holdersOf(address, port).filter((holder) => !isProxy(holder));
     if (others.length > 0) {
       this.problem = `port ${port} is in use by ${others.map(nameOf).join(" and ")}`;
@@ -103,7 +103,7 @@ export class Listener implements ClientOwner, LinkOwner {
       const ipv4 = await this.#listen(address, port);
       this.#sockets = [ipv4, ...(address === everyAddress ? await this.#listenIpv6(ipv4.port) : [])];
       this.problem = undefined;
-      // It was taken out of the state meanwhile.
+      // The listener was removed from the state in the meantime.
       if (this.isLeaving) this.stop();
     } catch (error) {
       this.problem = `cannot listen on ${address}:${port}: ${describeError(error)}`;
@@ -171,7 +171,7 @@ export class Listener implements ClientOwner, LinkOwner {
     this.#dismissLate();
   }
 
-  /** A handshake may finish after the port was closed. A client that connects earlier is asked to leave only then. */
+  /** Drains a connection whose handshake finished after the port was closed. */
   #dismissLate(): void {
     if (this.isLeaving && !this.isOpen) this.#takeLeave();
   }
@@ -187,8 +187,8 @@ export class Listener implements ClientOwner, LinkOwner {
   }
 
   /**
-   * A trusted proxy reports another scheme than that of this port. An Ingress is then served as on the port of that
-   * scheme. A Gateway's routes stay with the listener that they are attached to.
+   * Called if a trusted proxy reports a scheme that differs from this port's. An Ingress is then served as on the port
+   * of that scheme. A Gateway's routes stay with the listener that they are attached to.
    */
   #tableForScheme(isSecure: boolean, request: ClientRequest): RouteTable<LiveRoute> {
     const other = this.#options.ingressTable(isSecure);
@@ -204,7 +204,7 @@ export class Listener implements ClientOwner, LinkOwner {
     this.#links.delete(link);
   }
 
-  /** Accepts no more clients; connections close after their requests. */
+  /** Stops accepting clients. Connections close after their requests. */
   stop(): void {
     enableAcceptQueueMigration();
     for (const socket of this.#sockets) socket.stop();
@@ -212,7 +212,7 @@ export class Listener implements ClientOwner, LinkOwner {
     this.#takeLeave();
   }
 
-  /** The same, but not before a successor has the port. */
+  /** Like `stop`, but keeps accepting until a successor listens on the port. */
   leave(): void {
     this.#takeLeave();
     this.#awaitSuccessor();
@@ -238,7 +238,7 @@ export class Listener implements ClientOwner, LinkOwner {
   }
 }
 
-/** This process's predecessor or successor. */
+/** Whether the process is another Wherry proxy: this one's predecessor or successor. */
 function isProxy({ command }: PortHolder): boolean {
   return command.includes("data-plane") && command.includes("--directory");
 }

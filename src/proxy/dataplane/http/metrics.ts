@@ -3,12 +3,12 @@ import { durationBounds, type HttpMetrics } from "../../http_metrics.ts";
 /** Metrics of one route since the process started. */
 export class RouteMetrics implements HttpMetrics {
   requests = 0;
-  /** By the first digit of the answer's status; 0: the client was gone before. */
+  /** Request counts by the first digit of the status. Index 0 counts clients that disconnected before the response. */
   readonly classes = [0, 0, 0, 0, 0, 0];
   receivedBytes = 0;
   sentBytes = 0;
   durationMs = 0;
-  /** How many took as long as their bound says, each counted once. */
+  /** Non-cumulative counts for each of `durationBounds`, plus one overflow bucket. */
   readonly durations = new Array<number>(durationBounds.length + 1).fill(0);
 
   count(status: number, durationMs: number): void {

@@ -9,7 +9,7 @@ import { encodeHeaderList, HpackDecoder } from "../../../protocols/http2/hpack.t
 import { frame } from "../../../protocols/http2/http2.test_support.ts";
 import { address, type Endpoint, type HttpBench } from "./ingress_proxy.test_support.ts";
 
-/** Time stands still until the test moves it, so that a busy machine cannot trigger a timeout. */
+/** A clock that advances only when the test moves it, so that a busy host cannot trigger a timeout. */
 export class SteppedClock implements Clock {
   #nowMs = 0;
   readonly #timers = new Set<{ dueMs: number; callback: () => void }>();
@@ -129,7 +129,7 @@ export const pseudoHeaders = (method: string, path: string, host = "a"): string[
   host,
 ];
 
-/** By stream ID, how each has gone so far: its statuses, then "end" or "reset CODE". Stream 0 has "goaway". */
+/** The history of each stream by ID: its statuses, then "end" or "reset CODE". Stream 0 records "goaway". */
 export function http2Outcomes(heard: string): Record<number, string> {
   const bytes = Buffer.from(heard, "latin1");
   const decoder = new HpackDecoder();

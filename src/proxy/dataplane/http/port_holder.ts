@@ -1,20 +1,19 @@
 import { Buffer } from "node:buffer";
 import { readdirSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
 
-/** Another process that listens on a port of this network. */
+/** Another process that listens on a port in this network namespace. */
 export interface PortHolder {
   readonly pid: number;
-  /** Of its program, "nginx"; "" when it cannot be told. */
+  /** The process name, such as "nginx", or "" if it is unknown. */
   readonly program: string;
-  /** Its command's words. */
+  /** The command line arguments. */
   readonly command: readonly string[];
 }
 
-/** A socket that listens. */
 interface ListeningSocket {
-  /** As /proc names it: "socket:[4711]". */
+  /** The link target in /proc/PID/fd, such as "socket:[4711]". */
   readonly name: string;
-  /** "0.0.0.0" is every one; undefined: of IPv6 alone. */
+  /** "0.0.0.0" for all addresses. Undefined for a socket on a specific IPv6 address. */
   readonly address: string | undefined;
 }
 
@@ -26,7 +25,7 @@ function listeningOn(port: number, tables = ["tcp", "tcp6"]): readonly Listening
     read(`/proc/self/net/${table}`)
       .split("\n")
       .flatMap((line) => {
-        // The inode is the tenth field; 0A is a socket that listens.
+        // The inode is the tenth field. State 0A is LISTEN.
         const fields = line.trim().split(/\s+/);
         const [hexAddress = "", portText] = (fields[1] ?? "").split(":");
         if (fields[3] !== "0A" || portText !== wanted) return [];
@@ -35,7 +34,7 @@ function listeningOn(port: number, tables = ["tcp", "tcp6"]): readonly Listening
   );
 }
 
-/** Each word of four bytes stands in the machine's order. A socket on every address of IPv6 takes IPv4 too, as a rule. */
+/** Each 32-bit word is in host byte order. A socket on the IPv6 wildcard address usually accepts IPv4 too. */
 function addressOf(hex: string): string | undefined {
   if (/^0+$/.test(hex)) return everyAddress;
   const [, last] = /^(?:0{16}FFFF0000)?([0-9A-F]{8})$/.exec(hex) ?? [];
@@ -47,7 +46,7 @@ export function countSockets(address: string, port: number): number {
   return listeningOn(port, ["tcp"]).filter((socket) => socket.address === address).length;
 }
 
-/** Who is in the way of listening there, besides this process. Empty also where the machine does not tell. */
+/** The other processes whose sockets conflict with this address and port. Empty if /proc does not reveal them. */
 export function holdersOf(address: string, port: number): readonly PortHolder[] {
   const isInTheWay = ({ address: theirs }: ListeningSocket) =>
     theirs === address || theirs === everyAddress || (theirs !== undefined && address === everyAddress);
@@ -70,14 +69,14 @@ export function holdersOf(address: string, port: number): readonly PortHolder[] 
 }
 
 /**
- * Connections that wait to be accepted at a socket that is closed go to another one of the same port, instead of being reset (Linux 5.14; a setting of
- * the network, which concerns nobody who does not share ports).
+ * Makes the kernel move the queued connections of a closed socket to another socket on the same port, instead of
+ * resetting them (Linux 5.14). The setting applies to the network namespace, and affects only SO_REUSEPORT sockets.
  */
 export function enableAcceptQueueMigration(): void {
   try {
     writeFileSync("/proc/sys/net/ipv4/tcp_migrate_req", "1");
   } catch {
-    // An older kernel, or no right to: some connections of that moment may be reset.
+    // The kernel is too old, or permission was denied. Some connections may then be reset during a handover.
   }
 }
 

@@ -4,7 +4,9 @@ import { HttpBench, type TestRoute } from "./ingress_proxy.test_support.ts";
 let bench: HttpBench;
 afterEach(() => bench.close());
 
-/** Sends a request to a backend that fails `failures` times. Returns the status, and the bodies that the backend saw. */
+/**
+ * Sends a request to a backend that fails `failures` times. Returns the status, and the bodies that the backend saw.
+ */
 async function outcome(
   failures: number,
   route: TestRoute,

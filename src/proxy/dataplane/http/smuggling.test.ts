@@ -39,7 +39,7 @@ async function run(input: string, sizes: readonly number[], respond = (_: number
       if (backend.output.length === before.bytes) return;
       const count = readStrictly(backend.output, "request").filter(({ isComplete }) => isComplete).length;
       served.set(backend, { bytes: backend.output.length, count });
-      // Not the next request before the response: a backend that ignores the body would take that for pipelining.
+      // The proxy must wait for the response before it sends the next request on this connection.
       expect(count - before.count).toBeLessThanOrEqual(1);
       if (count > before.count) backend.feed(respond(responses++));
     });
@@ -129,7 +129,7 @@ const expected = (all: readonly Request[]) =>
     isAuthorised(request) ? [`${request.method} ${pathOf(request, index)} HTTP/1.1 ${request.chunks.join("")}`] : [],
   );
 
-/** Whatever was sent: each request was written by the proxy itself, and one for /admin has passed the password check. */
+/** For any input, each request was written by the proxy itself, and a request for /admin passed the password check. */
 function expectAuthorised(seen: readonly StrictMessage[]): void {
   for (const request of seen) {
     expect([valuesOf(request, "x-real-ip"), valuesOf(request, "x_real_ip")]).toEqual([["192.0.2.7"], []]);
@@ -165,7 +165,7 @@ test("damaged HTTP/1.1: the backend sees only authorised requests, the same ones
     const [whole, split] = [await run(input, []), await run(input, sizes)];
     expectAuthorised([...whole.seen, ...split.seen]);
     const complete = ({ seen }: typeof whole) => seen.filter(({ isComplete }) => isComplete).map(summary);
-    // A response that precedes the end of its request closes the connection, and a split can make it precede.
+    // An early response closes the connection, and the split can determine whether a response is early.
     if (!split.client.isClosed && !whole.client.isClosed) expect(complete(split)).toEqual(complete(whole));
     else {
       const [shorter = [], longer = []] = [complete(split), complete(whole)].sort((a, b) => a.length - b.length);

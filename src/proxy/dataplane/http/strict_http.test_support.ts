@@ -1,4 +1,4 @@
-/** An HTTP/1.1 reader that shares no code with the proxy, and throws at anything that is not in the canonical form. */
+/** An HTTP/1.1 parser that shares no code with the proxy, and throws on anything that is not in canonical form. */
 
 export interface StrictMessage {
   readonly line: string;

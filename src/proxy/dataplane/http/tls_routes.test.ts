@@ -39,7 +39,7 @@ const route = (name: string, mode: TlsRoute["mode"], ...backends: HttpBackend[])
   backends,
 });
 
-/** The name in the server's certificate, the protocol and the first `length` bytes of the reply; or "closed". */
+/** Returns the server certificate's name, the ALPN protocol and the first `length` bytes of the reply, or "closed". */
 function talk(servername: string, text: string, length = text.length, more: tls.ConnectionOptions = {}) {
   const options = { host: address, port: bench.securePort, servername, rejectUnauthorized: false };
   const socket = tls.connect({ ...options, ALPNProtocols: ["http/1.1"], ...more }, () => socket.write(text));

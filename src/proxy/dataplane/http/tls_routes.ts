@@ -15,12 +15,12 @@ export interface LiveTlsRoute {
   readonly backends: readonly LiveBackend[];
 }
 
-/** By name. */
+/** By server name. */
 export type TlsRouteTable = ReadonlyMap<string, LiveTlsRoute>;
 
-/** The entry for the name itself, else for the closest wildcard, else for every host. */
+/** The entry for the exact name, or else for the closest wildcard, or else the default entry. */
 export function findByServerName<T>(table: ReadonlyMap<string, T>, serverName: string): T | undefined {
-  // A DNS name is no longer than this, and the limit bounds the search.
+  // The maximum length of a DNS name. It bounds the search.
   const name = serverName.slice(-253);
   const wildcards = [...name.matchAll(/(?<=.)\./g)].map(({ index }) => `*${name.slice(index)}`);
   return table.get([name, ...wildcards].find((one) => table.has(one)) ?? "");
@@ -43,12 +43,12 @@ export function backendFor(
 const maxAttempts = 8;
 const connectTimeoutMs = 2000;
 
-/** A client's connection while its backend is being connected, and while the two are joined. */
+/** A TLSRoute connection: connects to the backend, then relays bytes in both directions. */
 export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
   readonly #link: ClientLink;
   readonly #backend: LiveBackend;
   readonly #tried = new Set<Endpoint>();
-  /** What the client sent before the backend was connected. The wire is paused meanwhile. */
+  /** The bytes that the client sent before the backend was connected. The wire is paused meanwhile. */
   #early: Uint8Array[];
   #hasEnded = false;
   #connecting: { readonly endpoint: Endpoint; cancel(): void } | undefined;

@@ -3,13 +3,13 @@ import type { Upgraded } from "./interfaces.ts";
 import type { Wire } from "./transport/wire.ts";
 
 export interface TunnelOwner {
-  /** Bytes have passed, in either direction. `isBuffered`: the receiver has not taken them all. */
+  /** Called when bytes pass in either direction. `isBuffered` is true if the receiver has not accepted them all. */
   tunnelActive(isBuffered: boolean): void;
   /** Called once. */
   tunnelClosed(): void;
 }
 
-/** Joins two connections that have left HTTP, such as a WebSocket's. */
+/** Relays bytes between two connections after a protocol upgrade, such as to WebSocket. */
 export function joinWires(first: Upgraded, second: Upgraded, owner: TunnelOwner): void {
   const tunnel: Tunnel = { owner, endedSides: 0, isClosed: false };
   first.wire.events = new Side(first.wire, second.wire, tunnel);
@@ -27,7 +27,7 @@ interface Tunnel {
   isClosed: boolean;
 }
 
-/** The events of one wire, applied to the other. */
+/** Applies one wire's events to the other wire. */
 class Side implements StreamEvents {
   readonly #from: Wire;
   readonly #to: Wire;
@@ -45,7 +45,7 @@ class Side implements StreamEvents {
     this.#tunnel.owner.tunnelActive(!takesMore);
   }
 
-  /** This wire can take more, so the other one is read again. */
+  /** This wire is writable again, so resume reading from the other. */
   drained(): void {
     this.#to.resume();
   }

@@ -11,15 +11,19 @@ export interface ChainOptions {
 }
 
 /**
- * Bits of the connection's mark. `carried`: the kernel led it to an endpoint, so that firewalls can let it pass. `masked`: its caller is shown as the node.
- * The numbers are kube-proxy's and kubelet's in packets' marks, which others leave alone.
+ * Bits of the conntrack mark. `forwardedMark` means that the kernel forwarded the connection to an endpoint, so
+ * firewalls can accept it. `masqueradeMark` requests SNAT. kube-proxy and the kubelet use the same bits in packet
+ * marks, so other software avoids them.
  */
 export const forwardedMark = "0x8000";
 export const masqueradeMark = "0x4000";
-/** A host outside the cluster connects to a pod or Service IP: firewalls are not opened for it (node/network/source_rules.ts). */
+/**
+ * Marks connections from outside the cluster to a pod or Service IP, for which firewalls are not opened
+ * (node/network/source_rules.ts).
+ */
 export const outsiderMark = "0x1000";
 
-/** `what` leads to: "goto cluster_3", "drop". Undefined: to no chain. */
+/** The target chain of a verdict such as "goto cluster_3". Undefined for other values, such as "drop". */
 export function chainOf(what: string): string | undefined {
   return /^(?:goto|jump) (\S+)$/.exec(what)?.[1];
 }
@@ -35,7 +39,7 @@ const mask = `ct mark set ct mark | ${masqueradeMark}`;
 export type ChainPrefix = "" | "node_";
 const frontendOf = (reach: ChainPrefix) => `${reach === "" ? "ip daddr . " : ""}meta l4proto . th dport`;
 
-/** The chains for each sort of caller, which every table has. */
+/** The chain for each exposure. Every table has these. */
 export function exposureChains(
   reach: ChainPrefix,
   { clusterCidr, privateAddress }: ChainOptions,
@@ -62,7 +66,7 @@ export function exposureChains(
   };
 }
 
-/** For one element's chain: "node_pick_3", "outsiders_pick_1", "remember_60". */
+/** The rules of a chain that an element jumps to, such as "node_pick_3", "outsiders_pick_1" or "remember_60". */
 export function chainRules(name: string): string[] {
   const [, seconds] = /^remember_(\d+)$/.exec(name) ?? [];
   if (seconds !== undefined)
@@ -77,12 +81,12 @@ export function chainRules(name: string): string[] {
   return [`${translate} ${frontendOf(reach)} . numgen random mod ${count}${from} map @${reach}endpoints`];
 }
 
-/** Whether nft can add it to a table that is there: some versions cannot read the maps of endpoints again. */
+/** Whether nft can add the chain to an existing table. Some versions cannot read the endpoint maps back. */
 export const canBeAddedLater = (name: string) => name.startsWith("remember_");
 
 const fewest = 16;
 
-/** The chains that elements lead to, and so many more that there are some for Services that grow. */
+/** The chains that elements jump to, plus spare chains for Services that gain endpoints. */
 export function chainsWithSpares(names: Iterable<string>): Set<string> {
   const all = new Set(names);
   for (const kind of ["pick", "node_pick", "outsiders_pick", "node_outsiders_pick"]) {

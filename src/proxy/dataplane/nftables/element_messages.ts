@@ -13,10 +13,10 @@ const [batchBegin, batchEnd] = [0x10, 0x11];
 const [newElements, deleteElements] = [12, 14].map((message) => nfTables * 256 + message);
 const verdicts: Readonly<Record<string, number>> = { drop: 0, jump: -3, goto: -4 };
 const protocols: Readonly<Record<string, number>> = { tcp: 6, udp: 17 };
-/** An attribute holds 64 KiB. */
+/** A netlink attribute holds at most 64 KiB. */
 const elementsAMessage = 200;
 
-/** More of them go to nft as text: the socket holds a limited batch. */
+/** Larger changes go through the nft tool, because the socket limits the size of a batch. */
 export const maxBatchElements = 1000;
 
 export function elementBatch(
@@ -69,7 +69,7 @@ function elementOf({ setName, key, value }: Element, withValue: boolean): Attrib
   return attributes;
 }
 
-/** Every part of a key takes four bytes. Addresses and ports are the network's, numbers of endpoints the processor's. */
+/** Each part of a key takes four bytes. Addresses and ports are in network byte order, and indexes in host order. */
 function keyBytes(key: string, edge?: "first" | "last" | "", isPortless = false): Uint8Array {
   const parts = key.split(" . ");
   const bytes = new Uint8Array(parts.length * 4);
@@ -95,7 +95,7 @@ function edgeOf(network: string, edge: "first" | "last"): number {
   return edge === "first" ? first : first + size - 1;
 }
 
-/** "goto cluster_3", "drop", "10.42.0.5 . 8080" or "40001". */
+/** Encodes an element's value: "goto cluster_3", "drop", "10.42.0.5 . 8080" or "40001". */
 function resultOf(value: string): Attribute {
   const [word = "", chain] = value.split(" ");
   const verdict = verdicts[word];

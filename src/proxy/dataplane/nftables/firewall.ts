@@ -1,10 +1,10 @@
 /**
- * Accept rules in iptables for what the proxy's table has translated. A closed INPUT chain (ufw, or a policy of DROP)
- * would drop connections to the private address and to endpoints on the host. A closed FORWARD chain (Docker) would drop
- * what a node port sends to another node. The rules do not match outsiders' connections to Service IPs.
+ * Accept rules in iptables for connections that the proxy's table has translated. A closed INPUT chain (ufw, or a DROP
+ * policy) would drop connections to the private address and to endpoints on the host. A closed FORWARD chain (Docker)
+ * would drop node port traffic to another node. The rules do not match external connections to Service IPs.
  *
- * They are added only to chains that can drop, and with the iptables tool, because iptables refuses to list a table that
- * has a rule made by nft. The kubelet opens firewalls written in nft, because it can report those that it cannot change.
+ * They are added only to chains that can drop. The iptables tool adds them, because it refuses to list a table that has
+ * a rule created by nft. Firewalls written in nft are opened by the kubelet, which can report those it cannot change.
  */
 import {
   blockingForwardChain,
@@ -26,7 +26,7 @@ const relayed = (address: string) =>
 
 const ownRules = (saved: string): string[] => saved.match(/(?<=^-A ).*--comment wherry-proxy .*/gm) ?? [];
 
-/** The rules that `iptables-save -t filter` lacks, as "CHAIN rule". Without `address`: for ip6tables. Pure. */
+/** The rules that `iptables-save -t filter` lacks, as "CHAIN rule". Omit `address` for ip6tables. Pure. */
 export function missingRules(saved: string, address?: string): string[] {
   const lines = saved.split("\n");
   const isOurs = (line: string) => line.includes("--comment wherry-proxy ");
@@ -51,7 +51,7 @@ function outdatedRules(saved: string): string[] {
 export async function addAcceptRules(address: string, withIpv6: boolean): Promise<string[]> {
   const opened = new Set<string>();
   const open = async (tool: IptablesTool, family: string, to?: string) => {
-    // Without the tool there is no chain of it that drops.
+    // If the tool is not installed, it has no chain that drops.
     const saved = (await savedRules(tool)) ?? "";
     const [missing, outdated] = [missingRules(saved, to), outdatedRules(saved)];
     if (missing.length > 0 && (await changeRules(tool, "-I", missing).catch(() => undefined)) === undefined) return;
@@ -63,7 +63,7 @@ export async function addAcceptRules(address: string, withIpv6: boolean): Promis
   return [...opened];
 }
 
-/** No error when there are no such rules. */
+/** Succeeds if there are no such rules. */
 export async function removeAcceptRules(): Promise<void> {
   for (const tool of [...(await iptablesTools()), ...(await ip6tablesTools())]) {
     const rules = ownRules((await savedRules(tool)) ?? "");

@@ -8,21 +8,21 @@ import type { EndpointAddress, Exposure, Listener } from "../../state.ts";
 
 /** A private socket of the proxy. */
 export interface Relay {
-  /** "": for all callers, or for those from inside. */
+  /** The clients that it serves. "" means all clients, or only internal ones if there is an "/outsiders" socket too. */
   readonly of: "" | "/outsiders";
   readonly endpoints: readonly EndpointAddress[];
 }
 
-/** One element of a map or a set of the table, as nft writes it. */
+/** One element of a map or set of the table, in nft syntax. */
 export interface Element {
   readonly setName: SetName;
-  /** "10.43.0.9 . tcp . 80" */
+  /** For example "10.43.0.9 . tcp . 80". */
   readonly key: string;
-  /** "" in a set. */
+  /** Empty for an element of a set. */
   readonly value: string;
 }
 
-/** The maps and sets of the table whose elements follow the state. */
+/** The maps and sets whose elements are derived from the state. */
 export type SetName =
   | "services"
   | "node_services"
@@ -51,7 +51,7 @@ export type SetName =
 /** Each address in `other_ports` has this many targets. Up to 4, 6 or 12 endpoints get equal shares. */
 export const otherPortsSlots = 12;
 
-/** Endpoints for callers from outside stand in the same map as the others, from here on. */
+/** Endpoints for external clients are stored in the same map as the others, starting at this index. */
 export const externalIndexOffset = 65_536;
 
 const isLoopback = (address: string) => address.startsWith("127.");
@@ -60,7 +60,7 @@ export function exposureOf({ exposure, frontend }: Listener): Exposure {
   return exposure ?? (frontend.type === "nodePort" ? "outside" : "cluster");
 }
 
-/** What the kernel cannot do, or was not asked for: it does not lead packets to or from 127.0.0.0/8. */
+/** Whether the listener needs the userspace proxy: on request, or because the kernel does not forward 127.0.0.0/8. */
 export function isRelayed({ relay, frontend, endpoints, inside = [] }: Listener): boolean {
   return (
     relay !== undefined ||
@@ -70,7 +70,10 @@ export function isRelayed({ relay, frontend, endpoints, inside = [] }: Listener)
   );
 }
 
-/** The private sockets that a listener needs. A node port has one also where the kernel carries it: for the machine's calls to its loopback. */
+/**
+ * The private sockets that a listener needs. A node port needs one even with in-kernel forwarding, for connections from
+ * the host to its loopback address.
+ */
 export function relaysOf(listener: Listener, kernelForwards: boolean): Relay[] {
   const { endpoints, inside, frontend } = listener;
   if (listener.otherPorts) return [];
@@ -83,7 +86,7 @@ export function relaysOf(listener: Listener, kernelForwards: boolean): Relay[] {
   ];
 }
 
-/** What the kernel is told of a listener that has its frontend. `portOf`: of its private sockets; undefined where there is none. */
+/** The nftables elements of a listener. `portOf` returns the port of one of its private sockets, if that is open. */
 export function elementsOf(
   listener: Listener,
   kernelForwards: boolean,
@@ -106,7 +109,7 @@ export function elementsOf(
   if (inside.length === 0 && endpoints.length === 0) {
     if (isSilent) add(services, "drop");
     else if (isNode) add("closed_node_ports");
-    // Whatever is left for the Services' own network is refused anyway.
+    // Unmatched traffic to the Service CIDR is rejected anyway.
     else if (exposure !== "cluster") add("closed");
     return elements;
   }
@@ -147,8 +150,9 @@ function otherPortsElements({ frontend, endpoints }: Listener): Element[] {
 }
 
 /**
- * The proxy's own ports for HTTP, by their frontends. Callers are led to the same port of the private address, because firewalls let pass what was led there.
- * Not where another program has the port, nor where a Service leads callers there from another port: those are let through already.
+ * The elements for the proxy's own HTTP ports, by frontend. Connections are DNATed to the same port of the private
+ * address, because host firewalls accept that traffic. A port is skipped if another process holds it, or if a Service
+ * forwards to it from another port, because that traffic is already accepted.
  */
 export function httpElements(
   http: HttpState | undefined,
@@ -162,7 +166,7 @@ export function httpElements(
   return elements;
 }
 
-/** The kernel refuses a network inside another one of the same frontend. */
+/** Drops networks that lie within another, because the kernel rejects overlapping ranges for one frontend. */
 function outermost(networks: readonly string[]): string[] {
   const parsed = networks.map((text) => {
     const [address = "", bits = "32"] = text.split("/");

@@ -27,36 +27,36 @@ import {
  * The interface to the kernel's part of the proxy. Tests without root use an implementation that only records calls.
  */
 export interface HostNetwork {
-  /** Whether the kernel and its tool can lead callers to endpoints themselves. Without that, all goes through private sockets. */
+  /** Whether the kernel and nft support in-kernel forwarding. If not, all traffic goes through private sockets. */
   canForward(): Promise<boolean>;
-  /** Makes the private address exist, so that sockets can be bound to it, and routes the CIDR to this machine. */
+  /** Adds the private address, so that sockets can bind to it, and routes the Service CIDR to this host. */
   prepare(serviceCidr: string, privateAddress: string): Promise<void>;
-  /** Makes the kernel do `view`: all of it, or nothing and an error. Cheap when little or nothing has changed. */
+  /** Programs `view` into the kernel atomically, or throws. Cheap if little or nothing has changed. */
   apply(view: KernelView): Promise<void>;
-  /** Restores what others have removed since; returns what was missing, for people. */
+  /** Restores anything that another process has removed. Returns descriptions of the missing parts, for the log. */
   restore(): Promise<readonly string[]>;
-  /** Takes table, route and address away. */
+  /** Removes the table, the route and the address. */
   remove(): Promise<void>;
 }
 
-/** `ip route` and `ip rule` show this number: how we know our route again. */
+/** The routing protocol number that identifies the proxy's route in `ip route`. */
 export const routeProtocol = 243;
-/** Link-local, so that it is nobody's; host scope, so that the kernel never chooses it towards others by itself. */
+/** Link-local, so it conflicts with no real address. It has host scope, so it is never an outgoing source address. */
 export const defaultPrivateAddress = "169.254.43.1";
 
-/** Rules are asked for when something has changed them, and each so many calls of restore all the same. */
+/** The rules are checked after any ruleset change, and also on every Nth call of `restore`. */
 const everyRuleRounds = 12;
-/** Nothing tells of changes in iptables' older tables, where there are any. */
+/** Legacy iptables has no change notifications, so it is checked more often if it is in use. */
 const legacyRounds = 3;
 
-/** With nft, ip and, where they are there, conntrack and iptables. */
+/** Uses nft and ip, and also conntrack and iptables if they are installed. */
 export class LinuxNetwork implements HostNetwork {
   #current: KernelView | undefined;
-  /** Those that the table has, also when nothing leads to them any more. */
+  /** The chains in the table, including those that no element jumps to any more. */
   #chains = new Set<string>();
   #netlink: Netlink | undefined;
   #unanswered: UnrepliedConnections | undefined;
-  /** Without netlink a process listens for others' changes. */
+  /** Detects ruleset changes by other processes. Without netlink, this needs a monitor process. */
   #rules: RulesMonitor | RulesGeneration | undefined;
   #round = 0;
 
@@ -104,7 +104,7 @@ export class LinuxNetwork implements HostNetwork {
         await publishIpv6Ports(current.serviceCidr, []);
       }
     } else if (change.added.length > 0 || change.removed.length > 0) {
-      // The table may be gone, or not be what it was: then all of it.
+      // If the change fails, the table may be missing or modified, so rewrite it.
       await this.#change(change, view).catch(() => this.#replace(view));
     }
     this.#current = view;
@@ -126,7 +126,7 @@ export class LinuxNetwork implements HostNetwork {
     if (this.#netlink === undefined || !isSmall) {
       await nft(addChains(missing, view.serviceCidr) + changeText(change, view.serviceCidr));
     } else {
-      // First, and apart: nothing leads to them yet.
+      // Add the chains first. A separate transaction is safe, because no element jumps to them yet.
       if (missing.length > 0) await nft(addChains(missing, view.serviceCidr));
       const failure = this.#netlink
         .request(elementBatch(change, view.serviceCidr))
@@ -180,7 +180,7 @@ export class LinuxNetwork implements HostNetwork {
   }
 }
 
-/** Removes what a proxy for this CIDR has left on the host. No error when nothing is there. */
+/** Removes everything that a proxy for this CIDR has left on the host. Succeeds if nothing is left. */
 export async function removeFromHost(serviceCidr: string, privateAddress = defaultPrivateAddress): Promise<void> {
   await nft(removeTable(serviceCidr));
   await publishIpv6Ports(serviceCidr, []);
@@ -220,7 +220,7 @@ async function forgetChoices(stale: readonly StaleEntry[], { serviceCidr }: Kern
       )
     )
       keys.push(key);
-  // One that ended by itself meanwhile must not keep the others.
+  // Delete them one by one, so that an entry that has just expired does not fail the others.
   for (const key of keys) await nft(`delete element ip ${table} affinity { ${key} }\n`).catch(() => {});
 }
 

@@ -8,8 +8,8 @@ import { forwardedMark } from "./chains.ts";
 import { tableName } from "./table.ts";
 
 /**
- * Replaces the table; without ports, removes it. The kubelet reads the set `published` (node/network/real/pod_firewall.ts). Never
- * rejects: a kernel that cannot load the table has no IPv6 filter to pass.
+ * Replaces the table, or removes it if there are no ports. The kubelet reads the set `published`
+ * (node/network/real/pod_firewall.ts). Never rejects: a kernel that cannot load the table has no IPv6 filter either.
  */
 export async function publishIpv6Ports(serviceCidr: string, ports: readonly number[]): Promise<boolean> {
   const table = `table ip6 ${tableName(serviceCidr)}`;

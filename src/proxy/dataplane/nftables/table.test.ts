@@ -26,7 +26,7 @@ const view = (parts: Record<string, readonly Element[]>): KernelView => ({
   ...facts,
   parts: new Map(Object.entries(parts)),
 });
-/** With the private ports that it needs. */
+/** The listener's elements, with fixed private ports. */
 function told(listener: Listener, kernelForwards = true): Element[] {
   const relays = relaysOf(listener, kernelForwards).map(({ of }) => of);
   return elementsOf(listener, kernelForwards, (of) =>
@@ -100,7 +100,7 @@ describe("the kernel's table", () => {
     expect(text.startsWith("table ip wherry-proxy-10.43.0.0-16\ndelete table ip wherry-proxy-10.43.0.0-16\n")).toBe(
       true,
     );
-    // And with more of them, for Services that grow.
+    // It also has spare chains for Services that gain endpoints.
     for (const name of ["node_local", "node_pick_1", "node_pick_32", "node_outsiders_pick_1", "pick_4"])
       expect(text.split(`chain ${name} {`)).toHaveLength(2);
   });
@@ -160,7 +160,7 @@ add element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0 : 
         const kernel = contents(before);
         const { removed, added } = changedElements(view(named(before)), view(named(after)));
         for (const { setName: of, key, value } of removed) {
-          // nft refuses to delete what is not there.
+          // nft fails to delete an element that does not exist.
           expect(kernel.get(`${of} ${key}`)).toBe(value);
           kernel.delete(`${of} ${key}`);
         }

@@ -16,39 +16,39 @@ import {
 import { type Element, otherPortsSlots, type SetName } from "./forwarding.ts";
 
 export interface KernelView extends ChainOptions {
-  /** Whether callers are led to endpoints. Without that the table has only what every nft knows. */
+  /** Whether the kernel forwards to endpoints. If not, the table uses only features that every nft version has. */
   readonly kernelForwards: boolean;
   readonly serviceCidr: string;
-  /** The proxy's own HTTP ports that are opened in the host's firewall. `parts` does it for IPv4. */
+  /** The proxy's own HTTP ports that are opened in the host's IPv6 firewall. For IPv4, `parts` covers them. */
   readonly ipv6Ports?: readonly number[];
-  /** Elements by what they are for: one frontend, or something else. Nobody's are another's too. A list that has not changed is the same object. */
+  /** The elements, grouped by frontend or other purpose. Groups are disjoint. An unchanged group is the same object. */
   readonly parts: ReadonlyMap<string, readonly Element[]>;
 }
 
 export interface ElementChange {
-  /** Also those whose value is another one in `added`. */
+  /** Includes elements that are in `added` with a new value. */
   readonly removed: readonly Element[];
   readonly added: readonly Element[];
-  /** Where they are from: each list that is another one, as it was and as it is. */
+  /** The old and new contents of each group that changed. */
   readonly parts: readonly { readonly before: readonly Element[]; readonly after: readonly Element[] }[];
 }
 
 const tablePrefix = "wherry-proxy-";
 
-/** One table for one service CIDR: two proxies that share a network namespace differ in it, or they would collide anyway. */
+/** There is one table per Service CIDR. Proxies that share a network namespace must have different CIDRs anyway. */
 export function tableName(serviceCidr: string): string {
   return `${tablePrefix}${serviceCidr.replace("/", "-")}`;
 }
 
 export function removeTable(serviceCidr: string): string {
-  // Added first, because deleting what is not there is an error that would undo the transaction.
+  // Add the table first, because deleting a missing table would fail the transaction.
   return `table ip ${tableName(serviceCidr)}\ndelete table ip ${tableName(serviceCidr)}\n`;
 }
 
 const frontend = "ipv4_addr . inet_proto . inet_service";
 const nodePort = "inet_proto . inet_service";
 
-/** nft's words for each place. An index is a number of numgen's, which has no other name as a type. */
+/** The nft declaration of each map and set. Indexes use `typeof numgen`, because nft has no type name for them. */
 const setDeclarations: Readonly<Record<SetName, string>> = {
   services: `map services { type ${frontend} : verdict`,
   node_services: `map node_services { type ${nodePort} : verdict`,
@@ -75,10 +75,10 @@ const setDeclarations: Readonly<Record<SetName, string>> = {
   other_ports_targets: "map other_ports_targets { typeof ip daddr . numgen random mod 2 : ip daddr",
 };
 
-/** What only a table has that leads callers to endpoints. */
+/** Whether the map or set exists only with in-kernel forwarding. */
 const isOfEndpoints = (setName: string) => /picks$|endpoints$|^sticky|^loops$|^other_ports/.test(setName);
 
-/** The whole table, in place of whatever is there, in one transaction. */
+/** A script that replaces the whole table in one transaction. */
 export function fullTable(view: KernelView): string {
   const { serviceCidr: cidr, privateAddress: address } = view;
   const elements = new Map<SetName, string[]>();
@@ -90,7 +90,7 @@ export function fullTable(view: KernelView): string {
     }
   const known = Object.entries(setDeclarations).filter(([setName]) => view.kernelForwards || !isOfEndpoints(setName));
   const declared = known.map(([setName, words]) => {
-    // Sound: the keys of `places` are places.
+    // The cast is sound, because the keys of `setDeclarations` are set names.
     const list = elements.get(setName as SetName);
     return `  ${words}\n${list === undefined ? "" : `    elements = { ${list.join(", ")} }\n`}  }\n`;
   });
@@ -106,7 +106,8 @@ export function fullTable(view: KernelView): string {
   const at = "ip daddr . meta l4proto . th dport";
   const toRelay = (key: string, map: string) => `meta l4proto { tcp, udp } dnat to ${address}:${key} map @${map}`;
   const refuse = `    ip daddr ${cidr} jump refuse\n    ip daddr @cluster_ips jump refuse\n    ct state new ${at} @closed jump refuse`;
-  // Not by `meta l4proto`: for a set of ranges nft 1.0 swaps that byte as if it were two, which Linux 7.3 refuses.
+  // Uses `ip protocol`, because for an interval set nft 1.0 byte-swaps `meta l4proto` as if it had two bytes, which
+  // Linux 7.3 rejects.
   const guard = `    ct state new ${at} @guarded ip daddr . ip protocol . th dport . ip saddr != @sources drop`;
   const remember = ["tcp", "udp"].flatMap((protocol) => [
     `    meta l4proto ${protocol} ct original ip daddr . meta l4proto . ct original proto-dst vmap @sticky`,
@@ -118,7 +119,8 @@ export function fullTable(view: KernelView): string {
     size 262144
   }
 `;
-  // No chain of type nat is asked after one that has translated, as that of policies does at srcnat - 10: so `leaving` remembers before it.
+  // No nat chain runs after one that has translated, as the NetworkPolicy chain does at srcnat - 10. The chain
+  // `leaving` therefore records session affinity earlier.
   const afterwards = `  chain other_ports {
     ip saddr != ${view.clusterCidr} ct mark set ct mark | ${masqueradeMark}
     ct mark set ct mark | ${forwardedMark}
@@ -197,7 +199,7 @@ ${refuse}
 `;
 }
 
-/** What turns `from` into `to`. Both of one table. */
+/** The element changes from `from` to `to`, which must be views of the same table. */
 export function changedElements(from: KernelView, to: KernelView): ElementChange {
   const parts: ElementChange["parts"][number][] = [];
   for (const [name, after] of to.parts) {
@@ -219,7 +221,7 @@ export function changedElements(from: KernelView, to: KernelView): ElementChange
   return { removed, added, parts };
 }
 
-/** Those that elements lead to, but for the ones that every table has. */
+/** The chains that elements jump to, except those that every table has. */
 export function chainsOf(parts: Iterable<readonly Element[]>): Set<string> {
   const names = new Set<string>();
   for (const part of parts)
@@ -255,7 +257,7 @@ export function changeText({ removed, added }: Pick<ElementChange, "removed" | "
 
 const written = ({ key, value }: Element) => (value === "" ? key : `${key} : ${value}`);
 
-/** A table with one of everything, made and taken away in one transaction: fails where kernel or nft lack something. */
+/** A script that creates and deletes a table with every feature. It fails if the kernel or nft lacks one. */
 export function probeTable(): string {
   const key = "192.0.2.1 . tcp . 80";
   const part: Element[] = [

@@ -2,7 +2,7 @@
 import type net from "node:net";
 import type { Listening } from "./stream.ts";
 
-/** Rejects when the port cannot be had. Later faults of a connection that was not accepted yet are nobody's. */
+/** Rejects if the port cannot be bound. Later errors, which concern connections not yet accepted, are ignored. */
 export function listening(server: net.Server, options: net.ListenOptions): Promise<Listening> {
   return new Promise((resolve, reject) => {
     server.once("error", reject);
@@ -18,7 +18,7 @@ export function listening(server: net.Server, options: net.ListenOptions): Promi
   });
 }
 
-/** Calls exactly one of `opened`, at the event that says so, and `failed`; none after `cancel`. */
+/** Calls either `opened`, on `event`, or `failed`. Calls neither after `cancel`. */
 export function opening(
   socket: net.Socket,
   event: "connect" | "secureConnect",

@@ -4,7 +4,7 @@ import { ipv4Octets } from "../../../lib/ipv4.ts";
 import type { EndpointAddress } from "../../state.ts";
 
 const signature = [0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0x54, 0x0a];
-/** Version 2, on behalf of a client; TCP over IPv4; twelve bytes follow. */
+/** The bytes for version 2 with the PROXY command, for TCP over IPv4, and for the length of the addresses. */
 const [proxied, tcpOverIpv4, addressBytes] = [0x21, 0x11, 12];
 
 export function proxyProtocolHeader(version: 1 | 2, client: EndpointAddress, server: EndpointAddress): Uint8Array {

@@ -5,7 +5,7 @@ import type { EndpointAddress } from "../../state.ts";
 import { Relay } from "./relay.ts";
 import type { ConnectOutcome, Stream, StreamEvents, TcpSockets } from "./stream.ts";
 
-/** A stream that notes what it is told, and is full on demand. */
+/** A stream that records its calls, and reports a full buffer on demand. */
 class NotedStream implements Stream {
   readonly told: string[] = [];
   full = false;
@@ -57,7 +57,7 @@ function relay(count: number) {
     },
   });
   const backend = new NotedStream();
-  /** The last attempt succeeds; what the relay wants to know of the back end. */
+  /** Makes the last connection attempt succeed, and returns the relay's handlers for the backend's events. */
   const open = (): StreamEvents => {
     const events = attempts.at(-1)?.outcome.opened(backend);
     if (events === undefined) throw new Error("nothing was tried");
@@ -151,7 +151,7 @@ describe("Relay", () => {
     const { says, client, backend, open, state } = relay(1);
     const backendSays = open();
     says.ended();
-    // Bun closes a socket by itself after both FINs, and tells no end if ours went first.
+    // Bun closes a socket by itself after both FINs, and emits no `end` if the local FIN was first.
     backendSays.closed(undefined);
     expect(client.told).toEqual(["close"]);
     expect(backend.told).toEqual(["finish"]);

@@ -7,22 +7,22 @@ export interface RelayOptions {
   readonly sockets: TcpSockets;
   readonly balancer: Balancer;
   readonly clock: Clock;
-  /** For each endpoint tried. */
+  /** Applies to each endpoint that is tried. */
   readonly connectTimeoutMs: number;
   readonly maxAttempts: number;
-  /** What an endpoint hears before the client's first byte. */
+  /** Bytes that are sent to the endpoint before the client's first byte. */
   readonly greeting?: (() => Uint8Array) | undefined;
-  /** Called once, when both streams are gone. */
+  /** Called once, when both streams are closed. */
   readonly finished: () => void;
 }
 
-/** What a client says before a back end has answered is kept up to here; then it is not read any more. */
+/** The limit for client data that is buffered before a backend connects. Beyond it, the client is paused. */
 const earlyLimitBytes = 64 * 1024;
 
 /**
- * One proxied connection. What the client says before a back end has answered is kept, so that an attempt that fails costs
- * no byte; then what one side says is written to the other, a full side stops the reading of its peer, a FIN follows the last
- * byte, and whatever ends in disorder on one side is an RST on the other.
+ * One proxied connection. Client data is buffered until a backend connects, so a failed attempt loses nothing. Data is
+ * then copied in both directions with back-pressure. A FIN is forwarded after the last byte, and an error on one side
+ * becomes an RST on the other.
  */
 export class Relay {
   readonly #options: RelayOptions;
@@ -48,14 +48,14 @@ export class Relay {
     return this.#client;
   }
 
-  /** For a connection that has lived for a while: the short ones are spared the system calls. */
+  /** Called only for long-lived connections, to save short ones the system calls. */
   keepAlive(): void {
     if (this.#keptAlive || this.#backend === undefined) return;
     this.#keptAlive = true;
     for (const side of [this.#client, this.#backend]) if (!side.gone) side.stream?.keepAlive();
   }
 
-  /** Cuts it, both ways. */
+  /** Resets both sides. */
   abort(): void {
     if (this.#over) return;
     this.#over = true;
@@ -66,7 +66,7 @@ export class Relay {
     this.#finish();
   }
 
-  /** A side is gone in good order: everything it said has been taken, its FIN has been passed on. */
+  /** Called when a side has closed cleanly, after its data and its FIN were forwarded. */
   sideGone(): void {
     if (this.#over || !this.#client.gone || !this.#backend?.gone) return;
     this.#over = true;
@@ -83,7 +83,7 @@ export class Relay {
     const client = balancer.isSticky ? this.#clientAddress() : "";
     const endpoint = (this.#tried?.size ?? 0) < maxAttempts ? balancer.pick(client, this.#tried) : undefined;
     if (endpoint === undefined) {
-      // Later, because who accepted the client has not been given its events yet.
+      // Defer the reset, because the accept callback has not returned the client's event handlers yet.
       queueMicrotask(() => this.abort());
       return;
     }
@@ -137,7 +137,7 @@ class Side implements StreamEvents {
     this.#relay = relay;
   }
 
-  /** The other side is there: it gets what came early. */
+  /** Attaches the other side, and writes the buffered data to it. */
   meet(peer: Side): void {
     this.peer = peer;
     let room = true;
@@ -157,7 +157,7 @@ class Side implements StreamEvents {
       this.#earlyBytes += chunk.length;
       if (this.#earlyBytes > earlyLimitBytes) this.stream?.pause();
     } else if (peer.stream === undefined || peer.gone) {
-      // Without a reader: the peer has gone, but this side still talks.
+      // The peer is closed, so this data has no reader.
       this.#relay.abort();
     } else if (!peer.stream.write(chunk)) this.stream?.pause();
   }
@@ -171,7 +171,7 @@ class Side implements StreamEvents {
     this.#ended = true;
     const peer = this.peer;
     if (peer === undefined) {
-      // Told to the back end when it is there.
+      // The FIN is forwarded once the backend connects.
     } else if (peer.#ended) {
       if (!peer.gone) peer.stream?.close();
       if (!this.gone) this.stream?.close();
@@ -185,7 +185,7 @@ class Side implements StreamEvents {
       this.#relay.abort();
       return;
     }
-    // Both FINs have passed: the peer's may not have been told apart from the closing.
+    // Both FINs have passed, but the runtime may have reported the last one only as a close.
     this.ended();
     this.#relay.sideGone();
   }

@@ -9,13 +9,13 @@ import type { TcpSockets } from "./stream.ts";
 import { type ConnectionBudget, listenTcp, type TcpListener } from "./tcp.ts";
 import { listenUdp, type UdpListenerOptions } from "./udp.ts";
 
-/** Where a private socket is bound; port 0: the kernel's choice. */
+/** The address that a private socket binds. With port 0, the kernel chooses. */
 export interface RelayAddress extends EndpointAddress {
-  /** Where its clients call. */
+  /** The address that its clients connect to. */
   readonly frontend: EndpointAddress;
 }
 
-/** Whom new connections are led to, and how. */
+/** The endpoints and options for new connections. */
 export interface RelayTargets {
   readonly endpoints: readonly EndpointAddress[];
   readonly affinitySeconds: number | undefined;
@@ -24,15 +24,18 @@ export interface RelayTargets {
 
 export interface LiveRelay {
   readonly port: number;
-  /** Resolves once that holds, with the moment at which an endpoint that left was chosen last: minus infinity when none left. */
+  /**
+   * Resolves once the targets are in effect. If an endpoint was removed, the result is the time of the last pick.
+   * Otherwise it is -Infinity.
+   */
   setTargets(targets: RelayTargets): Promise<number>;
-  /** Takes nobody new. Connections go on until they end by themselves. Never rejects. */
+  /** Stops accepting connections. Open connections continue until they close. Never rejects. */
   stop(): Promise<void>;
 }
 
 export interface TcpRelays {
   open(bind: RelayAddress, targets: RelayTargets): Promise<LiveRelay>;
-  /** Cuts every connection, also of relays that have stopped. Never rejects. */
+  /** Resets every connection, including those of stopped relays. Never rejects. */
   abort(): Promise<void>;
 }
 
@@ -50,7 +53,7 @@ function balancerFor(clock: Clock, targets: RelayTargets): Balancer {
 export class LocalTcpRelays implements TcpRelays {
   readonly #with: { readonly sockets: TcpSockets; readonly clock: Clock; readonly budget: ConnectionBudget };
   readonly #listening = new Set<TcpListener>();
-  /** Stopped, but with connections. */
+  /** Stopped listeners that still have connections. */
   readonly #draining = new Set<TcpListener>();
 
   constructor(sockets: TcpSockets, clock: Clock, budget: ConnectionBudget) {

@@ -3,12 +3,12 @@ import type { ConnectionBudget } from "./tcp.ts";
 const shares = { main: 0, thread: 1 } as const;
 
 /**
- * One connection limit for both threads of the proxy. Each counts its own connections and may use what the other does
- * not.
+ * One connection limit for both threads of the proxy. Each thread counts its own connections, and may use the capacity
+ * that the other leaves free.
  */
 export class SharedBudget implements ConnectionBudget {
   readonly total: number;
-  /** Open ones of each thread, then refused ones. */
+  /** The open connections of each thread, followed by the refused connections of each thread. */
   readonly counts: Int32Array;
   readonly #own: number;
 
@@ -42,7 +42,7 @@ export class SharedBudget implements ConnectionBudget {
     Atomics.store(this.counts, 2 + this.#own, count);
   }
 
-  /** Of both threads. */
+  /** The totals of both threads. */
   get sums(): { readonly open: number; readonly refused: number } {
     const both = (at: number) => Atomics.load(this.counts, at) + Atomics.load(this.counts, at + 1);
     return { open: both(0), refused: both(2) };

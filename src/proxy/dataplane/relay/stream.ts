@@ -2,51 +2,57 @@ import type { EndpointAddress } from "../../state.ts";
 
 /** One TCP connection as the relay sees it: the few operations that Bun's sockets and node:net share. */
 export interface Stream {
-  /** Takes all of `chunk`, always. False: it is full, stop feeding it until `drained`. */
+  /** Always accepts the whole chunk. If it returns false, stop writing until `drained`. */
   write(chunk: Uint8Array): boolean;
   pause(): void;
   resume(): void;
-  /** Sends FIN once everything taken is written. The other direction goes on. */
+  /** Sends FIN after pending writes. The other direction stays open. */
   finish(): void;
-  /** Both sides have finished: lets go of it once everything taken is written. */
+  /** Releases the socket after pending writes. Call it when both directions have finished. */
   close(): void;
-  /** Lets the kernel ask a silent peer, after a minute, whether it is still there. */
+  /** Enables TCP keepalive probes after a minute of silence. */
   keepAlive(): void;
-  /** Drops what is unwritten and sends RST. */
+  /** Discards pending writes and sends RST. */
   reset(): void;
 }
 
-/** What a stream tells. After `closed` it tells nothing more. */
+/** The events of a stream. `closed` is always the last. */
 export interface StreamEvents {
-  /** Who keeps `chunk` beyond the call copies it. */
+  /** `chunk` is valid only during the call. Copy it to retain it. */
   data(chunk: Uint8Array): void;
   drained(): void;
-  /** The peer's FIN: no more data, but it may still read. */
+  /** The peer sent FIN. It sends no more data, but may still read. */
   ended(): void;
-  /** `error` for anything but an end in good order. */
+  /** `error` is undefined after a clean close. */
   closed(error: Error | undefined): void;
 }
 
 export interface ConnectOutcome {
-  /** What it tells goes to the events that are returned. */
+  /** Returns the handlers for the stream's events. */
   opened(stream: Stream): StreamEvents;
   failed(error: Error): void;
 }
 
 export interface Listening {
   readonly port: number;
-  /** Accepts no more; what was accepted goes on. */
+  /** Stops accepting connections. Open connections are not affected. */
   stop(): void;
 }
 
-/** TCP as an effect: tcp_node.ts runs everywhere, tcp_bun.ts is faster, thread/tcp_epoll.ts takes a thread. All pass tcp_contract.ts. */
+/**
+ * A TCP implementation: tcp_node.ts runs everywhere, tcp_bun.ts is faster, and thread/tcp_epoll.ts needs a dedicated
+ * thread. All of them pass tcp_contract.ts.
+ */
 export interface TcpSockets {
-  /** `accept` returns who listens to the stream; the client's address and port cost a system call. Port 0: the kernel's choice. */
+  /**
+   * `accept` returns the handlers for the stream's events. Getting the client's address or port costs a system call.
+   * With port 0, the kernel chooses.
+   */
   listen(
     address: string,
     port: number,
     accept: (stream: Stream, clientAddress: () => string, clientPort: () => number) => StreamEvents,
   ): Promise<Listening>;
-  /** Exactly one of `opened` and `failed` is called, never before connect returns; none after `cancel`. */
+  /** Calls exactly one of `opened` and `failed`, never synchronously, and neither after `cancel`. */
   connect(endpoint: EndpointAddress, outcome: ConnectOutcome): { cancel(): void };
 }

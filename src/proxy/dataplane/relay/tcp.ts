@@ -17,13 +17,13 @@ export interface TcpListenerOptions {
   readonly sockets: TcpSockets;
   readonly clock: Clock;
   readonly address: string;
-  /** 0: the kernel's choice. */
+  /** With 0, the kernel chooses. */
   readonly port: number;
   readonly balancer: Balancer;
   readonly budget: ConnectionBudget;
-  /** What the Service asks for, as it is now. */
+  /** Returns the Service's current options. */
   readonly asked?: () => RelayOptions;
-  /** Where clients call, for endpoints that want to know. */
+  /** The address that clients connect to, for the PROXY protocol header. */
   readonly frontend?: EndpointAddress;
   readonly connectTimeoutMs?: number;
   readonly maxAttempts?: number;
@@ -31,15 +31,15 @@ export interface TcpListenerOptions {
 
 export interface TcpListener {
   readonly port: number;
-  /** Proxied connections that live, also after `stop`. */
+  /** The number of open connections, which may outlive `stop`. */
   readonly connections: number;
-  /** Accepts no more; what lives goes on until it ends by itself. */
+  /** Stops accepting connections. Open connections continue until they close. */
   stop(): void;
-  /** Cuts what lives. */
+  /** Resets all open connections. */
   abort(): void;
 }
 
-/** A connection that lives so long is watched by the kernel's keep-alive. */
+/** TCP keepalive is enabled for open connections at this interval, so most short connections never need it. */
 const keepAliveAfterMs = 30_000;
 
 export async function listenTcp(options: TcpListenerOptions): Promise<TcpListener> {

@@ -5,10 +5,11 @@ import type { Stream, StreamEvents, TcpSockets } from "./stream.ts";
 const keepAliveMs = 60_000;
 
 /**
- * Bun.listen and Bun.connect. What was found out about them (Bun 1.4.5): `end()` while the
- * other direction is open loses the reply, so FIN is sent by `shutdown()`; when both FINs have passed Bun closes the socket
- * by itself, with `close` but without `end` if ours came first; `terminate()` sends RST; an RST received is `close` with an
- * error; a chunk is a copy that may be kept.
+ * A stream on Bun.listen or Bun.connect, which have these quirks (Bun 1.4.5):
+ * - `end()` loses the reply if the other direction is open, so FIN is sent with `shutdown()`.
+ * - After both FINs, Bun closes the socket by itself. If the local FIN was first, it emits `close` without `end`.
+ * - `terminate()` sends RST. A received RST is reported as `close` with an error.
+ * - Each chunk is a copy that may be retained.
  */
 class BunStream implements Stream {
   socket: Socket<BunStream> | undefined;
@@ -57,7 +58,7 @@ class BunStream implements Stream {
     if (!this.#gone) this.socket?.terminate();
   }
 
-  /** Writes what waited. */
+  /** Writes the queued chunks. */
   flush(): void {
     if (this.#queue.length === 0) return;
     while (this.#queue.length > 0) {
@@ -84,12 +85,12 @@ class BunStream implements Stream {
   }
 }
 
-/** A small rest is copied, so that it does not hold the whole chunk (up to 512 KiB) for a slow reader. */
+/** Copies a small remainder, so that a slow reader does not cause the whole chunk (up to 512 KiB) to be retained. */
 function unwritten(chunk: Uint8Array, written: number): Uint8Array {
   return written * 2 > chunk.length ? chunk.slice(written) : chunk.subarray(written);
 }
 
-/** One set of handlers for every socket: what differs is in socket.data. */
+/** All sockets share these handlers. The per-socket state is in socket.data. */
 const handlers = {
   data(socket: Socket<BunStream>, chunk: Uint8Array) {
     socket.data.events?.data(chunk);
@@ -145,7 +146,7 @@ export const bunTcp: TcpSockets = {
       socket: {
         ...handlers,
         open(socket) {
-          // Cancelled meanwhile: Bun has no way to give up an attempt, so it ends here.
+          // Bun cannot cancel a connection attempt, so a cancelled attempt is closed here.
           if (settled) {
             socket.terminate();
             return;

@@ -9,7 +9,7 @@ import { type ConnectionBudget, listenTcp, type TcpListener } from "./tcp.ts";
 
 const address = "127.0.0.1";
 
-/** What every TCP data plane must do. Clients and back ends are node:net, whatever the sockets under test are. */
+/** The contract of every TCP implementation. Clients and backends always use node:net. */
 export function tcpContract(name: string, sockets: TcpSockets): void {
   const cleanUps: (() => void)[] = [];
   afterEach(() => {
@@ -66,7 +66,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     });
   }
 
-  /** The RST may come before the client has heard that it is connected. */
+  /** Returns the error code of a connection. The RST may arrive before the client's connect event. */
   function refusalAt(port: number): Promise<string> {
     const socket = net.connect({ port, host: address, allowHalfOpen: true });
     cleanUps.push(() => socket.destroy());
@@ -202,7 +202,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       const listener = await proxy([endpoint]);
       const socket = await client(listener.port);
       socket.pause();
-      // Kernel buffers and one chunk take their share; after that nothing moves.
+      // The transfer stalls once the kernel's buffers and one chunk are full.
       let before = -1;
       await until(() => {
         const now = (backendSocket?.bytesWritten ?? 0) - (backendSocket?.writableLength ?? 0);
@@ -358,7 +358,7 @@ function digestOf(socket: net.Socket): Promise<string> {
   });
 }
 
-/** Looks every few milliseconds; fails after 10 s. */
+/** Polls until `condition` is true. By default it fails after 10 s. */
 export async function until(condition: () => boolean, everyMs = 5, limitMs = 10_000): Promise<void> {
   const giveUpMs = realClock.monotonicMs() + limitMs;
   while (!condition()) {

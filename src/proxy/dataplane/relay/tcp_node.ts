@@ -4,7 +4,7 @@ import type { Stream, StreamEvents, TcpSockets } from "./stream.ts";
 
 const keepAliveMs = 60_000;
 
-/** node:net, for Deno and Node. node buffers what it cannot write, so that nothing is queued here. */
+/** A stream on node:net, for Deno and Node. node:net buffers unwritten data, so this class needs no queue. */
 class NodeStream implements Stream {
   readonly #socket: net.Socket;
 

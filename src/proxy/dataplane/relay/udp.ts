@@ -13,30 +13,30 @@ export interface UdpListenerOptions {
   readonly sockets: UdpSockets;
   readonly clock: Clock;
   readonly address: string;
-  /** 0: the kernel's choice. */
+  /** With 0, the kernel chooses. */
   readonly port: number;
   readonly balancer: Balancer;
-  /** A flow ends when neither side has said anything for so long. */
+  /** A flow expires after this time without a datagram in either direction. */
   readonly idleMs?: number;
   readonly budget: FlowBudget;
-  /** Clients served at a time; the one that was silent longest makes room. */
+  /** The limit of concurrent clients. At the limit, the flow that has been idle longest is evicted. */
   readonly maxFlows?: number;
 }
 
 export interface UdpListener {
   readonly port: number;
   readonly flows: number;
-  /** Ends flows to endpoints that the balancer no longer has: their clients' next datagram goes elsewhere. */
+  /** Closes the flows to removed endpoints, so that their clients' next datagrams go to another endpoint. */
   endpointsChanged(): void;
   close(): void;
 }
 
-/** Datagrams of one client that wait while its socket is being made. */
+/** The limit of datagrams that are queued for a flow while its socket is being opened. */
 const maxWaiting = 32;
 
 /**
- * One client of a UDP listener: a connected socket of its own towards the endpoint, so that answers find their way back.
- * Answers leave by the listener's socket: the client sees them come from where it sent to.
+ * One client of a UDP listener. It has a dedicated socket connected to the endpoint, which identifies the client for
+ * replies. Replies are sent from the listener's socket, so they come from the address that the client used.
  */
 class Flow {
   readonly client: EndpointAddress;
@@ -85,7 +85,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
     if (flows.size >= maxFlows || budget.open >= budget.limit) {
       let oldest: [string, Flow] | undefined;
       for (const entry of flows) if (oldest === undefined || entry[1].lastMs < oldest[1].lastMs) oldest = entry;
-      // Others have all of the budget: the client tries again, as UDP clients do.
+      // Other listeners use the whole budget. Drop the datagram, because UDP clients retry.
       if (oldest === undefined) return undefined;
       end(...oldest);
     }
@@ -103,7 +103,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
           flow.lastMs = clock.monotonicMs();
           listener.send(datagram, client);
         },
-        // Port unreachable: nobody is there. The client's next datagram tries another endpoint.
+        // ICMP port unreachable. The client's next datagram tries another endpoint.
         error: lose,
       })
       .then((socket) => {
@@ -122,10 +122,10 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
       if (flow === undefined) return;
       flow.lastMs = clock.monotonicMs();
       if (flow.socket !== undefined) flow.socket.send(datagram);
-      // Copied, because the runtime may use its buffer again.
+      // Copy it, because the runtime may reuse its buffer.
       else if (flow.waiting.length < maxWaiting) flow.waiting.push(datagram.slice());
     },
-    // A client went away before its answer came: nothing to do, its flow ends when it is idle.
+    // A client closed its socket before the reply arrived. Its flow expires once it is idle.
     error: () => {},
   });
 

@@ -10,7 +10,7 @@ import type { UdpSockets } from "./udp_sockets.ts";
 
 const address = "127.0.0.1";
 
-/** What every UDP data plane must do. Clients and back ends are node:dgram. */
+/** The contract of every UDP implementation. Clients and backends always use node:dgram. */
 export function udpContract(name: string, sockets: UdpSockets): void {
   const cleanUps: (() => void)[] = [];
   afterEach(() => {
@@ -32,7 +32,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     );
   }
 
-  /** Answers "NAME text", and notes who asked. */
+  /** Replies with `label` followed by the datagram, and records the source ports. */
   async function echo(label: string) {
     const clients = new Set<number>();
     const bound = await socketOf((text, from, socket) => {
@@ -126,7 +126,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
 
     test("a dead endpoint costs a datagram, not the client", async () => {
       const alive = await echo("alive");
-      // Below the ephemeral range: a flow's socket could get a freed port, and would then answer itself.
+      // Use a port below the ephemeral range. A flow's socket could get a freed port, and would then reply to itself.
       const dead = { ...alive.endpoint, port: 4 };
       const under = await proxy([dead, alive.endpoint]);
       const one = await client();
@@ -139,7 +139,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
         return one.answers.length > 0;
       }, 20);
       expect(String(one.answers[0])).toBe("alive and well");
-      // The first is lost; the error that it brings back may cross the second.
+      // The first datagram is lost. The second may be sent before the ICMP error arrives.
       expect(sent).toBeLessThan(5);
     });
 
@@ -165,7 +165,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       const one = await client();
       one.say(under.port, "nobody");
       under.balancer.replace([server.endpoint]);
-      // The first may arrive after the endpoint did; then it is answered too.
+      // The first datagram may arrive after the endpoint was added, and then gets a reply too.
       one.say(under.port, "somebody");
       await until(() => one.answers.some((answer) => String(answer) === "somebody"));
       expect(under.listener.flows).toBe(1);
@@ -218,7 +218,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       expect(await c.ask(under.port, "1")).toBe("1");
       expect(under.listener.flows).toBe(2);
       await a.ask(under.port, "3");
-      // Only b had to come back with a new flow: a, a, b, c are three sockets so far.
+      // Only b's flow was evicted. So far, a, b and c have used one socket each.
       expect(server.clients.size).toBe(3);
       await b.ask(under.port, "2");
       expect(server.clients.size).toBe(4);

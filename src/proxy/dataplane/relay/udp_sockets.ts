@@ -9,11 +9,11 @@ export interface UdpSocket {
 
 export interface UdpEvents {
   message(datagram: Uint8Array, from: EndpointAddress): void;
-  /** An ICMP error of something sent earlier, on a connected socket its peer's. */
+  /** An ICMP error caused by an earlier datagram. On a connected socket, it concerns the peer. */
   error(error: Error): void;
 }
 
-/** UDP as an effect; Bun's own sockets are half as fast again as node:dgram. */
+/** A UDP implementation. Bun's own sockets are 50 % faster than node:dgram. */
 export interface UdpSockets {
   bind(address: string, port: number, events: UdpEvents): Promise<UdpSocket>;
   connect(endpoint: EndpointAddress, events: UdpEvents): Promise<UdpSocket>;

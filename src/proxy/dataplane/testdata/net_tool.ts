@@ -56,7 +56,7 @@ function ask(protocol: string, address: string, port: number, text: string, limi
   socket.on("end", () => finish("FIN"));
 }
 
-/** As programs do: over UDP, and over TCP where the answer is cut. */
+/** Resolves a name as applications do: over UDP, then over TCP if the response is truncated. */
 async function lookup(server: string, name: string): Promise<void> {
   const resolver = new Resolver({ timeout: 2000, tries: 1 });
   resolver.setServers([server]);

@@ -53,7 +53,7 @@ export class AccessBench extends HttpBench {
     };
     const { plain, secure, findings } = ingressRoutes(objects, Date.now());
     const listeners = [plain, secure].map((hosts, at) => ({ port: 0, address, tls: at === 1, hosts }));
-    // As over the control socket, no object keeps its identity.
+    // Round-trip through JSON, as the control socket does, so that no object keeps its identity.
     await this.ingressProxy.apply(JSON.parse(JSON.stringify({ listeners, certificates: [] }))).opened;
     [this.port = 0, this.securePort = 0] = this.ingressProxy.boundPorts;
     return findings.map(({ reason, message }) => `${reason}: ${message}`);

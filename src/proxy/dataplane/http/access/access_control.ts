@@ -12,7 +12,7 @@ import { type AccessRequest, type AccessVerdict, allowed, denied } from "./verdi
 export type { AccessRequest, AccessVerdict };
 export type AccessControlOptions = ForwardAuthOptions;
 
-/** Runs the access filters of all routes. One instance lives as long as the engine, so its state survives updates. */
+/** Runs the access filters of all routes. It lives as long as the ingress proxy, so its state survives updates. */
 export class AccessControl {
   readonly #options: AccessControlOptions;
   readonly #passwords: Passwords;
@@ -63,7 +63,7 @@ export class AccessControl {
     }
   }
 
-  /** As in nginx: the source, then the password, then the service. If all deny the request, 401 wins over 403. */
+  /** Checks the source, then the password, then the service, as nginx does. If all deny, 401 wins over 403. */
   async #satisfyAny(filter: SatisfyAny, access: AccessRequest): Promise<AccessVerdict> {
     const { basicAuth, allowed: allowedSources = [], denied: deniedSources = [] } = filter;
     const service = "subrequest" in filter ? filter : undefined;

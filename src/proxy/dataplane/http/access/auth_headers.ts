@@ -7,7 +7,9 @@ import type { RequestVariables } from "./request_variables.ts";
 import type { SubrequestResponse } from "./subrequest.ts";
 import { type AccessVerdict, canonicalName, denied, headerValues, spellingsOf } from "./verdict.ts";
 
-/** The headers of an authentication subrequest, and what its response means for the original request. */
+/**
+ * Builds the headers of an authentication subrequest, and turns its response into a verdict on the original request.
+ */
 
 const defaultHeaders: AuthSubrequest["headers"] = [
   { name: "x-request-id", value: "$req_id" },
@@ -21,13 +23,13 @@ const defaultHeaders: AuthSubrequest["headers"] = [
   { name: "x-auth-request-redirect", value: "$request_uri" },
 ];
 
-/** Authentication services take these for the proxy's description of the request, so a client must not supply them. */
+/** Authentication services trust these headers to come from the proxy, so a client must not supply them. */
 const describesRequest = /^(x-forwarded-|x-original-|forwarded$)/;
 
-/** nginx's `add_header` applies to these unless it is marked `always`. */
+/** The statuses to which nginx's `add_header` applies unless it is marked `always`. */
 const cookieStatuses = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
 
-/** `certificate`: the ssl-client-* headers, if the route verifies client certificates. */
+/** `certificate` has the ssl-client-* headers, if the route verifies client certificates. */
 export function subrequestHeaders(
   { headers: configured }: AuthSubrequest,
   variables: RequestVariables,

@@ -23,7 +23,7 @@ export function basicCredentials({ headers }: ClientRequest): { user: string; pa
 /** Checks user names and passwords. Password hashes are slow by design, so correct passwords are cached. */
 export class Passwords {
   readonly #hashes = new WeakMap<BasicAuth, ReadonlyMap<string, string>>();
-  /** Passwords are identified by an HMAC with this key, so that none stays in memory. */
+  /** Passwords are cached as an HMAC with this key, so that no plaintext stays in memory. */
   readonly #key = randomBytes(32);
   readonly #correct = new Set<string>();
   /** A browser sends many requests with the same password at once. They share one check. */

@@ -8,7 +8,7 @@ import { type AccessRequest, type AccessVerdict, denied, spellingsOf } from "./v
 
 type Header = { readonly name: string; readonly value: string };
 
-/** "misdirected": the handshake did not ask for a certificate of this CA. */
+/** "misdirected" means that the handshake did not request a certificate from this CA. */
 type Outcome = { readonly subject: string; readonly headers: readonly Header[] } | "rejected" | "misdirected";
 
 /** The verification errors that optional_no_ca tolerates, with OpenSSL's messages. */
@@ -23,7 +23,7 @@ const anonymous: Outcome = { subject: "", headers: [{ name: "ssl-client-verify",
 
 /** Applies a route's requirements to the certificate that the TLS library has verified. */
 export class ClientCertificates {
-  /** So that a connection's certificate is examined once, not for each request. */
+  /** A cache, so that a connection's certificate is examined once rather than for each request. */
   readonly #outcomes = new WeakMap<ClientCertificate, WeakMap<X509Certificate, Outcome>>();
 
   check(filter: ClientCertificate, access: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
@@ -86,7 +86,7 @@ function described(certificate: X509Certificate, verify: string, { passCertifica
   return { subject, headers: headers.filter(({ value }) => value !== "") };
 }
 
-/** Converts the runtime's form, one escaped component per line and undefined if empty, to RFC 2253 as nginx writes it. */
+/** Converts the runtime's format (one escaped component per line, undefined if empty) to RFC 2253, as nginx does. */
 function distinguishedName(lines: string | undefined): string {
   const components = (lines ?? "").split("\n").map((line) => line.split(" + ").reverse().join("+"));
   const escaped = (text: string) => Buffer.from(text).toString("hex").toUpperCase().replace(/../g, "\\$&");

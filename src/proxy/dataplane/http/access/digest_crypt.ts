@@ -54,7 +54,7 @@ async function stretch(algorithm: string, first: Buffer, key: Buffer, salt: Buff
   return hash;
 }
 
-/** Group `n` has the bytes n, n + count and n + 2 count, rotated by `step` more places than the group before. */
+/** Group `n` has the bytes n, n + count and n + 2 * count, rotated `step` positions further than the previous group. */
 const rotatedGroups = (count: number, step: number): number[][] =>
   Array.from({ length: count }, (_, n) => [0, 1, 2].map((at) => n + count * ((at + n * step) % 3)));
 

@@ -36,13 +36,13 @@ export interface ForwardAuthOptions {
   readonly route?: LocalRouter;
 }
 
-/** Subrequests in flight for one Ingress route. They bound the connections to a service that hangs. */
+/** The limits of subrequests in flight for one Ingress route. They bound the connections to a service that hangs. */
 const maxInFlight = 1024;
 const maxInFlightPerClient = 512;
 const logIntervalMs = 60_000;
 const dotSegment = /(\/|\\|%2f|%5c)(\.|%2e){2}($|[/\\;]|%2f|%5c)/i;
 
-/** Asks authentication services whether requests may be served. */
+/** Sends subrequests to authentication services, which decide whether a request is served. */
 export class ForwardAuthenticator {
   readonly #options: ForwardAuthOptions;
   readonly #cache: AuthCache;
@@ -108,12 +108,12 @@ export class ForwardAuthenticator {
       length: 0,
       upgrade: undefined,
     };
-    // A variable must not lead the subrequest out of the configured path.
+    // A variable must not move the subrequest outside the configured path.
     if (dotSegment.test(head.target.replace(/\?.*/, ""))) return { status: 403, headers: [] };
     if ("backend" in service) {
       const backend = match.kept.filterBackends.get(service.backend);
       if (backend === undefined) return { failure: "it has no backend" };
-      // NetworkPolicies of the service's pods.
+      // Enforce the NetworkPolicies of the service's pods.
       const { filters = [] } = backend.state;
       if (filters.some((filter) => filter.type === "sources" && !isWithin(client.address(), filter.allowed)))
         return { failure: "a NetworkPolicy of its pods does not admit the client" };
@@ -170,7 +170,7 @@ export class ForwardAuthenticator {
       values.push(variables.get(name));
       return "";
     });
-    // The key does not cover whatever identifies this client, so all such clients would share one result.
+    // The key's variables are all empty, so unrelated clients would share one cached result.
     if (values.length > 0 && values.every((value) => value === "")) return undefined;
     const parts = [this.#fingerprint(service), match.route.key, request.host, values];
     return createHash("sha256").update(JSON.stringify(parts)).digest("base64");

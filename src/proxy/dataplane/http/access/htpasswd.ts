@@ -36,13 +36,13 @@ export async function matchesHash(password: Buffer, hash: string): Promise<boole
 }
 
 async function matchesBcrypt(password: Buffer, hash: string): Promise<boolean> {
-  // Bun's runs on another thread, but rejects an empty password.
+  // Bun's implementation runs on another thread, but rejects an empty password.
   if (typeof Bun !== "undefined" && password.length > 0)
     return Bun.password.verify(new Uint8Array(password.subarray(0, bcryptBytes)), hash, "bcrypt");
   return matchesPortableBcrypt(password, hash);
 }
 
-/** For Deno. It takes text, so a password that is not UTF-8 never matches. */
+/** The implementation for Deno. It takes a string, so a password that is not UTF-8 never matches. */
 export async function matchesPortableBcrypt(password: Buffer, hash: string): Promise<boolean> {
   const { compare } = await import("bcryptjs");
   return isUtf8(password) && compare(password.toString(), hash);

@@ -1,4 +1,4 @@
-/** Counts requests in flight by key. A key takes memory only while it has some. */
+/** Counts requests in flight by key. A key uses memory only while its count is above zero. */
 export class InFlight {
   readonly #counts = new Map<string, number>();
 

@@ -14,7 +14,7 @@ export type SubrequestResult = SubrequestResponse | { readonly failure: string }
 
 const connectTimeoutMs = 5000;
 const maxAttempts = 3;
-/** A body is read and discarded so that the connection can be reused. A longer or slower one is not worth that. */
+/** The body is read and discarded so that the connection can be reused, unless it exceeds these limits. */
 const maxDiscardedBytes = 64 << 10;
 const discardTimeoutMs = 1000;
 const idempotent: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);

@@ -16,7 +16,7 @@ export interface AccessVerdict {
   readonly denial?: LocalResponse;
   readonly requestChange?: HttpHeaderChange;
   readonly responseChange?: HttpHeaderChange;
-  /** Called once, when the request is over. */
+  /** Called once, when the request completes. */
   readonly release?: () => void;
 }
 
@@ -27,10 +27,10 @@ export function denied(status: number, headers: Headers = []): AccessVerdict {
   return { denial: headers.length === 0 ? page : { ...page, headers: [...page.headers, ...headers] } };
 }
 
-/** Many backends, such as CGI and WSGI applications, do not tell "x_user" or "x.user" from "x-user". */
+/** Many backends, such as CGI and WSGI applications, do not distinguish "x_user" or "x.user" from "x-user". */
 export const canonicalName = (name: string): string => name.toLowerCase().replace(/[^a-z\d]/g, "-");
 
-/** The headers of a request that a backend could take for one of `names`. */
+/** The request's header names that a backend could confuse with one of `names`. */
 export function spellingsOf(names: readonly string[], { headers }: ClientRequest): string[] {
   const wanted = new Set(names.map(canonicalName));
   return headers.filter((name, at) => at % 2 === 0 && wanted.has(canonicalName(name)));

@@ -17,7 +17,10 @@ const http2Preface = "PRI * HTTP/2.0\r\n\r\n";
 const never = Number.POSITIVE_INFINITY;
 /** The idle timeout while another process takes over. */
 const leavingMs = 5000;
-/** After the last response, what the client still sends is read and dropped: closing at once could lose the response. */
+/**
+ * After the last response, further input is read and discarded for this long, because closing immediately could lose
+ * the response.
+ */
 const lingerMs = 5000;
 const lingerBytes = 4 << 20;
 /** A client that has closed its side is either waiting for the response or gone. */
@@ -26,22 +29,22 @@ const halfClosedMs = 10_000;
 const maxBacklogBytes = 128 << 10;
 const nothing = new Uint8Array();
 
-/** A client connection that speaks HTTP/1.1: one request after the other. */
+/** An HTTP/1.1 client connection, which serves one request at a time. */
 export class Http1Client implements StreamEvents, Client, ClientConnection, BodySink {
   readonly version = "1.1";
   readonly #link: ClientLink;
   readonly #wire: Wire;
   readonly #owner: ClientOwner;
-  /** Between requests. During a request, the exchange has the timeouts. */
+  /** Applies between requests. During a request, the exchange enforces the timeouts. */
   #deadlineMs = never;
   readonly #head = new HeadReader();
   readonly #body = new BodyReader();
   #origin: Origin;
-  /** What came and cannot be read yet, such as the next request. */
+  /** Received bytes that cannot be processed yet, such as the next pipelined request. */
   #input: Uint8Array | undefined;
   #isReading = false;
   #isPaused = false;
-  /** The request that is under way. */
+  /** The request in flight. */
   #request: RequestHead | undefined;
   #exchange: ClientEvents | undefined;
   #isWhole = false;
@@ -50,11 +53,11 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   #isChunked = false;
   #isKept = false;
   #hasEnded = false;
-  /** No more requests: what comes is dropped. */
+  /** No more requests are accepted, and input is discarded. */
   #isClosing = false;
   #isOver = false;
   #dropped = 0;
-  /** Of the last request: the next one is often the same. */
+  /** Caches the last request head, because the next one is often identical. */
   #lastText = "";
   #lastRequest: RequestHead | undefined;
 
@@ -88,12 +91,12 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#link.remeasure();
   }
 
-  /** One more response at most. An idle connection is not closed at once, because a request may be in transit. */
+  /** Serves at most one more request. An idle connection stays open briefly, because a request may be in transit. */
   leave(): void {
     if (this.#request === undefined) this.#deadlineMs = Math.min(this.#deadlineMs, this.#nowMs() + leavingMs);
   }
 
-  // What the connection tells.
+  // Socket events.
 
   data(chunk: Uint8Array): void {
     if (this.#isClosing) {
@@ -141,7 +144,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
 
   check(nowMs: number): void {
     if (nowMs < this.#deadlineMs || this.#isOver) return;
-    // A client that is still reading the last response is not idle. The link notices if it stops.
+    // A client that is still reading the last response is not idle. ClientLink resets it if it stops reading.
     if (this.#request === undefined || this.#isClosing)
       if (this.#wire.unwrittenBytes > 0) {
         this.#limit(lingerMs);
@@ -162,7 +165,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#deadlineMs = this.#nowMs() + ms;
   }
 
-  // The request.
+  // Reading the request.
 
   #read(): void {
     if (this.#isReading) return;
@@ -262,7 +265,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     else this.#wire.resume();
   }
 
-  // The answer.
+  // Writing the response.
 
   inform(status: number, headers: Headers): void {
     if (this.#request?.isHttp10) return;
@@ -274,7 +277,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     const isHttp10 = this.#request?.isHttp10 ?? false;
     const hasBody = this.#request?.method !== "HEAD" && status !== 204 && status !== 304;
     this.#hasBegunAnswer = true;
-    // A client that has half closed was waited for, and gets all of it.
+    // Cancel the half-close timeout: once the response has started, the client gets all of it.
     this.#deadlineMs = never;
     this.#isChunked = hasBody && length < 0 && !isHttp10;
     if (!this.#isWhole || this.#owner.isLeaving || (hasBody && length < 0 && isHttp10)) this.#isKept = false;
@@ -321,14 +324,14 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     return { wire: this.#wire, rest };
   }
 
-  /** Another protocol has the wire from now on. */
+  /** Hands the wire over to another protocol. */
   #leave(): void {
     this.#isOver = true;
     this.#isClosing = true;
     this.#input = undefined;
   }
 
-  /** After a request that cannot be read, nothing else on the connection can. */
+  /** Responds with an error and closes, because nothing can be parsed after a malformed request. */
   #refuse(status: number): void {
     this.#abandon();
     if (!this.#hasBegunAnswer) {
@@ -341,7 +344,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#close();
   }
 
-  /** After what was written. What the client still sends is dropped for a while. */
+  /** Closes after pending writes. Further input is discarded for a while. */
   #close(): void {
     if (this.#isClosing) return;
     this.#isClosing = true;

@@ -19,22 +19,22 @@ import { WireBytes } from "../transport/wire_bytes.ts";
 import type { ClientLink, ClientOwner } from "./client_link.ts";
 import type { Origin } from "./trusted_proxy.ts";
 
-/** The time that a client gets to learn that it must reconnect. */
+/** The time between the first GOAWAY, which makes the client reconnect, and the final one. */
 const leaveMs = 1000;
 const limits = { maxStreams: 128, streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 20 };
 const nothing = new Uint8Array();
 
-/** A client connection that speaks HTTP/2. */
+/** An HTTP/2 client connection. */
 export class Http2Client implements ClientConnection, Http2ConnectionOwner {
   readonly link: ClientLink;
   readonly owner: ClientOwner;
   readonly http2: Http2Connection;
   /** By stream ID, until the response has left the stream's queue. */
   readonly #requests = new InFlightMap<Http2Request>();
-  /** When it was last seen with a request. PINGs do not count. */
+  /** When the connection last had a request. PINGs do not count. */
   #activeMs: number;
   #hasOpened = false;
-  /** Of the last request: the next one is often the same. */
+  /** Caches the last request head, because the next one is often identical. */
   #lastHeaders: HeaderList | undefined;
   #lastIsEnd = false;
   #lastRequest: Http2RequestResult = "malformed";
@@ -59,7 +59,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
     return this.#requests.list().reduce((sum, request) => sum + request.bufferedBytes, 0);
   }
 
-  /** Requests that the client sent before it heard of this are still served. */
+  /** Requests that the client sent before it received the GOAWAY are still served. */
   leave(): void {
     this.http2.announceLeave("another server is taking over");
     this.link.edge.clock.schedule(leaveMs, () => this.http2.leave("another server is taking over"));
@@ -94,7 +94,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
     return discardingOwner;
   }
 
-  /** Without a body, so that nothing waits for the client's window. */
+  /** Responds without a body, so that the response does not depend on the client's flow-control window. */
   #reject(stream: Http2Stream, status: number): void {
     this.http2.respond(stream, encodeHeaderList([":status", String(status), "content-length", "0"]), nothing);
   }
@@ -109,7 +109,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
   ended(): void {}
 }
 
-/** Of the last answer: the next one often has the same headers. */
+/** Caches the last encoded header block, because the next response often has the same headers. */
 let lastBlock: Uint8Array = nothing;
 let lastBlockHeaders: Headers | undefined;
 let lastBlockStatus = 0;
@@ -126,7 +126,7 @@ function blockOf(status: number, headers: Headers, length: number): Uint8Array {
   return lastBlock;
 }
 
-/** One request of such a connection. */
+/** One request on an HTTP/2 connection. */
 class Http2Request implements StreamOwner, Client {
   readonly version = "2";
   readonly #connection: Http2Client;
@@ -138,11 +138,11 @@ class Http2Request implements StreamOwner, Client {
   #isPaused = false;
   #receivedBytes = 0;
   #unreadBytes = 0;
-  /** Of a response whose body has not come: both go out together. */
+  /** The response headers, held back so that they are sent together with the first part of the body. */
   #head: Uint8Array | undefined;
   #length = 0;
   #headBytes: number | undefined;
-  /** Of the response: given to the stream, and of those, taken from its queue at the last check. */
+  /** The response bytes queued on the stream, and how many of them had been sent at the last check. */
   #queuedBytes = 0;
   #takenBytes = 0;
   #hasMoved = false;
@@ -159,7 +159,7 @@ class Http2Request implements StreamOwner, Client {
 
   begin(isEnd: boolean): void {
     this.#stream.owner = this;
-    // The layer below calls this once the response is sent, or the stream is reset.
+    // Http2Connection calls this once the response is sent or the stream is reset.
     this.#stream.whenSent = () => this.#connection.forget(this.#stream);
     if (isEnd) this.#exchange.requestEnded();
     this.#exchange.begin();
@@ -186,7 +186,7 @@ class Http2Request implements StreamOwner, Client {
     this.#connection.link.remeasure();
   }
 
-  /** Whether the client has taken part of the response since the last call. */
+  /** Returns whether the client has read part of the response since the last call. */
   takeProgress(): boolean {
     const takenBytes = this.#queuedBytes - this.#stream.waitingBytes;
     this.#hasMoved = takenBytes !== this.#takenBytes;
@@ -194,7 +194,7 @@ class Http2Request implements StreamOwner, Client {
     return this.#hasMoved;
   }
 
-  /** Resets the stream if the client has stopped reading it. One that only waits for its turn has not stopped. */
+  /** Resets the stream if the client has stopped reading it. A stream that waits behind others is not stalled. */
   check(nowMs: number, isAnyMoving: boolean): void {
     const { waitingBytes, sendWindow } = this.#stream;
     if (waitingBytes === 0 || this.#hasMoved || (sendWindow > 0 && isAnyMoving)) {
@@ -207,7 +207,7 @@ class Http2Request implements StreamOwner, Client {
       this.#reset(errorCode.cancel);
   }
 
-  // The request. The layer below checks that trailers end it.
+  // Reading the request. Http2Connection checks that trailers end the stream.
 
   headers(trailers: HeaderList): void {
     if (areValidHttp2Fields(trailers, 0)) this.#end();
@@ -217,7 +217,7 @@ class Http2Request implements StreamOwner, Client {
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
     const { length } = this.#request;
     this.#receivedBytes += to - from;
-    // Against the length that the backend was given: it would read the excess as the next request.
+    // The backend was sent this Content-Length, and would read any excess as the next request.
     if (length >= 0 && this.#receivedBytes > length) {
       this.#reset(errorCode.protocolError);
       return;
@@ -263,7 +263,7 @@ class Http2Request implements StreamOwner, Client {
     this.#exchange.clientWritable();
   }
 
-  // The answer.
+  // Writing the response.
 
   inform(status: number, headers: Headers): void {
     this.#connection.http2.sendHeaders(this.#stream, encodeHeaderList([":status", String(status), ...headers]));

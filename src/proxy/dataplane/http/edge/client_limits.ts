@@ -1,6 +1,6 @@
 import type { HttpSettings } from "../../../../ingress/http_settings.ts";
 
-/** What one client address, or all of them together, currently uses. */
+/** The current resource usage of one client address, or of all clients together. */
 export class Usage {
   readonly key: string;
   connections = 0;
@@ -13,9 +13,9 @@ export class Usage {
 }
 
 export interface BufferHolder {
-  /** As last reported. */
+  /** The value that was last reported. */
   readonly bufferedBytes: number;
-  /** Reports the current figure with `ClientLimits.charge`. */
+  /** Reports the current value with `ClientLimits.charge`. */
   remeasure(): void;
   /** Resets the connection and reports 0. */
   evict(): void;
@@ -38,8 +38,8 @@ export class ClientLimits {
   }
 
   /**
-   * Counts one more connection, unless that exceeds a limit. `key` is undefined for a proxy: it stands for many clients,
-   * so only the totals apply.
+   * Counts one more connection, unless that exceeds a limit. `key` is undefined for a proxy, which represents many
+   * clients, so only the total limits apply.
    */
   admit(key: string | undefined): Usage | undefined {
     const usage = this.#clients.get(key ?? "") ?? new Usage(key ?? "");
@@ -58,7 +58,7 @@ export class ClientLimits {
     if (--usage.connections === 0) this.#clients.delete(usage.key);
   }
 
-  /** `holder.bufferedBytes` has changed by `bytes`. */
+  /** Records that `holder.bufferedBytes` has changed by `bytes`. */
   charge(usage: Usage, holder: BufferHolder, bytes: number): void {
     usage.bufferedBytes += bytes;
     this.#total.bufferedBytes += bytes;
@@ -79,9 +79,9 @@ export class ClientLimits {
     return this.#total.bufferedBytes > maxBufferedBytes ? "maxBufferedBytes" : undefined;
   }
 
-  /** Resets the fullest connections of the client that holds the most, until the limits are met. */
+  /** Resets the fullest connections of the client that buffers the most, until the limits are met. */
   #evict(usage: Usage): void {
-    // Buffers drain without a report, so the figures may be too high.
+    // Buffers drain without a report, so the recorded values may be too high.
     const suspects = this.#total.bufferedBytes > this.limits.maxBufferedBytes ? this.#clients.values() : [usage];
     for (const { holders } of suspects) for (const holder of holders) holder.remeasure();
     for (let limit = this.#excess(usage); limit !== undefined; limit = this.#excess(usage)) {

@@ -9,14 +9,14 @@ import type { Checked, Edge } from "./edge.ts";
 import { parseProxyHeader } from "./proxy_header.ts";
 import { canonicalAddress, type Origin, originOf } from "./trusted_proxy.ts";
 
-/** What client connections need of their listener. */
+/** The interface that client connections use to call their listener. */
 export interface ClientOwner {
-  /** As Wires.afterEvents. */
+  /** See `Wires.afterEvents`. */
   readonly afterEvents: (callback: () => void) => void;
-  /** New connections go to another process: each of this one's closes after its request. */
+  /** Whether the listener is draining. Each connection then closes after its current request. */
   readonly isLeaving: boolean;
   exchange(client: Client, request: ClientRequest): ClientEvents;
-  /** The client speaks HTTP/2 without ALPN; `first` has already been read. */
+  /** Switches to HTTP/2 without ALPN (prior knowledge). `first` has already been read. */
   turnToHttp2(link: ClientLink, first: Uint8Array): void;
 }
 
@@ -24,9 +24,9 @@ export interface LinkOwner {
   readonly entrance: PublicListener;
   /** The port has TLSRoutes, so the ClientHello must be read before any handshake starts. */
   readonly routesByServerName: boolean;
-  /** `hello` is all that the client has sent. */
+  /** `hello` contains every byte that the client has sent. */
   route(link: ClientLink, serverName: string, hello: Uint8Array): void;
-  /** The PROXY header and the TLS handshake are done. */
+  /** Called when the PROXY header and the TLS handshake are complete. */
   serve(link: ClientLink): void;
   over(link: ClientLink): void;
 }
@@ -50,9 +50,9 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
   #usage: Usage | undefined;
   /** Concurrent HTTP/2 requests that count as connections. */
   #extraCount = 0;
-  /** What has arrived of the PROXY header; undefined if none is expected. */
+  /** The received part of the PROXY header. Undefined if no header is expected. */
   #preamble: Buffer | undefined;
-  /** What has arrived of the ClientHello; undefined unless the owner waits for it. */
+  /** The received part of the ClientHello. Undefined unless the owner routes by server name. */
   #hello: Buffer | undefined;
   #lastWrittenBytes = 0;
   #progressMs: number;
@@ -66,7 +66,7 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
     this.#peer = { address: wire.address(), entrance: owner.entrance };
   }
 
-  /** `mayHavePreamble`: the listener can read a PROXY header. */
+  /** `mayHavePreamble` is true if the listener can read a PROXY header. */
   start(mayHavePreamble: boolean): void {
     const { edge, wire } = this;
     const { address } = this.#peer;
@@ -128,7 +128,7 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
     this.edge.limits.release(usage);
   }
 
-  /** The client and the port that it called, as far as trusted proxies report them. */
+  /** The client's address and the port that it connected to, as reported by a trusted proxy if there is one. */
   originOf(request: ClientRequest): Origin {
     return this.#isTrusted ? originOf(request.headers, this.#peer, this.edge.trustedProxies) : this.#peer;
   }
@@ -137,7 +137,7 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
     return this.#peer;
   }
 
-  /** Sets the number of concurrent HTTP/2 requests. False if that exceeds a limit. */
+  /** Sets the number of concurrent HTTP/2 requests. Returns false if that exceeds a limit. */
   countRequests(count: number): boolean {
     const usage = this.#usage;
     if (usage === undefined) return false;
@@ -147,7 +147,7 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
     return true;
   }
 
-  /** Call it when a buffer has grown because one side is slower than the other. The connection may be reset. */
+  /** Call when a buffer has grown because one side is slower than the other. This may reset the connection. */
   remeasure(): void {
     this.#report(this.wire.unwrittenBytes + (this.connection?.bufferedBytes ?? 0));
   }

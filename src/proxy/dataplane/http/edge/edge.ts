@@ -15,11 +15,11 @@ const flags: Readonly<Record<LimitName, string>> = {
 const warnEveryMs = 60_000;
 
 export interface Checked {
-  /** Called about once a second: enforces the connection's timeouts. */
+  /** Enforces the connection's timeouts. Called about once a second. */
   check(nowMs: number): void;
 }
 
-/** What all listeners share towards clients: the settings, the limits, and the timer that checks every connection. */
+/** The client-facing state that all listeners share: settings, limits, and the timer that checks every connection. */
 export class Edge {
   settings = defaultHttpSettings;
   trustedProxies = new CidrSet([]);

@@ -5,17 +5,17 @@ import { formatIp, parseIp } from "../../../../lib/ip.ts";
 export type ProxyHeader =
   | "incomplete"
   | "invalid"
-  /** `address` is undefined if the proxy speaks for itself, as in a health check. */
+  /** `address` is undefined if the proxy opened the connection itself, as for a health check. */
   | { readonly length: number; readonly address: string | undefined };
 
 const textSignature = Buffer.from("PROXY ");
 const binarySignature = Buffer.from("\r\n\r\n\0\r\nQUIT\n");
 const maxTextBytes = 107;
 const binaryFixedBytes = 16;
-/** Far above the extensions that load balancers add. */
+/** Far more than the extensions that load balancers add. */
 const maxBinaryBytes = 8192;
 const [localCommand, proxyCommand] = [0x20, 0x21];
-/** By the byte for family and transport: the size of one address. */
+/** The size of one address, indexed by the header's family and transport byte. */
 const addressBytes: Readonly<Record<number, number>> = { 17: 4, 33: 16 };
 
 export function parseProxyHeader(bytes: Buffer): ProxyHeader {

@@ -1,4 +1,4 @@
-/** What a trusted proxy reports about its client in `X-Forwarded-*` headers. Pure. */
+/** Reads the client information that a trusted proxy reports in `X-Forwarded-*` headers. Pure. */
 import { type CidrSet, parseCidr } from "../../../../ingress/cidr.ts";
 import { formatIp } from "../../../../lib/ip.ts";
 import type { PublicListener } from "../interfaces.ts";
@@ -9,7 +9,7 @@ export interface Origin {
   readonly entrance: PublicListener;
 }
 
-/** `peer` is the proxy's own connection. Whatever it leaves out, or reports in an invalid form, stays as in `peer`. */
+/** `peer` describes the proxy's own connection. It supplies any value that is missing or invalid in the headers. */
 export function originOf(headers: Headers, peer: Origin, trusted: CidrSet): Origin {
   const list = (name: string) => listOf(headers, name);
   const scheme = list("x-forwarded-proto").at(-1)?.toLowerCase();
@@ -26,7 +26,10 @@ export function originOf(headers: Headers, peer: Origin, trusted: CidrSet): Orig
   };
 }
 
-/** Each proxy appends its peer, so the client is the last address that is not a trusted proxy. It wrote all before it. */
+/**
+ * Each proxy appends its peer, so the client is the last address that is not a trusted proxy. Earlier entries come from
+ * the client and can be forged.
+ */
 function clientOf(chain: readonly string[], peer: string, trusted: CidrSet): string {
   let client = peer;
   for (const entry of chain.toReversed()) {

@@ -8,16 +8,16 @@ type Cors = Extract<HttpFilter, { type: "cors" }>;
 export interface CorsOutcome {
   /** The response to a preflight request. */
   readonly answer?: LocalResponse;
-  /** Of the answer that the back end gives. */
+  /** The change to the backend's response headers. */
   readonly change?: HttpHeaderChange;
 }
 
-/** What pages of other origins may do (the Fetch standard, 3.2). Nothing is said to an origin that is not allowed. */
+/** Applies CORS (the Fetch standard, 3.2). An origin that is not allowed gets no CORS headers. */
 export function corsOutcome(cors: Cors, { method, headers }: ClientRequest): CorsOutcome {
   const origin = headerValue(headers, "origin");
   if (origin === undefined) return {};
   const isQuestion = method === "OPTIONS" && headerValue(headers, "access-control-request-method") !== undefined;
-  // The question is never the back end's, who might allow what the route does not.
+  // A preflight is never forwarded, because the backend might allow more than the route does.
   if (!cors.origins.some((pattern) => fitsOrigin(pattern, origin)))
     return isQuestion ? { answer: { status: 204, headers: [], body: "" } } : {};
   const isForAll = cors.origins.includes("*") && !cors.credentials;
@@ -50,7 +50,7 @@ export function corsOutcome(cors: Cors, { method, headers }: ClientRequest): Cor
   };
 }
 
-/** "https://*.example.com": one label or more. */
+/** In "https://*.example.com", the wildcard matches one or more labels. */
 function fitsOrigin(pattern: string, origin: string): boolean {
   if (pattern === "*" || pattern.toLowerCase() === origin.toLowerCase()) return true;
   const star = pattern.indexOf("*");

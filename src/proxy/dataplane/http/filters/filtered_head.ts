@@ -2,8 +2,8 @@ import type { UpstreamRequestHead } from "../interfaces.ts";
 import { areValidFields, hostOf, isValidTarget, withoutFraming } from "../messages/fields.ts";
 
 /**
- * A request head after filters have changed it, which they do with values from annotations and from the client.
- * Undefined if it is no longer valid. A filter may set Host, but not the framing.
+ * Validates a request head after filters have changed it with values from annotations and from the client. Returns
+ * undefined if it is invalid. A filter may set Host, but not the framing headers.
  */
 export function checkedHead(head: UpstreamRequestHead): UpstreamRequestHead | undefined {
   const headers = withoutFraming(head.headers);

@@ -31,7 +31,7 @@ function follow(filters: readonly HttpFilter[], given: Given = {}): Plan {
   const match = table.find(request);
   if (typeof match === "string") throw new Error(match);
   const client = { entrance: { port, portText: String(port), isSecure }, address: () => "192.0.2.7" };
-  // Sound: a plan asks its client for nothing else.
+  // The cast is sound, because a plan uses no other part of the client.
   const plan = new Plan(client as Client, request, match, () => 0.5);
   plan.follow(filters);
   return plan;

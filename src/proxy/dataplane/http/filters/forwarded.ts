@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import type { Client, ClientRequest } from "../interfaces.ts";
 
-/** Only the proxy sets these: a client's own are removed. */
+/** Only the proxy sets these headers. The client's values are removed. */
 const ours: ReadonlySet<string> = new Set([
   "x-request-id",
   "x-real-ip",
@@ -14,11 +14,11 @@ const ours: ReadonlySet<string> = new Set([
   "x-original-forwarded-for",
   "x-original-forwarded-host",
 ]);
-/** Many a back end takes "x_real_ip" for the same. */
+/** Many backends treat "x_real_ip" as "x-real-ip". */
 const isOurs = (name: string) => ours.has(name) || (name.includes("_") && ours.has(name.replaceAll("_", "-")));
 const idForm = /^[\w\-.:=+/@]{1,128}$/;
 
-/** The request's headers for a back end, with what ingress-nginx adds by default. A new list, that may be changed. */
+/** Returns a new list of the request's headers for a backend, plus those that ingress-nginx adds by default. */
 export function forwardedHeaders(client: Client, request: ClientRequest, newId: () => string): string[] {
   const { headers } = request;
   const sent: string[] = [];
@@ -28,7 +28,7 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
   for (let at = 0; at < headers.length; at += 2) {
     const name = headers[at] ?? "";
     const value = headers[at + 1] ?? "";
-    // 120 is "x": a look at most names is enough.
+    // Fast path: most names do not start with "x" (120).
     if (name.charCodeAt(0) !== 120 || !isOurs(name)) sent.push(name, value);
     else if (name === "x-request-id") id = value;
     else if (name === "x-forwarded-host") claimedHost = value;
@@ -59,7 +59,7 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
   return sent;
 }
 
-/** 32 hexadecimal digits at a time, out of many random bytes at once. */
+/** Returns a generator of IDs with 32 hexadecimal digits. It fetches random bytes in batches. */
 export function requestIds(randomBytes: (length: number) => Uint8Array): () => string {
   const digits = 32;
   let hex = "";

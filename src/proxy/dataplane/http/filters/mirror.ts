@@ -8,7 +8,7 @@ import type { Endpoint, EndpointConnection, EndpointOutcome } from "../upstream/
 /** The buffer limit for a mirror that is slower than the backend. Beyond it, the mirrored request is abandoned. */
 const maxWaitingBytes = 256 << 10;
 
-/** A copy of a request, whose answer nobody reads. It never holds the request up. */
+/** A mirrored request, whose response is discarded. It never delays the original request. */
 export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   deadlineMs: number;
   slot = -1;
@@ -55,7 +55,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
     if (!this.#isPaused) this.callWritable();
   }
 
-  /** The request was not whole: neither is the copy. */
+  /** Abandons the mirrored request, for example because the original request was not completed. */
   stop(): void {
     this.refused();
     this.#connecting?.cancel();

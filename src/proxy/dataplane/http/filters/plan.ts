@@ -17,7 +17,7 @@ const isAccessFilter = (filter: HttpFilter): filter is HttpAccessFilter => acces
 export class Plan {
   target: string;
   authority: string;
-  /** Given in place of a back end's. */
+  /** A local response that is sent instead of forwarding the request. */
   answer: LocalResponse | undefined;
   readonly requestChanges: HttpHeaderChange[] = [];
   readonly answerChanges: HttpHeaderChange[] = [];
@@ -37,8 +37,8 @@ export class Plan {
   }
 
   /**
-   * Follows the filters from `from` on, in their order, until one answers. Stops at an access filter and returns it, so
-   * that the caller can run it and continue.
+   * Applies the filters in order, starting at `from`, until one produces a response. Stops at an access filter and
+   * returns it, so that the caller can run it and continue.
    */
   follow(
     filters: readonly HttpFilter[],

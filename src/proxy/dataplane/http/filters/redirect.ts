@@ -16,7 +16,7 @@ export function redirectResponse(
   match: Match<unknown>,
 ): LocalResponse {
   const scheme = to.scheme ?? (entrance.isSecure ? "https" : "http");
-  // Another scheme is served on its usual port, unless told otherwise.
+  // If the scheme changes, the port defaults to that scheme's default port.
   const port = to.port ?? (to.scheme === undefined ? entrance.port : usualPorts[scheme]);
   const portSuffix = port === usualPorts[scheme] ? "" : `:${port}`;
   const target = to.path === undefined ? request.target : changedTarget(to.path, request.target, match);

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { BodyReader } from "./body.ts";
 import { BadMessage, chunkedBody, type Headers } from "./head.ts";
 
-/** Reads it in pieces that end at `cuts`; `rest`: what follows the body. */
+/** Reads `text` in pieces that end at `cuts`. `rest` has the bytes that follow the body. */
 function read(text: string, length: number, cuts: readonly number[] = []) {
   const reader = new BodyReader();
   const heard = { body: "", trailers: undefined as Headers | undefined, ends: 0, rest: "" };

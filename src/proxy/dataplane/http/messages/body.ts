@@ -2,13 +2,13 @@ import { Buffer } from "node:buffer";
 import { BadMessage, chunkedBody, type Headers, parseTrailers, untilClose } from "./head.ts";
 
 export interface BodySink {
-  /** A view, which may be kept. */
+  /** The sink may retain the bytes. */
   bodyData(bytes: Uint8Array, from: number, to: number): void;
   /** Called once. */
   bodyEnded(trailers: Headers | undefined): void;
 }
 
-/** Of a chunk's line, extensions included, and of all trailers. */
+/** The size limits of a chunk's size line, including extensions, and of all trailers. */
 const maxLineBytes = 4096;
 const maxTrailerBytes = 16_384;
 const [cr, lf] = [13, 10];
@@ -25,10 +25,10 @@ type State =
   | "chunkLf"
   | "trailers";
 
-/** Cuts the body of one message after another out of a connection's bytes (RFC 9112, 6 and 7). Holds nothing but a line. */
+/** Extracts the bodies of successive messages from a connection (RFC 9112, 6 and 7). Buffers only trailers. */
 export class BodyReader {
   #state: State = "none";
-  /** Of the body, or of the chunk. */
+  /** The remaining bytes of the body or of the current chunk. */
   #left = 0;
   #sizeDigits = 0;
   #lineBytes = 0;
@@ -38,7 +38,7 @@ export class BodyReader {
     return this.#state !== "none";
   }
 
-  /** A message without a body has no reading. */
+  /** Starts reading a body. If the message has none, `isReading` stays false. */
   begin(length: number): void {
     this.#left = length;
     if (length > 0) this.#state = "length";
@@ -47,7 +47,7 @@ export class BodyReader {
     else this.#state = "none";
   }
 
-  /** The connection has ended: true when the body ends with it in good order. */
+  /** Call when the connection closes. Returns true if that is the valid end of the body. */
   endsByClose(): boolean {
     const isGood = this.#state === "untilClose";
     this.#state = "none";
@@ -92,13 +92,13 @@ export class BodyReader {
     this.#lineBytes = 0;
   }
 
-  /** One byte between the data. */
+  /** Processes one byte of chunk framing. */
   #readFraming(byte: number): void {
     switch (this.#state) {
       case "size": {
         const digit = hexDigit(byte);
         if (digit >= 0) {
-          // 48 bits: no number that the runtime would round.
+          // 12 digits are 48 bits, which a JavaScript number represents exactly.
           if (++this.#sizeDigits > 12) throw new BadMessage(400, "a chunk is too large");
           this.#left = this.#left * 16 + digit;
           return;
@@ -129,7 +129,7 @@ export class BodyReader {
     }
   }
 
-  /** Lines up to an empty one, which is nearly always the first. */
+  /** Reads lines up to an empty one, which is nearly always the first. */
   #readTrailers(bytes: Uint8Array, from: number, sink: BodySink): number {
     let at = from;
     while (at < bytes.length) {

@@ -1,10 +1,10 @@
 /**
  * The syntax of everything in a message head. Every field that crosses the proxy is checked here: in requests and
- * responses, in headers and trailers, whether it arrived by HTTP/1.1 or HTTP/2 or was produced by a filter. Strings hold
- * one byte in each character.
+ * responses, in headers and trailers, whether it arrived by HTTP/1.1 or HTTP/2 or was produced by a filter. Strings
+ * hold one byte in each character.
  */
 
-/** Name, value, name, value; names in lower case. */
+/** Alternating names and values. Names are in lower case. */
 export type Headers = readonly string[];
 
 /** How the sender of an HTTP/1.1 message wrote its header names, by lower-case name. */
@@ -48,7 +48,9 @@ export function isValidTarget(method: string, target: string): boolean {
 
 const authorityForm = /^(\[[0-9a-f:.]+\]|[\w\-.~!$&'()*+,;=%]*)(?::\d*)?$/i;
 
-/** The host that routes are matched against: in lower case, without port or trailing dot. Undefined if it is invalid. */
+/**
+ * The host that routes are matched against: in lower case, without port or trailing dot. Undefined if it is invalid.
+ */
 export function hostOf(authority: string): string | undefined {
   const name = authorityForm.exec(authority)?.[1]?.toLowerCase();
   if (name === undefined || name.includes("..")) return undefined;

@@ -107,7 +107,7 @@ describe("an answer's head", () => {
       length: 0,
       headers: ["content-length", "5"],
     });
-    // Others forgive both; the connection is in doubt afterwards.
+    // Other proxies tolerate both headers together. The connection is not reused afterwards.
     expect(answer("GET", "HTTP/1.1 200 OK", "Content-Length: 5", "Transfer-Encoding: chunked")).toMatchObject({
       length: chunkedBody,
       isKept: false,

@@ -16,31 +16,31 @@ import {
 
 export type { Headers } from "./fields.ts";
 
-/** How long a body is: that many bytes, or as follows. */
+/** A body length is a number of bytes, or one of these three values. */
 export const chunkedBody = -1;
 export const untilClose = -2;
-/** There is none, and no header says so. */
+/** The message has no body and no framing header. */
 export const noBody = -3;
 
 export interface MessageHead {
-  /** Without those that belong to the connection, and without the body's length. */
+  /** Excludes hop-by-hop and framing headers. */
   readonly headers: Headers;
   readonly spellings: Spellings;
-  /** Of the body: bytes, `chunkedBody` or `untilClose` (answers only). */
+  /** The body length in bytes, `chunkedBody`, or `untilClose` (responses only). */
   readonly length: number;
-  /** The connection may serve another message afterwards. */
+  /** Whether the connection can be reused after this message. */
   readonly isKept: boolean;
-  /** The protocol that is offered or agreed on instead of HTTP. */
+  /** The protocol in the Upgrade header. */
   readonly upgrade: string | undefined;
 }
 
 export interface RequestHead extends MessageHead {
   readonly method: string;
-  /** As it came, but without scheme and host: "/path?query", or "*". */
+  /** In origin form ("/path?query"), or "*". */
   readonly target: string;
-  /** In lower case, without port and without a dot at its end. */
+  /** In lower case, without port and trailing dot. */
   readonly host: string;
-  /** As the client wrote it. */
+  /** As the client sent it. */
   readonly authority: string;
   readonly isHttp10: boolean;
   readonly expectsContinue: boolean;
@@ -50,7 +50,7 @@ export interface ResponseHead extends MessageHead {
   readonly status: number;
 }
 
-/** A message that is refused, with the status that says why. */
+/** An invalid message, with the status that rejects it. */
 export class BadMessage extends Error {
   override readonly name = "BadMessage";
   readonly status: number;
@@ -63,7 +63,7 @@ export class BadMessage extends Error {
 
 const bad = (message: string, status = 400) => new BadMessage(status, message);
 
-/** Names as they come, to lower case: there are few. */
+/** Caches the lower-case forms of header names, of which there are few in practice. */
 const lowerNames = new Map<string, string>();
 const maxLowerNames = 1024;
 const longestKeptName = 64;
@@ -72,13 +72,13 @@ function lowerName(name: string): string {
   const known = lowerNames.get(name);
   if (known !== undefined) return known;
   const lower = name.toLowerCase();
-  // Copied: a part of a text holds all of it.
+  // Copy the strings, because a substring would retain the whole head.
   if (lowerNames.size < maxLowerNames && name.length <= longestKeptName)
     lowerNames.set(Buffer.from(name, "latin1").toString("latin1"), Buffer.from(lower, "latin1").toString("latin1"));
   return lower;
 }
 
-/** What is said of a message in headers that are not handed on. */
+/** The values of the headers that are not forwarded. */
 interface Framing {
   length: string | undefined;
   isChunked: boolean;
@@ -113,7 +113,7 @@ function readHeaders(text: string, from: number, framing: Framing): string[] {
   return headers;
 }
 
-/** True: the header is the connection's, and not handed on. */
+/** Returns true if the header is a hop-by-hop or framing header, which is not forwarded. */
 function takeFraming(name: string, value: string, framing: Framing): boolean {
   switch (name) {
     case "content-length":
@@ -139,7 +139,7 @@ function takeFraming(name: string, value: string, framing: Framing): boolean {
       if (value.toLowerCase() !== "100-continue") throw bad(`Expect "${value}" cannot be met`, 417);
       framing.expectsContinue = true;
       return true;
-    // Of this connection, too; and "Proxy" turns into a variable that programs of CGI obey.
+    // These are hop-by-hop too, except "Proxy", which CGI programs would obey as HTTP_PROXY (httpoxy).
     case "keep-alive":
     case "proxy-connection":
     case "te":
@@ -160,7 +160,7 @@ const newFraming = (): Framing => ({
   spellings: new Map(),
 });
 
-/** What Connection says: whether it is kept, and which headers go no further. */
+/** Applies the Connection header: determines keep-alive, and removes the headers that it lists. */
 function obeyConnection(framing: Framing, headers: string[], keepsByDefault: boolean) {
   if (framing.connection === "") return { headers, isKept: keepsByDefault, upgrade: undefined };
   const options = framing.connection.split(",").map((option) => option.trim());
@@ -180,7 +180,7 @@ const absoluteForm = /^https?:\/\/([^/?]+)(.*)$/i;
 /** After these upgrades, the connection would carry further HTTP requests past the routes. */
 const httpUpgrade = /(^|[\s,])(h2c?|http|tls)(?![\w-])/i;
 
-/** `text`: from the request line to the empty line, one character a byte. Throws BadMessage. */
+/** `text` spans the request line to the empty line, with one character per byte. Throws BadMessage. */
 export function parseRequestHead(text: string): RequestHead {
   const [line, method = "", given] = requestLine.exec(text) ?? [];
   if (line === undefined || given === undefined || !isValidMethod(method)) throw bad("invalid request line");
@@ -221,7 +221,7 @@ export function parseRequestHead(text: string): RequestHead {
 
 const statusLine = /^HTTP\/1\.([01]) ([1-9]\d\d)(?: [^\r\n\0]*)?\r\n/;
 
-/** The answer to a request with that method. Throws BadMessage. */
+/** Parses the response to a request with `method`. Throws BadMessage. */
 export function parseResponseHead(text: string, method: string): ResponseHead {
   const [line, minor, code] = statusLine.exec(text) ?? [];
   if (line === undefined) throw bad("invalid status line");
@@ -231,12 +231,12 @@ export function parseResponseHead(text: string, method: string): ResponseHead {
   const { headers, isKept, upgrade } = obeyConnection(framing, all, minor !== "0");
   const { spellings } = framing;
   if (method === "HEAD" || status === 304) {
-    // The length that the body of a GET would have is news for the client.
+    // Forward Content-Length here, because it reports the length that a GET's body would have.
     if (framing.length !== undefined) headers.push("content-length", framing.length);
     return { status, headers, spellings, length: 0, isKept, upgrade };
   }
   if (status < 200 || status === 204) return { status, headers, spellings, length: 0, isKept, upgrade };
-  // Both is an error that others forgive; the connection is not used again.
+  // Chunked encoding together with Content-Length is invalid but widely tolerated. Do not reuse the connection.
   if (framing.isChunked)
     return { status, headers, spellings, length: chunkedBody, isKept: isKept && framing.length === undefined, upgrade };
   if (framing.length === undefined) return { status, headers, spellings, length: untilClose, isKept: false, upgrade };

@@ -9,13 +9,13 @@ const end = Buffer.from("\r\n\r\n", "latin1");
 const nothing = Buffer.alloc(0);
 const [cr, lf] = [13, 10];
 
-/** Finds heads in a connection's bytes. Holds the beginning of one at most. */
+/** Finds message heads in a connection's bytes. Buffers at most one incomplete head. */
 export class HeadReader {
   #held: Buffer = nothing;
   #heldBytes = 0;
   #text: string | undefined;
 
-  /** Part of a head has arrived. */
+  /** Whether part of a head has arrived. */
   get isWithin(): boolean {
     return this.#heldBytes > 0;
   }
@@ -24,7 +24,7 @@ export class HeadReader {
     return this.#held.length;
   }
 
-  /** Returns where the head ends in the chunk, or its length. Throws BadMessage if it is too large or is not HTTP. */
+  /** Returns the offset after the head, or the chunk's length. Throws BadMessage if it is too large or not HTTP. */
   read(chunk: Uint8Array, from: number): number {
     const found = this.#heldBytes > 0 ? -1 : Buffer.prototype.indexOf.call(chunk, end, from);
     const to = found + end.length;
@@ -33,7 +33,7 @@ export class HeadReader {
     return to;
   }
 
-  /** The head that was found, once; undefined until it is complete. */
+  /** Returns the complete head once, and otherwise undefined. */
   take(): string | undefined {
     const text = this.#text;
     this.#text = undefined;
@@ -50,7 +50,7 @@ export class HeadReader {
       this.#text = held.toString("latin1", 0, found + end.length);
       return from + found + end.length - before;
     }
-    // These heads would never end, so their sender would wait for the timeout.
+    // Reject these early. Such a head would never end, so its sender would have to wait for the timeout.
     if (tokenChars[held[0] ?? 0] !== 1) throw new BadMessage(400, "the message is not HTTP");
     for (let at = held.indexOf(lf, before); at >= 0; at = held.indexOf(lf, at + 1))
       if (held[at - 1] !== cr) throw new BadMessage(400, "a line ends with LF instead of CRLF");

@@ -15,7 +15,7 @@ import { chunkedBody } from "./head.ts";
 /** "malformed" resets the stream (RFC 9113, 8.1.1). A number is the status that rejects a well-formed request. */
 export type Http2RequestResult = ClientRequest | "malformed" | 400 | 431;
 
-/** Reads a request that arrived by HTTP/2. An accepted one means the same when it is written as HTTP/1.1. */
+/** Parses an HTTP/2 request. An accepted request keeps its meaning when it is serialised as HTTP/1.1. */
 export function readHttp2Request(list: HeaderList, isEnd: boolean): Http2RequestResult {
   if (list === oversizedHeaders) return 431;
   const head = readRequestHead(list);
@@ -32,7 +32,7 @@ export function readHttp2Request(list: HeaderList, isEnd: boolean): Http2Request
         authority ??= value;
         if (authority.toLowerCase() !== value.toLowerCase()) return "malformed";
         break;
-      // It may come in pieces (RFC 9113, 8.2.3).
+      // Cookies may be split across several fields (RFC 9113, 8.2.3).
       case "cookie":
         cookie += cookie === "" ? value : `; ${value}`;
         break;

@@ -16,13 +16,13 @@ export function headerLines(headers: Headers, spellings = noSpellings, defaults 
   return text;
 }
 
-/** "" if the end of the connection is the end of the body. */
+/** The framing header, or "" if the body ends when the connection closes. */
 export function lengthLine(length: number, spellings = noSpellings, defaults = noSpellings): string {
   if (length === chunkedBody) return headerLines(["transfer-encoding", "chunked"], spellings, defaults);
   return length >= 0 ? headerLines(["content-length", String(length)], spellings, defaults) : "";
 }
 
-/** False: the wire is full. */
+/** Returns false if the wire's buffer is full. */
 export function writeChunk(wire: Wire, bytes: Uint8Array, from: number, to: number): boolean {
   if (to === from) return true;
   wire.writeText(`${(to - from).toString(16)}\r\n`);

@@ -35,5 +35,5 @@ const texts: Readonly<Record<number, string>> = {
   504: "Gateway Timeout",
 };
 
-/** For a status line; "" for those that are rare. */
+/** The reason phrase for a status line, or "" for rare statuses. */
 export const statusText = (status: number): string => texts[status] ?? "";

@@ -18,7 +18,7 @@ export class Canary {
     this.#pattern = rule.header?.pattern === undefined ? undefined : compilePattern(rule.header.pattern, "anywhere");
   }
 
-  /** `fraction` returns a random number in [0, 1). */
+  /** Whether the request goes to the canary. `fraction` returns a random number in [0, 1). */
   takes(headers: Headers, main: LiveBackend, fraction: () => number): boolean {
     if (this.backend.balancer.endpoints.length === 0 || cookieEndpoint(main, headers) !== undefined) return false;
     if (cookieEndpoint(this.backend, headers) !== undefined) return true;

@@ -1,6 +1,6 @@
 import type { Headers } from "../messages/fields.ts";
 
-/** The value of the first cookie with this name, whatever its case, as nginx's $cookie_name has it. */
+/** The value of the first cookie with this name, ignoring case, like nginx's $cookie_name. */
 export function cookieValue(headers: Headers, name: string): string | undefined {
   const wanted = name.toLowerCase();
   for (let at = 0; at < headers.length; at += 2) {

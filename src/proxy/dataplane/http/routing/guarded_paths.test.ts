@@ -20,7 +20,7 @@ const at = (path: string, annotations = {}, type: "Prefix" | "ImplementationSpec
 const status = async (target: string) => (await bench.send(target)).status;
 const useRegex = { "use-regex": "true" };
 
-/** How some servers read a request path. */
+/** The ways in which common servers interpret a request path. */
 const servers: Readonly<Record<string, (path: string) => string>> = {
   verbatim: (path) => path,
   decoding: percentDecoded,

@@ -70,7 +70,7 @@ export class IngressBench {
         }),
       );
     const { plain, findings } = ingressRoutes({ ...clusterOf(ingresses, { secrets: [users] }), slices }, 0);
-    // The state takes the same way as to a real proxy: through JSON and the protocol's checks.
+    // Pass the state through JSON and the protocol's validation, as for a real proxy.
     const sent = JSON.stringify({ listeners: [{ port: 80, address, tls: false, hosts: plain }], certificates: [] });
     const state = checkHttp(JSON.parse(sent), "state");
     await this.#bench.ingressProxy.apply({ ...state, listeners: state.listeners.map((one) => ({ ...one, port: 0 })) })

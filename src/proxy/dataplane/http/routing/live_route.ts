@@ -12,7 +12,7 @@ export type { LiveBackend };
 export interface LiveRoute {
   readonly key: string;
   readonly backends: readonly LiveBackend[];
-  /** Of their weights. */
+  /** The sum of the backends' weights. */
   readonly weight: number;
   readonly canary: Canary | undefined;
   readonly metrics: RouteMetrics;
@@ -20,7 +20,7 @@ export interface LiveRoute {
   readonly filterBackends: ReadonlyMap<HttpBackend, LiveBackend>;
 }
 
-/** Balancers live as long as their back ends, so that one remembers what failed. */
+/** Keeps each backend's balancer across states, so that its record of failed endpoints survives. */
 export class Backends {
   readonly #endpoints: Endpoints;
   readonly #nowMs: () => number;
@@ -56,7 +56,10 @@ export class Backends {
     };
   }
 
-  /** Puts the endpoints of what was wanted into force. Returns when one that left was chosen last, at the latest. */
+  /**
+   * Applies the endpoints of the acquired backends, and drops all other backends. Returns the latest time at which a
+   * removed endpoint can have been picked.
+   */
   settle(wanted: Iterable<HttpBackend>): number {
     let lastChoiceMs = Number.NEGATIVE_INFINITY;
     for (const state of wanted) {

@@ -6,8 +6,8 @@ import { headerValue } from "./route_table.ts";
 const vary = [{ name: "vary", value: "Origin" }];
 
 /**
- * CORS as ingress-nginx does it. "*" is sent literally, so browsers do not expose responses to requests with
- * credentials. A request from another origin goes to the backend, even a preflight.
+ * Applies CORS as ingress-nginx does. "*" is sent literally, so browsers do not expose responses to requests with
+ * credentials. A request from an origin that is not allowed goes to the backend, even a preflight.
  */
 export function nginxCorsOutcome({ origins, headers }: NginxCors, request: ClientRequest): CorsOutcome {
   const allowsAll = origins.includes("*");
@@ -18,7 +18,7 @@ export function nginxCorsOutcome({ origins, headers }: NginxCors, request: Clien
   return request.method === "OPTIONS" ? { change, answer: { status: 204, headers: [], body: "" } } : { change };
 }
 
-/** In "https://*.example.com", the wildcard stands for one label. */
+/** In "https://*.example.com", the wildcard matches exactly one label. */
 function matchesOrigin(allowed: string, origin: string): boolean {
   if (allowed === origin) return true;
   const [before = "", after] = allowed.split("*");

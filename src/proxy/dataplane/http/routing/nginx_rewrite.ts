@@ -10,8 +10,8 @@ const parentSegment = /[/\\]\.\.(?:[/\\;]|$)/;
 const isDecoded = ({ variable }: HttpVariable) => variable === "capture" || variable === "uri";
 
 /**
- * The target after nginx's `rewrite ... break`. Undefined if the request would put a ".." segment into it, as "/app../x"
- * does when "/app(.*)" is rewritten to "/public/$1".
+ * The target after nginx's `rewrite ... break`. Undefined if the request would put a ".." segment into it, as
+ * "/app../x" does when "/app(.*)" is rewritten to "/public/$1".
  */
 export function rewrittenTarget(rewrite: NginxRewrite, context: RequestContext): string | undefined {
   const expanded = expand(rewrite.path, context);

@@ -4,7 +4,7 @@ import { cookieValue } from "./cookies.ts";
 import { asBytes, queryOf } from "./request_path.ts";
 import { headerValue, type Match } from "./route_table.ts";
 
-/** What variables are taken from. */
+/** The sources of the variables' values. */
 export interface RequestContext {
   readonly client: Client;
   readonly request: ClientRequest;

@@ -1,7 +1,7 @@
 import { percentDecoded } from "./request_path.ts";
 
 const ambiguous = /[%\\;]|\/\/|\/\./;
-/** Ordinary URLs have a handful of readings. The limits bound the work that one request can cause. */
+/** Ordinary URLs have only a few interpretations. The limits bound the work that one request can cause. */
 const maxReadings = 64;
 const maxTotalLength = 32_768;
 
@@ -10,7 +10,7 @@ const withSingleSlashes = (path: string) => path.replace(/\/{2,}/g, "/");
 /** Decodes the escapes that do not change the structure of a path: all except those of . / \ ; ? # and %. */
 const withTextDecoded = (path: string) => path.replace(/%(?!2[35ef]|3[bf]|5c)[0-9a-f]{2}/gi, percentDecoded);
 
-/** Each stage is a step that some servers take and others do not. A stage with several steps takes one of them. */
+/** Each stage is a transformation that only some servers apply. A server applies at most one step of each stage. */
 const stages: readonly (readonly ((path: string) => string)[])[] = [
   // Servlet containers remove ";name=value" before they decode.
   [withoutParameters],
@@ -28,8 +28,8 @@ const stages: readonly (readonly ((path: string) => string)[])[] = [
 ];
 
 /**
- * The paths that a backend may take a request path for. Empty if there is only one reading, and undefined if there are
- * too many to check.
+ * The ways in which a backend may interpret a request path. Empty if the path is unambiguous, and undefined if there
+ * are too many interpretations to check.
  */
 export function pathReadings(rawPath: string): Iterable<string> | undefined {
   if (!ambiguous.test(rawPath)) return [];

@@ -6,7 +6,7 @@ export type PatternResult = readonly (string | undefined)[] | undefined | "tooLo
 /** Tests a string that has one character per byte. */
 export type Pattern = (input: string) => PatternResult;
 
-/** Every state repeats the patterns of the previous one. */
+/** A cache, because every state repeats the patterns of the previous one. */
 const cache = new Map<string, Pattern | undefined>();
 const maxCached = 2000;
 

@@ -6,7 +6,7 @@ const needsWork = /%|\/\/|\/\.|^[^/]/;
 
 /**
  * The path that routes match, as in nginx: escapes are decoded, and empty and dot segments are removed. Undefined if
- * the path leads above the root or has an invalid escape. The backend receives the path as the client sent it.
+ * the path climbs above the root or has an invalid escape. The backend receives the path as the client sent it.
  */
 export function normalPath(path: string): string | undefined {
   if (!needsWork.test(path)) return path;

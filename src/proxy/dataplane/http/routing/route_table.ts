@@ -16,11 +16,11 @@ export interface Match<T> {
   readonly path: string;
   /** The match of a regular expression, followed by its groups. */
   readonly captures: readonly (string | undefined)[];
-  /** Other routes whose access control also applies, because the backend may take the request for one of theirs. */
+  /** Other routes whose access control also applies, because the backend may interpret the path as one of theirs. */
   readonly alsoGuardedBy?: readonly Match<T>[];
 }
 
-/** "badPath": the path leads above the root, has an invalid escape or has too many readings. */
+/** "badPath" means that the path climbs above the root, has an invalid escape or has too many interpretations. */
 export type NoMatch = "none" | "badPath" | "tooLong";
 
 interface Entry<T> {
@@ -46,7 +46,7 @@ interface Wildcard<T> extends HostRoutes<T> {
 /** The hosts and routes of one listener. `find` must wait for `patternsLoading`. */
 export class RouteTable<T> {
   readonly #exact = new Map<string, HostRoutes<T>>();
-  /** The longest first. */
+  /** Sorted by descending length. */
   readonly #wildcards: Wildcard<T>[] = [];
   #others: HostRoutes<T> = { entries: [], hasGuards: false };
 

@@ -16,7 +16,7 @@ export class KeyPairs {
     this.#refused = refused;
   }
 
-  /** undefined: the key does not fit the certificate, or one of them is none. */
+  /** Returns undefined if the certificate or key is invalid, or if they do not match. */
   want({ certificate, key, hosts }: HttpCertificate): KeyPair | undefined {
     const name = certificate + key;
     if (this.#next.has(name)) return this.#next.get(name);
@@ -25,14 +25,14 @@ export class KeyPairs {
     return pair;
   }
 
-  /** Forgets those that were not wanted since the last time. */
+  /** Drops the pairs that were not acquired since the last commit. */
   settle(): void {
     this.#known = this.#next;
     this.#next = new Map();
   }
 
   #check(pair: KeyPair, hosts: readonly string[]): KeyPair | undefined {
-    // A state that was restored without its keys.
+    // The state was restored without its keys.
     if (pair.key === "") return undefined;
     try {
       if (new X509Certificate(pair.certificate).checkPrivateKey(createPrivateKey(pair.key))) return pair;
@@ -44,14 +44,14 @@ export class KeyPairs {
   }
 }
 
-/** Which certificate a client gets, by the name that it asks for. */
+/** Selects a certificate by the server name (SNI) that the client requests. */
 export class Certificates {
   readonly #exact = new Map<string, KeyPair>();
   readonly #wildcards = new Map<string, KeyPair>();
   readonly #byId = new Map<string, KeyPair>();
   readonly #fallback: () => KeyPair;
 
-  /** Where two have the same name, the first one counts. `fallback`: for names that none has. */
+  /** If two certificates have the same host, the first wins. `fallback` is used for names without a certificate. */
   constructor(certificates: readonly HttpCertificate[], pairs: KeyPairs, fallback: () => KeyPair) {
     this.#fallback = fallback;
     for (const certificate of certificates) {

@@ -5,7 +5,7 @@ const handshakeRecord = 22;
 const clientHello = 1;
 const serverNameExtension = 0;
 const recordHeaderBytes = 5;
-/** Of all records that carry the ClientHello. Real ones take 2 KiB with post-quantum key shares. */
+/** The size limit of all records that contain the ClientHello. Real ones take 2 KiB with post-quantum key shares. */
 const maxBytes = 32 << 10;
 /** Bounds the work for a client that sends one byte at a time. */
 const maxRecords = 64;

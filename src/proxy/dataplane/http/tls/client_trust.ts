@@ -3,7 +3,7 @@ import type { ClientTrust } from "../transport/wire.ts";
 
 /** The hosts whose TLS handshakes request a client certificate. */
 export class ClientTrusts {
-  /** By the name of a host's table, also for hosts without a CA, because only the most exact name counts. */
+  /** By host name. Hosts without a CA are included, because only the most specific name applies. */
   readonly #hosts = new Map<string, ClientTrust | undefined>();
   /** The wildcards that match more than one label, as ".example.com". */
   readonly #deepSuffixes: string[] = [];

@@ -3,7 +3,7 @@ import type { ClientTrust, KeyPair, TlsHost } from "../transport/wire.ts";
 
 const noTrust: ClientTrust = { ca: "" };
 
-/** TLS contexts take 20 kB each, so one is created only when a client asks for its host. */
+/** TLS contexts take 20 kB each, so one is created only when a client requests its host. */
 export class SecureContexts {
   readonly #contexts = new WeakMap<KeyPair, WeakMap<ClientTrust, SecureContext>>();
 

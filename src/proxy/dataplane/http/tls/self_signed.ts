@@ -25,7 +25,7 @@ const alternativeNames = hex("551d11");
 const timeText = (epochMs: number) =>
   Buffer.from(`${new Date(epochMs).toISOString().replace(/\D/g, "").slice(0, 14)}Z`);
 
-/** Good for ten years from the day before `nowMs`. */
+/** Valid for ten years from the day before `nowMs`. */
 export function selfSigned(name: string, nowMs: number): KeyPair {
   const dayMs = 86_400_000;
   const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });

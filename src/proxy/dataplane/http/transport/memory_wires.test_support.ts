@@ -1,4 +1,4 @@
-/** Wires without sockets, so that a test decides how the bytes are split, and can run thousands of connections a second. */
+/** In-memory wires, with which a test controls how bytes are split and can run thousands of connections a second. */
 import { type AcceptedWire, noEvents, notRequested, type Wires } from "./wire.ts";
 
 export class MemoryWire implements AcceptedWire {
@@ -6,7 +6,7 @@ export class MemoryWire implements AcceptedWire {
   whenClosed: (() => void) | undefined;
   readonly protocol = "";
   readonly unwrittenBytes = 0;
-  /** What the proxy has written. */
+  /** The bytes that the proxy has written. */
   output = "";
   isClosed = false;
   wasReset = false;
@@ -22,7 +22,7 @@ export class MemoryWire implements AcceptedWire {
     return this.output.length;
   }
 
-  /** Queues bytes for the proxy, in pieces of the given sizes in turn. */
+  /** Queues bytes for the proxy, cycling through `sizes` for the sizes of the pieces. */
   feed(text: string, sizes: readonly number[] = []): void {
     for (let at = 0, turn = 0; at < text.length; turn++) {
       const size = sizes[turn % sizes.length] ?? text.length;
@@ -31,7 +31,7 @@ export class MemoryWire implements AcceptedWire {
     }
   }
 
-  /** Delivers one piece. False if there is none, or the proxy does not read. */
+  /** Delivers one piece. Returns false if there is none, or if the proxy is not reading. */
   deliver(): boolean {
     const chunk = this.#isPaused || this.isClosed ? undefined : this.#input.shift();
     if (chunk !== undefined) this.events.data(chunk);
@@ -113,7 +113,7 @@ export class MemoryWires implements Wires {
     return wire;
   }
 
-  /** Runs until nothing moves. `serve` may feed a backend connection. What the proxy throws is thrown here. */
+  /** Runs until there is no more activity. `serve` may feed a backend connection. Errors of the proxy propagate. */
   async settle(serve: (backend: MemoryWire) => void = () => {}): Promise<void> {
     for (let quiet = 0; quiet < 30; quiet++) {
       const callbacks = this.#pending.splice(0);
@@ -121,7 +121,7 @@ export class MemoryWires implements Wires {
       for (const backend of this.backends) serve(backend);
       const delivered = [...this.backends, ...this.#clients].filter((wire) => wire.deliver());
       if (callbacks.length + delivered.length > 0) quiet = 0;
-      // Access filters decide in promises.
+      // Let asynchronous access filters run.
       else await Promise.resolve();
     }
   }

@@ -3,28 +3,28 @@ import type { BackendVerification } from "../../../../ingress/http_state.ts";
 import type { EndpointAddress } from "../../../state.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
 
-/** A TCP or TLS connection as HTTP needs it. What is written within one event of any wire goes out together. */
+/** A TCP or TLS connection for HTTP. Writes made while handling one socket event are sent together. */
 export interface Wire {
-  /** May be replaced at any time, for example when a connection leaves HTTP. */
+  /** May be replaced at any time, for example when a connection switches protocols. */
   events: StreamEvents;
-  /** One character is one byte. */
+  /** Writes one byte per character (Latin-1). */
   writeText(text: string): void;
-  /** Takes all, and may keep a view. False: it is full, stop feeding it until `drained`. */
+  /** Always accepts the bytes, and may retain them. If it returns false, stop writing until `drained`. */
   write(bytes: Uint8Array, from: number, to: number): boolean;
-  /** Taken, and not given to the kernel yet. */
+  /** The bytes that were accepted but not yet passed to the kernel. */
   readonly unwrittenBytes: number;
-  /** Given to the kernel so far. It stands still while the peer does not read. */
+  /** The bytes passed to the kernel so far. It stops growing while the peer does not read. */
   readonly writtenBytes: number;
   pause(): void;
   resume(): void;
-  /** Sends FIN after what was written. The other direction goes on. */
+  /** Sends FIN after pending writes. The other direction stays open. */
   finish(): void;
-  /** Closes it after what was written, or after `closeTimeoutMs` in which the peer has read nothing. */
+  /** Closes after pending writes, or once the peer has read nothing for `closeTimeoutMs`. */
   close(): void;
   keepAlive(): void;
-  /** Drops what is unwritten and sends RST. */
+  /** Discards pending writes and sends RST. */
   reset(): void;
-  /** By ALPN; "" without TLS or without an agreement. */
+  /** The protocol negotiated by ALPN, or "" if there is none. */
   readonly protocol: string;
 }
 
@@ -32,26 +32,26 @@ export const closeTimeoutMs = 60_000;
 
 /** A connection that a listener accepted. On a TLS listener it carries no HTTP before `startTls` has called back. */
 export interface AcceptedWire extends Wire {
-  /** The peer's. Costs a system call. */
+  /** The peer's address. Costs a system call. */
   address(): string;
-  /** Called after `events.closed`, whoever has the events by then. */
+  /** Called after `events.closed`, even if `events` has been replaced. */
   whenClosed: (() => void) | undefined;
   /**
-   * `first`: what was already read of the handshake, which only a listener with `hasPreamble` can have. `secured` is not
-   * called if the handshake fails; the wire closes instead. Without `offersHttp`, no protocol is negotiated by ALPN.
+   * `first` has the handshake bytes that were already read, which requires a listener with `hasPreamble`. If the
+   * handshake fails, the wire closes and `secured` is not called. Without `offersHttp`, ALPN is not offered.
    */
   startTls(first: Uint8Array, secured: () => void, options?: { readonly offersHttp: boolean }): void;
   /** The client's certificate, if the handshake requested one for this CA. */
   peerCertificate(trust: ClientTrust): PeerCertificate;
 }
 
-/** PEM. */
+/** Both fields are in PEM format. */
 export interface KeyPair {
   readonly certificate: string;
   readonly key: string;
 }
 
-/** What client certificates are verified against. PEM. */
+/** The CA and revocation list that client certificates are verified against, in PEM format. */
 export interface ClientTrust {
   readonly ca: string;
   readonly crl?: string | undefined;
@@ -66,7 +66,7 @@ export type PeerCertificate =
   | { readonly status: "verified"; readonly certificate: X509Certificate }
   | { readonly status: "failed"; readonly certificate: X509Certificate; readonly reason: string };
 
-/** What a handshake for one host uses. Wires cache their contexts by the identity of both objects. */
+/** The certificates for one host's handshakes. Wires cache TLS contexts by the identity of both objects. */
 export interface TlsHost {
   readonly pair: KeyPair;
   readonly clientTrust: ClientTrust | undefined;
@@ -75,9 +75,9 @@ export interface TlsHost {
 export interface WireListenOptions {
   /** "::" is every IPv6 address, and no IPv4 address. */
   readonly address: string;
-  /** 0: the kernel's choice. */
+  /** With 0, the kernel chooses. */
   readonly port: number;
-  /** Called at every handshake with the SNI name in lower case, "" without one. Absent: no TLS. */
+  /** Called for every handshake with the SNI name in lower case, or "" if there is none. Omit it for plain TCP. */
   readonly tlsHost?: (serverName: string) => TlsHost;
   /** Bytes may precede the handshake: they arrive as `data` until `startTls`. Such a listener is slower. */
   readonly hasPreamble?: boolean;
@@ -85,7 +85,7 @@ export interface WireListenOptions {
 
 export interface WireListening {
   readonly port: number;
-  /** Accepts no more; what was accepted goes on. */
+  /** Stops accepting connections. Open connections are not affected. */
   stop(): void;
 }
 
@@ -93,9 +93,11 @@ export interface WireConnectOptions extends EndpointAddress {
   readonly tls?: {
     readonly serverName: string;
     readonly protocols: readonly string[];
-    /** If absent, any certificate is accepted, because pods sign their own. Without `ca`, public CAs are trusted. */
+    /**
+     * If absent, any certificate is accepted, because pods use self-signed ones. Without `ca`, public CAs are trusted.
+     */
     readonly verify?: BackendVerification | undefined;
-    /** Presented if the backend asks for a certificate. */
+    /** Presented if the backend requests a client certificate. */
     readonly pair?: KeyPair | undefined;
   };
 }
@@ -105,15 +107,18 @@ export interface WireOutcome {
   failed(error: Error): void;
 }
 
-/** wire_bun.ts is the fast one, wire_node.ts runs everywhere. ingress_proxy.test.ts tests both. No wire times out by itself. */
+/**
+ * A socket implementation: wire_bun.ts is faster, and wire_node.ts runs everywhere. ingress_proxy.test.ts tests both.
+ * Wires have no timeouts of their own while they are open.
+ */
 export interface Wires {
-  /** `accept` is called as soon as TCP is connected, and sets `events`. */
+  /** `accept` is called as soon as TCP is connected, and must set `events`. */
   listen(options: WireListenOptions, accept: (wire: AcceptedWire) => void): Promise<WireListening>;
-  /** Exactly one of `opened` and `failed` is called, never before connect returns; none after `cancel`. */
+  /** Calls exactly one of `opened` and `failed`, never synchronously, and neither after `cancel`. */
   connect(options: WireConnectOptions, outcome: WireOutcome): { cancel(): void };
-  /** Sets the handler for errors thrown during an event: bugs of ours, which reset that connection and no other. */
+  /** Sets the handler for errors thrown by event handlers. Such an error is a bug, and resets only its connection. */
   faultsTo(tell: (error: unknown) => void): void;
-  /** Calls back after the pending events: what is written until then goes out together. */
+  /** Calls back after the pending events, so that everything written until then is sent together. */
   afterEvents(callback: () => void): void;
 }
 

@@ -20,10 +20,10 @@ import {
 } from "./wire.ts";
 
 /**
- * Bun.listen and Bun.connect under HTTP. Beyond what tcp_bun.ts says of them (Bun 1.4.5):
+ * Wires on Bun.listen and Bun.connect. tcp_bun.ts lists quirks of these APIs. These apply too (Bun 1.4.5):
  * - An accepted socket starts with a timeout of 120 s that traffic does not renew.
- * - A listener asks its `serverName` handler for the context of a handshake, as node:tls has it do.
- * - `handshake` also reports a failed one. A TLS session is not resumed under a context with another client CA.
+ * - A listener gets the context for a handshake from its `serverName` handler, which node:tls also uses.
+ * - `handshake` is also called on failure. A TLS session is not resumed under a context with another client CA.
  * - With TLS, `end()` waits for the peer's close_notify, and `close()` does not.
  * - After `upgradeTLS`, the plain socket's handlers still see the encrypted bytes.
  */
@@ -31,11 +31,11 @@ import {
 const keepAliveMs = 60_000;
 
 /**
- * What one wire writes while events are told is gathered here, and written when the event is over or another wire writes: one system call
- * and one record of TLS where a head, a chunk's size and a chunk would take three.
+ * Collects one wire's writes during an event. It is flushed when the event ends or another wire writes. A head, a chunk
+ * size and a chunk then take one system call and one TLS record instead of three.
  */
 const batch = Buffer.allocUnsafeSlow(64 << 10);
-/** Larger pieces are written as they are. */
+/** Larger writes bypass the batch. */
 const smallBytes = 16 << 10;
 let batched = 0;
 let batchOwner: BunWire | undefined;
@@ -55,7 +55,7 @@ class BunWire implements AcceptedWire {
   writtenBytes = 0;
   whenClosed: (() => void) | undefined;
   socket: Socket<BunWire>;
-  /** Of an accepted TLS connection. */
+  /** Set only for an accepted TLS connection. */
   tls: ServerTls | undefined;
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
@@ -125,14 +125,14 @@ class BunWire implements AcceptedWire {
     }
   }
 
-  /** To the kernel, or to the queue. */
+  /** Writes to the kernel, and queues whatever the kernel does not accept. */
   pass(bytes: Uint8Array, from: number, to: number, isShared: boolean): void {
     if (this.#gone) return;
     let at = from;
     if (this.#queuedBytes === 0) at += Math.max(0, this.socket.write(bytes, from, to - from));
     this.writtenBytes += at - from;
     if (at >= to) return;
-    // A small rest is copied, so that it does not hold the whole chunk for a slow reader.
+    // Copy a small remainder, so that a slow reader does not cause the whole chunk to be retained.
     const rest =
       isShared || (to - at) * 2 < bytes.length ? new Uint8Array(bytes.subarray(at, to)) : bytes.subarray(at, to);
     this.#queue.push(rest);
@@ -161,7 +161,7 @@ class BunWire implements AcceptedWire {
     if (this.#queuedBytes === 0) this.#end();
   }
 
-  /** The kernel delivers what it has, without waiting for the peer here. */
+  /** Closes without waiting for the peer. The kernel still delivers its buffered data. */
   #end(): void {
     this.socket.end();
     if (!this.#gone) this.socket.close();
@@ -181,7 +181,7 @@ class BunWire implements AcceptedWire {
     if (!this.#gone) this.socket.terminate();
   }
 
-  /** The kernel takes more. */
+  /** Called when the socket is writable again. */
   drain(): void {
     if (this.#queuedBytes === 0) return;
     while (this.#queue.length > 0) {
@@ -236,7 +236,7 @@ function fault(wire: BunWire, error: unknown): void {
   wire.reset();
 }
 
-/** Tells an event. */
+/** Runs an event handler. Its writes are batched, and an error resets the wire. */
 function told(wire: BunWire | undefined, tell: (wire: BunWire) => void): void {
   if (wire === undefined) return;
   eventDepth++;
@@ -252,7 +252,7 @@ function told(wire: BunWire | undefined, tell: (wire: BunWire) => void): void {
 const ended = (wire: BunWire) => wire.events.ended();
 const drained = (wire: BunWire) => wire.drain();
 
-/** One set of handlers for every socket: what differs is in socket.data. */
+/** All sockets share these handlers. The per-socket state is in socket.data. */
 const handlers = {
   data(socket: Socket<BunWire>, chunk: Uint8Array) {
     eventDepth++;
@@ -300,7 +300,7 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
       const tls = socket?.data?.tls;
       if (host.clientTrust !== undefined && tls !== undefined) {
         tls.trust = host.clientTrust;
-        // A missing or invalid certificate is the route's to reject, with a response that says so.
+        // Let the route reject a missing or invalid certificate, so that the client gets an HTTP error.
         socket?.setVerifyMode(true, false);
       }
       return contexts.of(host).context;
@@ -321,7 +321,7 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
     },
   };
   const secureContext = contexts.of({ pair: tlsHost("").pair, clientTrust: undefined }).context;
-  // Sound: Bun takes the native context of node:tls, but its types do not say so.
+  // The cast is sound: Bun accepts the native context of node:tls, although its types omit it.
   const tls = { secureContext, ALPNProtocols: protocolList(["h2", "http/1.1"]) } as TLSOptions;
   return { tls, withoutAlpn: { secureContext } as TLSOptions, socket };
 }
@@ -354,7 +354,7 @@ export const bunWires: Wires = {
         isServer: true,
         ...(initialData.length > 0 ? { initialData } : {}),
       };
-      // Sound: `isServer` and `initialData` are what node:tls passes.
+      // The cast is sound: node:tls passes `isServer` and `initialData` too.
       const [raw, encrypted] = plain.upgradeTLS(options as TLSUpgradeOptions<BunWire>);
       (raw as Socket<BunWire | undefined>).data = undefined;
       wire.socket = encrypted;
@@ -370,7 +370,7 @@ export const bunWires: Wires = {
       secure === undefined || hasPreamble
         ? Bun.listen<BunWire>({ ...common, socket: { ...handlers, open } })
         : Bun.listen<BunWire>({ ...common, tls: secure.tls, socket: { ...secure.socket, open } });
-    // Sound: a listener has its descriptor, but Bun's types do not say so.
+    // The cast is sound: a listener has `fd`, although Bun's types omit it.
     if (libc !== undefined) limitUnsentBytes(libc, (server as unknown as { readonly fd: number }).fd);
     return { port: server.port, stop: () => server.stop(false) };
   },
@@ -389,7 +389,7 @@ export const bunWires: Wires = {
       }
     };
     const opened = (socket: Socket<BunWire>) => {
-      // Cancelled meanwhile: Bun has no way to give up an attempt, so it ends here.
+      // Bun cannot cancel a connection attempt, so a cancelled attempt is closed here.
       if (isSettled) return void socket.terminate();
       isSettled = true;
       handshaking = undefined;
@@ -454,12 +454,12 @@ function handshakeProblem(
   // Bun also reports a failure for a certificate that it does not trust, so the cipher decides.
   if (!socket.getCipher()?.name) return new Error("the TLS handshake failed");
   if (verify === undefined) return undefined;
-  // Bun compares the certificate with the SNI name, after the chain has passed. The name that counts may be another.
+  // Bun compares the certificate with the SNI name after verifying the chain, but the expected name may differ.
   const isOtherName = !!error && "code" in error && error.code === "ERR_TLS_CERT_ALTNAME_INVALID";
   return error && !isOtherName ? error : identityProblem(verify, socket.getPeerCertificate());
 }
 
-/** As ALPN has it on the wire: each with its length before it. */
+/** Encodes names in ALPN's wire format, with a length byte before each. */
 function protocolList(names: readonly string[]): string {
   return names.map((name) => String.fromCharCode(name.length) + name).join("");
 }

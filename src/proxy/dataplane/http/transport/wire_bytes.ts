@@ -12,7 +12,7 @@ export class WireBytes implements ByteDuplex, StreamEvents {
     this.#wire = wire;
   }
 
-  /** From now on. `gone`: the wire is closed. */
+  /** Passes the wire's events to `http2` from now on. `onClosed` is called when the wire closes. */
   feed(http2: Http2Connection, gone: () => void): void {
     this.#http2 = http2;
     this.#gone = gone;
@@ -21,7 +21,7 @@ export class WireBytes implements ByteDuplex, StreamEvents {
 
   write(bytes: Uint8Array, taken?: () => void): void {
     this.#wire.write(bytes, 0, bytes.length);
-    // Where something waits, the wire may hold a view of these bytes: they are left to it.
+    // If writes are pending, the wire may retain these bytes, so the caller must not reuse them.
     if (taken !== undefined && this.#wire.unwrittenBytes === 0) taken();
   }
 

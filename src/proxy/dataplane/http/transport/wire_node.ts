@@ -69,7 +69,10 @@ class NodeWire implements AcceptedWire {
     });
   }
 
-  /** node:tls requests client certificates for a whole listener or not at all, and Deno's reports any client as authorized. */
+  /**
+   * Not supported: node:tls requests client certificates only for a whole listener, and Deno's implementation reports
+   * every client as authorized.
+   */
   peerCertificate(): PeerCertificate {
     return notRequested;
   }

@@ -58,7 +58,7 @@ function rejectsSameSiteNone(userAgent: string): boolean {
   return userAgent.includes("Intel Mac OS X 10_14") && userAgent.includes("Safari") && !userAgent.includes("Chrome");
 }
 
-/** Rendezvous hashing: every node chooses alike, and a change of one endpoint moves only that endpoint's keys. */
+/** Rendezvous hashing: every node picks the same endpoint, and a change of one endpoint moves only its own keys. */
 function highestScoring(
   endpoints: readonly Endpoint[],
   key: number,

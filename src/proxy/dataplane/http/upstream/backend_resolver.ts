@@ -1,7 +1,7 @@
 import { forbiddenAddressKind } from "../../../../ingress/backend_hosts.ts";
 import { CidrSet } from "../../../../ingress/cidr.ts";
 
-/** Resolves a name as for a pod. It has its own cache and timeout, and gives no address if it fails. */
+/** Resolves a name as a pod would. It has its own cache and timeout, and returns no addresses if it fails. */
 export type Lookup = (name: string) => Promise<{ readonly addresses: readonly string[] }>;
 
 export interface BackendResolverOptions {
@@ -18,7 +18,7 @@ export class BackendResolver {
     this.#options = options;
   }
 
-  /** Sorted, so that callers can rotate through them. Empty, with a warning in the log, if there is no usable one. */
+  /** Sorted, so that callers can rotate through them. Logs a warning and returns none if no address is usable. */
   async addressesOf(name: string): Promise<readonly string[]> {
     const { lookup, clusterNetworks, warn } = this.#options;
     const { addresses } = await lookup(name);

@@ -8,15 +8,15 @@ import { headerLines, lengthLine, noSpellings, writeChunk, writeLastChunk } from
 import type { Wire } from "../transport/wire.ts";
 
 export interface Http1EndpointOwner {
-  /** It may take another request. */
+  /** The connection is ready for another request. */
   free(connection: Http1Endpoint): void;
-  /** It is over. */
+  /** The connection can no longer be used. */
   lost(connection: Http1Endpoint): void;
 }
 
-/** Requests of these methods have a body as a rule: its length is told even when it is 0. */
+/** These methods usually have a body, so Content-Length is sent even if it is 0. */
 const bodyMethods: ReadonlySet<string> = new Set(["POST", "PUT", "PATCH"]);
-/** For the names that the proxy adds, or that came by HTTP/2: as nginx writes them. */
+/** nginx's capitalisation, for names that the proxy adds or that arrived by HTTP/2. */
 const usualSpellings = new Map(
   [
     "Connection",
@@ -37,15 +37,15 @@ const usualSpellings = new Map(
 );
 const nothing = new Uint8Array();
 
-/** A connection to an endpoint that speaks HTTP/1.1: one request at a time. */
+/** An HTTP/1.1 connection to an endpoint, which has one request in flight at a time. */
 export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   readonly wire: Wire;
-  /** Since when it is free, by its owner's clock. */
+  /** When the connection became idle, on its owner's clock. */
   freeSinceMs = 0;
   readonly #owner: Http1EndpointOwner;
   readonly #head = new HeadReader();
   readonly #body = new BodyReader();
-  /** Of the request that is under way. */
+  /** The event handler of the request in flight. */
   #events: UpstreamEvents | undefined;
   #method = "";
   #isChunked = false;
@@ -53,11 +53,11 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   #isKept = false;
   #isPaused = false;
   #mayUpgrade = false;
-  /** The response has ended, and its events have not been told yet. */
+  /** The response has ended, but `responseEnded` has not been called yet. */
   #isComplete = false;
   #trailers: Headers | undefined;
   #isOver = false;
-  /** Of the last answer: the next one is often the same. */
+  /** Caches the last response head, because the next one is often identical. */
   #lastText = "";
   #lastMethod = "";
   #lastHead: ResponseHead | undefined;
@@ -93,7 +93,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     return this;
   }
 
-  // The request's.
+  // The request in flight.
 
   send(bytes: Uint8Array, from: number, to: number): boolean {
     if (this.#isOver) return true;
@@ -118,12 +118,12 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     this.#end();
   }
 
-  /** Nobody needs it any more. */
+  /** Closes an idle connection. */
   close(): void {
     this.#end();
   }
 
-  // What the connection tells.
+  // Socket events.
 
   data(chunk: Uint8Array): void {
     try {
@@ -149,7 +149,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     this.#fail(error === undefined ? "the connection was closed" : describeError(error));
   }
 
-  /** Reads one response at most: the connection may be given to another request as soon as that ends. */
+  /** Reads at most one response, because the connection may be given to another request as soon as that ends. */
   #read(chunk: Uint8Array): void {
     const events = this.#events;
     let at = 0;
@@ -175,7 +175,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
       events.answered(head.status, head.headers, head.length, head.spellings);
       if (head.length === 0) this.bodyEnded(undefined);
     }
-    // Bytes beyond the response would be taken for the response to the next client's request.
+    // Extra bytes would be parsed as the response to the next client's request, so do not reuse the connection.
     if (at < chunk.length) this.#isKept = false;
     if (this.#isComplete) this.#complete();
     else if (at < chunk.length) this.#end();
@@ -191,7 +191,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   }
 
   #leave(events: UpstreamEvents, head: ResponseHead, chunk: Uint8Array, at: number): void {
-    // A tunnel carries whatever the client sends past the routes, so only a complete upgrade request opens one.
+    // A tunnel bypasses the routes, so only a complete upgrade request may open one.
     if (head.upgrade === undefined || !this.#mayUpgrade || !this.#isAsked) {
       this.#fail("it switched protocols without a matching request");
       return;
@@ -216,9 +216,10 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     const [events, trailers] = [this.#events, this.#trailers];
     this.#isComplete = false;
     this.#events = undefined;
-    // Its end may have come while the client was still busy with the rest.
+    // Reading may still be paused if the response ended while the client was slow.
     this.readAnswer(true);
-    // First, so that the client's next request can take it. One that was answered before it was whole leaves it in no state to be used.
+    // Return the connection to the pool first, so that the client's next request can use it. It is not reusable if the
+    // response arrived before the request was complete.
     if (this.#isKept && this.#isAsked && !this.#isOver && this.wire.unwrittenBytes === 0) this.#owner.free(this);
     else this.#end();
     events?.answerEnded(trailers);

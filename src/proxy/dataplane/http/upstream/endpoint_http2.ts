@@ -18,9 +18,9 @@ import { WireBytes } from "../transport/wire_bytes.ts";
 /** Only streams are limited: a full connection window would let a few slow clients stall all others. */
 const limits = { streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 30 };
 
-/** A connection to an endpoint that speaks HTTP/2: many requests at once. */
+/** An HTTP/2 connection to an endpoint, which multiplexes requests. */
 export class Http2Endpoint implements Http2ConnectionOwner {
-  /** When it last had a request, by its owner's clock. */
+  /** When it last had a request, on its owner's clock. */
   usedMs = 0;
   readonly http2: Http2Connection;
   readonly #lost: (connection: Http2Endpoint) => void;
@@ -51,7 +51,7 @@ export class Http2Endpoint implements Http2ConnectionOwner {
     return new Http2Call(this.http2, this.#scheme, head, events);
   }
 
-  /** Running requests go on. */
+  /** Closes the connection after the requests in flight have finished. */
   leave(): void {
     this.http2.leave("not needed any more");
   }
@@ -75,7 +75,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
   readonly #events: UpstreamEvents;
   readonly #method: string;
   #isAnswered = false;
-  /** What the response still owes according to its Content-Length; undefined without one. */
+  /** The response bytes still expected according to Content-Length. Undefined if there is no such header. */
   #owedBytes: number | undefined;
   #isPaused = false;
   #unreadBytes = 0;
@@ -172,7 +172,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
       return;
     }
     this.#isOver = true;
-    // It may answer before it has read all; what is left of the request is of no use.
+    // The backend may respond before it has read the whole request. The rest is then not needed.
     if (!this.#stream.localEnded) this.#http2.reset(this.#stream, errorCode.cancel);
     this.#events.answerEnded(trailers);
   }
@@ -200,7 +200,7 @@ interface Http2Answer {
   readonly length: number;
 }
 
-/** undefined: it is malformed. */
+/** Returns undefined if the response is malformed. */
 function readHttp2Answer(list: HeaderList, method: string, isEnd: boolean): Http2Answer | undefined {
   if (list === oversizedHeaders || list[0] !== ":status" || !/^[1-9]\d\d$/.test(list[1] ?? "")) return undefined;
   const status = Number(list[1]);

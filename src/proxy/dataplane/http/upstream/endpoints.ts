@@ -23,19 +23,19 @@ export interface EndpointOutcome {
 export interface EndpointOptions {
   readonly wires: Wires;
   readonly clock: Clock;
-  /** For an endpoint that has a DNS name in place of an address. */
+  /** Resolves an endpoint that has a DNS name instead of an address. */
   readonly addressesOf: (name: string) => Promise<readonly string[]>;
   readonly clientCertificate: (id: string) => KeyPair | undefined;
   /** Whether a connection would bypass a NetworkPolicy. */
   readonly isRestricted: (address: string, port: number) => boolean;
 }
 
-/** Free connections of one endpoint, and for how long. Servers close theirs after 5 s and more. */
+/** The limits on each endpoint's idle connections. Servers usually close theirs after 5 s or more. */
 const maxFree = 256;
 const freeMs = 60_000;
 /**
- * The endpoint may close an idle connection just as a request goes out on it. An idempotent request is then resent. Any
- * other takes no connection that has been idle for longer than this; Gunicorn closes its own after 2 s.
+ * The endpoint may close an idle connection just as a request is sent on it. An idempotent request is then resent.
+ * Other requests do not use a connection that has been idle for longer than this. Gunicorn's idle timeout is 2 s.
  */
 const surelyOpenMs = 1000;
 const sweepMs = 10_000;
@@ -46,25 +46,25 @@ interface EndpointTarget extends EndpointAddress, Pick<HttpBackend, "protocol" |
   readonly isNamed: boolean;
 }
 
-/** One endpoint that speaks one protocol, and its connections. */
+/** One endpoint with one protocol, and its connection pool. */
 export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   readonly address: string;
   readonly port: number;
   readonly protocol: EndpointProtocol;
-  /** False: it gets no new request, and keeps no connection. */
+  /** If false, the endpoint gets no new requests and pools no connections. */
   isPresent = true;
   readonly #target: EndpointTarget;
   readonly #options: EndpointOptions;
   readonly #freed: () => void;
-  /** The one that was free last is at the end, and taken first. */
+  /** The idle HTTP/1.1 connections. The most recently used one is last, and is reused first. */
   readonly #free: Http1Endpoint[] = [];
-  /** Of HTTP/2: each takes many requests. */
+  /** The HTTP/2 connections, each of which is shared by many requests. */
   readonly #shared: Http2Endpoint[] = [];
-  /** They wait for the next one of these. */
+  /** The requests that wait for a new HTTP/2 connection. */
   #waiting: EndpointOutcome[] | undefined;
   #sharedAttempt: { cancel(): void } | undefined;
   #token: string | undefined;
-  /** Among the addresses of a name. It moves on unless a connection succeeds. */
+  /** The index into the addresses of a DNS name. It advances unless a connection succeeds. */
   #nextAddress = 0;
   /** The addresses that it has connected to. */
   readonly #dialed = new Set<string>();
@@ -78,13 +78,13 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     this.#freed = freed;
   }
 
-  /** For a cookie: tells endpoints apart without saying where they are. */
+  /** Identifies the endpoint in an affinity cookie without revealing its address. */
   get token(): string {
     this.#token ??= createHash("sha256").update(`${this.address}:${this.port}`).digest("hex").slice(0, 32);
     return this.#token;
   }
 
-  /** A connection that is open already. */
+  /** Returns a pooled connection, if there is a suitable one. */
   take(mayRepeat: boolean): EndpointConnection | undefined {
     if (this.#isHttp2) return this.#takeShared();
     const last = this.#free.at(-1);
@@ -109,7 +109,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     return connection;
   }
 
-  /** Neither is called after `cancel`. */
+  /** Opens a connection. No callback is called after `cancel`. */
   connect(outcome: EndpointOutcome): { cancel(): void } {
     if (this.#isHttp2) return this.#connectShared(outcome);
     return this.open({
@@ -118,7 +118,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     });
   }
 
-  /** A new connection, on which nothing is sent. */
+  /** Opens a raw connection, without an HTTP protocol on it. */
   open(outcome: WireOutcome): { cancel(): void } {
     if (!this.#target.isNamed) return this.#dial(this.address, outcome);
     let attempt: { cancel(): void } | undefined;
@@ -161,14 +161,14 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     return this.#options.wires.connect({ address, port, ...(isSecure ? { tls } : {}) }, outcome);
   }
 
-  /** One connection for all who ask until it is there. */
+  /** Opens one HTTP/2 connection for all requests that arrive while it is being established. */
   #connectShared(outcome: EndpointOutcome): { cancel(): void } {
     const waiting = this.#waiting ?? [];
     waiting.push(outcome);
     const cancel = () => {
       const at = waiting.indexOf(outcome);
       if (at >= 0) waiting.splice(at, 1);
-      // Otherwise a handshake that hangs would hold up every later request.
+      // Cancel the attempt with its last waiter. Otherwise a handshake that hangs would block every later request.
       if (waiting.length > 0 || this.#waiting !== waiting) return;
       this.#waiting = undefined;
       this.#sharedAttempt?.cancel();
@@ -219,7 +219,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     if (at >= 0) this.#free.splice(at, 1);
   }
 
-  /** Closes what was free for long. Returns whether any is left. */
+  /** Closes connections that have been idle for too long. Returns whether any connection remains. */
   sweep(): boolean {
     const beforeMs = this.#options.clock.monotonicMs() - freeMs;
     while ((this.#free[0]?.freeSinceMs ?? Number.POSITIVE_INFINITY) < beforeMs) this.#free.shift()?.close();
@@ -235,7 +235,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   }
 }
 
-/** Every endpoint that the state has: the same object for as long as it is there. */
+/** The endpoints of the current state. An endpoint stays the same object for as long as it is in the state. */
 export class Endpoints {
   readonly #options: EndpointOptions;
   #known = new Map<string, Endpoint>();
@@ -261,7 +261,7 @@ export class Endpoints {
     return endpoint;
   }
 
-  /** The state is in force: those that were not wanted since the last one have left. */
+  /** Activates the new state, and removes the endpoints that were not acquired since the last commit. */
   settle(): void {
     for (const [key, endpoint] of this.#known) if (this.#next.get(key) !== endpoint) endpoint.leave();
     this.#known = this.#next;

@@ -2,8 +2,8 @@ import { parseBackendHost } from "../../../../ingress/backend_hosts.ts";
 import type { RestrictedFrontends } from "../../../../ingress/http_state.ts";
 
 /**
- * Finds connections that the kernel would forward to a pod past its NetworkPolicy. The control plane replaces such
- * backends with the pods, but it cannot resolve DNS names, and does not know all addresses of the host.
+ * Detects connections that the kernel would forward to a pod, bypassing its NetworkPolicy. The control plane replaces
+ * such backends with the pods, but it cannot resolve DNS names and does not have all addresses of the host.
  */
 export class RestrictedTargets {
   readonly #localAddresses: () => readonly string[];

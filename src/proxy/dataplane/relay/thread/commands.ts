@@ -4,7 +4,7 @@ import type { RelayAddress, RelayTargets } from "../relays.ts";
 
 export interface ThreadSetup {
   readonly port: MessagePort;
-  /** An eventfd that is written to after each order: the thread waits for descriptors only. */
+  /** An eventfd that is signalled after each command, because the thread waits only for file descriptors. */
   readonly bell: number;
   readonly budget: { readonly limit: number; readonly counts: Int32Array };
 }
@@ -16,5 +16,8 @@ export type ThreadCommand =
   | { readonly type: "abort" }
   | { readonly type: "end" };
 
-/** To "open" the port; to "lead" how many milliseconds ago an endpoint that left was chosen last, for each thread has its own clock. */
+/**
+ * For "open", the value is the port. For "setTargets", it is the time since the last pick in milliseconds, which is
+ * relative because each thread has its own clock.
+ */
 export type ThreadResponse = { readonly value: number } | { readonly error: string };

@@ -20,16 +20,18 @@ import { errno, lastError, system } from "./system_calls.ts";
 const buffer = new ArrayBuffer(256 * 1024);
 const bufferPointer = ptr(buffer);
 
-/** A connected socket. The loop tells each change once, so it remembers whether there is more to read. */
+/** A connected socket. Events are edge-triggered, so it tracks whether there is more to read. */
 export class EpollStream implements Stream, Watcher {
   events: StreamEvents | undefined;
   hasWritten = false;
   readonly #loop: EventLoop;
-  /** Below 0: it is closed. */
+  /** Negative once the socket is closed. */
   #fd: number;
   #queue: Uint8Array[] | undefined;
   #hasInput = false;
-  /** A read that does not fill the buffer has taken all there is, unless a FIN, an error or an urgent byte has stopped it. */
+  /**
+   * A short read normally means that the socket is drained, but not if a FIN, an error or an urgent byte stopped it.
+   */
   #readsOn = false;
   #hasEnded = false;
   #isPaused = false;
@@ -47,7 +49,7 @@ export class EpollStream implements Stream, Watcher {
     if (events & writable && this.#queue !== undefined) this.#flush(this.#queue);
     this.#read();
     if (!(events & failed)) return;
-    // What came before the RST is still passed on, as far as the other side takes it.
+    // Forward the data that arrived before the RST, as far as the other side accepts it.
     while (this.#mayRead) this.#read();
     this.#end(new Error("the connection was reset"));
   }
@@ -56,7 +58,7 @@ export class EpollStream implements Stream, Watcher {
     return this.#hasInput && !this.#isPaused && !this.#hasEnded && this.#fd >= 0;
   }
 
-  /** Once: who sends without end must not keep others waiting. */
+  /** Reads only once, so that a continuous sender cannot starve other connections. */
   #read(): void {
     if (!this.#mayRead) return;
     const count = system.recv(this.#fd, bufferPointer, buffer.byteLength, 0);
@@ -90,7 +92,7 @@ export class EpollStream implements Stream, Watcher {
     return false;
   }
 
-  /** How much of it the kernel took. */
+  /** Returns the number of bytes that the kernel accepted. */
   #send(chunk: Uint8Array): number {
     if (this.#fd < 0 || chunk.length === 0) return 0;
     const count = system.send(this.#fd, chunk, chunk.length, abi.MSG_NOSIGNAL);
@@ -98,7 +100,7 @@ export class EpollStream implements Stream, Watcher {
     if (errno() === abi.EAGAIN) return 0;
     const error = lastError("write");
     this.reset();
-    // Not into the call of whoever writes.
+    // Defer the event, so that it is not delivered inside the caller's `write`.
     this.#loop.later(() => this.events?.closed(error));
     return 0;
   }

@@ -7,7 +7,7 @@ import { lastError, system } from "./system_calls.ts";
 
 export const { EPOLLIN: readable, EPOLLPRI: urgent, EPOLLOUT: writable } = abi;
 export const { EPOLLERR: failed, EPOLLHUP: hungUp, EPOLLRDHUP: peerFinished } = abi;
-/** Each change is told once (EPOLLET), so a descriptor is registered once for its life. */
+/** Events are edge-triggered (EPOLLET), so each descriptor is registered only once. */
 const everyChange = readable | urgent | writable | peerFinished | abi.EPOLLET;
 const batch = 256;
 /** In elements of an Int32Array. */
@@ -28,11 +28,11 @@ export class EventLoop implements Clock {
   readonly #events = new Int32Array(batch * eventSize);
   readonly #eventsPointer = ptr(this.#events);
   readonly #interest = new Int32Array(eventSize);
-  /** By descriptor. Its number may be another's within one batch: events carry the serial too. */
+  /** By descriptor. A descriptor number can be reused within one batch, so events also contain a serial number. */
   readonly #watchers: (Watcher | undefined)[] = [];
   readonly #serials: number[] = [];
   #serial = 0;
-  /** By delay, of which there are two or three: so each set is in the order of time. */
+  /** Grouped by delay, so each set is ordered by due time. There are only two or three different delays. */
   readonly #timers = new Map<number, Set<Pending>>();
   #later: (() => void)[] = [];
 
@@ -56,12 +56,12 @@ export class EventLoop implements Clock {
     return { cancel: () => void same.delete(pending) };
   }
 
-  /** In the next turn, which waits for nothing. */
+  /** Runs `work` in the next iteration, which then does not block. */
   later(work: () => void): void {
     this.#later.push(work);
   }
 
-  /** Until `release`. False: the kernel has no room for it. */
+  /** Watches the descriptor until `release`. Returns false if the kernel cannot register it. */
   watch(fd: number, watcher: Watcher): boolean {
     this.#serial = (this.#serial + 1) | 0;
     this.#interest[0] = everyChange;
@@ -73,21 +73,21 @@ export class EventLoop implements Clock {
     return true;
   }
 
-  /** Another one hears of it from now on. */
+  /** Replaces the descriptor's watcher. */
   pass(fd: number, watcher: Watcher): void {
     this.#watchers[fd] = watcher;
   }
 
-  /** Closes the descriptor, of which nobody hears any more. */
+  /** Closes the descriptor. Its watcher gets no more events. */
   release(fd: number): void {
     this.#watchers[fd] = undefined;
     system.close(fd);
   }
 
-  /** Waits until there is something to do, `limitMs` at most, and does it. False: no descriptor had news. */
+  /** Runs one iteration, waiting at most `timeoutMs` for work. Returns false if no descriptor had an event. */
   turn(limitMs: number): boolean {
     const waitMs = this.#later.length > 0 ? 0 : Math.min(limitMs, this.#untilTimerMs());
-    // Below 0: a signal has come between.
+    // The count is negative if a signal interrupted the wait.
     const count = system.epoll_wait(this.#fd, this.#eventsPointer, batch, waitMs);
     const events = this.#events;
     for (let at = 0; at < count * eventSize; at += eventSize) {

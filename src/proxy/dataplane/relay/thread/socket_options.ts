@@ -11,14 +11,17 @@ function set(fd: number, level: number, name: number, first: number, bytes = 4):
   system.setsockopt(fd, level, name, value, bytes);
 }
 
-/** TCP_NODELAY. What a listener accepts has it too. */
+/** TCP_NODELAY. Accepted sockets inherit it from their listener. */
 export const setNoDelay = (fd: number): void => set(fd, abi.IPPROTO_TCP, abi.TCP_NODELAY, 1);
-/** TCP_QUICKACK. Without it the last packet of a handshake waits for the first bytes to go with, 200 ms at most; with it what waits is sent. */
+/**
+ * TCP_QUICKACK. While it is off, the handshake's final ACK waits up to 200 ms to be sent with the first data. Turning
+ * it on sends a pending ACK.
+ */
 export const setQuickAck = (fd: number, wanted: boolean): void =>
   set(fd, abi.IPPROTO_TCP, abi.TCP_QUICKACK, Number(wanted));
-/** SO_REUSEADDR: connections of an earlier life do not keep the port. */
+/** SO_REUSEADDR, so that connections of a previous process do not block the port. */
 export const reuseAddress = (fd: number): void => set(fd, abi.SOL_SOCKET, abi.SO_REUSEADDR, 1);
-/** SO_LINGER, for no time. */
+/** SO_LINGER with a timeout of zero, so that closing sends RST. */
 export const resetOnClose = (fd: number): void =>
   set(fd, abi.SOL_SOCKET, abi.SO_LINGER, 1, abi["sizeof(struct linger)"]);
 

@@ -44,12 +44,12 @@ export const system = load();
 
 const errnoPointer = system.__errno_location();
 if (errnoPointer === null) throw new Error("The C library has no errno");
-/** This thread's. Read as memory: another call in between could change it. */
+/** This thread's errno. It is read directly from memory, because another FFI call could change it. */
 const errnoCell = new Int32Array(toArrayBuffer(errnoPointer, 0, 4));
 
 export const errno = (): number => errnoCell[0] ?? 0;
 
-/** Of the call that has just failed. */
+/** The error of the call that has just failed. */
 export function lastError(what: string): Error {
   const code = getSystemErrorName(-errno());
   return Object.assign(new Error(`Cannot ${what}: ${code}`), { code });

@@ -3,7 +3,7 @@ import { tcpContract } from "../tcp_contract.ts";
 import { EventLoop } from "./event_loop.ts";
 import { epollTcp } from "./tcp_epoll.ts";
 
-// Here it shares the thread with its clients, so it never waits.
+// In this test the loop shares a thread with its clients, so it must never block.
 const loop = new EventLoop();
 let next: NodeJS.Immediate;
 const turn = () => {

@@ -9,18 +9,18 @@ import { resetOnClose, reuseAddress, setNoDelay, setQuickAck } from "./socket_op
 import { errno, lastError, system } from "./system_calls.ts";
 
 const socketFlags = abi.SOCK_NONBLOCK | abi.SOCK_CLOEXEC;
-/** The kernel cuts it to net.core.somaxconn. */
+/** The kernel caps this at net.core.somaxconn. */
 const backlog = 65_535;
-/** In one turn: those that are open have theirs too. */
+/** The limit per loop iteration, so that open connections are not starved. */
 const mostAccepts = 64;
-/** Without descriptors or memory, clients wait in the kernel's queue for so long. */
+/** The retry delay after accept fails for lack of descriptors or memory. Clients wait in the kernel's queue. */
 const acceptAgainMs = 100;
 
 /** struct sockaddr_in, and its length. */
 const sockaddr = new Uint8Array(abi["sizeof(struct sockaddr_in)"]);
 const sockaddrView = new DataView(sockaddr.buffer);
 const sockaddrLength = Int32Array.of(sockaddr.length);
-/** Endpoints are the same objects for many connections. */
+/** A cache, because many connections use the same endpoint object. */
 const sockaddrs = new WeakMap<EndpointAddress, Uint8Array>();
 
 function sockaddrOf(endpoint: EndpointAddress): Uint8Array {
@@ -115,7 +115,7 @@ class Attempt implements Watcher {
     const fd = this.#fd;
     if (fd >= 0) {
       setNoDelay(fd);
-      // Most clients have spoken by the time the endpoint answers: a packet less.
+      // Most clients have sent data by the time the endpoint accepts, so delaying the ACK saves a packet.
       setQuickAck(fd, false);
       const hasBegun = system.connect(fd, sockaddrOf(endpoint), sockaddr.length) === 0 || errno() === abi.EINPROGRESS;
       if (hasBegun && loop.watch(fd, this)) return;
@@ -124,7 +124,7 @@ class Attempt implements Watcher {
     loop.later(() => this.#fail(error));
   }
 
-  /** The first that is heard of a socket that connects is how it went. */
+  /** The first event of a connecting socket is the result of the attempt. */
   happened(events: number): void {
     if (this.#isOver) return;
     if (events & (failed | hungUp)) {

@@ -9,11 +9,14 @@ import { EventLoop } from "./event_loop.ts";
 import { lastError } from "./system_calls.ts";
 import { epollTcp } from "./tcp_epoll.ts";
 
-/** As long as epoll can wait. */
+/** The maximum timeout of epoll_wait. */
 const foreverMs = 2 ** 31 - 1;
 const restMs = 10_000;
 
-/** Collects garbage once when work has ceased, which nothing else does while nothing is allocated. What is returned is told of work. */
+/**
+ * Collects garbage once when the thread becomes idle, because the runtime does not while nothing is allocated. Returns
+ * a function to call after each piece of work.
+ */
 function collectAtRest(clock: Clock): () => void {
   let state: "resting" | "working" | "pausing" = "resting";
   const look = () => {
@@ -75,7 +78,7 @@ export async function runRelayThread(): Promise<void> {
     }
     hasRung = false;
     if (loop.turn(foreverMs)) worked();
-    // What was put off until this call has returned.
+    // Let queued microtasks run.
     await undefined;
   }
 }

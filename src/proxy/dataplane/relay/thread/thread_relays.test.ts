@@ -30,7 +30,7 @@ async function start(entry = "../../../../main.ts", budget = new SharedBudget(10
   return { relays, failures };
 }
 
-/** Keeps what it hears, and says it back. */
+/** An echo server that records what it receives. */
 function backend() {
   const said = { text: "" };
   const server = Bun.listen({
@@ -47,7 +47,7 @@ function backend() {
   return { endpoint: { address, port: server.port }, said };
 }
 
-/** The first answer, or the error's code. */
+/** Sends a byte, and returns the first response or the error code. */
 function ask(port: number): Promise<string> {
   const socket = net.connect(port, address, () => socket.write("x"));
   cleanUps.push(() => socket.destroy());
@@ -79,7 +79,7 @@ test("a port that is taken is told in words, and the next order is carried out",
 });
 
 test("an endpoint that never answers is passed over after two seconds", async () => {
-  // Its queue is full with one client, and it accepts none.
+  // One client fills its accept queue, and it never accepts.
   const silent = system.socket(2, 1, 0);
   cleanUps.push(() => system.close(silent));
   const at = Uint8Array.of(2, 0, 0, 0, 127, 0, 0, 1, ...new Uint8Array(8));
@@ -105,7 +105,7 @@ test("what follows an urgent byte does not wait for more to come", async () => {
   expect(system.connect(fd, Uint8Array.of(2, 0, port >> 8, port & 255, 127, 0, 0, 1, ...new Uint8Array(8)), 16)).toBe(
     0,
   );
-  // TCP_CORK: all three arrive as one.
+  // With TCP_CORK, all three writes arrive together.
   const cork = (on: number) => system.setsockopt(fd, 6, 3, Int32Array.of(on), 4);
   cork(1);
   for (const [text, flags] of [

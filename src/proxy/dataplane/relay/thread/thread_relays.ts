@@ -12,11 +12,11 @@ import type { ThreadCommand, ThreadResponse, ThreadSetup } from "./commands.ts";
 import { lastError, system } from "./system_calls.ts";
 
 export interface ThreadOptions {
-  /** The executable's entry, which knows the hidden command `relay-thread`. */
+  /** The executable's entry point, which implements the hidden command `relay-thread`. */
   readonly entry: string;
   readonly clock: Clock;
   readonly budget: SharedBudget;
-  /** It has died after it had started, and its sockets are nobody's: the process has to end. */
+  /** Called if the thread dies after it has started. Its sockets are then orphaned, so the process must exit. */
   readonly failed: (error: Error) => void;
 }
 
@@ -29,7 +29,7 @@ export class ThreadRelays implements TcpRelays {
   #failed: ThreadOptions["failed"] | undefined;
   #death: Error | undefined;
 
-  /** Resolves when it takes orders. */
+  /** Resolves when the thread accepts commands. */
   static async start(options: ThreadOptions): Promise<ThreadRelays> {
     const relays = new ThreadRelays(options);
     await relays.#ask({ type: "abort" });
@@ -48,7 +48,7 @@ export class ThreadRelays implements TcpRelays {
       else asked?.resolve(answer.value);
     });
     const workerData: ThreadSetup = { port: port2, bell: this.#bell, budget: { limit: total, counts } };
-    // Bun's `smol`: nothing else collects its garbage before there are 32 MB of it.
+    // Without Bun's `smol` option, the thread would accumulate 32 MB of garbage before the first collection.
     const options = { argv: ["relay-thread"], workerData, transferList: [port2], smol: true };
     const worker = new Worker(entry, options);
     worker.on("error", (error) => this.#died(new Error("The proxy's thread has failed", { cause: error })));
@@ -89,13 +89,13 @@ export class ThreadRelays implements TcpRelays {
     return this.#tell({ type: "abort" });
   }
 
-  /** Cuts every connection, and ends the thread. */
+  /** Resets every connection, and stops the thread. */
   end(): Promise<void> {
     this.#failed = undefined;
     return this.#tell({ type: "end" });
   }
 
-  /** For what a dead thread has no need of. */
+  /** Sends a command and ignores failures, because a dead thread has nothing left to stop. */
   async #tell(command: ThreadCommand): Promise<void> {
     await this.#ask(command).catch(() => undefined);
   }
