@@ -4,7 +4,7 @@ export interface BalancerOptions {
   /** Monotonic milliseconds. */
   readonly nowMs: () => number;
   /** How long a failed endpoint is skipped if other endpoints are available. */
-  readonly failureMemoryMs?: number;
+  readonly failureCooldownMs?: number;
   /** The maximum number of session affinity entries. The least recently used entry is evicted first. */
   readonly affinityLimit?: number;
 }
@@ -16,10 +16,10 @@ export interface BalancerOptions {
  */
 export class Balancer<E extends EndpointAddress = EndpointAddress> {
   readonly #nowMs: () => number;
-  readonly #failureMemoryMs: number;
+  readonly #failureCooldownMs: number;
   readonly #affinityLimit: number;
   /** Picks the endpoint with the fewest open connections, as counted by `connectionOpened` and `connectionClosed`. */
-  prefersIdle = false;
+  usesLeastConnections = false;
   readonly #open = new Map<string, number>();
   #endpoints: readonly E[] = [];
   #affinityMs = 0;
@@ -30,7 +30,7 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
 
   constructor(options: BalancerOptions) {
     this.#nowMs = options.nowMs;
-    this.#failureMemoryMs = options.failureMemoryMs ?? 2000;
+    this.#failureCooldownMs = options.failureCooldownMs ?? 2000;
     this.#affinityLimit = options.affinityLimit ?? 10_000;
   }
 
@@ -54,8 +54,8 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
     if (this.#affinityMs === 0) this.#affinity.clear();
     const present = new Set(endpoints.map(endpointKey));
     for (const key of this.#failedUntilMs.keys()) if (!present.has(key)) this.#failedUntilMs.delete(key);
-    const someLeft = before.some((endpoint) => !present.has(endpointKey(endpoint)));
-    return someLeft ? this.#lastPickMs : Number.NEGATIVE_INFINITY;
+    const anyRemoved = before.some((endpoint) => !present.has(endpointKey(endpoint)));
+    return anyRemoved ? this.#lastPickMs : Number.NEGATIVE_INFINITY;
   }
 
   has(endpoint: EndpointAddress): boolean {
@@ -64,37 +64,37 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
 
   /** Returns undefined if there is no endpoint outside `tried`. */
   pick(client: string, tried?: ReadonlySet<E>): E | undefined {
-    const chosen = (this.isSticky ? this.#remembered(client, tried) : undefined) ?? this.#inTurn(tried);
+    const chosen = (this.isSticky ? this.#affinityEndpoint(client, tried) : undefined) ?? this.#pickNext(tried);
     this.#lastPickMs = this.#nowMs();
-    if (chosen !== undefined && this.isSticky) this.#remember(client, chosen);
+    if (chosen !== undefined && this.isSticky) this.#recordAffinity(client, chosen);
     return chosen;
   }
 
   failed(endpoint: EndpointAddress): void {
-    if (this.has(endpoint)) this.#failedUntilMs.set(endpointKey(endpoint), this.#nowMs() + this.#failureMemoryMs);
+    if (this.has(endpoint)) this.#failedUntilMs.set(endpointKey(endpoint), this.#nowMs() + this.#failureCooldownMs);
   }
 
   succeeded(endpoint: EndpointAddress): void {
     if (this.#failedUntilMs.size > 0) this.#failedUntilMs.delete(endpointKey(endpoint));
   }
 
-  took(endpoint: E): void {
+  connectionOpened(endpoint: E): void {
     const key = endpointKey(endpoint);
     this.#open.set(key, (this.#open.get(key) ?? 0) + 1);
   }
 
   /** Also called if the connection attempt failed. */
-  left(endpoint: E): void {
+  connectionClosed(endpoint: E): void {
     const key = endpointKey(endpoint);
     const count = (this.#open.get(key) ?? 1) - 1;
     if (count > 0) this.#open.set(key, count);
     else this.#open.delete(key);
   }
 
-  #inTurn(tried: ReadonlySet<E> | undefined): E | undefined {
+  #pickNext(tried: ReadonlySet<E> | undefined): E | undefined {
     const count = this.#endpoints.length;
     let lastResort: E | undefined;
-    let idlest: { readonly endpoint: E; readonly index: number; readonly connections: number } | undefined;
+    let leastLoaded: { readonly endpoint: E; readonly index: number; readonly connections: number } | undefined;
     for (let step = 0; step < count; step++) {
       const index = (this.#next + step) % count;
       const endpoint = this.#endpoints[index];
@@ -103,17 +103,18 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
         lastResort ??= endpoint;
         continue;
       }
-      if (this.prefersIdle) {
+      if (this.usesLeastConnections) {
         const connections = this.#open.get(endpointKey(endpoint)) ?? 0;
-        if (idlest === undefined || connections < idlest.connections) idlest = { endpoint, index, connections };
+        if (leastLoaded === undefined || connections < leastLoaded.connections)
+          leastLoaded = { endpoint, index, connections };
         continue;
       }
       this.#next = (index + 1) % count;
       return endpoint;
     }
-    if (idlest === undefined) return lastResort;
-    this.#next = (idlest.index + 1) % count;
-    return idlest.endpoint;
+    if (leastLoaded === undefined) return lastResort;
+    this.#next = (leastLoaded.index + 1) % count;
+    return leastLoaded.endpoint;
   }
 
   #failedRecently(endpoint: EndpointAddress): boolean {
@@ -126,15 +127,15 @@ export class Balancer<E extends EndpointAddress = EndpointAddress> {
     return false;
   }
 
-  #remembered(client: string, tried: ReadonlySet<E> | undefined): E | undefined {
-    const memory = this.#affinity.get(client);
-    if (memory === undefined || memory.untilMs <= this.#nowMs()) return undefined;
+  #affinityEndpoint(client: string, tried: ReadonlySet<E> | undefined): E | undefined {
+    const entry = this.#affinity.get(client);
+    if (entry === undefined || entry.untilMs <= this.#nowMs()) return undefined;
     return this.#endpoints.find(
-      (endpoint) => endpointKey(endpoint) === memory.key && !tried?.has(endpoint) && !this.#failedRecently(endpoint),
+      (endpoint) => endpointKey(endpoint) === entry.key && !tried?.has(endpoint) && !this.#failedRecently(endpoint),
     );
   }
 
-  #remember(client: string, endpoint: E): void {
+  #recordAffinity(client: string, endpoint: E): void {
     // Delete first, so that the map stays in least-recently-used order.
     this.#affinity.delete(client);
     this.#affinity.set(client, { key: endpointKey(endpoint), untilMs: this.#nowMs() + this.#affinityMs });

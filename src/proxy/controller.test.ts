@@ -25,12 +25,12 @@ const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => 
 class HeldLink implements ProxyLink {
   readonly states: ProxyState[] = [];
   acknowledged = 0;
-  mode: "prompt" | "hold" | "refuse" = "prompt";
+  mode: "prompt" | "hold" | "reject" = "prompt";
   #held: (() => void)[] = [];
 
   async apply(state: ProxyState): Promise<void> {
     this.states.push(state);
-    if (this.mode === "refuse") throw new Error("nft says no");
+    if (this.mode === "reject") throw new Error("nft failed");
     if (this.mode === "hold") await new Promise<void>((resolve) => this.#held.push(resolve));
     this.acknowledged = state.generation;
   }
@@ -53,14 +53,14 @@ class World {
   readonly #stop = new AbortController();
   proxy: ProxyController | undefined;
 
-  start(more: Partial<ProxyControllerOptions> = {}): ProxyController {
+  start(overrides: Partial<ProxyControllerOptions> = {}): ProxyController {
     const { clock, link, client } = this;
     const informers = new Informers({ client, clock, random: new SeededRandom(2), log: silent });
     const options = {
       serviceCidr: "10.43.0.0/16",
       clusterCidr: "10.42.0.0/16",
       nodePortRange: { from: 30000, to: 32767 },
-      ...more,
+      ...overrides,
     };
     this.proxy = startProxyController({ informers, link, clock, log: silent, ...options }, this.#stop.signal);
     informers.start(this.#stop.signal);
@@ -130,7 +130,7 @@ class World {
 }
 
 const ready = (address: string): Endpoint => ({ addresses: [address], conditions: { ready: true } });
-const ending = (address: string): Endpoint => ({
+const terminating = (address: string): Endpoint => ({
   addresses: [address],
   conditions: { ready: false, serving: true, terminating: true },
 });
@@ -144,8 +144,8 @@ async function running(endpoints: Endpoint[]): Promise<World> {
   return world;
 }
 
-describe("the proxy's controller", () => {
-  test("the first state comes when both kinds are known, and is whole", async () => {
+describe("the proxy controller", () => {
+  test("sends a complete first state once Services and EndpointSlices have synced", async () => {
     const world = await running([ready("10.42.0.5"), ready("10.42.0.6")]);
     expect(world.link.states).toHaveLength(1);
     expect(world.link.states[0]).toMatchObject({ version: 1, generation: 1, serviceCidr: "10.43.0.0/16" });
@@ -153,7 +153,7 @@ describe("the proxy's controller", () => {
     world.stop();
   });
 
-  test("many changes at once are one state, and changes without effect are none", async () => {
+  test("coalesces changes into one state, and sends nothing for changes without effect", async () => {
     const world = await running([ready("10.42.0.5")]);
     for (let n = 1; n <= 20; n++) await world.service(`more-${n}`, `10.43.1.${n}`);
     await world.settle();
@@ -167,9 +167,9 @@ describe("the proxy's controller", () => {
     world.stop();
   });
 
-  test("a state that is refused is tried again with what is true by then", async () => {
+  test("retries a rejected state with the latest endpoints", async () => {
     const world = await running([ready("10.42.0.5")]);
-    world.link.mode = "refuse";
+    world.link.mode = "reject";
     await world.replaceEndpoints("web", [ready("10.42.0.7")]);
     await world.until(() => world.link.states.length === 3, "a second attempt");
     await world.replaceEndpoints("web", [ready("10.42.0.8")]);
@@ -179,15 +179,15 @@ describe("the proxy's controller", () => {
     world.stop();
   });
 
-  test("a refusal that lasts is the node's problem until a state is taken, and is logged once", async () => {
+  test("reports a persistent rejection as a node problem until a state is accepted, and logs it once", async () => {
     const world = new World();
     const logged: string[] = [];
-    world.link.mode = "refuse";
+    world.link.mode = "reject";
     const proxy = world.start({ log: { ...silent, error: (message) => void logged.push(message) } });
     await world.until(() => world.link.states.length === 2, "a second attempt");
     expect(proxy.problem()).toBeUndefined();
     await world.clock.advance(60_000);
-    expect(proxy.problem()).toBe("Service routing and DNS are out of date on this node: nft says no");
+    expect(proxy.problem()).toBe("Service routing and DNS are out of date on this node: nft failed");
     expect(logged).toHaveLength(1);
     world.link.mode = "prompt";
     await world.clock.advance(6000);
@@ -201,7 +201,7 @@ describe("the proxy's controller", () => {
     const withdrawal = world.watch("10.42.0.5");
     await world.settle();
     expect(withdrawal.done).toBe(false);
-    await world.replaceEndpoints("web", [ending("10.42.0.5"), ready("10.42.0.6")]);
+    await world.replaceEndpoints("web", [terminating("10.42.0.5"), ready("10.42.0.6")]);
     await world.settle();
     expect(world.link.endpoints).toEqual(["10.42.0.6"]);
     expect(withdrawal.done).toBe(false);
@@ -211,7 +211,7 @@ describe("the proxy's controller", () => {
     world.stop();
   });
 
-  test("withdrawn resolves at once for an address that no Service ever had, also while the proxy is away", async () => {
+  test("withdrawn resolves immediately for an address that was never an endpoint, even if the proxy is unreachable", async () => {
     const world = await running([ready("10.42.0.5")]);
     world.link.mode = "hold";
     await world.replaceEndpoints("web", [ready("10.42.0.6")]);
@@ -223,7 +223,7 @@ describe("the proxy's controller", () => {
     world.stop();
   });
 
-  test("withdrawn does not resolve by an address that is in a state on its way", async () => {
+  test("withdrawn waits if the address is in a state that is not yet acknowledged", async () => {
     const world = await running([ready("10.42.0.5")]);
     world.link.mode = "hold";
     await world.replaceEndpoints("web", [ready("10.42.0.5"), ready("10.42.0.6")]);
@@ -245,7 +245,7 @@ describe("the proxy's controller", () => {
     const withdrawal = world.watch("10.42.0.5");
     await world.settle();
     expect(withdrawal.done).toBe(false);
-    await world.replaceEndpoints("web", [ending("10.42.0.5")]);
+    await world.replaceEndpoints("web", [terminating("10.42.0.5")]);
     await world.settle();
     expect(withdrawal.done).toBe(true);
     expect(world.link.endpoints).toEqual(["10.42.0.5"]);
@@ -254,28 +254,28 @@ describe("the proxy's controller", () => {
 
   test("withdrawn gives up after five seconds, and when its signal is aborted", async () => {
     const world = await running([ready("10.42.0.5")]);
-    const [patient, aborted] = [world.watch("10.42.0.5"), world.watch("10.42.0.5")];
+    const [waiting, aborted] = [world.watch("10.42.0.5"), world.watch("10.42.0.5")];
     await world.clock.advance(4900);
-    expect([patient.done, aborted.done]).toEqual([false, false]);
+    expect([waiting.done, aborted.done]).toEqual([false, false]);
     aborted.abort();
     await world.clock.advance(1);
-    expect([patient.done, aborted.done]).toEqual([false, true]);
+    expect([waiting.done, aborted.done]).toEqual([false, true]);
     await world.clock.advance(200);
-    expect(patient.done).toBe(true);
+    expect(waiting.done).toBe(true);
     world.stop();
   });
 
-  test("pods that share their node's address are told apart by uid", async () => {
+  test("withdrawn distinguishes host-network pods by UID", async () => {
     const of = (uid: string, endpoint: Endpoint) => ({ ...endpoint, targetRef: { kind: "Pod", uid } });
     const world = await running([of("a", ready("192.0.2.7")), of("b", ready("192.0.2.7"))]);
     const withdrawal = world.watch("192.0.2.7", "a");
-    await world.replaceEndpoints("web", [of("a", ending("192.0.2.7")), of("b", ready("192.0.2.7"))]);
+    await world.replaceEndpoints("web", [of("a", terminating("192.0.2.7")), of("b", ready("192.0.2.7"))]);
     await world.settle();
     expect(withdrawal.done).toBe(true);
     world.stop();
   });
 
-  test("a port that a program of the machine begins to listen on comes back from the pod that has it, which is told once", async () => {
+  test("stops forwarding a host port when a host process starts listening on it, and records one event", async () => {
     const world = new World();
     const { client, clock } = world;
     await client.create(podKind, {
@@ -306,7 +306,7 @@ describe("the proxy's controller", () => {
     world.stop();
   });
 
-  test("Ingresses are served by the pods that are ready, from the first Ingress on", async () => {
+  test("routes Ingresses to ready pods, starting with the first Ingress", async () => {
     const world = new World();
     const { client, clock, link } = world;
     const options = { client, clock, random: new SeededRandom(4), log: silent };
@@ -334,7 +334,7 @@ describe("the proxy's controller", () => {
     world.stop();
   });
 
-  test("no state is made before the policies are known, and Ingresses serve whom they admit", async () => {
+  test("sends no state before NetworkPolicies are known, and restricts Ingresses to the clients that they admit", async () => {
     const world = new World();
     const { client, clock, link } = world;
     const options = { client, clock, random: new SeededRandom(4), log: silent };
@@ -344,7 +344,7 @@ describe("the proxy's controller", () => {
     await world.slice("web", [ready("10.42.0.5")]);
     const defaultBackend = { service: { name: "web", port: { number: 80 } } };
     await client.create(ingressKind, { metadata: { namespace: "default", name: "web" }, spec: { defaultBackend } });
-    const proxy = world.start({ http: { ...options, informers }, isPoliced: true });
+    const proxy = world.start({ http: { ...options, informers }, hasNetworkPolicies: true });
     await clock.advance(5000);
     expect(link.states).toEqual([]);
     for (const allowed of [[], ["192.0.2.0/24"], undefined]) {
@@ -359,7 +359,7 @@ describe("the proxy's controller", () => {
     world.stop();
   });
 
-  test("a pod that is found by name alone is withdrawn when its name is", async () => {
+  test("a pod of a headless Service is withdrawn when its DNS record is removed", async () => {
     const world = new World();
     const { client, clock } = world;
     const options = { client, clock, random: new SeededRandom(4), log: silent };
@@ -384,7 +384,7 @@ describe("the proxy's controller", () => {
     await world.settle();
     expect(withdrawal.done).toBe(false);
     world.link.mode = "hold";
-    await world.replaceEndpoints("db", [ending("10.42.0.5")]);
+    await world.replaceEndpoints("db", [terminating("10.42.0.5")]);
     await world.settle();
     expect(withdrawal.done).toBe(false);
     world.link.release();
@@ -393,13 +393,13 @@ describe("the proxy's controller", () => {
     world.stop();
   });
 
-  test("names come with the state: of namespaces, nodes, Services, and those that people give CoreDNS", async () => {
+  test("the state has DNS records for namespaces, nodes, Services and custom CoreDNS configuration", async () => {
     const world = new World();
     const { client, clock } = world;
     const informer = <T extends KubeObject>(kind: Kind<T>) => {
-      const made = new Informer(kind, { client, clock, random: new SeededRandom(4), log: silent });
-      made.run(world.signal);
-      return made;
+      const created = new Informer(kind, { client, clock, random: new SeededRandom(4), log: silent });
+      created.run(world.signal);
+      return created;
     };
     const events = new EventRecorder({ client, clock, log: silent, component: "kube-proxy" });
     await client.create(namespaceKind, { metadata: { name: "default" } });
@@ -436,7 +436,7 @@ describe("the proxy's controller", () => {
         "c.override": "rewrite name regex (a) {2}",
       },
     });
-    await world.until(() => names()?.hosts?.length === 2, "the names that people gave");
+    await world.until(() => names()?.hosts?.length === 2, "the custom DNS records");
     expect(names()).toMatchObject({
       hosts: [
         { address: "192.0.2.9", names: ["nas.lan"] },

@@ -34,7 +34,7 @@ export interface ProxyControllerOptions extends RuleOptions {
   /** If absent, the defaults apply. */
   readonly httpSettings?: HttpSettings;
   /** Delays the first state until `restrict` is called, because an earlier state would bypass NetworkPolicies. */
-  readonly isPoliced?: boolean;
+  readonly hasNetworkPolicies?: boolean;
   /** The TCP ports on which this server listens. Pods cannot use them as host ports. */
   readonly serverPorts?: readonly number[];
   /** Lists the ports on which host processes listen. Pods cannot use these as host ports either. */
@@ -50,7 +50,7 @@ export interface ProxyControllerOptions extends RuleOptions {
   /** Changes within this interval are sent as one state. */
   readonly coalesceMs?: number;
   /** The timeout of `withdrawn`. */
-  readonly withdrawLimitMs?: number;
+  readonly withdrawTimeoutMs?: number;
 }
 
 export interface ProxyController {
@@ -81,12 +81,12 @@ export function startProxyController(options: ProxyControllerOptions, signal: Ab
 }
 
 const zoneLabel = "topology.kubernetes.io/zone";
-const firstPauseMs = 100;
-const longestPauseMs = 5000;
+const initialBackoffMs = 100;
+const maxBackoffMs = 5000;
 /** This many consecutive failures take three seconds, which is longer than the replacement of a proxy takes. */
-const lastingFailures = 6;
+const persistentFailureCount = 6;
 /** The poll interval for host processes that start listening on a port that a pod uses as a host port. */
-const listeningPortsMs = 30_000;
+const listeningPortsPollMs = 30_000;
 
 interface Waiter {
   readonly address: string;
@@ -104,7 +104,7 @@ class Controller implements ProxyController {
   readonly #slices: Informer<EndpointSlice>;
   readonly #nodes: Informer<Node>;
   readonly #observedServices: ObservedServices;
-  readonly #names: ObservedDns | undefined;
+  readonly #dns: ObservedDns | undefined;
   readonly #routes: ObservedRoutes | undefined;
   /** ClusterIPs outside the primary Service CIDR, keyed by the Service's namespace and name. */
   readonly #otherClusterIps = new Map<string, string>();
@@ -119,13 +119,13 @@ class Controller implements ProxyController {
   /** The other parts of the applied state, such as host ports and routes, as JSON for comparison. */
   #appliedRest = "";
   /** The rejected host ports that have already been reported. */
-  #refused: ReadonlySet<string> = new Set();
+  #reportedHostPorts: ReadonlySet<string> = new Set();
   #reportedProblems: readonly ServiceProblem[] = [];
   #routed: RoutedEndpoints = new Map();
   #restricted: ReadonlySet<string> = new Set();
   #admitted: AdmittedClients = () => undefined;
   readonly #policiesKnown = Promise.withResolvers<void>();
-  #lookAgain: Timer | undefined;
+  #pollTimer: Timer | undefined;
   /** The last state that was sent, whether or not it was acknowledged. */
   #sent: ProxyState | undefined;
   /** The number of consecutive failed attempts, and the cause of the latest. */
@@ -170,7 +170,7 @@ class Controller implements ProxyController {
       if (!isApiService(service)) return;
       // The last record stays in force while that Service is re-created.
       recordedServerPorts = heldPortsOf(service) ?? recordedServerPorts;
-      this.#observedServices.workOutAll();
+      this.#observedServices.recomputeAll();
     };
     this.#services.on({ add: noteServerPorts, update: noteServerPorts });
     this.#nodes = nodes ?? options.informers.of(nodeKind);
@@ -182,14 +182,14 @@ class Controller implements ProxyController {
     });
     this.#nodes.on({
       update: (node, old) => {
-        const [now, before] = [node, old].map((one) => String([...portsOfHostProcesses(one)]));
+        const [now, before] = [node, old].map((version) => String([...portsOfHostProcesses(version)]));
         if (node.metadata.name === options.nodeName && now !== before) changed();
       },
     });
     nodes?.on({
       update: (node, old) => {
         if (node.metadata.name !== options.nodeName || zoneOf(node) === zoneOf(old)) return;
-        this.#observedServices.workOutAll();
+        this.#observedServices.recomputeAll();
         changed();
       },
     });
@@ -198,12 +198,12 @@ class Controller implements ProxyController {
       if (hasHostPorts(pod)) this.#changed();
     };
     options.pods?.on({ add: podChanged, update: podChanged, delete: podChanged });
-    this.#names = options.dns && new ObservedDns(options.dns, changed);
+    this.#dns = options.dns && new ObservedDns(options.dns, changed);
     const backends = { services: this.#services, slices: this.#slices };
     this.#routes = options.http && new ObservedRoutes({ ...options.http, ...backends }, changed, signal);
     signal.addEventListener("abort", () => {
       for (const waiter of this.#waiters) waiter.resolve();
-      this.#lookAgain?.cancel();
+      this.#pollTimer?.cancel();
       this.#wake();
     });
   }
@@ -216,9 +216,9 @@ class Controller implements ProxyController {
       this.#slices.synced,
       this.#nodes.synced,
       pods?.synced,
-      this.#names?.synced,
+      this.#dns?.synced,
       this.#routes?.synced,
-      this.#options.isPoliced ? this.#policiesKnown.promise : undefined,
+      this.#options.hasNetworkPolicies ? this.#policiesKnown.promise : undefined,
     ]);
     while (!this.#signal.aborted) {
       if (this.#acknowledged === this.#observed) {
@@ -238,32 +238,32 @@ class Controller implements ProxyController {
         if (cause !== this.#failures?.cause)
           log.error("the proxy could not apply its state; retrying", { error: cause });
         this.#failures = { count: before + 1, cause };
-        await sleep(clock, backoffDelayMs(before, firstPauseMs, longestPauseMs), this.#signal);
+        await sleep(clock, backoffDelayMs(before, initialBackoffMs, maxBackoffMs), this.#signal);
       }
     }
   }
 
   problem(): string | undefined {
-    if (this.#failures === undefined || this.#failures.count < lastingFailures) return undefined;
+    if (this.#failures === undefined || this.#failures.count < persistentFailureCount) return undefined;
     return `Service routing and DNS are out of date on this node: ${this.#failures.cause.split("\n")[0]}`;
   }
 
   async withdrawn(address: string, signal: AbortSignal, podUid?: string): Promise<void> {
-    const { clock, log, withdrawLimitMs = 5000 } = this.#options;
+    const { clock, log, withdrawTimeoutMs = 5000 } = this.#options;
     if (this.#signal.aborted || signal.aborted) return;
     await new Promise<void>((resolve) => {
       const finish = () => {
-        limit.cancel();
+        timeout.cancel();
         signal.removeEventListener("abort", finish);
         this.#waiters.delete(waiter);
         resolve();
       };
-      const limit = clock.schedule(withdrawLimitMs, () => {
+      const timeout = clock.schedule(withdrawTimeoutMs, () => {
         log.warn(
           "timed out waiting for a pod's removal from its Services: it is still a ready endpoint, or the proxy is unreachable; stopping the pod anyway",
           {
             address,
-            waitedMs: withdrawLimitMs,
+            waitedMs: withdrawTimeoutMs,
             offered: offersAsReady(this.#slices.list(), address, podUid),
           },
         );
@@ -277,12 +277,12 @@ class Controller implements ProxyController {
   }
 
   restrict(addresses: ReadonlySet<string>, admitted: AdmittedClients): void {
-    const areOthers = addresses.symmetricDifference(this.#restricted).size > 0;
+    const hasChanged = addresses.symmetricDifference(this.#restricted).size > 0;
     this.#restricted = addresses;
     this.#admitted = admitted;
     this.#policiesKnown.resolve();
-    if (areOthers) this.#observedServices.workOutRelayed();
-    if (areOthers || addresses.size > 0) this.#changed();
+    if (hasChanged) this.#observedServices.recomputeRelayed();
+    if (hasChanged || addresses.size > 0) this.#changed();
   }
 
   #changed(): void {
@@ -298,9 +298,9 @@ class Controller implements ProxyController {
       return;
     }
     waiter.clearSince ??= this.#observed;
-    const known = this.#applied !== undefined && this.#acknowledged >= waiter.clearSince;
-    const never = this.#applied !== undefined && !mentions(this.#applied, waiter.address);
-    if (known || (never && !mentions(this.#sent, waiter.address))) waiter.resolve();
+    const isAcknowledged = this.#applied !== undefined && this.#acknowledged >= waiter.clearSince;
+    const isUnused = this.#applied !== undefined && !routesTo(this.#applied, waiter.address);
+    if (isAcknowledged || (isUnused && !routesTo(this.#sent, waiter.address))) waiter.resolve();
   }
 
   async #applyState(): Promise<void> {
@@ -309,13 +309,13 @@ class Controller implements ProxyController {
     const routes = this.#routes?.current();
     this.#setRouted(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
-    const ofPods = await this.#hostPorts(services.everywhere);
-    const keptPorts = ofPods.kept;
+    const podPorts = await this.#hostPorts(services.onAllAddresses);
+    const keptPorts = podPorts.kept;
     this.#reportServiceProblems(services.problems);
-    const names = this.#names?.current(services.named, this.#ownDnsAddresses());
-    const http = routes && this.#httpState(routes.http, services.listeners, ofPods.listeners);
+    const names = this.#dns?.current(services.named, this.#ownDnsAddresses());
+    const http = routes && this.#httpState(routes.http, services.listeners, podPorts.listeners);
     const otherClusterIps = [...this.#otherClusterIps.values()].sort();
-    const rest = JSON.stringify([ofPods.listeners, keptPorts, http, otherClusterIps]);
+    const rest = JSON.stringify([podPorts.listeners, keptPorts, http, otherClusterIps]);
     const { listeners, ownEndpoints, healthChecks } = services;
     const before = this.#acceptedServices;
     const isSame =
@@ -328,7 +328,7 @@ class Controller implements ProxyController {
         ...(otherClusterIps.length === 0 ? {} : { otherClusterIps }),
         clusterCidr,
         nodePortRange,
-        listeners: ofPods.listeners.length === 0 ? listeners : withHostListeners(listeners, ofPods.listeners),
+        listeners: podPorts.listeners.length === 0 ? listeners : withHostListeners(listeners, podPorts.listeners),
         ownEndpoints,
         keptPorts,
         healthChecks,
@@ -351,7 +351,11 @@ class Controller implements ProxyController {
     this.#routed = routed;
   }
 
-  #httpState(translated: HttpState, ofServices: readonly Listener[], ofHost: readonly Listener[]): HttpState {
+  #httpState(
+    translated: HttpState,
+    serviceListeners: readonly Listener[],
+    hostListeners: readonly Listener[],
+  ): HttpState {
     const { nodeName = "", serverPorts } = this.#options;
     const { recordedServerPorts } = this.#observedServices;
     const routes = withUnavailablePorts(translated, this.#nodes.get(undefined, nodeName), {
@@ -360,7 +364,7 @@ class Controller implements ProxyController {
     });
     if (routes.listeners.length === 0 || this.#restricted.size === 0) return routes;
     const addresses = this.#nodes.list().flatMap(nodeAddresses);
-    const frontends = new Frontends([...ofServices, ...ofHost], addresses, this.#restricted);
+    const frontends = new Frontends([...serviceListeners, ...hostListeners], addresses, this.#restricted);
     return applyRoutePolicies(routes, this.#admitted, frontends);
   }
 
@@ -369,21 +373,22 @@ class Controller implements ProxyController {
     return dnsAddressesOf(this.#observedServices.slicesOf("kube-system/kube-dns"), this.#options.nodeName);
   }
 
-  async #hostPorts(everywhere: readonly Listener[]): Promise<Pick<HostPorts, "listeners" | "kept">> {
+  async #hostPorts(onAllAddresses: readonly Listener[]): Promise<Pick<HostPorts, "listeners" | "kept">> {
     const { clock, pods, listeningPorts, serviceCidr, serverPorts } = this.#options;
-    this.#lookAgain?.cancel();
-    const asking = pods?.list().filter(hasHostPorts) ?? [];
-    const isNeeded = asking.length > 0 || everywhere.length > 0;
-    const ofMachine = isNeeded ? await listeningPorts?.() : [];
-    const { refused, ...found } = hostPorts(asking, {
+    this.#pollTimer?.cancel();
+    const hostPortPods = pods?.list().filter(hasHostPorts) ?? [];
+    const isNeeded = hostPortPods.length > 0 || onAllAddresses.length > 0;
+    const hostProcessPorts = isNeeded ? await listeningPorts?.() : [];
+    const { rejected, ...found } = hostPorts(hostPortPods, {
       serviceCidr,
       serverPorts,
       httpRecord: this.#routes && this.#observedServices.recordedServerPorts,
-      listeningPorts: ofMachine,
-      everywhere,
+      listeningPorts: hostProcessPorts,
+      onAllAddresses,
     });
-    this.#tell(refused);
-    if (isNeeded && !this.#signal.aborted) this.#lookAgain = clock.schedule(listeningPortsMs, () => this.#changed());
+    this.#reportRejectedHostPorts(rejected);
+    if (isNeeded && !this.#signal.aborted)
+      this.#pollTimer = clock.schedule(listeningPortsPollMs, () => this.#changed());
     return found;
   }
 
@@ -404,28 +409,28 @@ class Controller implements ProxyController {
   }
 
   /** Reports each rejected host port once, for as long as it stays rejected. */
-  #tell(refused: readonly RejectedHostPort[]): void {
+  #reportRejectedHostPorts(rejected: readonly RejectedHostPort[]): void {
     const { log, events } = this.#options;
-    const told = new Set<string>();
-    for (const { pod, port, why } of refused) {
+    const reported = new Set<string>();
+    for (const { pod, port, reason } of rejected) {
       const { namespace, name, uid } = pod.metadata;
-      const key = `${uid} ${port} ${why}`;
-      told.add(key);
-      if (this.#refused.has(key)) continue;
-      log.warn("a host port is not forwarded to its pod", { pod: `${namespace}/${name}`, port, why });
-      events?.report(pod, "Warning", "HostPortConflict", `host port ${port} is not forwarded to this pod: ${why}`);
+      const key = `${uid} ${port} ${reason}`;
+      reported.add(key);
+      if (this.#reportedHostPorts.has(key)) continue;
+      log.warn("a host port is not forwarded to its pod", { pod: `${namespace}/${name}`, port, why: reason });
+      events?.report(pod, "Warning", "HostPortConflict", `host port ${port} is not forwarded to this pod: ${reason}`);
     }
-    this.#refused = told;
+    this.#reportedHostPorts = reported;
   }
 }
 
 /** Whether a listener or a DNS record in the state points to the address. */
-function mentions(state: ProxyState | undefined, address: string): boolean {
-  const isIt = (endpoint: { readonly address: string }) => endpoint.address === address;
+function routesTo(state: ProxyState | undefined, address: string): boolean {
+  const hasAddress = (endpoint: { readonly address: string }) => endpoint.address === address;
   return (
     state !== undefined &&
-    (state.listeners.some(({ endpoints, inside }) => endpoints.some(isIt) || inside?.some(isIt)) ||
-      state.names?.services.some(({ endpoints }) => endpoints.some(({ members }) => members.some(isIt))) === true)
+    (state.listeners.some(({ endpoints, inside }) => endpoints.some(hasAddress) || inside?.some(hasAddress)) ||
+      state.names?.services.some(({ endpoints }) => endpoints.some(({ members }) => members.some(hasAddress))) === true)
   );
 }
 
@@ -435,10 +440,12 @@ const nodeAddresses = ({ status }: Observed<Node>) =>
   (status.addresses ?? []).flatMap(({ address = "" }) => (parseIpv4(address) === undefined ? [] : address));
 
 /** Sorted by key. A load balancer that holds a port on all addresses keeps it against a later node port. */
-function withHostListeners(ofServices: readonly Listener[], ofHost: readonly Listener[]): Listener[] {
+function withHostListeners(serviceListeners: readonly Listener[], hostListeners: readonly Listener[]): Listener[] {
   const portOf = ({ frontend, protocol }: Listener) => `${frontend.port}/${protocol}`;
-  const held = new Set(ofHost.filter(({ key }) => key.endsWith("/all")).map(portOf));
-  const isDisplaced = (one: Listener) =>
-    one.frontend.type === "nodePort" && !one.key.endsWith("/all") && held.has(portOf(one));
-  return [...ofServices, ...ofHost].filter((one) => !isDisplaced(one)).sort((a, b) => (a.key < b.key ? -1 : 1));
+  const held = new Set(hostListeners.filter(({ key }) => key.endsWith("/all")).map(portOf));
+  const isDisplaced = (listener: Listener) =>
+    listener.frontend.type === "nodePort" && !listener.key.endsWith("/all") && held.has(portOf(listener));
+  return [...serviceListeners, ...hostListeners]
+    .filter((listener) => !isDisplaced(listener))
+    .sort((a, b) => (a.key < b.key ? -1 : 1));
 }

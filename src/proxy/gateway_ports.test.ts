@@ -26,7 +26,7 @@ test("endpoints are repeated by weight, and the share of a backend without endpo
   expect([counts(), counts(backend(1), backend(2))]).toEqual([{}, {}]);
 });
 
-test("the proxy must not open a server's port, nor that of a host process which may only be restarting", () => {
+test("the proxy does not open a server's port, or the port of a host process that may be restarting", () => {
   const message = [22, 80, 8080].map((port) => `port ${port} is in use by x (process 1)`).join("; ") + portAdvice;
   const node = stored<Node>({
     metadata: { name: "a", annotations: reportAnnotations({ ports: ["22/TCP", "80/TCP", "9000/TCP"], networks: [] }) },

@@ -77,12 +77,12 @@ export function withUnavailablePorts(
   node: Observed<Node> | undefined,
   { serverPorts = [], recordedServerPorts }: Pick<RuleOptions, "serverPorts" | "recordedServerPorts">,
 ): HttpState {
-  const ofHost = portsOfHostProcesses(node);
+  const hostProcessPorts = portsOfHostProcesses(node);
   const listeners = state.listeners.map((listener) => {
     const { port } = listener;
-    const isOfServer =
+    const isServerPort =
       serverPorts.includes(port) || (!isIngressPort(port) && recordedServerPorts?.has(portName({ port })));
-    const unavailable = isOfServer ? `port ${port} is in use by the Wherry server` : ofHost.get(port);
+    const unavailable = isServerPort ? `port ${port} is in use by the Wherry server` : hostProcessPorts.get(port);
     return unavailable === undefined ? listener : { ...listener, unavailable };
   });
   return { ...state, listeners };

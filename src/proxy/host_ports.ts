@@ -20,21 +20,21 @@ export interface HostPortOptions {
   readonly httpRecord?: ReadonlySet<string> | undefined;
   readonly listeningPorts?: readonly HostListeningPort[] | undefined;
   /** Service listeners on all addresses of the node. Host processes take precedence over them. */
-  readonly everywhere?: readonly Listener[] | undefined;
+  readonly onAllAddresses?: readonly Listener[] | undefined;
 }
 
 export interface RejectedHostPort {
   readonly pod: Observed<Pod>;
   /** For example "22/TCP". */
   readonly port: string;
-  readonly why: string;
+  readonly reason: string;
 }
 
 export interface HostPorts {
   /** Sorted by key. */
   readonly listeners: Listener[];
   /** The host ports that are not forwarded. */
-  readonly refused: RejectedHostPort[];
+  readonly rejected: RejectedHostPort[];
   /** Host-local sockets on a forwarded port. Connections to their addresses are exempt from forwarding. */
   readonly kept: HostListeningPort[];
 }
@@ -48,15 +48,15 @@ export interface HostPorts {
  */
 export function hostPorts(
   pods: Iterable<Observed<Pod>>,
-  { serviceCidr, serverPorts = [], httpRecord, listeningPorts = [], everywhere = [] }: HostPortOptions,
+  { serviceCidr, serverPorts = [], httpRecord, listeningPorts = [], onAllAddresses = [] }: HostPortOptions,
 ): HostPorts {
   const services = parseCidr(serviceCidr);
-  const isOfService = (address: string): boolean => {
+  const isServiceAddress = (address: string): boolean => {
     const host = parseCidr(`${address}/32`);
     return host !== undefined && services !== undefined && isStrictSubnet(host, services);
   };
   const listeners: Listener[] = [];
-  const refused: RejectedHostPort[] = [];
+  const rejected: RejectedHostPort[] = [];
   const kept: HostListeningPort[] = [];
   for (const pod of pods) {
     const { phase, podIP } = pod.status;
@@ -66,22 +66,23 @@ export function hostPorts(
       for (const { containerPort, hostIP = "", hostPort, protocol = "TCP" } of ports) {
         if (!hostPort || (protocol !== "TCP" && protocol !== "UDP") || hostIP.includes(":")) continue;
         const key = `${namespace}/${name}:${hostIP === "0.0.0.0" ? "" : hostIP}.${hostPort}/${protocol}/host`;
-        const programs = listeningPorts.filter((one) => one.protocol === protocol && one.port === hostPort);
-        const refuse = (why: string) => refused.push({ pod, port: `${hostPort}/${protocol}`, why });
-        if (protocol === "TCP" && serverPorts.includes(hostPort)) refuse("the Wherry server listens on that port");
+        const hostSockets = listeningPorts.filter((socket) => socket.protocol === protocol && socket.port === hostPort);
+        const reject = (reason: string) => rejected.push({ pod, port: `${hostPort}/${protocol}`, reason });
+        if (protocol === "TCP" && serverPorts.includes(hostPort)) reject("the Wherry server listens on that port");
         else if (!hostIP.startsWith("127.") && isHeldForHttp(httpRecord, `${hostPort}/${protocol}`, namespace))
-          refuse(
+          reject(
             "Ingresses or Gateways hold that port. Use an Ingress or another port, or start the node with --disable ingress",
           );
-        else if (isOfService(hostIP)) refuse("the address belongs to a Service");
-        else if (programs.some((one) => meets(one, hostIP))) refuse("a process on the host listens on that port");
+        else if (isServiceAddress(hostIP)) reject("the address belongs to a Service");
+        else if (hostSockets.some((socket) => conflicts(socket, hostIP)))
+          reject("a process on the host listens on that port");
         else {
-          const isEverywhere = hostIP === "" || hostIP === "0.0.0.0";
-          if (isEverywhere) kept.push(...programs);
+          const isWildcard = hostIP === "" || hostIP === "0.0.0.0";
+          if (isWildcard) kept.push(...hostSockets);
           listeners.push({
             key,
             protocol,
-            frontend: isEverywhere
+            frontend: isWildcard
               ? { type: "nodePort", port: hostPort }
               : { type: "clusterIP", address: hostIP, port: hostPort },
             exposure: "host",
@@ -90,24 +91,26 @@ export function hostPorts(
         }
       }
   }
-  for (const listener of everywhere) {
+  for (const listener of onAllAddresses) {
     const { protocol, frontend } = listener;
-    const programs = listeningPorts.filter((one) => one.protocol === protocol && one.port === frontend.port);
-    if (programs.some(({ address }) => address === "0.0.0.0")) continue;
-    kept.push(...programs);
+    const hostSockets = listeningPorts.filter(
+      (socket) => socket.protocol === protocol && socket.port === frontend.port,
+    );
+    if (hostSockets.some(({ address }) => address === "0.0.0.0")) continue;
+    kept.push(...hostSockets);
     listeners.push(listener);
   }
   // The kernel lists sockets in any order. Sort them, so that a different order does not cause a new state.
   kept.sort((a, b) => (`${a.protocol}${a.port} ${a.address}` < `${b.protocol}${b.port} ${b.address}` ? -1 : 1));
   listeners.sort((a, b) => (a.key < b.key ? -1 : 1));
-  return { listeners, refused, kept };
+  return { listeners, rejected, kept };
 }
 
 /**
  * Whether the host port conflicts with a host process. A process on a loopback or link-local address does not conflict
  * with a wildcard host port: it is exempted instead (`kept`).
  */
-function meets({ address }: HostListeningPort, hostIP: string): boolean {
+function conflicts({ address }: HostListeningPort, hostIP: string): boolean {
   if (address === "0.0.0.0" || address === hostIP) return true;
   return (hostIP === "" || hostIP === "0.0.0.0") && !/^(127|169\.254)\./.test(address);
 }

@@ -3,7 +3,7 @@ import { exposition } from "../lib/prometheus_text.ts";
 import { RouteMetrics } from "./dataplane/http/metrics.ts";
 import { httpFamilies } from "./http_metrics.ts";
 
-test("routes that were asked tell Prometheus how often, how fast and how much", () => {
+test("exports request counts, durations and bytes for routes that have had requests", () => {
   const shop = new RouteMetrics();
   for (const [status, durationMs] of [
     [200, 4],

@@ -24,12 +24,12 @@ export function httpFamilies(routes: Readonly<Record<string, HttpMetrics>>): rea
     name: string,
     type: Family["type"],
     help: string,
-    samplesOf: (of: HttpMetrics, labels: Labels) => Sample[],
+    samplesOf: (metrics: HttpMetrics, labels: Labels) => Sample[],
   ) => ({
     name: `wherry_http_${name}`,
     type,
     help,
-    samples: all.flatMap(([route, figures]) => samplesOf(figures, { route })),
+    samples: all.flatMap(([route, metrics]) => samplesOf(metrics, { route })),
   });
   return [
     family("requests_total", "counter", "Requests served by a route of an Ingress or Gateway", ({ classes }, labels) =>

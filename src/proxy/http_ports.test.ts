@@ -4,7 +4,7 @@ import { testCluster } from "../control/cluster.test_support.ts";
 import { eventKind } from "../kinds/core/event.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { simulate } from "../sim/simulation.ts";
-import { portsOfOthers, withHttpPortStatus } from "./http_ports.ts";
+import { portsOfOtherProcesses, withHttpPortStatus } from "./http_ports.ts";
 import { proxyState } from "./state.test_support.ts";
 import type { HostListeningPort, ProxyLink } from "./state.ts";
 
@@ -13,23 +13,26 @@ const stateWith = (...ports: number[]) =>
     http: { listeners: ports.map((port) => ({ port, tls: port === 443, hosts: [] })), certificates: [] },
   });
 
-test("The node says which of its ports for HTTP another program has, until it gives them back", () =>
+test("a node condition reports the HTTP ports that another process holds, until they are released", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, log, informers } = cluster;
     const taken = new Map([[80, "port 80 is in use by nginx (process 812)"]]);
-    let asked: readonly number[] = [];
+    let requested: readonly number[] = [];
     const link: ProxyLink = {
       async apply({ http }) {
-        asked = http?.listeners.map(({ port }) => port) ?? [];
+        requested = http?.listeners.map(({ port }) => port) ?? [];
       },
       async status() {
-        const listeners = asked.map((port) => ({ port, ...(taken.has(port) && { problem: taken.get(port) ?? "" }) }));
+        const listeners = requested.map((port) => ({
+          port,
+          ...(taken.has(port) && { problem: taken.get(port) ?? "" }),
+        }));
         return { http: { listeners } };
       },
     };
     const events = new EventRecorder({ client, clock, log, component: "kube-proxy" });
-    const told = informers.of(eventKind);
+    const recorded = informers.of(eventKind);
     const nodes = informers.of(nodeKind);
     cluster.run();
     await client.create(nodeKind, { metadata: { name: "a" } });
@@ -37,25 +40,25 @@ test("The node says which of its ports for HTTP another program has, until it gi
       const found = nodes.get(undefined, "a")?.status.conditions?.find(({ type }) => type === "IngressReady");
       return found && `${found.status} ${found.reason}`;
     };
-    const telling = withHttpPortStatus(link, { client, events, clock, log, nodeName: "a" }, sim.signal);
+    const reportingLink = withHttpPortStatus(link, { client, events, clock, log, nodeName: "a" }, sim.signal);
 
-    await telling.apply(stateWith());
+    await reportingLink.apply(stateWith());
     await clock.advance(60_000);
     expect(condition()).toBeUndefined();
-    await telling.apply(stateWith(80));
+    await reportingLink.apply(stateWith(80));
     await clock.runUntil(() => condition() === "False PortTaken", 1000, "no port is served");
-    await clock.runUntil(() => told.list().length === 1, 1000, "the event");
-    expect(told.list()[0]?.message).toStartWith("port 80 is in use by nginx (process 812): stop that process, or");
-    await telling.apply(stateWith(80, 443));
+    await clock.runUntil(() => recorded.list().length === 1, 1000, "the event");
+    expect(recorded.list()[0]?.message).toStartWith("port 80 is in use by nginx (process 812): stop that process, or");
+    await reportingLink.apply(stateWith(80, 443));
     await clock.runUntil(() => condition() === "True PortTaken", 1000, "one port is served");
     taken.clear();
     await clock.runUntil(() => condition() === "True PortsOpen", 60_000, "both are served");
   }));
 
-test("The proxy's own ports for HTTP are no program's: another Ingress controller may take their callers", async () => {
+test("the proxy's own HTTP ports do not count as host process ports, so another Ingress controller can use them", async () => {
   const listeners = [{ port: 80 }, { port: 443, problem: "port 443 is in use by apache2" }];
   const link: ProxyLink = { apply: async () => {}, status: async () => ({ http: { listeners } }) };
   const portOf = (port: number): HostListeningPort => ({ protocol: "TCP", address: "0.0.0.0", port });
-  const others = portsOfOthers(async () => [22, 80, 443].map(portOf), link);
+  const others = portsOfOtherProcesses(async () => [22, 80, 443].map(portOf), link);
   expect((await others()).map(({ port }) => port)).toEqual([22, 443]);
 });

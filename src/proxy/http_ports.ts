@@ -17,7 +17,7 @@ export interface HttpPortsOptions {
 }
 
 /** The ports are polled, because there is no notification when another process binds or releases one. */
-const lookAgainMs = 30_000;
+const pollIntervalMs = 30_000;
 
 /**
  * Wraps the link, and maintains a node condition that reports which HTTP ports are open and which are held by another
@@ -26,35 +26,35 @@ const lookAgainMs = 30_000;
 export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, signal: AbortSignal): ProxyLink {
   const { log, clock } = options;
   let ports = "";
-  let told = "";
-  let looking: Promise<void> | undefined;
-  const look = async () => {
+  let reported = "";
+  let inFlight: Promise<void> | undefined;
+  const check = async () => {
     if (ports === "") return;
     const { http } = (await link.status?.()) ?? {};
     const listeners = http?.listeners ?? [];
     const problems = listeners.flatMap(({ problem }) => problem ?? []);
     const text = [ports, ...problems].join("\n");
-    if (text === told) return;
-    await tell(options, problems, problems.length < listeners.length || listeners.length === 0);
-    told = text;
+    if (text === reported) return;
+    await updateCondition(options, problems, problems.length < listeners.length || listeners.length === 0);
+    reported = text;
   };
-  const tryToLook = () => {
-    looking ??= look()
+  const tryCheck = () => {
+    inFlight ??= check()
       .catch((error: unknown) =>
         log.debug("cannot report the state of the node's HTTP ports", { error: describeError(error) }),
       )
       .finally(() => {
-        looking = undefined;
+        inFlight = undefined;
       });
-    return looking;
+    return inFlight;
   };
-  const lookOn = async () => {
+  const poll = async () => {
     while (!signal.aborted) {
-      await sleep(clock, lookAgainMs, signal);
-      await tryToLook();
+      await sleep(clock, pollIntervalMs, signal);
+      await tryCheck();
     }
   };
-  lookOn();
+  poll();
   return {
     async apply(state: ProxyState) {
       await link.apply(state);
@@ -63,7 +63,7 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
       if (now === ports) return;
       ports = now;
       // A check that is in flight may have read the status before this state.
-      void (looking?.then(tryToLook) ?? tryToLook());
+      void (inFlight?.then(tryCheck) ?? tryCheck());
     },
   };
 }
@@ -72,7 +72,7 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
  * Lists the ports of host processes, excluding the proxy's own HTTP ports. A pod or Service may take those over, which
  * is how another Ingress controller is run.
  */
-export function portsOfOthers(
+export function portsOfOtherProcesses(
   listeningPorts: () => Promise<readonly HostListeningPort[]>,
   link: ProxyLink,
 ): () => Promise<readonly HostListeningPort[]> {
@@ -83,7 +83,7 @@ export function portsOfOthers(
   };
 }
 
-async function tell(
+async function updateCondition(
   { client, events, clock, log, nodeName }: HttpPortsOptions,
   problems: readonly string[],
   isServing: boolean,

@@ -38,7 +38,7 @@ export const dnsConfigMapNames: readonly string[] = ["coredns-custom", "coredns"
 export class ObservedDns {
   readonly #options: DnsOptions;
   readonly synced: Promise<unknown>;
-  #given = noRecords;
+  #staticRecords = noRecords;
   #last: ClusterRecords | undefined;
   /** The last records without the Services, as JSON for comparison. */
   #rest = "";
@@ -69,16 +69,16 @@ export class ObservedDns {
   }
 
   /** `nodeAddresses` are this node's additional DNS server addresses. Returns the same object if nothing changed. */
-  current(services: readonly NamedService[], ofNode: readonly string[]): ClusterRecords {
+  current(services: readonly NamedService[], nodeAddresses: readonly string[]): ClusterRecords {
     const { domain, address, namespaces, nodes, forwards } = this.#options;
-    const addresses = [address, ...ofNode];
+    const addresses = [address, ...nodeAddresses];
     // Nearly all changes affect only endpoints, and their cost must not grow with the number of nodes.
     if (!this.#isStale && this.#last?.addresses.join() === addresses.join()) {
       if (this.#last.services !== services) this.#last = { ...this.#last, services };
       return this.#last;
     }
     this.#isStale = false;
-    const { hosts, aliases, rules } = this.#given;
+    const { hosts, aliases, rules } = this.#staticRecords;
     const names: ClusterRecords = {
       domain,
       addresses,
@@ -87,7 +87,7 @@ export class ObservedDns {
       hosts: [...hosts, ...nodes.list().flatMap((node) => nodeHost(node) ?? [])],
       aliases,
       rules,
-      forwards: [...forwards, ...this.#given.forwards],
+      forwards: [...forwards, ...this.#staticRecords.forwards],
     };
     const rest = JSON.stringify({ ...names, services: [] });
     if (this.#last?.services !== services || rest !== this.#rest) this.#last = names;
@@ -97,11 +97,13 @@ export class ObservedDns {
 
   #read(): void {
     const { configMaps, log, events } = this.#options;
-    const read = dnsConfigMapNames.flatMap((name) => configMaps.flatMap((one) => one.get("kube-system", name) ?? []));
-    const parts = read.map((configMap) => ({ configMap, names: namesIn(configMap) }));
-    this.#given = joined(parts.map(({ names }) => names));
+    const read = dnsConfigMapNames.flatMap((name) =>
+      configMaps.flatMap((informer) => informer.get("kube-system", name) ?? []),
+    );
+    const parts = read.map((configMap) => ({ configMap, names: recordsIn(configMap) }));
+    this.#staticRecords = joined(parts.map(({ names }) => names));
     // Compiled together, as the proxy does, because all regular expressions share one size limit.
-    const { rejected } = new CustomRules(this.#given.rules);
+    const { rejected } = new CustomRules(this.#staticRecords.rules);
     for (const { configMap, names } of parts) {
       const own = new Set(names.rules.flatMap(({ directives }) => directives));
       const invalid = rejected
@@ -116,7 +118,7 @@ export class ObservedDns {
   }
 }
 
-function namesIn({ data = {} }: Observed<ConfigMap>): StaticRecords {
+function recordsIn({ data = {} }: Observed<ConfigMap>): StaticRecords {
   // Rules are ordered, and CoreDNS imports files in the order of their names.
   const entries = Object.entries(data).sort(([a], [b]) => (a < b ? -1 : 1));
   const parts = entries.map(([key, text]) => {

@@ -19,7 +19,7 @@ import type { HealthCheck, Listener } from "./state.ts";
 export interface ServicesView {
   readonly listeners: readonly Listener[];
   /** Additional listeners on all addresses of the node. Host processes take precedence over them. */
-  readonly everywhere: readonly Listener[];
+  readonly onAllAddresses: readonly Listener[];
   readonly ownEndpoints: readonly string[];
   readonly healthChecks: readonly HealthCheck[];
   readonly named: readonly NamedService[];
@@ -35,16 +35,23 @@ export interface ServiceProblem {
 }
 
 /** The result for one Service. */
-interface Known {
+interface ServiceResult {
   readonly listeners: readonly Listener[];
-  readonly everywhere: readonly Listener[];
+  readonly onAllAddresses: readonly Listener[];
   readonly ownEndpoints: readonly string[];
   readonly healthChecks: readonly HealthCheck[];
   readonly named: readonly NamedService[];
   readonly problems: readonly ServiceProblem[];
 }
 
-const nothing: Known = { listeners: [], everywhere: [], ownEndpoints: [], healthChecks: [], named: [], problems: [] };
+const emptyResult: ServiceResult = {
+  listeners: [],
+  onAllAddresses: [],
+  ownEndpoints: [],
+  healthChecks: [],
+  named: [],
+  problems: [],
+};
 const byService = "service";
 
 /**
@@ -55,11 +62,11 @@ export class ObservedServices {
   readonly #services: Informer<Service>;
   readonly #slices: Informer<EndpointSlice>;
   readonly #options: RuleOptions;
-  readonly #known = new Map<string, Known>();
+  readonly #results = new Map<string, ServiceResult>();
   readonly #changed = new Set<string>();
   /** The sorted keys of the Services. */
   #order: readonly string[] = [];
-  #view: ServicesView = nothing;
+  #view: ServicesView = emptyResult;
 
   constructor(services: Informer<Service>, slices: Informer<EndpointSlice>, options: RuleOptions, changed: () => void) {
     this.#services = services;
@@ -87,7 +94,7 @@ export class ObservedServices {
   }
 
   /** Call when an input that affects all Services has changed, such as this node's zone. */
-  workOutAll(): void {
+  recomputeAll(): void {
     for (const { metadata } of this.#services.list()) this.#changed.add(`${metadata.namespace}/${metadata.name}`);
   }
 
@@ -97,7 +104,7 @@ export class ObservedServices {
   }
 
   /** Call when the set of restricted pods has changed. That affects only Services that use the userspace proxy. */
-  workOutRelayed(): void {
+  recomputeRelayed(): void {
     for (const service of this.#services.list())
       if (parseProxyAnnotations(service).relay !== undefined)
         this.#changed.add(`${service.metadata.namespace}/${service.metadata.name}`);
@@ -106,28 +113,28 @@ export class ObservedServices {
   current(): ServicesView {
     const stale = new Set<keyof ServicesView>();
     for (const key of this.#changed) {
-      const old = this.#known.get(key) ?? nothing;
+      const old = this.#results.get(key) ?? emptyResult;
       const service = this.#services.byKey(key);
-      const now = service === undefined ? nothing : this.#workOut(service, this.slicesOf(key));
-      const kept = { ...now, listeners: sameAsBefore(old.listeners, now.listeners) };
-      for (const part of parts) if (isOther(old[part], kept[part])) stale.add(part);
-      if (service === undefined) this.#known.delete(key);
-      else this.#known.set(key, kept);
+      const now = service === undefined ? emptyResult : this.#compute(service, this.slicesOf(key));
+      const kept = { ...now, listeners: reuseUnchanged(old.listeners, now.listeners) };
+      for (const part of parts) if (differs(old[part], kept[part])) stale.add(part);
+      if (service === undefined) this.#results.delete(key);
+      else this.#results.set(key, kept);
     }
     this.#changed.clear();
     if (stale.size === 0) return this.#view;
-    if (this.#order.length !== this.#known.size || this.#order.some((key) => !this.#known.has(key)))
+    if (this.#order.length !== this.#results.size || this.#order.some((key) => !this.#results.has(key)))
       // Append a colon, as listener keys do, so that the listeners end up sorted by key too.
-      this.#order = [...this.#known.keys()].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1));
+      this.#order = [...this.#results.keys()].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1));
     const before = this.#view;
     const all = <P extends keyof ServicesView>(part: P): ServicesView[P][number][] => {
       const list: ServicesView[P][number][] = [];
-      for (const key of this.#order) list.push(...(this.#known.get(key)?.[part] ?? []));
+      for (const key of this.#order) list.push(...(this.#results.get(key)?.[part] ?? []));
       return list;
     };
     this.#view = {
       listeners: stale.has("listeners") ? all("listeners") : before.listeners,
-      everywhere: stale.has("everywhere") ? all("everywhere") : before.everywhere,
+      onAllAddresses: stale.has("onAllAddresses") ? all("onAllAddresses") : before.onAllAddresses,
       ownEndpoints: stale.has("ownEndpoints") ? [...new Set(all("ownEndpoints"))].sort() : before.ownEndpoints,
       healthChecks: stale.has("healthChecks") ? all("healthChecks") : before.healthChecks,
       named: stale.has("named") ? all("named") : before.named,
@@ -136,12 +143,12 @@ export class ObservedServices {
     return this.#view;
   }
 
-  #workOut(service: Observed<Service>, slices: readonly Observed<EndpointSlice>[]): Known {
+  #compute(service: Observed<Service>, slices: readonly Observed<EndpointSlice>[]): ServiceResult {
     const check = healthCheckOf(service, slices, this.#options);
     const listeners = serviceListeners(service, slices, this.#options).sort((a, b) => (a.key < b.key ? -1 : 1));
     return {
       listeners,
-      everywhere: allAddressListeners(service, listeners, this.#options),
+      onAllAddresses: allAddressListeners(service, listeners, this.#options),
       ownEndpoints: ownEndpointsOf(slices, this.#options.nodeName),
       healthChecks: check === undefined ? [] : [check],
       named: clusterRecordsOf({ namespaces: [], services: [service], slices }).services,
@@ -161,7 +168,7 @@ export class ObservedServices {
   }
 }
 
-const parts = ["listeners", "everywhere", "ownEndpoints", "healthChecks", "named", "problems"] as const;
+const parts = ["listeners", "onAllAddresses", "ownEndpoints", "healthChecks", "named", "problems"] as const;
 
 function serviceKeyOf({ metadata }: Observed<EndpointSlice>): [string] | undefined {
   const name = metadata.labels?.[serviceNameLabel];
@@ -169,13 +176,13 @@ function serviceKeyOf({ metadata }: Observed<EndpointSlice>): [string] | undefin
 }
 
 /** Reuses the old object for each unchanged listener. */
-function sameAsBefore(old: readonly Listener[], now: readonly Listener[]): Listener[] {
+function reuseUnchanged(old: readonly Listener[], now: readonly Listener[]): Listener[] {
   return now.map((listener) => {
     const before = old.find(({ key }) => key === listener.key);
     return before !== undefined && JSON.stringify(before) === JSON.stringify(listener) ? before : listener;
   });
 }
 
-function isOther(old: readonly unknown[], now: readonly unknown[]): boolean {
+function differs(old: readonly unknown[], now: readonly unknown[]): boolean {
   return old.length !== now.length || JSON.stringify(old) !== JSON.stringify(now);
 }

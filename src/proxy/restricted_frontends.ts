@@ -31,7 +31,7 @@ export class Frontends {
   /** The restricted pods that `endpoint` forwards to, or else the endpoint itself. */
   podsBehind(endpoint: EndpointAddress): readonly EndpointAddress[] {
     const { address, port } = endpoint;
-    const ofNodes = this.#nodeAddresses.has(address) ? this.#pods.get(`${port}`) : undefined;
-    return this.#pods.get(`${address}:${port}`) ?? ofNodes ?? [endpoint];
+    const behindNodePort = this.#nodeAddresses.has(address) ? this.#pods.get(`${port}`) : undefined;
+    return this.#pods.get(`${address}:${port}`) ?? behindNodePort ?? [endpoint];
   }
 }

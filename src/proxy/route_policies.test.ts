@@ -14,25 +14,25 @@ const backend = (...pods: string[]): HttpBackend => ({
 });
 const only = (...allowed: string[]) => ({ type: "sources", allowed }) as const;
 
-function policed(parts: Pick<HttpRoute, "backends" | "filters">): HttpRoute | undefined {
+function withPolicies(parts: Pick<HttpRoute, "backends" | "filters">): HttpRoute | undefined {
   const routes = [{ key: "web", path: { type: "prefix", value: "/" } as const, ...parts }];
   const state = { certificates: [], listeners: [{ port: 80, tls: false, hosts: [{ name: "", routes }] }] };
   return applyRoutePolicies(state, (address) => admitted[address]).listeners[0]?.hosts[0]?.routes[0];
 }
 
-test("a back end serves the clients that all of its pods admit", () => {
-  const of = (...pods: string[]) => policed({ backends: [backend(...pods)] })?.backends[0];
-  expect(of("open")).toEqual(backend("open"));
-  expect(of()).toEqual(backend());
-  expect(of("closed")?.filters).toEqual([only()]);
-  expect(of("office", "office", "open", "desk")?.filters).toEqual([only("192.0.2.0/24"), only("192.0.2.7/32")]);
-  expect(of("closed", "open")).toEqual(backend("open"));
+test("a backend serves only the clients that all of its pods admit", () => {
+  const backendFor = (...pods: string[]) => withPolicies({ backends: [backend(...pods)] })?.backends[0];
+  expect(backendFor("open")).toEqual(backend("open"));
+  expect(backendFor()).toEqual(backend());
+  expect(backendFor("closed")?.filters).toEqual([only()]);
+  expect(backendFor("office", "office", "open", "desk")?.filters).toEqual([only("192.0.2.0/24"), only("192.0.2.7/32")]);
+  expect(backendFor("closed", "open")).toEqual(backend("open"));
 });
 
-test("copies of requests go to no pod whose callers a policy chooses", () => {
+test("requests are not mirrored to pods that a NetworkPolicy restricts", () => {
   const mirror = (...pods: string[]) => [{ type: "mirror", backend: backend(...pods) } as const];
   const filters = mirror("office", "open");
-  const route = policed({ filters, backends: [{ ...backend("open"), filters }] });
+  const route = withPolicies({ filters, backends: [{ ...backend("open"), filters }] });
   expect([route?.filters, route?.backends[0]?.filters]).toEqual([mirror("open"), mirror("open")]);
 });
 
@@ -46,7 +46,7 @@ test("an authentication service is subject to its own pods' policies", () => {
     timeoutMs: 1,
   };
   const filter = { type: "forwardAuth", subrequest, authority: "sso", backend: backend("office") } as const;
-  const route = policed({ filters: [filter], backends: [backend("open")] });
+  const route = withPolicies({ filters: [filter], backends: [backend("open")] });
   expect(route?.filters).toMatchObject([{ backend: { filters: [only("192.0.2.0/24")] } }]);
 });
 

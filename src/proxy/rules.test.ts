@@ -24,14 +24,19 @@ function service(name: string, spec: NonNullable<Service["spec"]>, namespace = "
 }
 
 function slice(
-  of: string,
+  serviceName: string,
   endpoints: Endpoint[],
   ports: EndpointSlice["ports"] = [{ port: 8080 }],
 ): Live<EndpointSlice> {
   return {
     apiVersion: "discovery.k8s.io/v1",
     kind: "EndpointSlice",
-    metadata: { ...identity, name: `${of}-x`, namespace: "default", labels: { "kubernetes.io/service-name": of } },
+    metadata: {
+      ...identity,
+      name: `${serviceName}-x`,
+      namespace: "default",
+      labels: { "kubernetes.io/service-name": serviceName },
+    },
     addressType: "IPv4",
     endpoints,
     ports,
@@ -45,21 +50,21 @@ const endpoint = (address: string, conditions: Endpoint["conditions"] = {}): End
 const terminating = { ready: false, serving: true, terminating: true };
 
 describe("proxyListeners", () => {
-  test("the DNS server's Service has none, unless it selects pods", () => {
+  test("the DNS Service has no listener unless it selects pods", () => {
     const options = { dnsAddress: "10.43.0.9", nodeName: "a" };
     const own = service("kube-dns", {}, "kube-system");
     const selecting = service("kube-dns", { selector: { app: "coredns" } }, "kube-system");
     expect(proxyListeners([own], [], options)).toEqual([]);
     expect(proxyListeners([selecting], [], options)).toHaveLength(1);
     const nodes = ["a", "b"].map((nodeName, n) => ({ ...endpoint(`10.42.${n}.1`), nodeName }));
-    const of = slice("kube-dns", nodes);
-    expect(dnsAddressesOf([{ ...of, metadata: { ...of.metadata, namespace: "kube-system" } }], "a")).toEqual([
-      "10.42.0.1",
-    ]);
-    expect(dnsAddressesOf([of], "a")).toEqual([]);
+    const dnsSlice = slice("kube-dns", nodes);
+    expect(
+      dnsAddressesOf([{ ...dnsSlice, metadata: { ...dnsSlice.metadata, namespace: "kube-system" } }], "a"),
+    ).toEqual(["10.42.0.1"]);
+    expect(dnsAddressesOf([dnsSlice], "a")).toEqual([]);
   });
 
-  test("a named port leads to the slices' port of the same name", () => {
+  test("a named port is forwarded to the EndpointSlice port of the same name", () => {
     const ports = [
       { name: "http", port: 80, protocol: "TCP" },
       { name: "dns", port: 53, protocol: "UDP" },
@@ -114,7 +119,7 @@ describe("proxyListeners", () => {
     expect(addresses).toEqual(["10.42.0.6", "10.42.0.7"]);
   });
 
-  test("endpoints that terminate but serve are used while there is no ready one", () => {
+  test("terminating endpoints that still serve are used if no endpoint is ready", () => {
     const slices = [
       slice("web", [
         endpoint("10.42.0.5", terminating),
@@ -125,7 +130,7 @@ describe("proxyListeners", () => {
     expect(proxyListeners([service("web", {})], slices)[0]?.endpoints).toEqual([{ address: "10.42.0.5", port: 8080 }]);
   });
 
-  test("an endpoint that two slices list is used once, and is ready if one of them says so", () => {
+  test("an endpoint in two slices is used once, and is ready if either lists it as ready", () => {
     const slices = [
       slice("web", [endpoint("10.42.0.5", terminating)]),
       slice("web", [endpoint("10.42.0.5")]),
@@ -179,7 +184,7 @@ describe("proxyListeners", () => {
     expect(proxyListeners([internal], slices, { nodeName: "c" })[0]?.endpoints).toEqual([]);
   });
 
-  test("callers from outside reach only this node's endpoints with policy Local, others all of them", () => {
+  test("with policy Local, external clients reach only this node's endpoints, and internal clients reach all", () => {
     const spec = {
       type: "LoadBalancer",
       externalTrafficPolicy: "Local",
@@ -187,18 +192,18 @@ describe("proxyListeners", () => {
       ports: [{ port: 80, nodePort: 30080 }],
     };
     const slices = [slice("web", [{ ...endpoint("10.42.0.5"), nodeName: "a" }])];
-    const of = (nodeName: string) => proxyListeners([service("web", spec)], slices, { nodeName })[1];
+    const listenerOn = (nodeName: string) => proxyListeners([service("web", spec)], slices, { nodeName })[1];
     const inside = [{ address: "10.42.0.5", port: 8080 }];
-    expect(of("a")).toMatchObject({ exposure: "local", endpoints: inside, inside });
-    expect(of("a")).not.toHaveProperty("isSilent");
-    expect(of("b")).toMatchObject({ exposure: "local", endpoints: [], inside, isSilent: true });
+    expect(listenerOn("a")).toMatchObject({ exposure: "local", endpoints: inside, inside });
+    expect(listenerOn("a")).not.toHaveProperty("isSilent");
+    expect(listenerOn("b")).toMatchObject({ exposure: "local", endpoints: [], inside, isSilent: true });
     const health = (nodeName: string) => healthCheckOf(service("web", spec), slices, { nodeName });
     expect(health("a")).toEqual({ port: 32000, namespace: "default", name: "web", localEndpoints: 1 });
     expect(health("b")?.localEndpoints).toBe(0);
     expect(healthCheckOf(service("web", { ...spec, externalTrafficPolicy: "Cluster" }), slices, {})).toBeUndefined();
   });
 
-  test("external addresses and a balancer's have listeners too; only the balancer's know source ranges", () => {
+  test("external IPs and load balancer IPs have listeners, and source ranges apply only to the latter", () => {
     const balanced = service("web", {
       type: "LoadBalancer",
       externalIPs: ["198.51.100.7", "2001:db8::7"],
@@ -218,7 +223,7 @@ describe("proxyListeners", () => {
     expect(found[1]).toMatchObject({ exposure: "outside", frontend: { address: "198.51.100.7", port: 80 } });
   });
 
-  test("no external IP gets the ports of the servers", () => {
+  test("an external IP cannot intercept the servers' ports", () => {
     const options = { apiServer: { address: "192.0.2.7", port: 6443 }, serverPorts: [6443] };
     const greedy = service("web", {
       externalIPs: ["192.0.2.7", "192.0.2.8"],
@@ -257,13 +262,13 @@ describe("proxyListeners", () => {
     expect(forwarded("192.0.2.8:6443/TCP, 192.0.2.8:80/TCP")).toEqual(["192.0.2.8:80"]);
   });
 
-  test("hints are heeded where every ready endpoint has some and one is meant for here: the node's, then the zone's", () => {
+  test("node hints, then zone hints, apply if every ready endpoint has one and at least one matches this node", () => {
     const hinted = (address: string, zone?: string, node?: string): Endpoint => ({
       ...endpoint(address),
       hints: { ...(zone && { forZones: [{ name: zone }] }), ...(node && { forNodes: [{ name: node }] }) },
     });
-    const used = (endpoints: Endpoint[], place = { nodeName: "a", zone: "north" }) =>
-      proxyListeners([service("web", {})], [slice("web", endpoints)], place)[0]?.endpoints.map(({ address }) =>
+    const used = (endpoints: Endpoint[], topology = { nodeName: "a", zone: "north" }) =>
+      proxyListeners([service("web", {})], [slice("web", endpoints)], topology)[0]?.endpoints.map(({ address }) =>
         Number(address.split(".")[3]),
       );
     const all = [
@@ -277,33 +282,33 @@ describe("proxyListeners", () => {
     expect(used([...all.slice(1), endpoint("10.42.0.4")])).toEqual([2, 3, 4]);
   });
 
-  test("what a Service asks of the proxy by annotations stands at its TCP ports; what it cannot mean is a problem", () => {
-    const asking = service("web", {
+  test("proxy annotations apply to a Service's TCP ports, and an invalid value is reported", () => {
+    const annotated = service("web", {
       ports: [
         { name: "t", port: 80 },
         { name: "u", port: 80, protocol: "UDP" },
       ],
     });
-    asking.metadata.annotations = { "wherry.io/balance": "least-connections", "wherry.io/max-connections": "none" };
-    expect(proxyListeners([asking], []).map(({ relay }) => relay)).toEqual([
+    annotated.metadata.annotations = { "wherry.io/balance": "least-connections", "wherry.io/max-connections": "none" };
+    expect(proxyListeners([annotated], []).map(({ relay }) => relay)).toEqual([
       { balance: "leastConnections" },
       undefined,
     ]);
-    expect(parseProxyAnnotations(asking).problems).toEqual([
+    expect(parseProxyAnnotations(annotated).problems).toEqual([
       'annotation wherry.io/max-connections is ignored: its value is "none", expected an integer of at least "1"',
     ]);
   });
 
-  test("a private socket leads to no pod whose callers a policy chooses, and the Service's problems say so", () => {
-    const asking = service("web", {});
+  test("the userspace proxy skips pods that a NetworkPolicy restricts, and reports this as a problem", () => {
+    const annotated = service("web", {});
     const slices = [slice("web", [endpoint("10.42.0.2"), endpoint("10.42.0.3")])];
     const options = { restricts: (address: string) => address === "10.42.0.2" };
-    const used = () => proxyListeners([asking], slices, options)[0]?.endpoints.map(({ address }) => address);
+    const used = () => proxyListeners([annotated], slices, options)[0]?.endpoints.map(({ address }) => address);
     expect(used()).toEqual(["10.42.0.2", "10.42.0.3"]);
-    expect(restrictedProblems(asking, slices, options)).toEqual([]);
-    asking.metadata.annotations = { "wherry.io/balance": "least-connections" };
+    expect(restrictedProblems(annotated, slices, options)).toEqual([]);
+    annotated.metadata.annotations = { "wherry.io/balance": "least-connections" };
     expect(used()).toEqual(["10.42.0.3"]);
-    expect(restrictedProblems(asking, slices, options)).toEqual([
+    expect(restrictedProblems(annotated, slices, options)).toEqual([
       expect.stringContaining("pod 10.42.0.2 gets no traffic"),
     ]);
   });
@@ -315,7 +320,7 @@ describe("proxyListeners", () => {
     expect(proxyListeners([service("web", {})], [])[0]).not.toHaveProperty("affinitySeconds");
   });
 
-  test("the Service kubernetes leads to the API server until a slice says otherwise", () => {
+  test("the kubernetes Service is forwarded to the local API server until it has an EndpointSlice", () => {
     const kubernetes = service("kubernetes", { clusterIP: "10.43.0.1", ports: [{ name: "https", port: 443 }] });
     const apiServer = { address: "192.0.2.7", port: 6443 };
     expect(proxyListeners([kubernetes], [], { apiServer })[0]?.endpoints).toEqual([apiServer]);
@@ -343,15 +348,15 @@ describe("proxyListeners", () => {
     fc.assert(
       fc.property(fc.uniqueArray(names), fc.array(someSlice, { maxLength: 6 }), (services, slices) => {
         const all = services.map((name) => service(name, { type: "NodePort", ports: [{ port: 80, nodePort: 30000 }] }));
-        const made = slices.map(({ of, endpoints, port }) =>
+        const built = slices.map(({ of, endpoints, port }) =>
           slice(
             of,
             endpoints.map(({ n, conditions: c }) => endpoint(`10.42.0.${n}`, c)),
             [{ port }],
           ),
         );
-        const found = proxyListeners(all, made);
-        expect(proxyListeners([...all].reverse(), [...made].reverse())).toEqual(found);
+        const found = proxyListeners(all, built);
+        expect(proxyListeners([...all].reverse(), [...built].reverse())).toEqual(found);
         expect(new Set(found.map(({ key }) => key)).size).toBe(found.length);
         expect(found).toHaveLength(services.length * 2);
         for (const { key, endpoints } of found) {
@@ -359,7 +364,7 @@ describe("proxyListeners", () => {
           const name = key.slice("default/".length, key.indexOf(":"));
           for (const { address } of endpoints)
             expect(
-              made.some(
+              built.some(
                 (s) =>
                   s.metadata.labels?.["kubernetes.io/service-name"] === name &&
                   s.endpoints.some((e) => e.addresses.includes(address)),
@@ -372,7 +377,7 @@ describe("proxyListeners", () => {
   });
 });
 
-test("a pod's host ports lead to it while it lives, on every address of the node or on one, unless it is another's", () => {
+test("a running pod's host ports are forwarded on one or all addresses, except for server ports and Service IPs", () => {
   type Parts = { ports: ContainerPort[]; status?: Pod["status"]; hostNetwork?: boolean };
   const pod = (name: string, { ports, status, hostNetwork = false }: Parts): Live<Pod> => ({
     apiVersion: "v1",
@@ -395,8 +400,11 @@ test("a pod's host ports lead to it while it lives, on every address of the node
     hostPorts([pod("web", { ports: [web] })], { serviceCidr: "10.43.0.0/16", httpRecord: new Set(record) }).listeners;
   expect(forwarded("http:80/TCP")).toHaveLength(0);
   expect(forwarded("http:80/TCP", "http:80/TCP@default")).toHaveLength(1);
-  const { listeners, refused } = hostPorts(pods, { serviceCidr: "10.43.0.0/16", serverPorts: [6443] });
-  expect({ listeners, refused: refused.map(({ pod, port, why }) => `${pod.metadata.name} ${port}: ${why}`) }).toEqual({
+  const { listeners, rejected } = hostPorts(pods, { serviceCidr: "10.43.0.0/16", serverPorts: [6443] });
+  expect({
+    listeners,
+    rejected: rejected.map(({ pod, port, reason }) => `${pod.metadata.name} ${port}: ${reason}`),
+  }).toEqual({
     listeners: [
       {
         key: "default/web:.80/TCP/host",
@@ -413,15 +421,15 @@ test("a pod's host ports lead to it while it lives, on every address of the node
         endpoints,
       },
     ],
-    refused: [
+    rejected: [
       "thief 80/TCP: the address belongs to a Service",
       "usurper 6443/TCP: the Wherry server listens on that port",
     ],
   });
 });
 
-test("a pod's host port takes no calls from a program of the machine, but for one that only the machine itself reaches", () => {
-  const refusedFor = (address: string, hostIP = "", protocol = "TCP") => {
+test("a host port is rejected if a host process listens on it, unless that process is on loopback", () => {
+  const outcomeFor = (address: string, hostIP = "", protocol = "TCP") => {
     const ports = [{ containerPort: 22, hostPort: 22, hostIP, protocol }];
     const pod: Live<Pod> = {
       apiVersion: "v1",
@@ -431,22 +439,22 @@ test("a pod's host port takes no calls from a program of the machine, but for on
       status: { phase: "Running", podIP: "10.42.0.5" },
     };
     const listeningPorts = [{ protocol: "TCP", address, port: 22 }] as const;
-    const { listeners, refused, kept } = hostPorts([pod], { serviceCidr: "10.43.0.0/16", listeningPorts });
-    expect(listeners).toHaveLength(1 - refused.length);
-    return [...refused.map(({ why }) => why), ...kept.map((one) => `its own calls stay at ${one.address}`)];
+    const { listeners, rejected, kept } = hostPorts([pod], { serviceCidr: "10.43.0.0/16", listeningPorts });
+    expect(listeners).toHaveLength(1 - rejected.length);
+    return [...rejected.map(({ reason }) => reason), ...kept.map((socket) => `exempt: ${socket.address}`)];
   };
-  const why = ["a process on the host listens on that port"];
-  expect(refusedFor("0.0.0.0")).toEqual(why);
-  expect(refusedFor("0.0.0.0", "192.0.2.7")).toEqual(why);
-  expect(refusedFor("192.0.2.7")).toEqual(why);
-  expect(refusedFor("192.0.2.8", "192.0.2.7")).toEqual([]);
-  expect(refusedFor("0.0.0.0", "", "UDP")).toEqual([]);
-  expect(refusedFor("127.0.0.53")).toEqual(["its own calls stay at 127.0.0.53"]);
-  expect(refusedFor("127.0.0.53", "192.0.2.7")).toEqual([]);
-  expect(refusedFor("127.0.0.1", "127.0.0.1")).toEqual(why);
+  const conflict = ["a process on the host listens on that port"];
+  expect(outcomeFor("0.0.0.0")).toEqual(conflict);
+  expect(outcomeFor("0.0.0.0", "192.0.2.7")).toEqual(conflict);
+  expect(outcomeFor("192.0.2.7")).toEqual(conflict);
+  expect(outcomeFor("192.0.2.8", "192.0.2.7")).toEqual([]);
+  expect(outcomeFor("0.0.0.0", "", "UDP")).toEqual([]);
+  expect(outcomeFor("127.0.0.53")).toEqual(["exempt: 127.0.0.53"]);
+  expect(outcomeFor("127.0.0.53", "192.0.2.7")).toEqual([]);
+  expect(outcomeFor("127.0.0.1", "127.0.0.1")).toEqual(conflict);
 });
 
-test("an address counts as offered only while a slice calls it ready and not terminating", () => {
+test("an address counts as offered only while a slice lists it as ready and not terminating", () => {
   expect(offersAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.5")).toBe(true);
   expect(offersAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.6")).toBe(false);
   expect(offersAsReady([slice("web", [endpoint("10.42.0.5", { ready: false })])], "10.42.0.5")).toBe(false);
@@ -483,14 +491,14 @@ describe("a load balancer on all addresses", () => {
     expect(listenersOf("192.0.2.1", ["a"], { loadBalancerSourceRanges: ["192.0.2.0/24"] })).toEqual([]);
   });
 
-  test("leaves the host's processes their addresses", () => {
-    const beside = (address: string) =>
+  test("does not intercept the addresses of host processes", () => {
+    const withHostProcessAt = (address: string) =>
       hostPorts([], {
         serviceCidr: "10.43.0.0/16",
-        everywhere: listenersOf("192.0.2.1", ["a"]),
+        onAllAddresses: listenersOf("192.0.2.1", ["a"]),
         listeningPorts: [{ protocol: "TCP", address, port: 80 }],
       });
-    expect(beside("127.0.0.53")).toMatchObject({ listeners: [{}], kept: [{ address: "127.0.0.53" }] });
-    expect(beside("0.0.0.0").listeners).toEqual([]);
+    expect(withHostProcessAt("127.0.0.53")).toMatchObject({ listeners: [{}], kept: [{ address: "127.0.0.53" }] });
+    expect(withHostProcessAt("0.0.0.0").listeners).toEqual([]);
   });
 });

@@ -67,7 +67,9 @@ export function serviceListeners(
   const listeners = (service.spec.ports ?? [])
     .flatMap((port) => portListeners(service, port, address, slices, isGranted, options))
     .map((listener) =>
-      relay === undefined || listener.protocol === "UDP" ? listener : { ...unrestricted(listener, options), relay },
+      relay === undefined || listener.protocol === "UDP"
+        ? listener
+        : { ...withoutRestrictedPods(listener, options), relay },
     );
   return hasAllPorts(service) ? [...listeners, otherPortsListener(service, address, slices, options)] : listeners;
 }
@@ -85,7 +87,11 @@ export function allAddressListeners(
   if (!hasAllAddresses(service) || nodeIp === undefined || !loadBalancerAddresses(service).includes(nodeIp)) return [];
   return own
     .filter(({ key, sources, endpoints }) => key.endsWith(`/at/${nodeIp}`) && !sources && endpoints.length > 0)
-    .map((one) => ({ ...one, key: `${one.key}/all`, frontend: { type: "nodePort", port: one.frontend.port } }));
+    .map((listener) => ({
+      ...listener,
+      key: `${listener.key}/all`,
+      frontend: { type: "nodePort", port: listener.frontend.port },
+    }));
 }
 
 /** The discard port. The proxy of an earlier release can still read a saved state that contains it. */
@@ -109,7 +115,7 @@ function otherPortsListener(
 }
 
 /** Removes the pods that NetworkPolicies restrict, because the userspace proxy hides the source IP. */
-function unrestricted(listener: Listener, { restricts = () => false }: RuleOptions): Listener {
+function withoutRestrictedPods(listener: Listener, { restricts = () => false }: RuleOptions): Listener {
   const { endpoints, inside } = listener;
   const isOpen = ({ address }: EndpointAddress) => !restricts(address);
   return {
@@ -126,10 +132,10 @@ export function restrictedProblems(
   { restricts = () => false }: RuleOptions,
 ): string[] {
   if (parseProxyAnnotations(service).relay === undefined) return [];
-  const left = slices.flatMap(({ endpoints }) => endpoints.flatMap(({ addresses }) => addresses)).filter(restricts);
-  if (left.length === 0) return [];
+  const skipped = slices.flatMap(({ endpoints }) => endpoints.flatMap(({ addresses }) => addresses)).filter(restricts);
+  if (skipped.length === 0) return [];
   return [
-    `pod ${left[0]} gets no traffic from this Service: a NetworkPolicy restricts its clients, and the Service's annotations select the userspace proxy, which hides source IPs. The same applies to every such pod. Remove the annotations or the policy`,
+    `pod ${skipped[0]} gets no traffic from this Service: a NetworkPolicy restricts its clients, and the Service's annotations select the userspace proxy, which hides source IPs. The same applies to every such pod. Remove the annotations or the policy`,
   ];
 }
 
@@ -154,20 +160,20 @@ function portListeners(
   const key = `${id}:${port.name ?? ""}/${protocol}`;
   const shared = { protocol, ...(affinitySeconds === undefined ? {} : { affinitySeconds }) } as const;
   /** If only other nodes have endpoints, drop instead of rejecting: the client's retry may reach another node. */
-  const onlyHere =
+  const localOnly =
     local.length === 0 && cluster.length > 0 ? ({ endpoints: local, isSilent: true } as const) : { endpoints: local };
   // If all endpoints are local, replies pass this node anyway, so the source IP can be preserved as in Docker.
   const isAllLocal = cluster.every(({ address }) => local.some((own) => own.address === address));
   const fromOutside =
     spec.externalTrafficPolicy === "Local" && routed === undefined
-      ? ({ exposure: "local", ...onlyHere, inside: cluster } as const)
+      ? ({ exposure: "local", ...localOnly, inside: cluster } as const)
       : ({ exposure: hasAllAddresses(service) && isAllLocal ? "host" : "outside", endpoints: cluster } as const);
   const listeners: Listener[] = [
     {
       ...shared,
       key,
       frontend: { type: "clusterIP", address: clusterIp, port: port.port },
-      ...(spec.internalTrafficPolicy === "Local" ? onlyHere : { endpoints: cluster }),
+      ...(spec.internalTrafficPolicy === "Local" ? localOnly : { endpoints: cluster }),
     },
   ];
   if (
@@ -181,8 +187,8 @@ function portListeners(
       frontend: { type: "nodePort", port: port.nodePort },
       ...fromOutside,
     });
-  const balanced = loadBalancerAddresses(service);
-  for (const address of new Set([...(spec.externalIPs ?? []).filter(isIpv4), ...balanced])) {
+  const loadBalancerIps = loadBalancerAddresses(service);
+  for (const address of new Set([...(spec.externalIPs ?? []).filter(isIpv4), ...loadBalancerIps])) {
     if (!isGranted(address, port)) continue;
     const { loadBalancerSourceRanges = [] } = spec;
     const sources = loadBalancerSourceRanges
@@ -193,7 +199,7 @@ function portListeners(
       key: `${key}/at/${address}`,
       frontend: { type: "clusterIP", address, port: port.port },
       ...fromOutside,
-      ...(balanced.includes(address) && sources.length > 0 ? { sources } : {}),
+      ...(loadBalancerIps.includes(address) && sources.length > 0 ? { sources } : {}),
     });
   }
   return listeners;
@@ -211,13 +217,13 @@ type IsGranted = (address: string, port: DeepReadonly<ServicePort>) => boolean;
 function grantedFrontends(service: Observed<Service>, options: RuleOptions): IsGranted {
   const { apiServer, recordedServerPorts } = options;
   const held = heldPortsOf(service);
-  const balanced = loadBalancerAddresses(service);
+  const loadBalancerIps = loadBalancerAddresses(service);
   return (address, port) => {
-    const [name, isBalanced] = [portName(port), balanced.includes(address)];
-    if (isServerPort(name, options) && (!isBalanced || address === apiServer?.address)) return false;
+    const [name, isLoadBalancerIp] = [portName(port), loadBalancerIps.includes(address)];
+    if (isServerPort(name, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
     // A leader of an earlier release writes no records.
-    if (held === undefined) return isBalanced || recordedServerPorts === undefined;
-    return held.has(frontendName(address, name)) || (isBalanced && held.has(name));
+    if (held === undefined) return isLoadBalancerIp || recordedServerPorts === undefined;
+    return held.has(frontendName(address, name)) || (isLoadBalancerIp && held.has(name));
   };
 }
 
@@ -231,7 +237,7 @@ export function healthCheckOf(
   if (type !== "LoadBalancer" || externalTrafficPolicy !== "Local" || !port) return undefined;
   if (!isFreeNodePort(service, portName({ port }), options)) return undefined;
   const ready = ports
-    .flatMap((one) => candidatesFor(slices, one, options))
+    .flatMap((servicePort) => candidatesFor(slices, servicePort, options))
     .filter(({ isLocal, state }) => isLocal && state === "ready");
   const { namespace = "default", name } = service.metadata;
   return { port, namespace, name, localEndpoints: new Set(ready.map(({ address }) => address)).size };

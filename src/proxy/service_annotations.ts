@@ -13,7 +13,7 @@ interface ProxyAnnotations {
 const none: ProxyAnnotations = { problems: [] };
 
 /** For each annotation: a parser that returns undefined for an invalid value, and a description of valid values. */
-const known: Readonly<Record<string, readonly [(value: string) => RelayOptions | undefined, string]>> = {
+const parsers: Readonly<Record<string, readonly [(value: string) => RelayOptions | undefined, string]>> = {
   "wherry.io/retry-refused": [(value) => (value === "true" ? {} : undefined), '"true"'],
   "wherry.io/balance": [
     (value) => ({ "round-robin": {}, "least-connections": { balance: "leastConnections" } as const })[value],
@@ -33,13 +33,13 @@ export function parseProxyAnnotations({ metadata }: Observed<Service>): ProxyAnn
   if (metadata.annotations === undefined) return none;
   const problems: string[] = [];
   let relay: RelayOptions | undefined;
-  for (const [name, [read, wanted]] of Object.entries(known)) {
+  for (const [name, [parse, expected]] of Object.entries(parsers)) {
     const value = metadata.annotations[name];
     if (value === undefined || (name === "wherry.io/retry-refused" && value === "false")) continue;
-    const asked = read(value);
-    if (asked === undefined)
-      problems.push(`annotation ${name} is ignored: its value is "${value}", expected ${wanted}`);
-    else relay = { ...relay, ...asked };
+    const parsed = parse(value);
+    if (parsed === undefined)
+      problems.push(`annotation ${name} is ignored: its value is "${value}", expected ${expected}`);
+    else relay = { ...relay, ...parsed };
   }
   return relay === undefined ? { problems } : { relay, problems };
 }

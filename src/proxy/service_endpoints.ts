@@ -69,8 +69,8 @@ export interface UsableEndpoints {
  */
 export function usableEndpoints(candidates: readonly Candidate[], topology: NodeTopology): UsableEndpoints {
   const ready = candidates.filter(({ state }) => state === "ready");
-  const near = nearby(ready, ({ nodeHints }) => nodeHints, topology.nodeName);
-  const cluster = near ?? nearby(ready, ({ zoneHints }) => zoneHints, topology.zone) ?? ready;
+  const forNode = matchingHints(ready, ({ nodeHints }) => nodeHints, topology.nodeName);
+  const cluster = forNode ?? matchingHints(ready, ({ zoneHints }) => zoneHints, topology.zone) ?? ready;
   const localReady = ready.filter(({ isLocal }) => isLocal);
   return {
     cluster: addresses(cluster.length > 0 ? cluster : candidates),
@@ -78,14 +78,14 @@ export function usableEndpoints(candidates: readonly Candidate[], topology: Node
   };
 }
 
-function nearby(
+function matchingHints(
   ready: readonly Candidate[],
   hintsOf: (candidate: Candidate) => readonly string[],
-  here: string | undefined,
+  location: string | undefined,
 ): readonly Candidate[] | undefined {
-  if (here === undefined || ready.some((candidate) => hintsOf(candidate).length === 0)) return undefined;
-  const meant = ready.filter((candidate) => hintsOf(candidate).includes(here));
-  return meant.length > 0 ? meant : undefined;
+  if (location === undefined || ready.some((candidate) => hintsOf(candidate).length === 0)) return undefined;
+  const matching = ready.filter((candidate) => hintsOf(candidate).includes(location));
+  return matching.length > 0 ? matching : undefined;
 }
 
 const addresses = (candidates: readonly Candidate[]) => candidates.map(({ address, port }) => ({ address, port }));

@@ -117,5 +117,5 @@ export interface ProxyLink {
     readonly http?: { readonly listeners: readonly { readonly port: number; readonly problem?: string }[] };
   }>;
   /** The HTTP metrics, by route key. */
-  figures?(): Promise<Readonly<Record<string, HttpMetrics>>>;
+  httpMetrics?(): Promise<Readonly<Record<string, HttpMetrics>>>;
 }

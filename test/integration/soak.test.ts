@@ -33,8 +33,8 @@ async function everyStep(work: (step: number) => unknown): Promise<void> {
 }
 
 async function roundTrip(peer: Peer, text: string, reply = text): Promise<void> {
-  peer.heard = "";
-  await peer.send(text).hears(reply);
+  peer.received = "";
+  await peer.send(text).receives(reply);
 }
 
 const request = (path: string, headers = "") => `GET ${path} HTTP/1.1\r\nHost: a\r\n${headers}\r\n`;
@@ -44,7 +44,7 @@ const upgrade = "Connection: upgrade\r\nUpgrade: websocket\r\n";
 function application(peer: Peer): void {
   const { socket } = peer;
   socket.once("data", async () => {
-    const path = peer.heard.split(" ")[1];
+    const path = peer.received.split(" ")[1];
     const respond = () => peer.send("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 4\r\n\r\ndone");
     if (path === "/socket") {
       peer.send(`HTTP/1.1 101 OK\r\n${upgrade}\r\n`);
@@ -54,7 +54,7 @@ function application(peer: Peer): void {
       await everyStep(() => peer.send("data: x\n\n"));
       socket.end("done");
     } else if (path === "/report") await everyStep(() => {}).then(respond);
-    else if (path === "/upload") socket.on("data", () => peer.heard.endsWith("!") && respond());
+    else if (path === "/upload") socket.on("data", () => peer.received.endsWith("!") && respond());
     else respond();
   });
 }
@@ -75,13 +75,13 @@ const http1Uses: Record<string, (peer: Peer) => Promise<void>> = {
   async "slow upload"(peer) {
     peer.send(`POST /upload HTTP/1.1\r\nHost: a\r\nContent-Length: ${steps + 1}\r\n\r\n`);
     await everyStep(() => peer.send("x"));
-    await peer.send("!").hears("done");
+    await peer.send("!").receives("done");
   },
 };
 
 async function awaitResponse(peer: Peer): Promise<void> {
   await everyStep(() => {});
-  await peer.hears("done");
+  await peer.receives("done");
 }
 
 function http2Session(url: string): http2.ClientHttp2Session {

@@ -25,7 +25,7 @@ import { bunUdp } from "./relay/udp_sockets.ts";
 const address = "127.0.0.1";
 
 /** Records the applied kernel views, and fails on demand. */
-class RememberedNetwork implements HostNetwork {
+class RecordingNetwork implements HostNetwork {
   readonly views: KernelView[] = [];
   prepared = 0;
   restored = 0;
@@ -62,7 +62,7 @@ class RememberedNetwork implements HostNetwork {
 
 const entry = join(import.meta.dirname, "../../main.ts");
 
-describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
+describe.each(["without a thread", "with its thread"])("the data plane, %s", (mode) => {
   const cleanUps: (() => unknown)[] = [];
   afterEach(async () => {
     for (const cleanUp of cleanUps.splice(0)) await cleanUp();
@@ -94,9 +94,9 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
     return socket;
   }
 
-  function say(socket: net.Socket, text: string): Promise<string> {
+  function roundTrip(socket: net.Socket, text: string): Promise<string> {
     return new Promise((resolve, reject) => {
-      socket.once("data", (answer) => resolve(String(answer)));
+      socket.once("data", (response) => resolve(String(response)));
       socket.once("error", (error) => reject(error));
       socket.write(text);
     });
@@ -105,7 +105,7 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
   function dataplane(
     options: { ports?: PrivatePorts; clock?: VirtualClock; warnings?: string[]; entry?: string } = {},
   ) {
-    const network = new RememberedNetwork();
+    const network = new RecordingNetwork();
     const note = (message: string) => void options.warnings?.push(message);
     const log: Log = { debug() {}, info() {}, warn: note, error: note, with: () => log };
     const forwarder = new Forwarder({
@@ -119,8 +119,8 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
       thread = await ThreadRelays.start({ entry: options.entry ?? entry, clock: realClock, budget, failed });
       return thread;
     };
-    const under = new Dataplane({
-      startThread: how === "alone" ? undefined : startThread,
+    const subject = new Dataplane({
+      startThread: mode === "without a thread" ? undefined : startThread,
       tcp: bunTcp,
       udp: bunUdp,
       network,
@@ -147,11 +147,11 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
       maxFlows: 100,
     });
     cleanUps.push(async () => {
-      await under.stop({ removeRules: false });
-      await under.abort();
+      await subject.stop({ removeRules: false });
+      await subject.abort();
       await thread?.end();
     });
-    return { under, network };
+    return { subject, network };
   }
 
   let generation = 0;
@@ -163,82 +163,85 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
     endpoints,
   });
 
-  test("the kernel is told of a listener when its socket answers", async () => {
-    const { under, network } = dataplane();
-    await under.apply(stateOf(service(1, [await backend("a")])));
-    expect(await say(await connect(network.port("10.43.0.1 . tcp . 80")), "x")).toBe("a x");
-    expect(under.status).toMatchObject({ listeners: 1, connections: 1 });
+  test("programs the kernel with a private socket that accepts connections", async () => {
+    const { subject, network } = dataplane();
+    await subject.apply(stateOf(service(1, [await backend("a")])));
+    expect(await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x")).toBe("a x");
+    expect(subject.status).toMatchObject({ listeners: 1, connections: 1 });
   });
 
-  test("an endpoint that left gets nothing new even when the kernel refuses the rest, and the error says why", async () => {
-    const { under, network } = dataplane();
+  test("a removed endpoint gets no new connections even if programming the kernel fails, and the error has the cause", async () => {
+    const { subject, network } = dataplane();
     const [a, b] = [await backend("a"), await backend("b")];
-    await under.apply(stateOf(service(1, [a, b])));
+    await subject.apply(stateOf(service(1, [a, b])));
     network.failure = new Error("nft: no space");
-    await expect(under.apply(stateOf(service(1, [b]), service(2, [a])))).rejects.toThrow(
+    await expect(subject.apply(stateOf(service(1, [b]), service(2, [a])))).rejects.toThrow(
       "Cannot apply part of the state: kernel rules: nft: no space",
     );
     const port = network.port("10.43.0.1 . tcp . 80");
-    for (let n = 0; n < 4; n++) expect(await say(await connect(port), "x")).toBe("b x");
+    for (let n = 0; n < 4; n++) expect(await roundTrip(await connect(port), "x")).toBe("b x");
     network.failure = undefined;
-    await under.apply(stateOf(service(1, [b]), service(2, [a])));
-    expect(await say(await connect(network.port("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
+    await subject.apply(stateOf(service(1, [b]), service(2, [a])));
+    expect(await roundTrip(await connect(network.port("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
   });
 
-  test("HTTP is loaded with the first port that is asked for, and its connections count", async () => {
+  test("loads the ingress proxy with the first HTTP port, and counts its connections", async () => {
     const warnings: string[] = [];
-    const { under } = dataplane({ warnings });
-    await under.apply({ ...stateOf(), http: { listeners: [], certificates: [] } });
-    expect([warnings, under.status.http]).toEqual([[], undefined]);
+    const { subject } = dataplane({ warnings });
+    await subject.apply({ ...stateOf(), http: { listeners: [], certificates: [] } });
+    expect([warnings, subject.status.http]).toEqual([[], undefined]);
     const port = await freePort();
     const route = { key: "it", path: { type: "prefix", value: "/" }, backends: [] } as const;
     const hosts = [{ name: "", routes: [route] }];
-    await under.apply({ ...stateOf(), http: { listeners: [{ port, address, tls: false, hosts }], certificates: [] } });
-    expect([warnings, under.status.http]).toEqual([["HTTP loaded"], { listeners: [{ port, address }] }]);
+    await subject.apply({
+      ...stateOf(),
+      http: { listeners: [{ port, address, tls: false, hosts }], certificates: [] },
+    });
+    expect([warnings, subject.status.http]).toEqual([["HTTP loaded"], { listeners: [{ port, address }] }]);
     expect((await fetch(`http://${address}:${port}/`)).status).toBe(500);
-    expect(under.status.connections).toBe(1);
-    expect(under.httpMetrics.it?.requests).toBe(1);
+    expect(subject.status.connections).toBe(1);
+    expect(subject.httpMetrics.it?.requests).toBe(1);
   });
 
-  test("callers of a port for HTTP are led past firewalls while the proxy has it, not those of another program", async () => {
+  test("an HTTP port is DNATed past host firewalls only while the proxy holds it", async () => {
     const clock = new VirtualClock();
-    const { under, network } = dataplane({ clock });
+    const { subject, network } = dataplane({ clock });
     const other = net.createServer();
     await new Promise<void>((resolve) => other.listen(0, resolve));
     const taken = other.address();
     const port = typeof taken === "object" && taken !== null ? taken.port : 0;
     const http = (more: object) => ({ listeners: [{ port, tls: false, hosts: [], ...more }], certificates: [] });
-    const led = () => [...(network.views.at(-1)?.parts.values() ?? [])].flat();
-    await under.apply({ ...stateOf(), http: http({}) });
-    expect(under.status.http?.listeners[0]?.problem).toContain("cannot listen");
-    expect(led()).toEqual([]);
+    const elements = () => [...(network.views.at(-1)?.parts.values() ?? [])].flat();
+    await subject.apply({ ...stateOf(), http: http({}) });
+    expect(subject.status.http?.listeners[0]?.problem).toContain("cannot listen");
+    expect(elements()).toEqual([]);
     await new Promise((resolve) => other.close(resolve));
-    while (led().length === 0) {
+    while (elements().length === 0) {
       await clock.advance(5000);
       await new Promise((resolve) => setImmediate(resolve));
     }
-    expect(led()).toEqual([{ setName: "node_relays", key: `tcp . ${port}`, value: String(port) }]);
-    await under.apply({ ...stateOf(), http: http({ publicPort: 80 }) });
-    expect(led()).toEqual([]);
+    expect(elements()).toEqual([{ setName: "node_relays", key: `tcp . ${port}`, value: String(port) }]);
+    await subject.apply({ ...stateOf(), http: http({ publicPort: 80 }) });
+    expect(elements()).toEqual([]);
   });
 
-  test("a Service that is removed refuses new connections and keeps the old", async () => {
-    const { under, network } = dataplane();
-    await under.apply(stateOf(service(1, [await backend("a")])));
+  test("a removed Service refuses new connections and keeps open ones", async () => {
+    const { subject, network } = dataplane();
+    await subject.apply(stateOf(service(1, [await backend("a")])));
     const port = network.port("10.43.0.1 . tcp . 80");
     const kept = await connect(port);
-    expect(await say(kept, "1")).toBe("a 1");
-    await under.apply(stateOf());
+    expect(await roundTrip(kept, "1")).toBe("a 1");
+    await subject.apply(stateOf());
     expect(network.port("10.43.0.1 . tcp . 80")).toBeUndefined();
     await expect(connect(port)).rejects.toThrow("ECONNREFUSED");
-    expect(await say(kept, "2")).toBe("a 2");
-    expect(under.status).toMatchObject({ listeners: 0, connections: 1 });
-    under.abort();
-    await until(() => under.status.connections === 0);
+    expect(await roundTrip(kept, "2")).toBe("a 2");
+    expect(subject.status).toMatchObject({ listeners: 0, connections: 1 });
+    subject.abort();
+    await until(() => subject.status.connections === 0);
   });
 
   test("no request fails while endpoints are replaced and stop listening as soon as the state is acknowledged", async () => {
-    const { under, network } = dataplane();
+    const { subject, network } = dataplane();
     const started = async (name: string) => {
       const open = new Set<net.Socket>();
       const server = net.createServer((socket) => {
@@ -252,21 +255,21 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
       return { server, address, port: typeof bound === "object" && bound !== null ? bound.port : 0 };
     };
     let current = await started("0");
-    await under.apply(stateOf(service(1, [current])));
+    await subject.apply(stateOf(service(1, [current])));
     const port = network.port("10.43.0.1 . tcp . 80");
     const outcomes = new Map<string, number>();
-    let ending = false;
+    let isDone = false;
     const client = async () => {
-      while (!ending) {
+      while (!isDone) {
         const socket = net.connect(port ?? 0, address);
         const outcome = await new Promise<string>((resolve) => {
-          let heard = "";
+          let received = "";
           socket.on("connect", () => socket.write("hello"));
           socket.on("data", (text) => {
-            heard += text;
+            received += text;
           });
           socket.on("error", (error) => resolve(error.message));
-          socket.on("end", () => resolve(/^\d+ hello$/.test(heard) ? "answered" : `heard "${heard}"`));
+          socket.on("end", () => resolve(/^\d+ hello$/.test(received) ? "succeeded" : `received "${received}"`));
         });
         outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
         socket.destroy();
@@ -274,28 +277,28 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
     };
     const clients = Array.from({ length: 16 }, client);
     for (let round = 1; round <= 8; round++) {
-      const answered = outcomes.get("answered") ?? 0;
-      await until(() => (outcomes.get("answered") ?? 0) > answered + 40 || outcomes.size > 1);
+      const succeeded = outcomes.get("succeeded") ?? 0;
+      await until(() => (outcomes.get("succeeded") ?? 0) > succeeded + 40 || outcomes.size > 1);
       const next = await started(String(round));
-      await under.apply(stateOf(service(1, [next])));
+      await subject.apply(stateOf(service(1, [next])));
       current.server.close();
       current = next;
     }
-    ending = true;
+    isDone = true;
     await Promise.all(clients);
-    expect([...outcomes.keys()]).toEqual(["answered"]);
-    expect(outcomes.get("answered")).toBeGreaterThan(100);
+    expect([...outcomes.keys()]).toEqual(["succeeded"]);
+    expect(outcomes.get("succeeded")).toBeGreaterThan(100);
   }, 120_000);
 
-  test("an endpoint that left is acknowledged 100 ms after it was chosen last, and at once when it was not", async () => {
+  test("acknowledges an endpoint's removal 100 ms after the last pick, or immediately if there was none", async () => {
     const clock = new VirtualClock();
-    const { under, network } = dataplane({ clock });
+    const { subject, network } = dataplane({ clock });
     const [a, b] = [await backend("a"), await backend("b")];
-    await under.apply(stateOf(service(1, [a])));
-    await say(await connect(network.port("10.43.0.1 . tcp . 80")), "x");
+    await subject.apply(stateOf(service(1, [a])));
+    await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x");
     await clock.advance(30);
     let acknowledged = false;
-    const applied = under.apply(stateOf(service(1, [b]))).then(() => {
+    const applied = subject.apply(stateOf(service(1, [b]))).then(() => {
       acknowledged = true;
     });
     await clock.advance(69);
@@ -303,154 +306,154 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
     await clock.advance(1);
     expect(acknowledged).toBe(true);
     await applied;
-    await under.apply(stateOf(service(1, [a])));
+    await subject.apply(stateOf(service(1, [a])));
   });
 
-  test("a frontend comes back on its old private port, in the next process too", async () => {
+  test("a frontend gets its previous private port again, also in the next process", async () => {
     const ports = new PrivatePorts();
     const first = dataplane({ ports });
-    await first.under.apply(stateOf(service(1, [await backend("a")], "UDP")));
+    await first.subject.apply(stateOf(service(1, [await backend("a")], "UDP")));
     const port = first.network.port("10.43.0.1 . udp . 80");
-    await first.under.apply(stateOf());
-    await first.under.apply(stateOf(service(1, [await backend("b")], "UDP")));
+    await first.subject.apply(stateOf());
+    await first.subject.apply(stateOf(service(1, [await backend("b")], "UDP")));
     expect(first.network.port("10.43.0.1 . udp . 80")).toBe(port);
-    await first.under.stop({ removeRules: false });
+    await first.subject.stop({ removeRules: false });
     const second = dataplane({ ports: new PrivatePorts(ports.entries()) });
-    await second.under.apply(stateOf(service(1, [await backend("a")], "UDP")));
+    await second.subject.apply(stateOf(service(1, [await backend("a")], "UDP")));
     expect(second.network.port("10.43.0.1 . udp . 80")).toBe(port);
   });
 
-  test("a private port that another has meanwhile is replaced by a free one", async () => {
+  test("uses a free private port if the previous one is taken", async () => {
     const taken = await backend("stranger");
-    const { under, network } = dataplane({ ports: new PrivatePorts([["10.43.0.1:80/TCP", taken.port]]) });
-    await under.apply(stateOf(service(1, [await backend("a")])));
+    const { subject, network } = dataplane({ ports: new PrivatePorts([["10.43.0.1:80/TCP", taken.port]]) });
+    await subject.apply(stateOf(service(1, [await backend("a")])));
     const port = network.port("10.43.0.1 . tcp . 80");
     expect(port).not.toBe(taken.port);
-    expect(await say(await connect(port), "x")).toBe("a x");
+    expect(await roundTrip(await connect(port), "x")).toBe("a x");
   });
 
-  describe("where a Service asks for what only user space does", () => {
-    const asking = (endpoints: EndpointAddress[], relay: Listener["relay"]): Listener => ({
+  describe("for a Service that requests the userspace proxy", () => {
+    const relayed = (endpoints: EndpointAddress[], relay: Listener["relay"]): Listener => ({
       ...service(1, endpoints),
       ...(relay && { relay }),
     });
 
-    test("connections go to the endpoint that has the fewest", async () => {
-      const { under, network } = dataplane();
+    test("least-connections picks the endpoint with the fewest connections", async () => {
+      const { subject, network } = dataplane();
       const [a, b] = [await backend("a"), await backend("b")];
-      await under.apply(stateOf(asking([a, b], { balance: "leastConnections" })));
+      await subject.apply(stateOf(relayed([a, b], { balance: "leastConnections" })));
       const port = network.port("10.43.0.1 . tcp . 80");
       const kept = [];
       for (let n = 0; n < 4; n++) {
         const socket = await connect(port);
-        kept.push({ socket, name: (await say(socket, "x")).slice(0, 1) });
+        kept.push({ socket, name: (await roundTrip(socket, "x")).slice(0, 1) });
       }
       expect(kept.map(({ name }) => name).sort()).toEqual(["a", "a", "b", "b"]);
       for (const { socket } of kept.filter(({ name }) => name === "b")) socket.destroy();
-      await until(() => under.status.connections === 2);
-      for (let n = 0; n < 2; n++) expect(await say(await connect(port), "x")).toBe("b x");
+      await until(() => subject.status.connections === 2);
+      for (let n = 0; n < 2; n++) expect(await roundTrip(await connect(port), "x")).toBe("b x");
     });
 
-    test("endpoints hear first who calls, from when it is asked for, also on a socket that was there before", async () => {
-      const { under, network } = dataplane();
+    test("enabling the PROXY protocol takes effect on an existing socket", async () => {
+      const { subject, network } = dataplane();
       const a = await backend("a");
-      await under.apply(stateOf(asking([a], {})));
+      await subject.apply(stateOf(relayed([a], {})));
       const port = network.port("10.43.0.1 . tcp . 80");
-      expect(await say(await connect(port), "x")).toBe("a x");
-      await under.apply(stateOf(asking([a], { proxyProtocol: 1 })));
+      expect(await roundTrip(await connect(port), "x")).toBe("a x");
+      await subject.apply(stateOf(relayed([a], { proxyProtocol: 1 })));
       const direct = await connect(port);
-      const heard = await say(direct, "x");
-      expect(heard).toStartWith(`a PROXY TCP4 127.0.0.1 10.43.0.1 ${direct.localPort} 80\r\n`);
+      const received = await roundTrip(direct, "x");
+      expect(received).toStartWith(`a PROXY TCP4 127.0.0.1 10.43.0.1 ${direct.localPort} 80\r\n`);
     });
 
-    test("the kernel takes over from a socket that goes on for who was led there a moment ago", async () => {
+    test("after the kernel takes over, the socket stays open briefly for connections in flight", async () => {
       const clock = new VirtualClock();
-      const { under, network } = dataplane({ clock });
-      const away = { address: "10.42.0.5", port: 8080 };
-      await under.apply(stateOf(asking([away], {})));
+      const { subject, network } = dataplane({ clock });
+      const podEndpoint = { address: "10.42.0.5", port: 8080 };
+      await subject.apply(stateOf(relayed([podEndpoint], {})));
       const port = network.port("10.43.0.1 . tcp . 80");
-      await under.apply(stateOf(asking([away], undefined)));
+      await subject.apply(stateOf(relayed([podEndpoint], undefined)));
       expect(network.port("10.43.0.1 . tcp . 80")).toBeUndefined();
       (await connect(port)).destroy();
       await clock.advance(101);
       // The thread executes commands in order, so this also waits for the socket to close.
-      await under.abort();
+      await subject.abort();
       await expect(connect(port)).rejects.toThrow("ECONNREFUSED");
     });
 
-    test("a node port that begins to ask gets another socket, and its connections go on", async () => {
-      const { under, network } = dataplane();
+    test("a node port that switches to the userspace proxy gets a new socket, and keeps its connections", async () => {
+      const { subject, network } = dataplane();
       const frontend = { type: "nodePort", port: 30080 } as const;
       const endpoints = [await backend("a")];
       const port = () => network.port("tcp . 30080");
-      await under.apply(stateOf({ ...asking(endpoints, undefined), frontend }));
+      await subject.apply(stateOf({ ...relayed(endpoints, undefined), frontend }));
       const [before, kept] = [port(), await connect(port())];
-      expect(await say(kept, "1")).toBe("a 1");
-      await under.apply(stateOf({ ...asking(endpoints, {}), frontend }));
+      expect(await roundTrip(kept, "1")).toBe("a 1");
+      await subject.apply(stateOf({ ...relayed(endpoints, {}), frontend }));
       expect(port()).not.toBe(before);
-      expect([await say(await connect(port()), "2"), await say(kept, "3")]).toEqual(["a 2", "a 3"]);
-      expect(under.status.connections).toBe(2);
+      expect([await roundTrip(await connect(port()), "2"), await roundTrip(kept, "3")]).toEqual(["a 2", "a 3"]);
+      expect(subject.status.connections).toBe(2);
     });
 
-    test("an endpoint that was just chosen is acknowledged as gone 100 ms later", async () => {
-      const { under, network } = dataplane();
+    test("acknowledges the removal of a recently picked endpoint after 100 ms", async () => {
+      const { subject, network } = dataplane();
       const [a, b] = [await backend("a"), await backend("b")];
-      await under.apply(stateOf(asking([a], {})));
+      await subject.apply(stateOf(relayed([a], {})));
       const beforeMs = realClock.monotonicMs();
-      await say(await connect(network.port("10.43.0.1 . tcp . 80")), "x");
-      await under.apply(stateOf(asking([b], {})));
+      await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x");
+      await subject.apply(stateOf(relayed([b], {})));
       expect(realClock.monotonicMs() - beforeMs).toBeGreaterThan(95);
-      expect(await say(await connect(network.port("10.43.0.1 . tcp . 80")), "x")).toBe("b x");
+      expect(await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x")).toBe("b x");
     });
 
-    test("the end cuts connections, also those of a Service that is gone, and no client takes that for a whole answer", async () => {
-      const { under, network } = dataplane();
-      await under.apply(stateOf(asking([await backend("a")], {})));
+    test("abort resets all connections, including those of a removed Service", async () => {
+      const { subject, network } = dataplane();
+      await subject.apply(stateOf(relayed([await backend("a")], {})));
       const kept = await connect(network.port("10.43.0.1 . tcp . 80"));
-      await say(kept, "x");
-      await under.apply(stateOf());
-      const cut = new Promise((resolve) => kept.on("error", resolve));
-      await under.abort();
-      expect(await cut).toMatchObject({ code: "ECONNRESET" });
-      expect(under.status.connections).toBe(0);
+      await roundTrip(kept, "x");
+      await subject.apply(stateOf());
+      const reset = new Promise((resolve) => kept.on("error", resolve));
+      await subject.abort();
+      expect(await reset).toMatchObject({ code: "ECONNRESET" });
+      expect(subject.status.connections).toBe(0);
     });
 
-    if (how !== "alone")
-      test("a thread that cannot start is told of once, and the Service is carried without", async () => {
+    if (mode !== "without a thread")
+      test("if the thread cannot start, logs one warning and forwards on the main thread", async () => {
         const warnings: string[] = [];
-        const { under, network } = dataplane({ warnings, entry: "/no/such/file.ts" });
+        const { subject, network } = dataplane({ warnings, entry: "/no/such/file.ts" });
         const a = await backend("a");
-        await under.apply(stateOf(asking([a], {}), { ...service(2, [a]), relay: {} }));
-        expect(await say(await connect(network.port("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
+        await subject.apply(stateOf(relayed([a], {}), { ...service(2, [a]), relay: {} }));
+        expect(await roundTrip(await connect(network.port("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
         expect(warnings).toEqual([expect.stringContaining("cannot start the userspace proxy's thread")]);
       });
 
-    test("more connections than it wants are reset", async () => {
-      const { under, network } = dataplane();
-      await under.apply(stateOf(asking([await backend("a")], { maxConnections: 1 })));
+    test("resets connections beyond maxConnections", async () => {
+      const { subject, network } = dataplane();
+      await subject.apply(stateOf(relayed([await backend("a")], { maxConnections: 1 })));
       const port = network.port("10.43.0.1 . tcp . 80");
       const first = await connect(port);
-      expect(await say(first, "x")).toBe("a x");
-      await expect(connect(port).then((socket) => say(socket, "x"))).rejects.toThrow(/ECONNRESET|EPIPE/);
-      expect(under.status).toMatchObject({ connections: 1, refusedConnections: 1 });
+      expect(await roundTrip(first, "x")).toBe("a x");
+      await expect(connect(port).then((socket) => roundTrip(socket, "x"))).rejects.toThrow(/ECONNRESET|EPIPE/);
+      expect(subject.status).toMatchObject({ connections: 1, refusedConnections: 1 });
       first.destroy();
-      await until(() => under.status.connections === 0);
-      expect(await say(await connect(port), "x")).toBe("a x");
+      await until(() => subject.status.connections === 0);
+      expect(await roundTrip(await connect(port), "x")).toBe("a x");
     });
   });
 
-  test("where the kernel cannot lead callers to endpoints, private sockets do, and the log says what is missing", async () => {
+  test("without in-kernel forwarding, uses private sockets and logs what is missing", async () => {
     const warnings: string[] = [];
-    const { under, network } = dataplane({ warnings });
+    const { subject, network } = dataplane({ warnings });
     network.forwards = false;
-    await under.apply(stateOf(service(1, [{ address: "10.42.0.5", port: 8080 }])));
+    await subject.apply(stateOf(service(1, [{ address: "10.42.0.5", port: 8080 }])));
     expect(network.port("10.43.0.1 . tcp . 80")).toBeGreaterThan(0);
     expect(warnings).toHaveLength(1);
     expect(warnings[0]).toContain("nftables 1.0");
   });
 
-  test("a load balancer hears whether the node has endpoints, and no more when nobody asks for it", async () => {
-    const { under, network } = dataplane();
+  test("the health check port reports local endpoints, and closes when it is removed from the state", async () => {
+    const { subject, network } = dataplane();
     const check = (localEndpoints: number) => ({ port: 32000, namespace: "shop", name: "web", localEndpoints });
     const portOf = () => {
       const found = [...(network.views.at(-1)?.parts.values() ?? [])].flat().find(({ key }) => key === "tcp . 32000");
@@ -460,34 +463,37 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
       [2, 200],
       [0, 503],
     ] as const) {
-      await under.apply({ ...stateOf(), healthChecks: [check(count)] });
-      const answer = await fetch(`http://${address}:${portOf()}/`);
-      expect([answer.status, answer.headers.get("X-Load-Balancing-Endpoint-Weight")]).toEqual([status, String(count)]);
-      expect(await answer.json()).toEqual({
+      await subject.apply({ ...stateOf(), healthChecks: [check(count)] });
+      const response = await fetch(`http://${address}:${portOf()}/`);
+      expect([response.status, response.headers.get("X-Load-Balancing-Endpoint-Weight")]).toEqual([
+        status,
+        String(count),
+      ]);
+      expect(await response.json()).toEqual({
         service: { namespace: "shop", name: "web" },
         localEndpoints: count,
         serviceProxyHealthy: true,
       });
     }
-    await under.apply(stateOf());
+    await subject.apply(stateOf());
     expect(portOf()).toBeNaN();
   });
 
-  test("states are carried out one after the other, in the order in which they came", async () => {
-    const { under, network } = dataplane();
+  test("applies states one at a time, in order", async () => {
+    const { subject, network } = dataplane();
     const endpoint = await backend("a");
-    await Promise.all([1, 2, 3, 4].map((n) => under.apply(stateOf(service(n, [endpoint])))));
+    await Promise.all([1, 2, 3, 4].map((n) => subject.apply(stateOf(service(n, [endpoint])))));
     const relays = network.views.map(({ parts }) => [...parts.values()].flat().map(({ key }) => key));
     expect(relays).toEqual([1, 2, 3, 4].map((n) => [`10.43.0.${n} . tcp . 80`]));
     expect(network.prepared).toBe(1);
-    expect(under.status.listeners).toBe(1);
+    expect(subject.status.listeners).toBe(1);
   });
 
-  test("rules are looked after every 5 s, also after that has failed", async () => {
+  test("checks the rules every 5 s, also after a failed check", async () => {
     const clock = new VirtualClock();
     const warnings: string[] = [];
-    const { under, network } = dataplane({ clock, warnings });
-    await under.apply(stateOf());
+    const { subject, network } = dataplane({ clock, warnings });
+    await subject.apply(stateOf());
     await clock.advance(4900);
     expect(network.restored).toBe(0);
     network.failure = new Error("nft went away");
@@ -500,7 +506,7 @@ describe.each(["alone", "with its thread"])("the data plane, %s", (how) => {
     await clock.advance(5000);
     expect(network.restored).toBe(3);
     expect(warnings[1]).toBe("restored network configuration that another process had removed: route");
-    under.disown();
+    subject.disown();
     await clock.advance(15_000);
     expect(network.restored).toBe(3);
     expect(network.removed).toBe(0);

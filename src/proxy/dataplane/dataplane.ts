@@ -24,8 +24,8 @@ export interface HttpServer {
   /** By route key. */
   readonly metrics: Readonly<Record<string, HttpMetrics>>;
   /** Routes and endpoints take effect immediately, and ports when `opened` resolves. */
-  apply(state: HttpState): { readonly lastChoiceMs: number; readonly opened: Promise<void> };
-  leave(): void;
+  apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> };
+  handOver(): void;
   stop(): void;
   abort(): void;
 }
@@ -56,22 +56,22 @@ export interface DataplaneOptions {
   /** The limit of concurrent UDP flows. */
   readonly maxFlows: number;
   /** The interval of the check for rules that another process has removed. */
-  readonly restoreEveryMs?: number;
+  readonly restoreIntervalMs?: number;
 }
 
 /** A private socket. */
-interface Bound {
+interface PrivateSocket {
   /** The listener's key. */
   readonly key: string;
   readonly relay: LiveRelay;
   /** Whether the socket gets all of its Service's traffic, rather than the little that the kernel cannot forward. */
-  readonly isBusy: boolean;
+  readonly takesAllTraffic: boolean;
 }
 
-interface Live {
+interface LiveListener {
   readonly frontend: string;
   listener: Listener;
-  readonly relays: Map<Relay["of"], Bound>;
+  readonly relays: Map<Relay["audience"], PrivateSocket>;
   /** The nftables elements of the listener, which are programmed if it wins its frontend. */
   elements: readonly Element[];
 }
@@ -102,10 +102,10 @@ export class Dataplane {
   readonly #relays: TcpRelays;
   #thread: Promise<TcpRelays> | undefined;
   readonly #flows: FlowBudget;
-  readonly #live = new Map<string, Live>();
+  readonly #live = new Map<string, LiveListener>();
   /** The sockets of Services that the kernel or the thread has just taken over. */
-  readonly #leaving = new Set<Bound>();
-  #names: DnsServer | undefined;
+  readonly #closing = new Set<PrivateSocket>();
+  #dns: DnsServer | undefined;
   readonly #health: HealthChecks;
   #http: HttpServer | undefined;
   #generation = 0;
@@ -115,9 +115,9 @@ export class Dataplane {
   /** Undefined until the kernel has been probed. */
   #kernelForwards: boolean | undefined;
   /** Whether the kernel may still forward to removed endpoints. */
-  #kernelOwes = false;
+  #isKernelStale = false;
   #preparedCidr = "";
-  #complaint = "";
+  #lastWarning = "";
   #queue: Promise<unknown> = Promise.resolve();
   #restoring: Timer | undefined;
   #ownsRules = true;
@@ -153,30 +153,30 @@ export class Dataplane {
    */
   async apply(state: ProxyState): Promise<void> {
     const { clock } = this.#options;
-    const lastChoiceMs = await this.#inTurn(() => this.#apply(state));
-    const waitMs = lastChoiceMs + settleMs - clock.monotonicMs();
+    const lastPickMs = await this.#enqueue(() => this.#apply(state));
+    const waitMs = lastPickMs + settleMs - clock.monotonicMs();
     if (waitMs > 0) await sleep(clock, waitMs);
   }
 
   /** Stops accepting connections, and either removes the rules or leaves them for a successor. */
   stop(options: { readonly removeRules: boolean }): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       this.#ownsRules = false;
       this.#restoring?.cancel();
       if (options.removeRules) await this.#options.network.remove();
-      const bound = [...this.#leaving, ...[...this.#live.values()].flatMap(({ relays }) => [...relays.values()])];
-      this.#leaving.clear();
+      const sockets = [...this.#closing, ...[...this.#live.values()].flatMap(({ relays }) => [...relays.values()])];
+      this.#closing.clear();
       this.#live.clear();
-      await Promise.all(bound.map(({ relay }) => relay.stop()));
-      this.#names?.close();
-      this.#names = undefined;
+      await Promise.all(sockets.map(({ relay }) => relay.stop()));
+      this.#dns?.close();
+      this.#dns = undefined;
       this.#http?.stop();
     });
   }
 
   /** Leaves the rules to a successor, but keeps accepting connections on this proxy's sockets. */
   disown(): void {
-    this.#http?.leave();
+    this.#http?.handOver();
     this.#ownsRules = false;
     this.#restoring?.cancel();
   }
@@ -188,7 +188,7 @@ export class Dataplane {
     await (await this.#thread)?.abort();
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  #enqueue<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#queue.then(work);
     this.#queue = done.catch(() => {});
     return done;
@@ -197,7 +197,7 @@ export class Dataplane {
   /** Returns the latest time at which a removed endpoint can have been picked. */
   async #apply(state: ProxyState): Promise<number> {
     if (!this.#ownsRules) throw new Error("Cannot apply a state: this proxy is being stopped or replaced");
-    this.#kernelForwards ??= await this.#askKernel();
+    this.#kernelForwards ??= await this.#probeKernel();
     const wanted = new Map(state.listeners.map((listener) => [listener.key, listener]));
     const problems: string[] = [];
     const attempt = (what: string, work: () => Promise<void>) =>
@@ -206,14 +206,14 @@ export class Dataplane {
       });
 
     // Update endpoints first, so that a removed endpoint gets no new connections even if a later step fails.
-    const { someLeftKernel, idle, takenOver, ...chosen } = await this.#replaceEndpoints(wanted);
-    let { lastChoiceMs } = chosen;
+    const { removedKernelEndpoint, idle, takenOver, ...replaced } = await this.#replaceEndpoints(wanted);
+    let { lastPickMs } = replaced;
     await attempt("HTTP", async () => {
       // Without Ingresses and Gateways, `http` is usually present but empty.
       if ((state.http?.listeners ?? []).length === 0 && this.#http === undefined) return;
       this.#http ??= await this.#options.loadHttp(this.#budget);
-      const { lastChoiceMs: httpMs, opened } = this.#http.apply(state.http ?? noHttp);
-      lastChoiceMs = Math.max(lastChoiceMs, httpMs);
+      const { lastPickMs: httpMs, opened } = this.#http.apply(state.http ?? noHttp);
+      lastPickMs = Math.max(lastPickMs, httpMs);
       await opened;
     });
     if (this.#preparedCidr !== state.serviceCidr)
@@ -223,31 +223,31 @@ export class Dataplane {
       });
     for (const [key, listener] of wanted)
       if (this.#live.get(key)?.listener !== listener) await attempt(`listener ${key}`, () => this.#open(listener));
-    await attempt("names", () => this.#serveNames(state));
+    await attempt("DNS", () => this.#serveDns(state));
     await attempt("health checks", () => this.#health.serve(state.healthChecks ?? []));
     // The kernel uses the removed endpoints until it is programmed successfully.
-    this.#kernelOwes ||= someLeftKernel;
-    const isSettled = !this.#kernelOwes;
+    this.#isKernelStale ||= removedKernelEndpoint;
+    const isSettled = !this.#isKernelStale;
     await attempt("kernel rules", async () => {
       await this.#programKernel(state);
-      this.#kernelOwes = false;
+      this.#isKernelStale = false;
     });
     await Promise.all(idle.map(({ relay }) => relay.stop()));
-    for (const bound of takenOver) {
-      this.#leaving.add(bound);
+    for (const socket of takenOver) {
+      this.#closing.add(socket);
       this.#options.clock.schedule(settleMs, () => {
-        if (this.#leaving.delete(bound)) void bound.relay.stop();
+        if (this.#closing.delete(socket)) void socket.relay.stop();
       });
     }
-    this.#options.ports.keepOnly(() =>
-      state.listeners.flatMap((one) => ["", "/outsiders"].map((of) => frontendKey(one) + of)),
+    this.#options.ports.prune(() =>
+      state.listeners.flatMap((listener) => ["", "/outsiders"].map((role) => frontendKey(listener) + role)),
     );
     this.#generation = state.generation;
     if (problems.length > 0) throw new Error(`Cannot apply part of the state: ${problems.join("; ")}`);
-    return isSettled ? lastChoiceMs : this.#options.clock.monotonicMs();
+    return isSettled ? lastPickMs : this.#options.clock.monotonicMs();
   }
 
-  async #askKernel(): Promise<boolean> {
+  async #probeKernel(): Promise<boolean> {
     const forwards = await this.#options.network.canForward();
     if (!forwards)
       this.#options.log.warn(
@@ -261,36 +261,37 @@ export class Dataplane {
    * of a Service that the kernel takes over stay open a little longer, for connections that were just redirected.
    */
   async #replaceEndpoints(wanted: ReadonlyMap<string, Listener>) {
-    const choices: Promise<number>[] = [];
-    let someLeftKernel = false;
-    const idle: Bound[] = [];
-    const takenOver: Bound[] = [];
-    for (const { key, relay } of this.#leaving) {
+    const lastPicks: Promise<number>[] = [];
+    let removedKernelEndpoint = false;
+    const idle: PrivateSocket[] = [];
+    const takenOver: PrivateSocket[] = [];
+    for (const { key, relay } of this.#closing) {
       const listener = wanted.get(key);
-      choices.push(relay.setTargets(targetsOf(listener, listener?.endpoints ?? [])));
+      lastPicks.push(relay.setTargets(targetsOf(listener, listener?.endpoints ?? [])));
     }
     for (const [key, live] of this.#live) {
       const listener = wanted.get(key);
       if (listener === live.listener) continue;
       const relays = listener === undefined ? [] : relaysOf(listener, this.#kernelForwards === true);
-      for (const [of, bound] of live.relays) {
-        const now = relays.find((one) => one.of === of);
+      for (const [role, socket] of live.relays) {
+        const now = relays.find((relay) => relay.audience === role);
         const rest = listener?.inside ?? listener?.endpoints ?? [];
-        choices.push(bound.relay.setTargets(targetsOf(listener, now?.endpoints ?? rest)));
-        if (now !== undefined && listener !== undefined && (bound.isBusy || !this.#isBusy(listener))) continue;
-        live.relays.delete(of);
-        (listener === undefined ? idle : takenOver).push(bound);
+        lastPicks.push(socket.relay.setTargets(targetsOf(listener, now?.endpoints ?? rest)));
+        if (now !== undefined && listener !== undefined && (socket.takesAllTraffic || !this.#takesAllTraffic(listener)))
+          continue;
+        live.relays.delete(role);
+        (listener === undefined ? idle : takenOver).push(socket);
       }
-      someLeftKernel ||=
+      removedKernelEndpoint ||=
         live.elements.some(({ setName }) => setName.endsWith("endpoints") || setName === "other_ports") &&
-        someLeft(live.listener, listener);
+        hasRemovedEndpoint(live.listener, listener);
       if (listener === undefined) this.#live.delete(key);
     }
-    const lastChoiceMs = (await Promise.all(choices)).reduce((a, b) => Math.max(a, b), Number.NEGATIVE_INFINITY);
-    return { lastChoiceMs, someLeftKernel, idle, takenOver };
+    const lastPickMs = (await Promise.all(lastPicks)).reduce((a, b) => Math.max(a, b), Number.NEGATIVE_INFINITY);
+    return { lastPickMs, removedKernelEndpoint, idle, takenOver };
   }
 
-  #isBusy({ protocol, relay }: Listener): boolean {
+  #takesAllTraffic({ protocol, relay }: Listener): boolean {
     return protocol === "TCP" && (relay !== undefined || this.#kernelForwards !== true);
   }
 
@@ -316,11 +317,11 @@ export class Dataplane {
       if (isServed) served.add(frontend);
       if (isServed || !parts.has(frontend)) parts.set(frontend, elements);
     }
-    if (this.#names !== undefined && names !== undefined)
+    if (this.#dns !== undefined && names !== undefined)
       for (const address of names.addresses)
         for (const [protocol, port] of [
-          ["UDP", this.#names.udpPort],
-          ["TCP", this.#names.tcpPort],
+          ["UDP", this.#dns.udpPort],
+          ["TCP", this.#dns.tcpPort],
         ] as const) {
           const frontend = `${address}:${dnsPort}/${protocol}`;
           const key = `${address} . ${protocol.toLowerCase()} . ${dnsPort}`;
@@ -352,27 +353,27 @@ export class Dataplane {
     return { kernelForwards: forwards, serviceCidr, clusterCidr, privateAddress: this.#address, parts, ipv6Ports };
   }
 
-  async #serveNames({ names, serviceCidr, otherClusterIps = [], clusterCidr }: ProxyState): Promise<void> {
+  async #serveDns({ names, serviceCidr, otherClusterIps = [], clusterCidr }: ProxyState): Promise<void> {
     const { resolver, tcp, udp, clock, ports } = this.#options;
     if (names === undefined) {
-      this.#names?.close();
-      this.#names = undefined;
+      this.#dns?.close();
+      this.#dns = undefined;
       return;
     }
     resolver.use(names, [serviceCidr, clusterCidr, ...otherClusterIps.map((address) => `${address}/32`)]);
-    if (this.#names !== undefined) return;
+    if (this.#dns !== undefined) return;
     const start = (udpPort: number, tcpPort: number) =>
       startDnsServer({ tcp, udp, clock, resolver, address: this.#address, ports: { udp: udpPort, tcp: tcpPort } });
     const [udpKey, tcpKey] = [`dns:${dnsPort}/UDP`, `dns:${dnsPort}/TCP`];
-    this.#names = await start(ports.recall(udpKey) ?? 0, ports.recall(tcpKey) ?? 0).catch(() => start(0, 0));
-    ports.remember(udpKey, this.#names.udpPort);
-    ports.remember(tcpKey, this.#names.tcpPort);
+    this.#dns = await start(ports.get(udpKey) ?? 0, ports.get(tcpKey) ?? 0).catch(() => start(0, 0));
+    ports.set(udpKey, this.#dns.udpPort);
+    ports.set(tcpKey, this.#dns.tcpPort);
   }
 
   /** Opens the listener's missing private sockets. */
   async #open(listener: Listener): Promise<void> {
     const forwards = this.#kernelForwards === true;
-    const live: Live = this.#live.get(listener.key) ?? {
+    const live: LiveListener = this.#live.get(listener.key) ?? {
       frontend: frontendKey(listener),
       listener,
       relays: new Map(),
@@ -381,32 +382,32 @@ export class Dataplane {
     this.#live.set(listener.key, live);
     try {
       for (const relay of relaysOf(listener, forwards))
-        if (!live.relays.has(relay.of)) live.relays.set(relay.of, await this.#bind(listener, relay));
+        if (!live.relays.has(relay.audience)) live.relays.set(relay.audience, await this.#bind(listener, relay));
       live.listener = listener;
     } finally {
-      live.elements = elementsOf(listener, forwards, (of) => live.relays.get(of)?.relay.port);
+      live.elements = elementsOf(listener, forwards, (role) => live.relays.get(role)?.relay.port);
     }
   }
 
-  async #bind(listener: Listener, { of, endpoints }: Relay): Promise<Bound> {
+  async #bind(listener: Listener, { audience: role, endpoints }: Relay): Promise<PrivateSocket> {
     const { udp, clock, ports } = this.#options;
     const address = this.#address;
     const targets = targetsOf(listener, endpoints);
-    const isBusy = this.#isBusy(listener);
-    const tcp = isBusy ? await this.#busyRelays() : this.#relays;
+    const takesAllTraffic = this.#takesAllTraffic(listener);
+    const tcp = takesAllTraffic ? await this.#threadRelays() : this.#relays;
     const open = (port: number) =>
       listener.protocol === "TCP"
         ? tcp.open({ address, port, frontend: { address, ...listener.frontend } }, targets)
         : openUdpRelay({ sockets: udp, clock, address, port, budget: this.#flows }, targets);
-    const frontend = frontendKey(listener) + of;
-    const preferred = ports.recall(frontend);
+    const frontend = frontendKey(listener) + role;
+    const preferred = ports.get(frontend);
     // Reuse the frontend's previous port if it is free.
     const relay = await (preferred === undefined ? open(0) : open(preferred).catch(() => open(0)));
-    ports.remember(frontend, relay.port);
-    return { key: listener.key, relay, isBusy };
+    ports.set(frontend, relay.port);
+    return { key: listener.key, relay, takesAllTraffic };
   }
 
-  #busyRelays(): Promise<TcpRelays> {
+  #threadRelays(): Promise<TcpRelays> {
     const { startThread, log } = this.#options;
     this.#thread ??= startThread?.(this.#budget).catch((error: unknown) => {
       log.warn("cannot start the userspace proxy's thread; Services that use the userspace proxy will be slower", {
@@ -418,9 +419,9 @@ export class Dataplane {
   }
 
   #restoreLater(): void {
-    const { clock, restoreEveryMs = 5000 } = this.#options;
-    this.#restoring = clock.schedule(restoreEveryMs, () => {
-      this.#inTurn(() => this.#restore()).finally(() => {
+    const { clock, restoreIntervalMs = 5000 } = this.#options;
+    this.#restoring = clock.schedule(restoreIntervalMs, () => {
+      this.#enqueue(() => this.#restore()).finally(() => {
         if (this.#ownsRules) this.#restoreLater();
       });
     });
@@ -429,7 +430,7 @@ export class Dataplane {
   async #restore(): Promise<void> {
     const { network, log } = this.#options;
     if (!this.#ownsRules) return;
-    let complaint = "";
+    let warning = "";
     try {
       if (
         this.#state !== undefined &&
@@ -438,13 +439,13 @@ export class Dataplane {
         await this.#programKernel(this.#state);
       const missing = await network.restore();
       if (missing.length > 0)
-        complaint = `restored network configuration that another process had removed: ${missing.join(", ")}`;
+        warning = `restored network configuration that another process had removed: ${missing.join(", ")}`;
     } catch (error) {
-      complaint = `cannot check the nftables rules: ${describeError(error)}`;
+      warning = `cannot check the nftables rules: ${describeError(error)}`;
     }
     // Log only once, so that a persistent problem does not fill the disk.
-    if (complaint !== "" && complaint !== this.#complaint) log.warn(complaint);
-    this.#complaint = complaint;
+    if (warning !== "" && warning !== this.#lastWarning) log.warn(warning);
+    this.#lastWarning = warning;
   }
 }
 
@@ -455,11 +456,11 @@ function frontendKey({ protocol, frontend, otherPorts }: Listener): string {
 }
 
 /** Whether `old` has an endpoint that `now` lacks. */
-function someLeft(old: Listener, now: Listener | undefined): boolean {
+function hasRemovedEndpoint(old: Listener, now: Listener | undefined): boolean {
   const present = new Set([...(now?.endpoints ?? []), ...(now?.inside ?? [])].map(endpointKey));
   return [...old.endpoints, ...(old.inside ?? [])].some((endpoint) => !present.has(endpointKey(endpoint)));
 }
 
 function targetsOf(listener: Listener | undefined, endpoints: RelayTargets["endpoints"]): RelayTargets {
-  return { endpoints, affinitySeconds: listener?.affinitySeconds, asked: listener?.relay ?? {} };
+  return { endpoints, affinitySeconds: listener?.affinitySeconds, relayOptions: listener?.relay ?? {} };
 }

@@ -10,7 +10,7 @@ import { ProxyDirectory } from "./directory.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 
-test("what was written last is read again: a state, and the changes of it alone", () => {
+test("reads back the last state with its own changes, ignoring torn lines and older change logs", () => {
   const path = mkdtempSync(join(tmpdir(), "wherry-directory-"));
   const listener = (port: number): Listener => ({
     key: `s${port}`,
@@ -22,9 +22,9 @@ test("what was written last is read again: a state, and the changes of it alone"
   const read = () => new ProxyDirectory(path).readState(silent);
   let directory = new ProxyDirectory(path);
   const change = (from: ProxyState, to: ProxyState) => {
-    const made = changeBetween(from, to);
-    if (made === undefined) throw new Error("only lists differ");
-    directory.writeChange(made, to);
+    const difference = changeBetween(from, to);
+    if (difference === undefined) throw new Error("only lists differ");
+    directory.writeChange(difference, to);
     return to;
   };
   try {
@@ -33,7 +33,7 @@ test("what was written last is read again: a state, and the changes of it alone"
     last = change(last, state(3, 2));
     expect(read()).toEqual(last);
     // A torn line, which was never acknowledged.
-    for (const name of readdirSync(path).filter((one) => one.startsWith("changes")))
+    for (const name of readdirSync(path).filter((file) => file.startsWith("changes")))
       appendFileSync(join(path, name), '{"from":3,"to"');
     expect(read()).toEqual(last);
     // A new run numbers its states from 1 again, so the old changes would match its generations.

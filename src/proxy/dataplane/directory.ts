@@ -19,7 +19,7 @@ import { object } from "./control/validation.ts";
 import { TlsKeyStore } from "./tls_key_store.ts";
 
 /** When the log of changes exceeds this size, the full state is rewritten. */
-const mostChangesBytes = 1024 * 1024;
+const maxChangeLogBytes = 1024 * 1024;
 
 /** The proxy's directory: the control socket, the last state and its change log, ports, the PID file and the log. */
 export class ProxyDirectory {
@@ -59,7 +59,7 @@ export class ProxyDirectory {
       const { changesIn } = object(written, "state");
       if (typeof changesIn === "number") this.#changesNumber = changesIn;
       const state = this.#readChanges().reduce(changedState, checkState(written));
-      return state.http === undefined ? state : { ...state, http: this.#keys().recall(state.http) };
+      return state.http === undefined ? state : { ...state, http: this.#keys().restore(state.http) };
     } catch (error) {
       log.warn("cannot use the saved state; waiting for the control plane", { path, error: describeError(error) });
       return undefined;
@@ -82,7 +82,7 @@ export class ProxyDirectory {
   writeChange(change: StateChange, state: ProxyState): void {
     const line = `${JSON.stringify(change)}\n`;
     this.#changesBytes += line.length;
-    if (this.#changesBytes > mostChangesBytes) this.writeState(state);
+    if (this.#changesBytes > maxChangeLogBytes) this.writeState(state);
     else appendFileSync(this.#changesPath, line, { mode: 0o600 });
   }
 
@@ -96,7 +96,7 @@ export class ProxyDirectory {
     const { http } = state;
     this.#replace(
       "state.json",
-      JSON.stringify({ ...state, ...(http === undefined ? {} : { http: this.#keys().keep(http) }), changesIn }),
+      JSON.stringify({ ...state, ...(http === undefined ? {} : { http: this.#keys().save(http) }), changesIn }),
     );
     rmSync(before, { force: true });
   }
@@ -129,10 +129,10 @@ export class ProxyDirectory {
    */
   claim(pid: number): void {
     const path = join(this.path, "proxy.pid");
-    const mine = `${pid} ${startTime(pid)} ${directoryIdOf(this.path)}\n`;
+    const content = `${pid} ${startTime(pid)} ${directoryIdOf(this.path)}\n`;
     for (let attempt = 0; attempt < 3; attempt++) {
       try {
-        writeFileSync(path, mine, { flag: "wx", mode: 0o600 });
+        writeFileSync(path, content, { flag: "wx", mode: 0o600 });
         return;
       } catch (error) {
         if (!isCode(error, "EEXIST")) throw error;
@@ -169,7 +169,7 @@ export class ProxyDirectory {
    */
   predecessor(): { readonly pid: number; readonly directory: ProxyDirectory } | undefined {
     const pid = this.holder();
-    if (pid === undefined || !this.isCopy() || networkOf(pid) !== networkOf("self")) return undefined;
+    if (pid === undefined || !this.isCopy() || networkNamespaceOf(pid) !== networkNamespaceOf("self")) return undefined;
     const directory = proxyDirectoryOf(pid);
     return directory === undefined ? undefined : { pid, directory: new ProxyDirectory(directory) };
   }
@@ -227,12 +227,12 @@ function directoryIdOf(path: string): string {
 
 /** The --directory argument of a proxy process, or undefined if the process is not a proxy. */
 function proxyDirectoryOf(pid: number): string | undefined {
-  const words = readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
-  const at = words.indexOf("--directory");
-  return at > 0 ? words[at + 1] : undefined;
+  const args = readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
+  const at = args.indexOf("--directory");
+  return at > 0 ? args[at + 1] : undefined;
 }
 
-function networkOf(pid: number | "self"): string {
+function networkNamespaceOf(pid: number | "self"): string {
   return readlinkSync(`/proc/${pid}/ns/net`);
 }
 

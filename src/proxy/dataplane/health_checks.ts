@@ -34,7 +34,7 @@ export class HealthChecks {
       const served = this.#served.get(port);
       if (served !== undefined) served.check = check;
       else {
-        const accept = (stream: Stream) => this.#answer(stream, port);
+        const accept = (stream: Stream) => this.#respond(stream, port);
         this.#served.set(port, { check, listening: await this.#sockets.listen(this.#address, 0, accept) });
       }
     }
@@ -50,16 +50,16 @@ export class HealthChecks {
     this.#served.clear();
   }
 
-  #answer(stream: Stream, port: number) {
+  #respond(stream: Stream, port: number) {
     let head = "";
-    let isAnswered = false;
+    let hasResponded = false;
     return {
       data: (chunk: Uint8Array) => {
-        if (isAnswered) return;
+        if (hasResponded) return;
         head += Buffer.from(chunk).toString("latin1");
         if (head.length > headLimitBytes) stream.reset();
         if (!head.includes("\r\n\r\n")) return;
-        isAnswered = true;
+        hasResponded = true;
         const check = this.#served.get(port)?.check;
         if (check === undefined) return stream.reset();
         stream.write(Buffer.from(healthResponse(check)));
@@ -73,8 +73,8 @@ export class HealthChecks {
 }
 
 export function healthResponse({ namespace, name, localEndpoints }: HealthCheck): string {
-  const shown = { service: { namespace, name }, localEndpoints, serviceProxyHealthy: true };
-  const body = JSON.stringify(shown, undefined, "\t");
+  const status = { service: { namespace, name }, localEndpoints, serviceProxyHealthy: true };
+  const body = JSON.stringify(status, undefined, "\t");
   return [
     `HTTP/1.1 ${localEndpoints > 0 ? "200 OK" : "503 Service Unavailable"}`,
     "Content-Type: application/json",

@@ -43,8 +43,8 @@ function nft(namespace: string, ...args: string[]): string {
 const describeBoth = describe.skipIf(missing !== undefined).each(["kernel", "user space"] as const);
 
 /** One suite for both forwarding paths: the kernel and the userspace proxy. */
-describeBoth("the proxy in network namespaces, forwarding in the %s (needs root, ip and nft)", (carrier) => {
-  const byKernel = carrier === "kernel";
+describeBoth("the proxy in network namespaces, forwarding in the %s (needs root, ip and nft)", (forwardingPath) => {
+  const usesKernel = forwardingPath === "kernel";
   let directory = "";
   const children: ChildProcess[] = [];
   /** Proxies that outlive the process that started them. */
@@ -60,8 +60,14 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     return running;
   }
 
-  function ask(namespace: string, protocol: "tcp" | "udp", address: string, port: number, timeoutMs = 5000): string {
-    const args = [...inside(namespace), tool, "ask", protocol, address, String(port), "hello", String(timeoutMs)];
+  function request(
+    namespace: string,
+    protocol: "tcp" | "udp",
+    address: string,
+    port: number,
+    timeoutMs = 5000,
+  ): string {
+    const args = [...inside(namespace), tool, "request", protocol, address, String(port), "hello", String(timeoutMs)];
     return execFileSync("ip", args, { encoding: "utf8" }).trim();
   }
 
@@ -82,7 +88,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   const stateOf = (listeners: Listener[]) =>
     proxyState({
       generation: ++generation,
-      listeners: byKernel ? listeners : listeners.map((listener) => ({ ...listener, relay: {} })),
+      listeners: usesKernel ? listeners : listeners.map((listener) => ({ ...listener, relay: {} })),
       ownEndpoints: [web.address],
     });
   const apply = (...listeners: Listener[]) => link.apply(stateOf(listeners));
@@ -144,43 +150,43 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     rmSync(directory, { recursive: true, force: true });
   });
 
-  test("the virtual IP answers the host and pods, TCP and UDP", () => {
+  test("the host and pods reach a virtual IP over TCP and UDP", () => {
     for (const from of [host, pod]) {
-      expect(ask(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
-      expect(ask(from, "udp", "10.43.0.10", 53)).toBe("echo hello");
+      expect(request(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
+      expect(request(from, "udp", "10.43.0.10", 53)).toBe("echo hello");
     }
   }, 120_000);
 
-  test("listeners on the same port on every address change nothing, whether they come before or after", async () => {
+  test("wildcard listeners on the same port do not interfere, whether they start before or after the Service", async () => {
     for (const from of [host, pod]) {
       await start(from, "listen", "tcp", "0.0.0.0", "80", `wildcard-${from}`);
       await start(from, "listen", "udp", "0.0.0.0", "53", `wildcard-${from}`);
     }
     for (const from of [host, pod]) {
-      expect(ask(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
-      expect(ask(from, "udp", "10.43.0.10", 53)).toBe("echo hello");
-      expect(ask(from, "tcp", "127.0.0.1", 80)).toBe(`wildcard-${from} hello`);
+      expect(request(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
+      expect(request(from, "udp", "10.43.0.10", 53)).toBe("echo hello");
+      expect(request(from, "tcp", "127.0.0.1", 80)).toBe(`wildcard-${from} hello`);
       // The virtual IP of another Service, on the wildcard listener's port.
-      expect(ask(from, "tcp", "10.43.0.10", 80)).toBe("ECONNREFUSED");
-      expect(ask(from, "udp", "10.43.0.9", 53)).toBe(refusedUdp(from));
+      expect(request(from, "tcp", "10.43.0.10", 80)).toBe("ECONNREFUSED");
+      expect(request(from, "udp", "10.43.0.9", 53)).toBe(refusedUdp(from));
     }
     await apply(...standard, vip(11, 80, "TCP", [web]));
-    for (const from of [host, pod]) expect(ask(from, "tcp", "10.43.0.11", 80)).toBe("web hello");
+    for (const from of [host, pod]) expect(request(from, "tcp", "10.43.0.11", 80)).toBe("web hello");
   }, 120_000);
 
-  test("what no Service has is refused at once, and nothing for the service CIDR leaves", async () => {
+  test("unused Service IPs and ports are refused immediately, and no packet for the Service CIDR leaves the host", async () => {
     await apply(...standard, vip(12, 80, "TCP", []), nodePort(30099, "TCP", []));
     for (const from of [host, pod]) {
-      expect(ask(from, "tcp", "10.43.0.9", 81)).toBe("ECONNREFUSED");
-      expect(ask(from, "tcp", "10.43.77.7", 80)).toBe("ECONNREFUSED");
-      expect(ask(from, "tcp", "10.43.0.12", 80)).toBe("ECONNREFUSED");
-      expect(ask(from, "udp", "10.43.77.7", 53)).toBe(refusedUdp(from));
+      expect(request(from, "tcp", "10.43.0.9", 81)).toBe("ECONNREFUSED");
+      expect(request(from, "tcp", "10.43.77.7", 80)).toBe("ECONNREFUSED");
+      expect(request(from, "tcp", "10.43.0.12", 80)).toBe("ECONNREFUSED");
+      expect(request(from, "udp", "10.43.77.7", 53)).toBe(refusedUdp(from));
     }
-    for (const from of [host, outside]) expect(ask(from, "tcp", "198.51.100.1", 30099)).toBe("ECONNREFUSED");
+    for (const from of [host, outside]) expect(request(from, "tcp", "198.51.100.1", 30099)).toBe("ECONNREFUSED");
     expect(nft(outside, "list chain ip leak seen")).toContain("counter packets 0 ");
   }, 120_000);
 
-  test("a host port that is bound to an address answers there alone, also on the loopback", async () => {
+  test("a host port with a hostIP is forwarded only on that address, including loopback", async () => {
     const bound = (address: string): Listener => ({
       key: `default/pod:${address}.8099/TCP/host`,
       protocol: "TCP",
@@ -188,38 +194,38 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       endpoints: [web],
     });
     await apply(...standard, bound("127.0.0.1"));
-    expect(ask(host, "tcp", "127.0.0.1", 8099)).toBe("web hello");
-    expect(ask(outside, "tcp", "198.51.100.1", 8099)).toBe("ECONNREFUSED");
+    expect(request(host, "tcp", "127.0.0.1", 8099)).toBe("web hello");
+    expect(request(outside, "tcp", "198.51.100.1", 8099)).toBe("ECONNREFUSED");
     await apply(...standard, bound("198.51.100.1"));
-    expect(ask(host, "tcp", "127.0.0.1", 8099)).toBe("ECONNREFUSED");
-    for (const from of [host, pod, outside]) expect(ask(from, "tcp", "198.51.100.1", 8099)).toBe("web hello");
+    expect(request(host, "tcp", "127.0.0.1", 8099)).toBe("ECONNREFUSED");
+    for (const from of [host, pod, outside]) expect(request(from, "tcp", "198.51.100.1", 8099)).toBe("web hello");
     await apply(...standard);
   }, 120_000);
 
-  test("who listens for the machine alone keeps its calls, and the others reach the pod by the same port", async () => {
-    await start(host, "listen", "tcp", "127.0.0.1", "6379", "machine's");
+  test("a host process on loopback keeps its connections, while other addresses of that port reach the pod", async () => {
+    await start(host, "listen", "tcp", "127.0.0.1", "6379", "local");
     const state = stateOf([...standard, nodePort(6379, "TCP", [web])]);
     await link.apply(state);
-    expect(ask(host, "tcp", "127.0.0.1", 6379)).toBe("web hello");
+    expect(request(host, "tcp", "127.0.0.1", 6379)).toBe("web hello");
     const keptPorts = [{ protocol: "TCP", address: "127.0.0.1", port: 6379 }] as const;
     await link.apply({ ...state, generation: ++generation, keptPorts });
-    expect(ask(host, "tcp", "127.0.0.1", 6379)).toBe("machine's hello");
-    for (const from of [host, pod, outside]) expect(ask(from, "tcp", "198.51.100.1", 6379)).toBe("web hello");
+    expect(request(host, "tcp", "127.0.0.1", 6379)).toBe("local hello");
+    for (const from of [host, pod, outside]) expect(request(from, "tcp", "198.51.100.1", 6379)).toBe("web hello");
     await apply(...standard);
-    expect(ask(host, "tcp", "127.0.0.1", 6379)).toBe("machine's hello");
+    expect(request(host, "tcp", "127.0.0.1", 6379)).toBe("local hello");
   }, 120_000);
 
-  test("node ports answer on every address of the host, to outside, pods and the host itself", () => {
-    expect(ask(outside, "tcp", "198.51.100.1", 30080)).toBe("web hello");
-    expect(ask(outside, "udp", "198.51.100.1", 30053)).toBe("echo hello");
-    expect(ask(pod, "tcp", "10.42.0.1", 30080)).toBe("web hello");
+  test("external clients, pods and the host reach node ports on every address of the host", () => {
+    expect(request(outside, "tcp", "198.51.100.1", 30080)).toBe("web hello");
+    expect(request(outside, "udp", "198.51.100.1", 30053)).toBe("echo hello");
+    expect(request(pod, "tcp", "10.42.0.1", 30080)).toBe("web hello");
     for (const address of ["127.0.0.1", "198.51.100.1", "10.42.0.1"]) {
-      expect(ask(host, "tcp", address, 30080)).toBe("web hello");
-      expect(ask(host, "udp", address, 30053)).toBe("echo hello");
+      expect(request(host, "tcp", address, 30080)).toBe("web hello");
+      expect(request(host, "udp", address, 30053)).toBe("echo hello");
     }
   }, 120_000);
 
-  test("names are found at the cluster's DNS address and at the node's own, until a Service brings a server", async () => {
+  test("DNS is served at the cluster DNS address and the node's address, until a Service has endpoints there", async () => {
     const lookup = (from: string, server: string, name: string) =>
       execFileSync("ip", [...inside(from), tool, "lookup", server, name], { encoding: "utf8" }).trim();
     const members = Array.from({ length: 100 }, (_, n) => ({ address: `10.42.0.${n + 100}` }));
@@ -251,74 +257,74 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
 
     const taken = vip(53, 53, "UDP", [echo]);
     await link.apply({ ...state, generation: ++generation, listeners: [...standard, taken] });
-    expect(ask(pod, "udp", "10.43.0.53", 53)).toBe("echo hello");
+    expect(request(pod, "udp", "10.43.0.53", 53)).toBe("echo hello");
     expect(lookup(pod, "10.42.0.1", "web.default.svc.cluster.local")).toBe("1 10.43.0.9");
     await link.apply({ ...state, generation: ++generation, listeners: [...standard, { ...taken, endpoints: [] }] });
     expect(lookup(pod, "10.43.0.53", "web.default.svc.cluster.local")).toBe("1 10.43.0.9");
     await apply(...standard);
-    expect(ask(pod, "udp", "10.43.0.53", 53)).toBe("ECONNREFUSED");
+    expect(request(pod, "udp", "10.43.0.53", 53)).toBe("ECONNREFUSED");
   }, 60_000);
 
   test("the private sockets cannot be reached from outside or from pods", () => {
     const map = nft(host, "list map ip wherry-proxy-10.43.0.0-16 node_relays");
     const port = Number(/tcp \. 30080 : (\d+)/.exec(map)?.[1]);
     expect(port).toBeGreaterThan(0);
-    expect(ask(host, "tcp", "169.254.43.1", port)).toBe("web hello");
-    for (const from of [outside, pod]) expect(ask(from, "tcp", "169.254.43.1", port, 500)).toBe("TIMEOUT");
+    expect(request(host, "tcp", "169.254.43.1", port)).toBe("web hello");
+    for (const from of [outside, pod]) expect(request(from, "tcp", "169.254.43.1", port, 500)).toBe("TIMEOUT");
   }, 120_000);
 
-  test("a changed endpoint changes that alone in the kernel, and a kept connection stays where it was", async () => {
+  test("an endpoint change modifies only that element in the kernel, and open connections keep their endpoint", async () => {
     await start(pod, "listen", "tcp", "10.42.0.5", "8081", "other");
     await apply(...standard);
-    const kept = await start(pod, "keep", "10.43.0.9", "80");
+    const persistent = await start(pod, "keep", "10.43.0.9", "80");
     const table = nft(host, "list table ip wherry-proxy-10.43.0.0-16");
     await apply(vip(9, 80, "TCP", [{ ...web, port: 8081 }]), ...standard.slice(1));
-    expect(ask(host, "tcp", "10.43.0.9", 80)).toBe("other hello");
-    expect(await kept.say("still")).toBe("web still");
+    expect(request(host, "tcp", "10.43.0.9", 80)).toBe("other hello");
+    expect(await persistent.send("still")).toBe("web still");
     const changed = nft(host, "list table ip wherry-proxy-10.43.0.0-16");
     const [before, after] = [
       "10.43.0.9 . tcp . 80 . 0 : 10.42.0.5 . 8080",
       "10.43.0.9 . tcp . 80 . 0 : 10.42.0.5 . 8081",
     ];
-    expect(changed).toBe(byKernel ? table.replace(before, after) : table);
+    expect(changed).toBe(usesKernel ? table.replace(before, after) : table);
     // Adding endpoints does not re-create the table either, which would take a second with thousands of Services.
     const handle = () => /# handle \d+/.exec(nft(host, "-a", "list", "table", "ip", "wherry-proxy-10.43.0.0-16"))?.[0];
-    const made = handle();
+    const originalHandle = handle();
     await apply(vip(9, 80, "TCP", [web, { ...web, port: 8081 }, { ...web, port: 8082 }]), ...standard.slice(1));
-    expect(handle()).toBe(made);
+    expect(handle()).toBe(originalHandle);
     await apply(...standard);
-    kept.child.kill();
+    persistent.child.kill();
   }, 120_000);
 
-  test("a Service goes over to the other data plane and back, and no connection breaks", async () => {
-    const kept: Running[] = [];
-    for (const isRelayed of [!byKernel, byKernel, !byKernel]) {
+  test("a Service switches between kernel and userspace forwarding without breaking connections", async () => {
+    const persistent: Running[] = [];
+    for (const isRelayed of [!usesKernel, usesKernel, !usesKernel]) {
       const listeners = standard.map((listener) => (isRelayed ? { ...listener, relay: {} } : listener));
       await link.apply({ ...stateOf([]), listeners });
       const before = (await link.status()).connections;
-      kept.push(await start(outside, "keep", "198.51.100.1", "30080"));
-      for (const client of kept) expect(await client.say("still")).toBe("web still");
+      persistent.push(await start(outside, "keep", "198.51.100.1", "30080"));
+      for (const client of persistent) expect(await client.send("still")).toBe("web still");
       if (isRelayed) expect((await link.status()).connections).toBeGreaterThan(0);
       else expect((await link.status()).connections).toBeLessThanOrEqual(before);
     }
-    for (const client of kept) client.child.kill();
+    for (const client of persistent) client.child.kill();
     await apply(...standard);
   }, 120_000);
 
-  test("a client keeps its endpoint also where the policies' table shows it as the node", async () => {
+  test("session affinity works even if the NetworkPolicy table masquerades the client", async () => {
     await start(pod, "listen", "tcp", "10.42.0.5", "8090", "second");
     nft(host, "add table ip policies");
     nft(host, "add chain ip policies out { type nat hook postrouting priority srcnat - 10; }");
     nft(host, "add rule ip policies out ip daddr 10.42.0.5 snat to 10.42.0.1");
     await apply(...standard, { ...vip(50, 80, "TCP", [web, { ...web, port: 8090 }]), affinitySeconds: 600 });
-    const answers = new Set(Array.from({ length: 12 }, () => ask(host, "tcp", "10.43.0.50", 80)));
+    const responses = new Set(Array.from({ length: 12 }, () => request(host, "tcp", "10.43.0.50", 80)));
     nft(host, "delete table ip policies");
     await apply(...standard);
-    expect([...answers]).toEqual([expect.stringMatching(/^(web|second) hello$/)]);
+    expect([...responses]).toEqual([expect.stringMatching(/^(web|second) hello$/)]);
   }, 120_000);
 
-  test("a load balancer's address hears the networks that it names, and no others", async () => {
-    const at = (protocol: "TCP" | "UDP", sources: string[]): Listener => ({
+  test("a load balancer IP accepts only its source ranges", async () => {
+    const loadBalancer = (protocol: "TCP" | "UDP", sources: string[]): Listener => ({
       key: `default/balanced:/${protocol}/at/203.0.113.5`,
       protocol,
       frontend: { type: "clusterIP", address: "203.0.113.5", port: 81 },
@@ -326,16 +332,16 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       endpoints: [protocol === "TCP" ? web : echo],
       sources,
     });
-    await apply(...standard, at("TCP", ["198.51.100.0/30"]), at("UDP", ["198.51.100.4/30"]));
-    expect(ask(outside, "tcp", "203.0.113.5", 81)).toBe("web hello");
-    expect(ask(outside, "udp", "203.0.113.5", 81, 300)).toBe("TIMEOUT");
-    await apply(...standard, at("TCP", ["198.51.100.4/30"]), at("UDP", ["198.51.100.0/30"]));
-    expect(ask(outside, "tcp", "203.0.113.5", 81, 300)).toBe("TIMEOUT");
-    expect(ask(outside, "udp", "203.0.113.5", 81)).toBe("echo hello");
+    await apply(...standard, loadBalancer("TCP", ["198.51.100.0/30"]), loadBalancer("UDP", ["198.51.100.4/30"]));
+    expect(request(outside, "tcp", "203.0.113.5", 81)).toBe("web hello");
+    expect(request(outside, "udp", "203.0.113.5", 81, 300)).toBe("TIMEOUT");
+    await apply(...standard, loadBalancer("TCP", ["198.51.100.4/30"]), loadBalancer("UDP", ["198.51.100.0/30"]));
+    expect(request(outside, "tcp", "203.0.113.5", 81, 300)).toBe("TIMEOUT");
+    expect(request(outside, "udp", "203.0.113.5", 81)).toBe("echo hello");
     await apply(...standard);
   }, 120_000);
 
-  test("connections live through kill -9 of the control plane, whose successor finds the same proxy", async () => {
+  test("connections survive kill -9 of the control plane, and its successor connects to the same proxy", async () => {
     const args = ["control", directory, "0.0.0-test"];
     const state = stateOf([...standard, vip(20, 80, "TCP", [web])]);
     link.close();
@@ -344,33 +350,33 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     );
     children.push(control.child);
     const pid = await control.line();
-    const kept = await start(pod, "keep", "10.43.0.20", "80");
-    expect(await kept.say("before")).toBe("web before");
+    const persistent = await start(pod, "keep", "10.43.0.20", "80");
+    expect(await persistent.send("before")).toBe("web before");
     control.child.kill("SIGKILL");
     await until(() => control.child.signalCode === "SIGKILL");
-    expect(await kept.say("between")).toBe("web between");
-    expect(ask(host, "tcp", "10.43.0.20", 80)).toBe("web hello");
+    expect(await persistent.send("between")).toBe("web between");
+    expect(request(host, "tcp", "10.43.0.20", 80)).toBe("web hello");
     link = await connect();
     expect(String(link.pid)).toBe(pid);
     await apply(...standard);
-    expect(await kept.say("after")).toBe("web after");
-    expect(ask(host, "tcp", "10.43.0.20", 80)).toBe("ECONNREFUSED");
-    kept.child.kill();
+    expect(await persistent.send("after")).toBe("web after");
+    expect(request(host, "tcp", "10.43.0.20", 80)).toBe("ECONNREFUSED");
+    persistent.child.kill();
   }, 120_000);
 
-  test("a killed proxy is started again and serves the same state; a running UDP client goes on", async () => {
+  test("a killed proxy is restarted with the same state, and an active UDP client recovers", async () => {
     const client = await start(pod, "keep-udp", "10.43.0.10", "53");
-    expect(await client.say("before")).toBe("echo before");
+    expect(await client.send("before")).toBe("echo before");
     const before = link.pid;
     process.kill(before, "SIGKILL");
     await until(() => link.pid !== 0 && link.pid !== before);
-    await until(() => ask(host, "tcp", "10.43.0.9", 80) === "web hello");
-    expect(await client.say("after")).toBe("echo after");
+    await until(() => request(host, "tcp", "10.43.0.9", 80) === "web hello");
+    expect(await client.send("after")).toBe("echo after");
     client.child.kill();
     expect((await link.status()).listeners).toBe(4);
   }, 120_000);
 
-  test("a proxy that starts alone serves what it served last", async () => {
+  test("a proxy that starts without the control plane restores its last state", async () => {
     await apply(...standard, vip(30, 80, "TCP", [web]));
     const before = link.pid;
     link.close();
@@ -379,7 +385,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     const alone = spawn("ip", [...proxyCommand.slice(1), "--directory", directory], { stdio: "ignore" });
     children.push(alone);
     await until(() => readPid(directory) === alone.pid && existsSync(join(directory, "control.sock")));
-    await until(() => ask(pod, "tcp", "10.43.0.30", 80) === "web hello");
+    await until(() => request(pod, "tcp", "10.43.0.30", 80) === "web hello");
     const second = spawnSync("ip", [...proxyCommand.slice(1), "--directory", directory], { encoding: "utf8" });
     expect(second.status).toBe(1);
     expect(second.stderr).toContain(`already running as process ${alone.pid}`);
@@ -387,10 +393,10 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     expect(link.pid).toBe(alone.pid ?? 0);
   }, 120_000);
 
-  test("a folder that was copied to another disk gets a proxy of its own, and the one of the old folder gives way", async () => {
-    const left: string[] = [];
+  test("a directory that was copied to another disk gets a new proxy, which replaces the original's", async () => {
+    const leftovers: string[] = [];
     for (const isGone of [false, true]) {
-      left.push(directory, `${directory}.gone`);
+      leftovers.push(directory, `${directory}.gone`);
       await apply(...standard);
       const old = link.pid;
       pids.push(old);
@@ -407,18 +413,18 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       expect(link.pid).not.toBe(old);
       expect(readPid(directory)).toBe(link.pid);
       await apply(...standard);
-      expect(ask(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
+      expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
       if (isGone) expect(alive(old)).toBe(false);
     }
-    for (const path of left) rmSync(path, { recursive: true, force: true });
+    for (const path of leftovers) rmSync(path, { recursive: true, force: true });
   }, 120_000);
 
-  test("a proxy of a newer version takes over; connections of the old one live on in it until they end", async () => {
+  test("a newer proxy takes over, and the old one keeps its connections until they close", async () => {
     await apply(...standard);
     const old = link.pid;
     const client = await start(pod, "keep-udp", "10.43.0.10", "53");
-    expect(await client.say("old")).toBe("echo old");
-    const kept = await start(pod, "keep", "10.43.0.9", "80");
+    expect(await client.send("old")).toBe("echo old");
+    const persistent = await start(pod, "keep", "10.43.0.9", "80");
     link.close();
     link = await connectProxy({
       directory,
@@ -431,21 +437,21 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     expect(link.pid).not.toBe(old);
     pids.push(old);
     await apply(...standard);
-    expect(ask(host, "tcp", "10.43.0.9", 80)).toBe("web hello");
-    expect(await kept.say("old")).toBe("web old");
-    expect(await client.say("new")).toBe("echo new");
+    expect(request(host, "tcp", "10.43.0.9", 80)).toBe("web hello");
+    expect(await persistent.send("old")).toBe("web old");
+    expect(await client.send("new")).toBe("echo new");
     expect((await link.status()).connections).toBe(0);
     // With in-kernel forwarding, the old proxy holds no connections and may already have exited.
-    if (!byKernel) expect(alive(old)).toBe(true);
-    kept.child.kill();
+    if (!usesKernel) expect(alive(old)).toBe(true);
+    persistent.child.kill();
     await until(() => !alive(old));
-    expect(ask(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
-    if (conntrack) expect(await client.say("newer")).toBe("echo newer");
+    expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
+    if (conntrack) expect(await client.send("newer")).toBe("echo newer");
     client.child.kill();
   }, 120_000);
 
-  test.skipIf(byKernel)(
-    "one that gives way serves on while its successor is slow to start (needs the userspace proxy)",
+  test.skipIf(usesKernel)(
+    "a retired proxy keeps serving while its successor is slow to start (needs the userspace proxy)",
     async () => {
       const old = link.pid;
       pids.push(old);
@@ -454,7 +460,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       await control.request({ type: "retire" });
       // Longer than the 5 s for which it keeps serving after a successor has started.
       await sleep(realClock, 5500);
-      expect(ask(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
+      expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
       link = await connect();
       await apply(...standard);
       await until(() => !alive(old));
@@ -462,7 +468,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     120_000,
   );
 
-  test("files and socket are its owner's alone, and the process has a session of its own without our pipes", () => {
+  test("files and the socket are private to their owner, and the process has its own session and no inherited pipes", () => {
     expect(statSync(directory).mode & 0o777).toBe(0o700);
     for (const name of ["control.sock", "state.json", "proxy.pid", "proxy.log"])
       expect([name, statSync(join(directory, name)).mode & 0o777]).toEqual([name, 0o600]);
@@ -475,28 +481,30 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     expect(readFileSync(`/proc/${pid}/environ`, "utf8")).not.toContain("TOKEN");
   });
 
-  test("rules and route that others removed come back with the next change", async () => {
+  test("flushed rules are restored with the next change", async () => {
     nft(host, "flush ruleset");
     await apply(...standard, vip(40, 80, "TCP", [web]));
-    expect(ask(pod, "tcp", "10.43.0.40", 80)).toBe("web hello");
-    expect(ask(host, "tcp", "10.43.0.9", 80)).toBe("web hello");
-    expect(ask(host, "tcp", "10.43.0.9", 81)).toBe("ECONNREFUSED");
+    expect(request(pod, "tcp", "10.43.0.40", 80)).toBe("web hello");
+    expect(request(host, "tcp", "10.43.0.9", 80)).toBe("web hello");
+    expect(request(host, "tcp", "10.43.0.9", 81)).toBe("ECONNREFUSED");
   }, 120_000);
 
-  test("rules and route that others removed come back by themselves", async () => {
+  test("a deleted table and route are restored automatically", async () => {
     const log = () => readFileSync(join(directory, "proxy.log"), "utf8");
     const earlier = log().length;
     nft(host, "delete table ip wherry-proxy-10.43.0.0-16");
     ip("-n", host, "route", "del", "10.43.0.0/16");
     ip("-n", host, "address", "del", "169.254.43.1/32", "dev", "lo");
     // A periodic check may run between these deletions, so they may be logged on separate lines.
-    await until(() => [/restored .*nft table /, /restored .*route /].every((told) => told.test(log().slice(earlier))));
+    await until(() =>
+      [/restored .*nft table /, /restored .*route /].every((pattern) => pattern.test(log().slice(earlier))),
+    );
     await until(() => ip("-n", host, "route", "show", "10.43.0.0/16").includes("src 169.254.43.1"));
-    for (const from of [host, pod]) expect(ask(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
+    for (const from of [host, pod]) expect(request(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
   }, 120_000);
 
   test.skipIf(!conntrack)(
-    "a UDP client that sends to a node port before it is there is heard when it is, also again after it was gone (needs conntrack)",
+    "a UDP client that sends before a node port exists is served once it does, also after re-creation (needs conntrack)",
     async () => {
       await apply(vip(10, 53, "UDP", [echo]));
       const [near, far] = await Promise.all([
@@ -504,13 +512,13 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
         start(outside, "keep-udp", "198.51.100.1", "30054"),
       ]);
       for (const round of ["1", "2"]) {
-        expect(await near.say("early")).toBe("ECONNREFUSED");
-        expect(await far.say("early")).toBe("ECONNREFUSED");
+        expect(await near.send("early")).toBe("ECONNREFUSED");
+        expect(await far.send("early")).toBe("ECONNREFUSED");
         await apply(nodePort(30054, "UDP", []));
-        expect(await near.say("early")).toBe("ECONNREFUSED");
+        expect(await near.send("early")).toBe("ECONNREFUSED");
         await apply(nodePort(30054, "UDP", [echo]));
-        expect(await near.say(round)).toBe(`echo ${round}`);
-        expect(await far.say(round)).toBe(`echo ${round}`);
+        expect(await near.send(round)).toBe(`echo ${round}`);
+        expect(await far.send(round)).toBe(`echo ${round}`);
         await apply(vip(10, 53, "UDP", [echo]));
       }
       near.child.kill();
@@ -524,11 +532,11 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
    * Waits for the two accept rules (for private ports, and for endpoints on the host), and checks that they are not
    * duplicated. A reachable Service would not prove that they exist, because traffic forwarded to a pod skips INPUT.
    */
-  async function untilOpened(rules: () => string): Promise<void> {
-    const opened = () => rules().match(/wherry-proxy/g)?.length ?? 0;
-    await until(() => opened() >= 2);
+  async function untilAcceptRulesExist(rules: () => string): Promise<void> {
+    const ruleCount = () => rules().match(/wherry-proxy/g)?.length ?? 0;
+    await until(() => ruleCount() >= 2);
     await link.apply(stateOf(standard));
-    expect(opened()).toBe(2);
+    expect(ruleCount()).toBe(2);
   }
 
   test.skipIf(!iptables)(
@@ -538,63 +546,63 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       input("-A", "INPUT", "-i", "lo", "-j", "ACCEPT");
       input("-A", "INPUT", "-m", "conntrack", "--ctstate", "ESTABLISHED,RELATED", "-j", "ACCEPT");
       input("-P", "INPUT", "DROP");
-      expect(ask(pod, "tcp", "10.42.0.1", 80, 300)).toBe("TIMEOUT");
-      await untilOpened(() => input("-S", "INPUT"));
-      expect(ask(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
-      expect(ask(outside, "tcp", "198.51.100.1", 30080)).toBe("web hello");
-      expect(ask(pod, "udp", "10.43.0.10", 53)).toBe("echo hello");
-      expect(ask(pod, "tcp", "10.42.0.1", 80, 300)).toBe("TIMEOUT");
+      expect(request(pod, "tcp", "10.42.0.1", 80, 300)).toBe("TIMEOUT");
+      await untilAcceptRulesExist(() => input("-S", "INPUT"));
+      expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
+      expect(request(outside, "tcp", "198.51.100.1", 30080)).toBe("web hello");
+      expect(request(pod, "udp", "10.43.0.10", 53)).toBe("echo hello");
+      expect(request(pod, "tcp", "10.42.0.1", 80, 300)).toBe("TIMEOUT");
     },
     120_000,
   );
 
   test.skipIf(spawnSync("iptables-legacy", ["--version"]).status !== 0)(
-    "so does one that closes it by iptables' older tables (needs iptables-legacy)",
+    "an iptables-legacy firewall that closes INPUT also lets only Services through (needs iptables-legacy)",
     async () => {
       // The legacy tables have one host-wide lock, which the proxy takes as soon as the first rule exists.
       const input = (...args: string[]) => ip("netns", "exec", host, "iptables-legacy", "--wait", ...args);
       input("-A", "INPUT", "-i", "lo", "-j", "ACCEPT");
       input("-A", "INPUT", "-m", "conntrack", "--ctstate", "ESTABLISHED,RELATED", "-j", "ACCEPT");
       input("-P", "INPUT", "DROP");
-      expect(ask(pod, "tcp", "10.42.0.1", 80, 300)).toBe("TIMEOUT");
-      await untilOpened(() => input("-S", "INPUT"));
-      expect(ask(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
-      expect(ask(pod, "tcp", "10.42.0.1", 80, 300)).toBe("TIMEOUT");
+      expect(request(pod, "tcp", "10.42.0.1", 80, 300)).toBe("TIMEOUT");
+      await untilAcceptRulesExist(() => input("-S", "INPUT"));
+      expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
+      expect(request(pod, "tcp", "10.42.0.1", 80, 300)).toBe("TIMEOUT");
     },
     120_000,
   );
 
   test.skipIf(!conntrack)(
-    "a UDP client that goes on is led to the endpoints of now, and is refused when there is none (needs conntrack)",
+    "an active UDP client moves to the current endpoints, and is refused if there are none (needs conntrack)",
     async () => {
       await start(pod, "listen", "udp", "10.42.0.5", "5354", "other");
       const client = await start(pod, "keep-udp", "10.43.0.10", "53");
-      expect(await client.say("1")).toBe("echo 1");
+      expect(await client.send("1")).toBe("echo 1");
       await apply(vip(10, 53, "UDP", [{ ...echo, port: 5354 }]));
-      expect(await client.say("2")).toBe("other 2");
+      expect(await client.send("2")).toBe("other 2");
       await apply(vip(10, 53, "UDP", []));
-      expect(await client.say("3")).toBe("ECONNREFUSED");
+      expect(await client.send("3")).toBe("ECONNREFUSED");
       await apply(vip(10, 53, "UDP", [echo]));
-      expect(await client.say("4")).toBe("echo 4");
+      expect(await client.send("4")).toBe("echo 4");
       client.child.kill();
     },
     120_000,
   );
 
-  test.skipIf(!byKernel || !conntrack)(
-    "a call to an endpoint that never answers goes on to another one when the first has left (needs in-kernel forwarding and conntrack)",
+  test.skipIf(!usesKernel || !conntrack)(
+    "a connection to an unresponsive endpoint moves to another once that endpoint is removed (needs in-kernel forwarding and conntrack)",
     async () => {
       // Packets to this address are silently dropped.
       const lost = { address: "10.42.0.66", port: 8080 };
       ip("-n", host, "neighbour", "replace", lost.address, "lladdr", "02:00:00:00:00:66", "dev", `to-${pod}`);
       await apply(vip(9, 80, "TCP", [lost]));
-      const args = [...inside(host), tool, "ask", "tcp", "10.43.0.9", "80", "hello", "30000"];
-      const caller = new Running(spawn("ip", args, { stdio: "pipe" }));
-      children.push(caller.child);
+      const args = [...inside(host), tool, "request", "tcp", "10.43.0.9", "80", "hello", "30000"];
+      const client = new Running(spawn("ip", args, { stdio: "pipe" }));
+      children.push(client.child);
       const flows = () => spawnSync("ip", ["netns", "exec", host, "conntrack", "-L"], { encoding: "utf8" }).stdout;
       await until(() => flows().includes(`src=${lost.address}`));
       await apply(...standard);
-      expect(await caller.line()).toBe(ask(host, "tcp", "10.43.0.9", 80));
+      expect(await client.line()).toBe(request(host, "tcp", "10.43.0.9", 80));
     },
     120_000,
   );
@@ -602,11 +610,11 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   test("uninstall leaves nothing: no process, table, route, address or file", async () => {
     const { pid } = link;
     link.close();
-    const complaints: string[] = [];
-    const log = { ...silent, warn: (message: string) => void complaints.push(message) };
+    const warnings: string[] = [];
+    const log = { ...silent, warn: (message: string) => void warnings.push(message) };
     await stopProxy(directory, { clock: realClock, log });
     await until(() => !alive(pid));
-    expect(complaints).toEqual([]);
+    expect(warnings).toEqual([]);
     const ruleset = nft(host, "list ruleset");
     expect(ruleset).not.toContain("wherry");
     expect(ruleset).not.toContain("169.254.43.1");
@@ -616,7 +624,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   }, 120_000);
 
   test.skipIf(!existsSync(deno))(
-    "a proxy on Deno does the same (needs Deno)",
+    "the proxy also works on Deno (needs Deno)",
     async () => {
       const elsewhere = mkdtempSync(join(tmpdir(), "wherry-proxy-"));
       const args = ["netns", "exec", host, deno, "run", "-A", "--no-check", proxyMain, "data-plane"];
@@ -632,9 +640,9 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       pids.push(onDeno.pid);
       await onDeno.apply(stateOf(standard));
       for (const from of [host, pod]) {
-        expect(ask(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
-        expect(ask(from, "udp", "10.43.0.10", 53)).toBe("echo hello");
-        expect(ask(from, "tcp", "10.43.0.9", 81)).toBe("ECONNREFUSED");
+        expect(request(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
+        expect(request(from, "udp", "10.43.0.10", 53)).toBe("echo hello");
+        expect(request(from, "tcp", "10.43.0.9", 81)).toBe("ECONNREFUSED");
       }
       const { pid } = onDeno;
       expect(readFileSync(`/proc/${pid}/cmdline`, "utf8")).toContain("deno");
@@ -650,7 +658,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
 class Running {
   readonly child: ChildProcess;
   readonly #lines: string[] = [];
-  #complaint = "";
+  #stderr = "";
 
   constructor(child: ChildProcess) {
     this.child = child;
@@ -661,18 +669,18 @@ class Running {
       this.#lines.push(...lines);
     });
     child.stderr?.on("data", (chunk) => {
-      this.#complaint += chunk;
+      this.#stderr += chunk;
     });
   }
 
   async line(): Promise<string> {
     await until(() => this.#lines.length > 0 || this.child.exitCode !== null);
     const line = this.#lines.shift();
-    if (line === undefined) throw new Error(`ended with ${this.child.exitCode}: ${this.#complaint}`);
+    if (line === undefined) throw new Error(`exited with ${this.child.exitCode}: ${this.#stderr}`);
     return line;
   }
 
-  say(text: string): Promise<string> {
+  send(text: string): Promise<string> {
     this.child.stdin?.write(`${text}\n`);
     return this.line();
   }

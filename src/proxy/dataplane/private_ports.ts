@@ -12,18 +12,18 @@ export class PrivatePorts {
     this.#limit = limit;
   }
 
-  recall(frontend: string): number | undefined {
+  get(frontend: string): number | undefined {
     return this.#ports.get(frontend);
   }
 
-  remember(frontend: string, port: number): void {
+  set(frontend: string, port: number): void {
     this.#hasChanged = true;
     this.#ports.delete(frontend);
     this.#ports.set(frontend, port);
   }
 
   /** Evicts the oldest unused entries until the limit is met. */
-  keepOnly(inUse: () => Iterable<string>): void {
+  prune(inUse: () => Iterable<string>): void {
     if (this.#ports.size <= this.#limit) return;
     const used = new Set(inUse());
     for (const frontend of this.#ports.keys()) {

@@ -38,13 +38,13 @@ export interface ProxyProcessOptions {
   readonly network?: HostNetwork;
   readonly privateAddress?: string;
   /** The interval of the check for rules and routes that another process has removed. The default is 5 s. */
-  readonly restoreEveryMs?: number;
+  readonly restoreIntervalMs?: number;
 }
 
 /** How long this proxy keeps accepting after its successor has started, until the kernel redirects to the successor. */
 const handoverMs = 5000;
 /** How long a retired proxy waits for its successor to start. */
-const successorMs = 20_000;
+const successorTimeoutMs = 20_000;
 
 /** Runs the proxy process. Resolves when it should exit, and rejects if it cannot start. */
 export async function runProxyProcess(options: ProxyProcessOptions): Promise<void> {
@@ -58,17 +58,17 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   const tcp = isBun ? (await import("./relay/tcp_bun.ts")).bunTcp : (await import("./relay/tcp_node.ts")).nodeTcp;
   const udp = isBun ? bunUdp : nodeUdp;
   const forwarder = new Forwarder({ exchange: upstreamExchange(udp, tcp), clock, random: options.random });
-  const ended = Promise.withResolvers<void>();
+  const done = Promise.withResolvers<void>();
   const { entry } = options;
   let thread: ThreadRelays | undefined;
   let threadFailure: Error | undefined;
-  const startThread = async (budget: SharedBudget, at: string) => {
+  const startThread = async (budget: SharedBudget, entryPath: string) => {
     const failed = (error: Error) => {
       threadFailure = error;
-      ended.resolve();
+      done.resolve();
     };
     thread = await (await import("./relay/thread/thread_relays.ts")).ThreadRelays.start({
-      entry: at,
+      entry: entryPath,
       clock,
       budget,
       failed,
@@ -108,7 +108,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     log,
     ...limits(),
     ...(options.privateAddress === undefined ? {} : { privateAddress: options.privateAddress }),
-    ...(options.restoreEveryMs === undefined ? {} : { restoreEveryMs: options.restoreEveryMs }),
+    ...(options.restoreIntervalMs === undefined ? {} : { restoreIntervalMs: options.restoreIntervalMs }),
   });
 
   const last = directory.readState(log);
@@ -117,26 +117,26 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
       log.error("cannot restore part of the saved state", { error: describeError(error) });
     });
 
-  let ending = false;
+  let isStopping = false;
   let retired = false;
   const finish = async (drainMs: number) => {
-    const giveUpMs = clock.monotonicMs() + drainMs;
-    while (dataplane.status.connections > 0 && clock.monotonicMs() < giveUpMs) await sleep(clock, 50, options.signal);
+    const deadlineMs = clock.monotonicMs() + drainMs;
+    while (dataplane.status.connections > 0 && clock.monotonicMs() < deadlineMs) await sleep(clock, 50, options.signal);
     await dataplane.abort();
-    ended.resolve();
+    done.resolve();
   };
 
   /** A successor can take seconds to start on a slow host. It creates its control socket once it is serving. */
-  const untilSucceeded = async () => {
-    const giveUpMs = clock.monotonicMs() + successorMs;
+  const waitForSuccessor = async () => {
+    const deadlineMs = clock.monotonicMs() + successorTimeoutMs;
     do await sleep(clock, 50, options.signal);
-    while (!existsSync(directory.socketPath) && clock.monotonicMs() < giveUpMs && !options.signal?.aborted);
+    while (!existsSync(directory.socketPath) && clock.monotonicMs() < deadlineMs && !options.signal?.aborted);
     await sleep(clock, handoverMs, options.signal);
   };
 
   /** The last requested state, even if parts of it could not be applied. */
   let current: ProxyState | undefined;
-  const carryOut = async (state: ProxyState, write: () => void) => {
+  const applyAndSave = async (state: ProxyState, write: () => void) => {
     current = state;
     let failure: unknown;
     await dataplane.apply(state).catch((error: unknown) => {
@@ -158,25 +158,25 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
       case "figures":
         return { figures: dataplane.httpMetrics };
       case "apply":
-        return carryOut(request.state, () => directory.writeState(request.state));
+        return applyAndSave(request.state, () => directory.writeState(request.state));
       case "change": {
         const { change } = request;
         if (current === undefined)
           throw new Error("Cannot apply a change: the proxy has no state yet; send the full state");
         const state = changedState(current, change);
-        return carryOut(state, () => directory.writeChange(change, state));
+        return applyAndSave(state, () => directory.writeChange(change, state));
       }
       case "shutdown":
-        if (ending) throw new Error("Cannot shut down: a shutdown is already in progress");
-        ending = true;
+        if (isStopping) throw new Error("Cannot shut down: a shutdown is already in progress");
+        isStopping = true;
         log.info("shutting down", { drainMs: request.drainMs, removeRules: request.removeRules });
         await dataplane.stop({ removeRules: request.removeRules });
         // Defer this until the response has been sent.
         clock.schedule(0, () => finish(request.drainMs));
         return {};
       case "retire":
-        if (ending) throw new Error("Cannot retire: a shutdown is in progress");
-        ending = true;
+        if (isStopping) throw new Error("Cannot retire: a shutdown is in progress");
+        isStopping = true;
         log.info("handing over to a new proxy", { connections: dataplane.status.connections });
         dataplane.disown();
         // Defer this until the response has been sent on the control socket.
@@ -185,7 +185,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
           control.close();
           directory.release(process.pid);
         });
-        untilSucceeded()
+        waitForSuccessor()
           .then(() => dataplane.stop({ removeRules: false }))
           .then(() => finish(Number.POSITIVE_INFINITY));
         return {};
@@ -195,9 +195,9 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   const control = await serveControl({ path: directory.socketPath, hello, log, handle });
   log.info("proxy started", { ...hello, directory: options.directory, listeners: dataplane.status.listeners });
 
-  options.signal?.addEventListener("abort", () => ended.resolve(), { once: true });
-  if (options.signal?.aborted) ended.resolve();
-  await ended.promise;
+  options.signal?.addEventListener("abort", () => done.resolve(), { once: true });
+  if (options.signal?.aborted) done.resolve();
+  await done.promise;
   if (!retired) {
     control.close();
     directory.release(process.pid);

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { inScope } from "./systemd_scope.ts";
 
-test("a command in a scope is the command itself, in a unit of its own that is forgotten with it", () => {
+test("inScope wraps the command in a dedicated scope unit that is collected when it exits", () => {
   const command = { executable: "/usr/local/bin/wherry", args: ["proxy", "--directory", "/data/proxy"] };
   const { executable, args } = inScope(command, "12-345", "/data/100%/proxy");
   expect(executable).toBe("systemd-run");

@@ -13,9 +13,9 @@ const pollMs = 20;
  * old directory is gone, it is killed.
  */
 export async function takeOver(copy: ProxyDirectory, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
-  const before = copy.predecessor();
-  if (before === undefined) return;
-  const { pid, directory } = before;
+  const predecessor = copy.predecessor();
+  if (predecessor === undefined) return;
+  const { pid, directory } = predecessor;
   log.info("replacing the proxy of the data directory that this one was copied from", {
     pid,
     directory: directory.path,
@@ -29,9 +29,9 @@ export async function takeOver(copy: ProxyDirectory, { clock, log }: { readonly 
     if (await Promise.race([retired, sleep(clock, handoverTimeoutMs).then(() => false)])) return;
   }
   running?.close();
-  const isThere = () => copy.holder() === pid;
-  if (isThere()) process.kill(pid, "SIGTERM");
-  const giveUpMs = clock.monotonicMs() + handoverTimeoutMs;
-  while (isThere() && clock.monotonicMs() < giveUpMs) await sleep(clock, pollMs);
-  if (isThere()) process.kill(pid, "SIGKILL");
+  const isRunning = () => copy.holder() === pid;
+  if (isRunning()) process.kill(pid, "SIGTERM");
+  const deadlineMs = clock.monotonicMs() + handoverTimeoutMs;
+  while (isRunning() && clock.monotonicMs() < deadlineMs) await sleep(clock, pollMs);
+  if (isRunning()) process.kill(pid, "SIGKILL");
 }

@@ -10,15 +10,16 @@ import { TlsKeyStore } from "./tls_key_store.ts";
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 
 describe("private keys", () => {
-  const folder = mkdtempSync(join(tmpdir(), "wherry-keys-"));
-  const directory = new ProxyDirectory(folder);
+  const proxyPath = mkdtempSync(join(tmpdir(), "wherry-keys-"));
+  const directory = new ProxyDirectory(proxyPath);
   afterEach(() => directory.remove());
 
-  test("come back with the state, and lie in none of the folder's files", () => {
+  test("are restored with the state, and appear in no file of the proxy's directory", () => {
     const pair = (name: string) => ({ hosts: [name], certificate: `certificate of ${name}`, key: `secret of ${name}` });
     const state = proxyState({ http: { listeners: [], certificates: [pair("a"), pair("b")] } });
     directory.writeState(state);
-    for (const name of readdirSync(folder)) expect(readFileSync(join(folder, name), "utf8")).not.toContain("secret");
+    for (const name of readdirSync(proxyPath))
+      expect(readFileSync(join(proxyPath, name), "utf8")).not.toContain("secret");
     expect(directory.readState(silent)).toEqual(state);
     // A state without certificates leaves no key behind.
     directory.writeState({ ...state, http: { listeners: [], certificates: [] } });
@@ -26,25 +27,27 @@ describe("private keys", () => {
     expect(directory.readState(silent)?.http?.certificates).toEqual([]);
   });
 
-  test("are their owner's alone, and on no disk", () => {
+  test("are private to their owner, and stored only in memory", () => {
     // The first directory is normally on disk, and the second in memory.
-    const memory = new TlsKeyStore("of-this-test", [folder, "/dev/shm"]);
-    memory.keep({ listeners: [], certificates: [{ hosts: [], certificate: "c", key: "secret" }] });
-    const place = "/dev/shm/wherry-proxy/of-this-test";
-    expect([place, join(place, "keys.json")].map((path) => statSync(path).mode & 0o777)).toEqual([0o700, 0o600]);
-    memory.remove();
-    expect(existsSync(place)).toBe(false);
+    const store = new TlsKeyStore("of-this-test", [proxyPath, "/dev/shm"]);
+    store.save({ listeners: [], certificates: [{ hosts: [], certificate: "c", key: "secret" }] });
+    const keyDirectory = "/dev/shm/wherry-proxy/of-this-test";
+    expect([keyDirectory, join(keyDirectory, "keys.json")].map((path) => statSync(path).mode & 0o777)).toEqual([
+      0o700, 0o600,
+    ]);
+    store.remove();
+    expect(existsSync(keyDirectory)).toBe(false);
   });
 
-  test("leave no folder behind when the last proxy's are removed", () => {
-    const memoryFolder = mkdtempSync("/dev/shm/wherry-keys-");
-    const memories = ["one", "other"].map((place) => new TlsKeyStore(place, [memoryFolder]));
-    for (const memory of memories)
-      memory.keep({ listeners: [], certificates: [{ hosts: [], certificate: "c", key: "secret" }] });
-    memories[0]?.remove();
-    expect(readdirSync(join(memoryFolder, "wherry-proxy"))).toEqual(["other"]);
-    memories[1]?.remove();
-    expect(readdirSync(memoryFolder)).toEqual([]);
-    rmdirSync(memoryFolder);
+  test("leave no directory behind when the last proxy's keys are removed", () => {
+    const tmpfsDirectory = mkdtempSync("/dev/shm/wherry-keys-");
+    const stores = ["one", "other"].map((id) => new TlsKeyStore(id, [tmpfsDirectory]));
+    for (const store of stores)
+      store.save({ listeners: [], certificates: [{ hosts: [], certificate: "c", key: "secret" }] });
+    stores[0]?.remove();
+    expect(readdirSync(join(tmpfsDirectory, "wherry-proxy"))).toEqual(["other"]);
+    stores[1]?.remove();
+    expect(readdirSync(tmpfsDirectory)).toEqual([]);
+    rmdirSync(tmpfsDirectory);
   });
 });

@@ -33,7 +33,7 @@ export class TlsKeyStore {
   }
 
   /** Stores the keys, and returns the state without them, which is safe to write to disk. */
-  keep(state: HttpState): HttpState {
+  save(state: HttpState): HttpState {
     if (state.certificates.length === 0) this.remove();
     else if (this.#directory !== undefined) {
       mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
@@ -47,7 +47,7 @@ export class TlsKeyStore {
   }
 
   /** Adds the stored keys to a state. A certificate whose key is missing is not served. */
-  recall(state: HttpState): HttpState {
+  restore(state: HttpState): HttpState {
     const keys = this.#read();
     return {
       ...state,

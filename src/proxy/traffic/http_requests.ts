@@ -3,14 +3,14 @@ import type { HttpMetrics } from "../http_metrics.ts";
 import type { ProxyLink } from "../state.ts";
 
 /** Wraps the link, and calls `observe` with the HTTP part of each state. */
-export function withHttpObserver(link: ProxyLink, seen: (http: HttpState | undefined) => void): ProxyLink {
+export function withHttpObserver(link: ProxyLink, observe: (http: HttpState | undefined) => void): ProxyLink {
   return {
     apply(state) {
-      seen(state.http);
+      observe(state.http);
       return link.apply(state);
     },
     status: async () => (await link.status?.()) ?? {},
-    figures: async () => (await link.figures?.()) ?? {},
+    httpMetrics: async () => (await link.httpMetrics?.()) ?? {},
   };
 }
 
@@ -25,14 +25,14 @@ export interface ServiceRequests {
  */
 export function requestsByService(
   http: HttpState | undefined,
-  figures: Readonly<Record<string, HttpMetrics>>,
+  metrics: Readonly<Record<string, HttpMetrics>>,
 ): Map<string, ServiceRequests> {
   const found = new Map<string, ServiceRequests>();
   const counted = new Set<string>();
   for (const { key, backends } of (http?.listeners ?? []).flatMap(({ hosts }) =>
     hosts.flatMap(({ routes }) => routes),
   )) {
-    const route = figures[key];
+    const route = metrics[key];
     // A route can appear on several ports, and is counted only once.
     if (route === undefined || counted.has(key)) continue;
     counted.add(key);

@@ -7,7 +7,7 @@ export interface KernelFlow {
   readonly from: number;
   readonly to: number;
   readonly port: number;
-  readonly answeredBy: number;
+  readonly replyFrom: number;
   /** The total of both directions since the flow began. */
   readonly bytes: number;
 }
@@ -15,44 +15,44 @@ export interface KernelFlow {
 /** Lists all conntrack entries in batches, so that other work can run in between. Throws if they cannot be read. */
 export type ReadFlows = () => AsyncIterable<readonly KernelFlow[]>;
 
-const [original, reply, counted, countedReply, number] = [1, 2, 9, 10, 12];
+const [original, reply, originalCounters, replyCounters, idAttribute] = [1, 2, 9, 10, 12];
 const [addresses, protocol] = [1, 2];
 const headBytes = 4;
 
 /** Parses the payload of one netlink message. Returns undefined unless it is a TCP or UDP flow over IPv4. */
 export function kernelFlowIn(payload: Uint8Array): KernelFlow | undefined {
   const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
-  const called = endsIn(view, original);
-  const answered = endsIn(view, reply);
-  const id = inside(view, [number]);
-  if (called === undefined || answered === undefined || id === undefined) return undefined;
-  const bytes = bytesIn(view, counted) + bytesIn(view, countedReply);
+  const originalTuple = parseTuple(view, original);
+  const replyTuple = parseTuple(view, reply);
+  const id = attributeOffset(view, [idAttribute]);
+  if (originalTuple === undefined || replyTuple === undefined || id === undefined) return undefined;
+  const bytes = bytesIn(view, originalCounters) + bytesIn(view, replyCounters);
   return {
     id: view.getUint32(id),
-    from: called.from,
-    to: called.to,
-    port: called.port,
-    answeredBy: answered.from,
+    from: originalTuple.from,
+    to: originalTuple.to,
+    port: originalTuple.port,
+    replyFrom: replyTuple.from,
     bytes,
   };
 }
 
-function endsIn(view: DataView, tuple: number) {
-  const from = inside(view, [tuple, addresses, 1]);
-  const to = inside(view, [tuple, addresses, 2]);
-  const port = inside(view, [tuple, protocol, 3]);
+function parseTuple(view: DataView, tuple: number) {
+  const from = attributeOffset(view, [tuple, addresses, 1]);
+  const to = attributeOffset(view, [tuple, addresses, 2]);
+  const port = attributeOffset(view, [tuple, protocol, 3]);
   if (from === undefined || to === undefined || port === undefined) return undefined;
   return { from: view.getUint32(from), to: view.getUint32(to), port: view.getUint16(port) };
 }
 
 /** Returns 0 if byte accounting is off. */
 function bytesIn(view: DataView, counters: number): number {
-  const at = inside(view, [counters, 2]);
+  const at = attributeOffset(view, [counters, 2]);
   return at === undefined ? 0 : Number(view.getBigUint64(at));
 }
 
 /** The offset of a nested attribute's value. */
-function inside(view: DataView, path: readonly number[]): number | undefined {
+function attributeOffset(view: DataView, path: readonly number[]): number | undefined {
   let [at, end] = [headBytes, view.byteLength];
   for (const wanted of path) {
     for (;;) {

@@ -5,18 +5,18 @@ import type { HttpMetrics } from "../http_metrics.ts";
 import { requestsByService, type ServiceRequests } from "./http_requests.ts";
 import type { ReadFlows } from "./kernel_flow.ts";
 import { RecentSums } from "./recent_sums.ts";
-import { rememberedMs, TrafficCounter, type TrafficNetworks } from "./traffic_counter.ts";
+import { retentionMs, TrafficCounter, type TrafficNetworks } from "./traffic_counter.ts";
 
 export interface NodeTrafficOptions {
   readonly networks: TrafficNetworks;
   readonly readFlows: ReadFlows;
   readonly http: () => HttpState | undefined;
-  readonly figures: () => Promise<Readonly<Record<string, HttpMetrics>>>;
+  readonly httpMetrics: () => Promise<Readonly<Record<string, HttpMetrics>>>;
   readonly clock: Clock;
 }
 
 /** The minimum time between two reads of conntrack, regardless of the number of clients. */
-const lookAgainMs = 2500;
+const minSampleIntervalMs = 2500;
 
 /**
  * Collects this node's traffic statistics while clients request them. It discards its data two minutes after the last
@@ -24,11 +24,11 @@ const lookAgainMs = 2500;
  */
 export class NodeTrafficCollector {
   readonly #options: NodeTrafficOptions;
-  #watch: Watch | undefined;
-  #forgetting: Timer | undefined;
-  #looking: Promise<NodeTraffic> | undefined;
+  #sampler: Sampler | undefined;
+  #expiryTimer: Timer | undefined;
+  #sampling: Promise<NodeTraffic> | undefined;
   /** When the last sample finished. Infinity while a sample is in progress, so that only one runs at a time. */
-  #lookedMs = Number.NEGATIVE_INFINITY;
+  #sampledMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: NodeTrafficOptions) {
     this.#options = options;
@@ -36,26 +36,26 @@ export class NodeTrafficCollector {
 
   report(): Promise<NodeTraffic> {
     const { clock } = this.#options;
-    this.#forgetting?.cancel();
-    this.#forgetting = clock.schedule(rememberedMs, () => {
-      this.#watch = undefined;
+    this.#expiryTimer?.cancel();
+    this.#expiryTimer = clock.schedule(retentionMs, () => {
+      this.#sampler = undefined;
     });
     const nowMs = clock.monotonicMs();
-    if (this.#looking !== undefined && nowMs - this.#lookedMs < lookAgainMs) return this.#looking;
-    this.#lookedMs = Number.POSITIVE_INFINITY;
-    this.#watch ??= new Watch(this.#options);
-    this.#looking = this.#watch.look(nowMs).finally(() => {
-      this.#lookedMs = clock.monotonicMs();
+    if (this.#sampling !== undefined && nowMs - this.#sampledMs < minSampleIntervalMs) return this.#sampling;
+    this.#sampledMs = Number.POSITIVE_INFINITY;
+    this.#sampler ??= new Sampler(this.#options);
+    this.#sampling = this.#sampler.sample(nowMs).finally(() => {
+      this.#sampledMs = clock.monotonicMs();
     });
-    return this.#looking;
+    return this.#sampling;
   }
 }
 
-class Watch {
+class Sampler {
   readonly #options: NodeTrafficOptions;
   readonly #counter: TrafficCounter;
-  readonly #requests = new RecentSums(rememberedMs);
-  readonly #bytes = new RecentSums(rememberedMs);
+  readonly #requests = new RecentSums(retentionMs);
+  readonly #bytes = new RecentSums(retentionMs);
   #last: { readonly atMs: number; readonly totals: ReadonlyMap<string, ServiceRequests> } | undefined;
 
   constructor(options: NodeTrafficOptions) {
@@ -63,24 +63,24 @@ class Watch {
     this.#counter = new TrafficCounter(options.networks);
   }
 
-  async look(nowMs: number): Promise<NodeTraffic> {
-    const { readFlows, http, figures } = this.#options;
-    await this.#counter.look(readFlows(), nowMs);
+  async sample(nowMs: number): Promise<NodeTraffic> {
+    const { readFlows, http, httpMetrics } = this.#options;
+    await this.#counter.sample(readFlows(), nowMs);
     // A proxy that is being replaced has no metrics for a moment.
-    const totals = requestsByService(http(), await figures().catch(() => ({})));
+    const totals = requestsByService(http(), await httpMetrics().catch(() => ({})));
     const last = this.#last;
     if (last !== undefined) {
-      const grown = (of: (one: ServiceRequests) => number) =>
-        new Map([...totals].map(([key, total]) => [key, growth(of, total, last.totals.get(key))]));
+      const increases = (select: (totals: ServiceRequests) => number) =>
+        new Map([...totals].map(([key, total]) => [key, growth(select, total, last.totals.get(key))]));
       this.#requests.add(
         last.atMs,
         nowMs,
-        grown(({ requests }) => requests),
+        increases(({ requests }) => requests),
       );
       this.#bytes.add(
         last.atMs,
         nowMs,
-        grown(({ bytes }) => bytes),
+        increases(({ bytes }) => bytes),
       );
     }
     this.#last = { atMs: nowMs, totals };
@@ -94,7 +94,7 @@ class Watch {
 }
 
 /** The increase of a counter. A counter that decreased was reset. */
-function growth<T>(of: (one: T) => number, now: T, before: T | undefined): number {
-  const more = of(now) - (before === undefined ? 0 : of(before));
-  return more < 0 ? of(now) : more;
+function growth<T>(select: (item: T) => number, now: T, before: T | undefined): number {
+  const increase = select(now) - (before === undefined ? 0 : select(before));
+  return increase < 0 ? select(now) : increase;
 }

@@ -8,19 +8,19 @@ const networks = {
   serviceCidr: "10.43.0.0/16",
   nodeIp: "192.0.2.11",
 };
-const number = (address: string) => address.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
+const toNumber = (address: string) => address.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
 /** `addresses` is "FROM TO" or "FROM TO ENDPOINT". */
-function flow(id: number, ends: string, bytes = 0): KernelFlow {
-  const [from = "", to = "", endpoint = to] = ends.split(" ");
-  return { id, from: number(from), to: number(to), port: 80, answeredBy: number(endpoint), bytes };
+function flow(id: number, addresses: string, bytes = 0): KernelFlow {
+  const [from = "", to = "", endpoint = to] = addresses.split(" ");
+  return { id, from: toNumber(from), to: toNumber(to), port: 80, replyFrom: toNumber(endpoint), bytes };
 }
 async function* pieces(...flows: readonly KernelFlow[]) {
-  for (const one of flows) yield [one];
+  for (const item of flows) yield [item];
 }
-const said = (counter: TrafficCounter) =>
+const reported = (counter: TrafficCounter) =>
   counter.report().calls.map(({ from, to, endpoint, connections, bytes }) => [from, to, endpoint, connections, bytes]);
 
-test("each call is counted by one node, and probes and the nodes' own connections by none", async () => {
+test("each connection is counted by one node, and probes and the nodes' own connections are not counted", async () => {
   const counter = new TrafficCounter(networks);
   const flows = [
     "10.42.1.5 10.43.0.9 10.42.2.7",
@@ -37,8 +37,8 @@ test("each call is counted by one node, and probes and the nodes' own connection
     // Through a private socket of the proxy.
     "10.42.1.5 10.43.0.10 169.254.43.1",
   ];
-  await counter.look(pieces(...flows.map((ends, id) => flow(id, ends))), 0);
-  expect(said(counter)).toEqual([
+  await counter.sample(pieces(...flows.map((addresses, id) => flow(id, addresses))), 0);
+  expect(reported(counter)).toEqual([
     ["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 0],
     ["10.42.1.5", "10.42.2.8", "10.42.2.8", 1, 0],
     ["outside", "192.0.2.11", "10.42.2.7", 1, 0],
@@ -47,13 +47,13 @@ test("each call is counted by one node, and probes and the nodes' own connection
   ]);
 });
 
-test("bytes count from the first look on, of connections that came since as a whole, and for two minutes", async () => {
+test("bytes are counted from the first sample, in full for later connections, and for two minutes", async () => {
   const counter = new TrafficCounter(networks);
-  const ends = "10.42.1.5 10.43.0.9 10.42.2.7";
-  await counter.look(pieces(flow(1, ends, 5000)), 0);
-  await counter.look(pieces(flow(1, ends, 5100), flow(2, ends, 30)), 10_000);
-  expect(said(counter)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 130]]);
+  const addresses = "10.42.1.5 10.43.0.9 10.42.2.7";
+  await counter.sample(pieces(flow(1, addresses, 5000)), 0);
+  await counter.sample(pieces(flow(1, addresses, 5100), flow(2, addresses, 30)), 10_000);
+  expect(reported(counter)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 130]]);
   expect(counter.report().seconds).toBe(10);
-  await counter.look(pieces(flow(1, ends, 5101)), 131_000);
-  expect(said(counter)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 1, 1]]);
+  await counter.sample(pieces(flow(1, addresses, 5101)), 131_000);
+  expect(reported(counter)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 1, 1]]);
 });

@@ -17,7 +17,7 @@ export interface TrafficNetworks {
   readonly nodeIp: string;
 }
 
-export const rememberedMs = 120_000;
+export const retentionMs = 120_000;
 
 type Call = Omit<NodeTraffic["calls"][number], "connections" | "bytes">;
 
@@ -28,21 +28,21 @@ interface CountedCall {
 
 export class TrafficCounter {
   readonly #callOf: (flow: KernelFlow) => Call | undefined;
-  readonly #bytes = new RecentSums(rememberedMs);
+  readonly #bytes = new RecentSums(retentionMs);
   /** The byte count of each connection at the last sample. Undefined before the first sample. */
   #last: { readonly atMs: number; readonly flows: ReadonlyMap<number, number> } | undefined;
   #calls: ReadonlyMap<string, CountedCall> = new Map();
 
   constructor(networks: TrafficNetworks) {
-    this.#callOf = callsAt(networks);
+    this.#callOf = flowClassifier(networks);
   }
 
-  async look(flows: AsyncIterable<readonly KernelFlow[]>, nowMs: number): Promise<void> {
+  async sample(flows: AsyncIterable<readonly KernelFlow[]>, nowMs: number): Promise<void> {
     const seen = new Map<number, number>();
     const calls = new Map<string, CountedCall>();
     const added = new Map<string, number>();
-    for await (const some of flows)
-      for (const flow of some) {
+    for await (const batch of flows)
+      for (const flow of batch) {
         const call = this.#callOf(flow);
         if (call === undefined) continue;
         const key = `${call.from} ${call.to} ${call.port} ${call.endpoint ?? ""}`;
@@ -51,8 +51,8 @@ export class TrafficCounter {
         else known.connections++;
         seen.set(flow.id, flow.bytes);
         // Bytes from before the first sample were transferred at an unknown time, so they are not counted.
-        const more = flow.bytes - (this.#last?.flows.get(flow.id) ?? 0);
-        if (this.#last !== undefined && more > 0) added.set(key, (added.get(key) ?? 0) + more);
+        const increase = flow.bytes - (this.#last?.flows.get(flow.id) ?? 0);
+        if (this.#last !== undefined && increase > 0) added.set(key, (added.get(key) ?? 0) + increase);
       }
     if (this.#last !== undefined) this.#bytes.add(this.#last.atMs, nowMs, added);
     this.#last = { atMs: nowMs, flows: seen };
@@ -71,22 +71,22 @@ export class TrafficCounter {
 }
 
 /** The classifier returns undefined for a flow that is not between applications, or that another node counts. */
-function callsAt(networks: TrafficNetworks): (flow: KernelFlow) => Call | undefined {
+function flowClassifier(networks: TrafficNetworks): (flow: KernelFlow) => Call | undefined {
   const isOwnPod = isInside(networks.podCidr);
   const isPod = isInside(networks.clusterCidr);
   const isService = isInside(networks.serviceCidr);
   const bridge = Number(parseCidr(networks.podCidr)?.value ?? 0) + 1;
-  const machine = ["127.0.0.0/8", "169.254.0.0/16", networks.nodeIp].map(isInside);
-  const isMachine = (address: number) => address === bridge || machine.some((test) => test(address));
+  const hostRanges = ["127.0.0.0/8", "169.254.0.0/16", networks.nodeIp].map(isInside);
+  const isHost = (address: number) => address === bridge || hostRanges.some((test) => test(address));
   const text = (value: number) => formatIp({ family: "IPv4", value: BigInt(value) });
-  return ({ from, to, port, answeredBy }) => {
-    const isForwarded = to !== answeredBy;
-    const isOfPod = isPod(from) && !isMachine(from);
-    if (isOfPod ? !isOwnPod(from) : !isForwarded) return undefined;
-    const endpoint = isPod(answeredBy) ? text(answeredBy) : undefined;
+  return ({ from, to, port, replyFrom }) => {
+    const isForwarded = to !== replyFrom;
+    const isFromPod = isPod(from) && !isHost(from);
+    if (isFromPod ? !isOwnPod(from) : !isForwarded) return undefined;
+    const endpoint = isPod(replyFrom) ? text(replyFrom) : undefined;
     if (endpoint === undefined && !isService(to)) return undefined;
     return {
-      from: isOfPod ? text(from) : isMachine(from) ? "node" : "outside",
+      from: isFromPod ? text(from) : isHost(from) ? "node" : "outside",
       to: text(to),
       port,
       ...(endpoint === undefined ? {} : { endpoint }),

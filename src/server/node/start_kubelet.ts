@@ -57,7 +57,7 @@ interface KubeletDependencies {
   readonly runtime: ContainerRuntime;
   readonly imageOrigins: ImageOrigins;
   readonly fence: Fence;
-  readonly httpMetrics: ProxyLink["figures"];
+  readonly httpMetrics: ProxyLink["httpMetrics"];
   /** The proxy's current HTTP routes. */
   readonly http: () => HttpState | undefined;
 }
@@ -83,10 +83,11 @@ export async function startKubelet(
   const hostInfo = await env.readHostInfo();
   checkReserved(config.node, hostInfo);
   const podCidr = await access.podCidr();
-  const figures = async () => (await httpMetrics?.()) ?? {};
+  const readMetrics = async () => (await httpMetrics?.()) ?? {};
   const { readFlows, clock } = env;
   const traffic =
-    readFlows && new NodeTrafficCollector({ readFlows, clock, figures, http, networks: { podCidr, ...config } });
+    readFlows &&
+    new NodeTrafficCollector({ readFlows, clock, httpMetrics: readMetrics, http, networks: { podCidr, ...config } });
   const kubelet = createKubelet({
     traffic: traffic && (() => traffic.report()),
     client: access.kubeletClient,
@@ -188,8 +189,8 @@ export function startNodeStats(
     pods: () => (pods.hasSynced ? pods.list() : undefined),
     async requests() {
       const routes = http();
-      const figures = routes && (await httpMetrics?.());
-      return figures && new Map([...requestsByService(routes, figures)].map(([key, { requests }]) => [key, requests]));
+      const metrics = routes && (await httpMetrics?.());
+      return metrics && new Map([...requestsByService(routes, metrics)].map(([key, { requests }]) => [key, requests]));
     },
     revision: () => access.revision(),
   });

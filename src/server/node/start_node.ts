@@ -8,7 +8,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { ImageOrigins } from "../../node/images/origins.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
-import { portsOfOthers } from "../../proxy/http_ports.ts";
+import { portsOfOtherProcesses } from "../../proxy/http_ports.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
 import { upgradeOperation } from "../../upgrade/node_protocol.ts";
@@ -44,16 +44,16 @@ export async function startNode(
   if (installation !== undefined) handlers.handle(upgradeOperation, (request) => installation.handle(request));
   const pods = config.disable.includes("kubelet") ? undefined : watchNodePods(access, config, env, lifecycle);
   let proxy: ProxyController | undefined;
-  let httpMetrics: ProxyLink["figures"];
+  let httpMetrics: ProxyLink["httpMetrics"];
   let http: HttpState | undefined;
   if (!config.disable.includes("proxy")) {
     const connected = await env.connectProxy();
     const link = withHttpObserver(connected, (state) => {
       http = state;
     });
-    httpMetrics = link.figures;
+    httpMetrics = link.httpMetrics;
     lifecycle.onStop(() => connected.close());
-    const withPorts = { ...env, listeningPorts: portsOfOthers(env.listeningPorts, link) };
+    const withPorts = { ...env, listeningPorts: portsOfOtherProcesses(env.listeningPorts, link) };
     proxy = startProxy(access, pods, link, config, withPorts, lifecycle);
     if (!config.disable.includes("load-balancer")) announceAddresses(access, config, withPorts, lifecycle);
   }

@@ -36,7 +36,7 @@ export function startProxy(
     {
       informers,
       pods,
-      isPoliced: pods !== undefined,
+      hasNetworkPolicies: pods !== undefined,
       dns: config.disable.includes("dns") ? undefined : watchDnsSources(access, events, config, env, lifecycle),
       http: config.disable.includes("ingress")
         ? undefined

@@ -37,7 +37,7 @@ import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
 import { dockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
 import { KernelPolicies } from "../../policy/real/kernel_policies.ts";
-import { countFlows, readKernelFlows } from "../../proxy/dataplane/conntrack/flow_stats.ts";
+import { enableFlowAccounting, readKernelFlows } from "../../proxy/dataplane/conntrack/flow_stats.ts";
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { bootedPath } from "../../proxy/dataplane/systemd_scope.ts";
@@ -130,7 +130,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     const touchesNetwork = !(config.disable.includes("kubelet") && config.disable.includes("proxy"));
     if (touchesNetwork) {
       locks.push(await lockNetwork(config.dataDir));
-      await countFlows();
+      await enableFlowAccounting();
     }
   } catch (error) {
     await unlock();

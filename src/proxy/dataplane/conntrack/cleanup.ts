@@ -10,14 +10,14 @@ import { anyPort, hasCurrentDestination, type StaleEntry } from "./stale_entries
  */
 export async function deleteFlows(stale: readonly StaleEntry[], netlink: Netlink | undefined): Promise<void> {
   if (stale.length === 0) return;
-  if (netlink !== undefined) return forgetThose((flow) => stale.some((memory) => isStale(flow, memory)), netlink);
+  if (netlink !== undefined) return deleteMatching((flow) => stale.some((entry) => isStale(flow, entry)), netlink);
   for (const { address, port, endpoint } of stale) {
     const [to, toPort] = endpoint?.split(" . ") ?? [address, String(port)];
-    const called = [
+    const originalDestination = [
       ...option("--orig-dst", address),
       ...option("--orig-port-dst", port === anyPort ? undefined : String(port)),
     ];
-    await forget([...called, ...option("--reply-src", to), ...option("--reply-port-src", toPort)]);
+    await deleteWithTool([...originalDestination, ...option("--reply-src", to), ...option("--reply-port-src", toPort)]);
   }
 }
 
@@ -27,30 +27,30 @@ export async function deleteFlows(stale: readonly StaleEntry[], netlink: Netlink
  */
 export async function deleteStaleFlowsAtStartup(view: KernelView, netlink: Netlink | undefined): Promise<void> {
   if (netlink === undefined) {
-    await forget(["--reply-src", view.privateAddress]);
-    await forget(["--orig-dst", view.serviceCidr]);
+    await deleteWithTool(["--reply-src", view.privateAddress]);
+    await deleteWithTool(["--orig-dst", view.serviceCidr]);
     return;
   }
-  const isRight = hasCurrentDestination(view);
-  forgetThose(({ address, port, endpoint }) => !isRight(address, port, endpoint), netlink);
+  const isCurrent = hasCurrentDestination(view);
+  deleteMatching(({ address, port, endpoint }) => !isCurrent(address, port, endpoint), netlink);
 }
 
-function forgetThose(isMeant: (flow: Flow) => boolean, netlink: Netlink): void {
+function deleteMatching(matches: (flow: Flow) => boolean, netlink: Netlink): void {
   for (const message of netlink.dump(flowsRequest)) {
     const flow = parseFlow(message, "udp");
-    if (flow !== undefined && isMeant(flow)) netlink.request(deleteRequest(flow));
+    if (flow !== undefined && matches(flow)) netlink.request(deleteRequest(flow));
   }
 }
 
 const option = (name: string, value: string | undefined) => (value === undefined ? [] : [name, value]);
 
 /** Ignores failures: the tool fails if no flow matches, and it may not be installed. */
-async function forget(which: readonly string[]): Promise<void> {
-  await runOrThrow("conntrack", ["-D", "-p", "udp", ...which]).catch(() => {});
+async function deleteWithTool(filterArgs: readonly string[]): Promise<void> {
+  await runOrThrow("conntrack", ["-D", "-p", "udp", ...filterArgs]).catch(() => {});
 }
 
 /** Within this time, a live endpoint replies to the SYNs that were in flight when it was removed. */
-const answerMs = 200;
+const replyGraceMs = 200;
 
 /**
  * Deletes the conntrack entries of TCP connections to a removed endpoint that never replied, usually because its node
@@ -59,30 +59,31 @@ const answerMs = 200;
  */
 export class UnrepliedConnections {
   readonly #netlink: Netlink;
-  #left = new Map<string | undefined, StaleEntry[]>();
+  #removed = new Map<string | undefined, StaleEntry[]>();
 
   constructor(netlink: Netlink) {
     this.#netlink = netlink;
   }
 
-  forgetSoon(left: readonly StaleEntry[]): void {
-    if (left.length > 0 && this.#left.size === 0) setTimeout(() => this.#takeDue(), answerMs).unref();
-    for (const memory of left) this.#left.set(memory.endpoint, [...(this.#left.get(memory.endpoint) ?? []), memory]);
+  deleteSoon(removed: readonly StaleEntry[]): void {
+    if (removed.length > 0 && this.#removed.size === 0) setTimeout(() => this.#takeDue(), replyGraceMs).unref();
+    for (const entry of removed)
+      this.#removed.set(entry.endpoint, [...(this.#removed.get(entry.endpoint) ?? []), entry]);
   }
 
   /** Batches the endpoints removed so far into one conntrack dump, which runs after the last one's grace period. */
   #takeDue(): void {
-    const left = this.#left;
-    this.#left = new Map();
-    setTimeout(() => this.#forget(left), answerMs).unref();
+    const removed = this.#removed;
+    this.#removed = new Map();
+    setTimeout(() => this.#delete(removed), replyGraceMs).unref();
   }
 
-  #forget(left: ReadonlyMap<string | undefined, readonly StaleEntry[]>): void {
+  #delete(removed: ReadonlyMap<string | undefined, readonly StaleEntry[]>): void {
     try {
       for (const message of this.#netlink.dump(unrepliedRequest)) {
         const flow = parseFlow(message, "tcp");
-        if (flow === undefined || flow.isAnswered) continue;
-        if (left.get(flow.endpoint)?.some((memory) => isStale(flow, memory)))
+        if (flow === undefined || flow.hasReply) continue;
+        if (removed.get(flow.endpoint)?.some((entry) => isStale(flow, entry)))
           this.#netlink.request(deleteRequest(flow));
       }
     } catch {

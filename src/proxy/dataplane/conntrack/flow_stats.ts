@@ -4,14 +4,14 @@ import { type Netlink, openNetlink } from "../../../env/real/net/netlink.ts";
 import { type KernelFlow, kernelFlowIn, type ReadFlows } from "../../traffic/kernel_flow.ts";
 import { flowsRequest } from "./messages.ts";
 
-const counting = "/proc/sys/net/netfilter/nf_conntrack_acct";
+const accountingSysctl = "/proc/sys/net/netfilter/nf_conntrack_acct";
 /** The longest time for which reading blocks the event loop. */
-const turnMs = 5;
+const timeSliceMs = 5;
 
 /** Enables byte accounting in conntrack. Existing connections get no byte counts. */
-export async function countFlows(): Promise<void> {
+export async function enableFlowAccounting(): Promise<void> {
   try {
-    if ((await readFile(counting, "utf8")).trim() === "0") await writeFile(counting, "1");
+    if ((await readFile(accountingSysctl, "utf8")).trim() === "0") await writeFile(accountingSysctl, "1");
   } catch {
     // /proc/sys is read-only in some containers. Connections are then listed without byte counts.
   }
@@ -25,11 +25,11 @@ export const readKernelFlows: ReadFlows = async function* (): AsyncGenerator<rea
   opened ??= openNetlink();
   const netlink = await opened;
   if (netlink === undefined) throw new Error("this runtime cannot read conntrack entries");
-  let turnEndsMs = performance.now() + turnMs;
+  let sliceEndsMs = performance.now() + timeSliceMs;
   for (const piece of netlink.pieces(flowsRequest)) {
     yield piece.flatMap(({ payload }) => kernelFlowIn(payload) ?? []);
-    if (performance.now() < turnEndsMs) continue;
+    if (performance.now() < sliceEndsMs) continue;
     await new Promise((resolve) => setImmediate(resolve));
-    turnEndsMs = performance.now() + turnMs;
+    sliceEndsMs = performance.now() + timeSliceMs;
   }
 };

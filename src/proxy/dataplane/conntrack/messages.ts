@@ -9,7 +9,7 @@ export interface Flow {
   readonly port: number;
   /** The source of replies, such as "10.42.0.5 . 8080". */
   readonly endpoint: string;
-  readonly isAnswered: boolean;
+  readonly hasReply: boolean;
   /** The raw original tuple, which identifies the entry in a delete request. */
   readonly tuple: Uint8Array;
 }
@@ -19,14 +19,14 @@ const [get, remove] = [1, 2].map((message) => connectionTracking * 256 + message
 const ipv4 = 2;
 const protocols = { tcp: 6, udp: 17 } as const;
 /** CTA_STATUS, CTA_STATUS_MASK and the status bit IPS_SEEN_REPLY. */
-const [status, statusMask, answered] = [3, 26, 2];
+const [status, statusMask, seenReply] = [3, 26, 2];
 
 export const flowsRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 });
 
 /** Linux before 5.15 ignores the filter and lists all entries. */
 export const unrepliedRequest = netlinkMessage({ type: get ?? 0, flags: dumpFlag, family: ipv4 }, [
   [status, new Uint8Array(4)],
-  [statusMask, Uint8Array.of(0, 0, 0, answered)],
+  [statusMask, Uint8Array.of(0, 0, 0, seenReply)],
 ]);
 
 export function deleteRequest({ tuple }: Flow): Uint8Array {
@@ -37,18 +37,18 @@ export function deleteRequest({ tuple }: Flow): Uint8Array {
 export function parseFlow({ payload }: NetlinkMessage, protocol: keyof typeof protocols): Flow | undefined {
   const attributes = attributesIn(payload, 4);
   const tuple = attributes.get(1);
-  const sent = tuple && endsOf(tuple, protocols[protocol]);
-  const back = endsOf(attributes.get(2) ?? new Uint8Array(), protocols[protocol]);
-  if (tuple === undefined || sent === undefined || back === undefined) return undefined;
-  const { address, port } = sent.to;
-  const isAnswered = ((attributes.get(status)?.[3] ?? answered) & answered) !== 0;
-  return { address, port, endpoint: `${back.from.address} . ${back.from.port}`, isAnswered, tuple };
+  const original = tuple && parseTuple(tuple, protocols[protocol]);
+  const reply = parseTuple(attributes.get(2) ?? new Uint8Array(), protocols[protocol]);
+  if (tuple === undefined || original === undefined || reply === undefined) return undefined;
+  const { address, port } = original.to;
+  const hasReply = ((attributes.get(status)?.[3] ?? seenReply) & seenReply) !== 0;
+  return { address, port, endpoint: `${reply.from.address} . ${reply.from.port}`, hasReply, tuple };
 }
 
-function endsOf(tuple: Uint8Array, wanted: number) {
+function parseTuple(tuple: Uint8Array, protocolNumber: number) {
   const parts = attributesIn(tuple);
   const protocol = attributesIn(parts.get(2) ?? new Uint8Array());
-  if (protocol.get(1)?.[0] !== wanted) return undefined;
+  if (protocol.get(1)?.[0] !== protocolNumber) return undefined;
   const addresses = attributesIn(parts.get(1) ?? new Uint8Array());
   const end = (at: number) => {
     const [high = 0, low = 0] = protocol.get(at + 1) ?? [];
@@ -57,12 +57,12 @@ function endsOf(tuple: Uint8Array, wanted: number) {
   return { from: end(1), to: end(2) };
 }
 
-export function isStale({ address, port, endpoint }: Flow, memory: StaleEntry): boolean {
-  if (memory.port === anyPort) return memory.address === address && endpoint.startsWith(`${memory.endpoint} . `);
+export function isStale({ address, port, endpoint }: Flow, entry: StaleEntry): boolean {
+  if (entry.port === anyPort) return entry.address === address && endpoint.startsWith(`${entry.endpoint} . `);
   return (
-    (memory.address === undefined || memory.address === address) &&
-    memory.port === port &&
+    (entry.address === undefined || entry.address === address) &&
+    entry.port === port &&
     // If a flow was not translated, replies come from its original destination.
-    endpoint === (memory.endpoint ?? `${address} . ${port}`)
+    endpoint === (entry.endpoint ?? `${address} . ${port}`)
   );
 }

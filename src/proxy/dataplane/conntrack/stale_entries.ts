@@ -34,9 +34,9 @@ function staleOtherPorts({ removed, parts }: ElementChange): StaleEntry[] {
     elements.flatMap(({ setName, key, value }) =>
       setName === "other_ports_targets" ? [`${key.split(" . ")[0]} ${value}`] : [],
     );
-  const gone = new Set(pairsOf(removed));
-  if (gone.size > 0) for (const pair of parts.flatMap(({ after }) => pairsOf(after))) gone.delete(pair);
-  return [...gone].map((pair) => {
+  const removedPairs = new Set(pairsOf(removed));
+  if (removedPairs.size > 0) for (const pair of parts.flatMap(({ after }) => pairsOf(after))) removedPairs.delete(pair);
+  return [...removedPairs].map((pair) => {
     const [address = "", endpoint = ""] = pair.split(" ");
     return { address, protocol: "udp", port: anyPort, endpoint };
   });
@@ -73,19 +73,19 @@ export function removedTcpEndpoints({ removed, parts }: ElementChange): StaleEnt
  * the table, or if the flow is unrelated to Services. `address` and `port` are the original destination.
  */
 export function hasCurrentDestination(view: KernelView): (address: string, port: number, endpoint: string) => boolean {
-  const rightly = new Map<string, Set<string>>();
+  const destinations = new Map<string, Set<string>>();
   for (const part of view.parts.values())
     for (const element of part) {
       if (!isUdpDestination(element)) continue;
       const id = frontendId(element);
       const endpoint = endpointOf(element, view.privateAddress);
-      rightly.set(id, (rightly.get(id) ?? new Set()).add(endpoint));
+      destinations.set(id, (destinations.get(id) ?? new Set()).add(endpoint));
     }
-  const isOfService = isInside(view.serviceCidr);
+  const isServiceAddress = isInside(view.serviceCidr);
   return (address, port, endpoint) => {
-    const known = [rightly.get(`${address} udp ${port}`), rightly.get(` udp ${port}`)];
+    const known = [destinations.get(`${address} udp ${port}`), destinations.get(` udp ${port}`)];
     if (known.some((endpoints) => endpoints?.has(endpoint))) return true;
-    return known.every((endpoints) => endpoints === undefined) && !isOfService(address);
+    return known.every((endpoints) => endpoints === undefined) && !isServiceAddress(address);
   };
 }
 
@@ -100,20 +100,25 @@ export function staleAffinities({ removed, parts }: ElementChange): StaleEntry[]
   const isSticky = ({ setName }: Element) => setName === "sticky" || setName === "sticky_node_ports";
   for (const { before, after } of parts) {
     if (!before.some(isSticky)) continue;
-    const left = new Set(after.filter(({ setName }) => setName.endsWith("endpoints")).map(({ value }) => value));
-    const isSame = after.some(isSticky);
+    const remaining = new Set(after.filter(({ setName }) => setName.endsWith("endpoints")).map(({ value }) => value));
+    const isStillSticky = after.some(isSticky);
     for (const element of before)
-      if (!isSame && isSticky(element)) stale.push(frontendOf(element));
-      else if (isSame && element.setName.endsWith("endpoints") && !left.has(element.value) && removed.includes(element))
+      if (!isStillSticky && isSticky(element)) stale.push(frontendOf(element));
+      else if (
+        isStillSticky &&
+        element.setName.endsWith("endpoints") &&
+        !remaining.has(element.value) &&
+        removed.includes(element)
+      )
         stale.push({ ...frontendOf(element), endpoint: element.value });
   }
   return stale;
 }
 
 function frontendOf({ setName, key }: Element): TrackedFrontend {
-  const words = key.split(" . ");
+  const fields = key.split(" . ");
   const isNode = setName.startsWith("node_") || setName === "sticky_node_ports";
-  const [address, protocol, port] = isNode ? [undefined, ...words] : words;
+  const [address, protocol, port] = isNode ? [undefined, ...fields] : fields;
   return { ...(address === undefined ? {} : { address }), protocol: protocol ?? "", port: Number(port) };
 }
 

@@ -4,14 +4,14 @@ import { LineReader } from "./line_reader.ts";
 import { type Hello, maxLineBytes, parseHello, parseReply, type Reply, type Request } from "./protocol.ts";
 
 /** Any request, before its id is assigned. */
-type Question = Request extends infer R ? (R extends Request ? Omit<R, "id"> : never) : never;
+type RequestBody = Request extends infer R ? (R extends Request ? Omit<R, "id"> : never) : never;
 export type ControlResponse = Extract<Reply, { ok: true }>;
 
 /** One connection to a proxy's control socket. */
 export interface ControlConnection {
   readonly hello: Hello;
   /** Rejects with the proxy's error message, or if the connection breaks first. */
-  request(question: Question): Promise<ControlResponse>;
+  request(body: RequestBody): Promise<ControlResponse>;
   readonly isOpen: boolean;
   /** Resolves when the connection closes for any reason. */
   readonly closed: Promise<void>;
@@ -19,7 +19,7 @@ export interface ControlConnection {
 }
 
 /** A peer that sends no greeting within this time is suspended or is not a proxy. */
-const helloLimitMs = 3000;
+const helloTimeoutMs = 3000;
 
 /**
  * Resolves when the proxy has sent its greeting. Rejects with the system error (ENOENT, ECONNREFUSED) if no process
@@ -28,22 +28,22 @@ const helloLimitMs = 3000;
 export function connectControl(path: string, clock: Clock): Promise<ControlConnection> {
   const socket = connect({ path });
   const reader = new LineReader(maxLineBytes);
-  const waiting = new Map<number, { resolve(answer: ControlResponse): void; reject(error: Error): void }>();
+  const waiting = new Map<number, { resolve(response: ControlResponse): void; reject(error: Error): void }>();
   const hello = Promise.withResolvers<ControlConnection>();
   const closed = Promise.withResolvers<void>();
   let greeted = false;
   let nextId = 1;
   let failure = new Error(`The proxy closed its control socket ${path}`);
 
-  const limit = clock.schedule(helloLimitMs, () => {
-    failure = new Error(`The proxy at ${path} sent no greeting within ${helloLimitMs / 1000} s`);
+  const timeout = clock.schedule(helloTimeoutMs, () => {
+    failure = new Error(`The proxy at ${path} sent no greeting within ${helloTimeoutMs / 1000} s`);
     socket.destroy();
   });
 
   const receive = (line: string) => {
     if (!greeted) {
       greeted = true;
-      limit.cancel();
+      timeout.cancel();
       hello.resolve({
         hello: parseHello(line),
         request,
@@ -56,17 +56,17 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
       return;
     }
     const reply = parseReply(line);
-    const question = waiting.get(reply.id);
+    const pending = waiting.get(reply.id);
     waiting.delete(reply.id);
-    if (reply.ok) question?.resolve(reply);
-    else question?.reject(new Error(`The proxy returned an error: ${reply.error}`));
+    if (reply.ok) pending?.resolve(reply);
+    else pending?.reject(new Error(`The proxy returned an error: ${reply.error}`));
   };
-  const request = (question: Question) =>
+  const request = (body: RequestBody) =>
     new Promise<ControlResponse>((resolve, reject) => {
       if (socket.destroyed) return reject(failure);
       const id = nextId++;
       waiting.set(id, { resolve, reject });
-      socket.write(`${JSON.stringify({ id, ...question })}\n`);
+      socket.write(`${JSON.stringify({ id, ...body })}\n`);
     });
 
   socket.on("data", (chunk) => {
@@ -82,7 +82,7 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
   });
   socket.on("end", () => socket.destroy());
   socket.on("close", () => {
-    limit.cancel();
+    timeout.cancel();
     hello.reject(failure);
     for (const { reject } of waiting.values()) reject(failure);
     waiting.clear();

@@ -94,8 +94,7 @@ function checkGroup(value: unknown, at: string): EndpointGroup {
 }
 
 function address(value: unknown, at: string): string {
-  const given = text(value, at);
-  if (ipFamily(given) === undefined)
-    throw new ProtocolError(`${at} is ${JSON.stringify(given)}, expected an IP address`);
-  return given;
+  const ip = text(value, at);
+  if (ipFamily(ip) === undefined) throw new ProtocolError(`${at} is ${JSON.stringify(ip)}, expected an IP address`);
+  return ip;
 }

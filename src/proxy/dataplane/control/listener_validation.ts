@@ -34,7 +34,7 @@ export function protocolOf(protocol: unknown, at: string): "TCP" | "UDP" {
 }
 
 function oneOf<const T extends string | number>(known: readonly T[], value: unknown, at: string): T {
-  const found = known.find((one) => one === value);
+  const found = known.find((candidate) => candidate === value);
   if (found === undefined) throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected ${known.join(" or ")}`);
   return found;
 }

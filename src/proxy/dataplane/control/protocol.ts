@@ -115,8 +115,8 @@ export function checkState(value: unknown): ProxyState {
 }
 
 /** Validates the lists that states and changes have in common. */
-function checkLists(given: Readonly<Record<"ownEndpoints" | "keptPorts" | "healthChecks", unknown>>) {
-  const { ownEndpoints, keptPorts, healthChecks } = given;
+function checkLists(lists: Readonly<Record<"ownEndpoints" | "keptPorts" | "healthChecks", unknown>>) {
+  const { ownEndpoints, keptPorts, healthChecks } = lists;
   return {
     ...(ownEndpoints === undefined ? {} : { ownEndpoints: listOf(ownEndpoints, "ownEndpoints", ipv4) }),
     ...(keptPorts === undefined ? {} : { keptPorts: listOf(keptPorts, "keptPorts", keptPort) }),

@@ -58,15 +58,15 @@ describe("the control socket", () => {
   function raw(text: string, lines: number): Promise<string[]> {
     const socket = net.connect({ path });
     const reader = new LineReader(1 << 20);
-    const got: string[] = [];
+    const received: string[] = [];
     return new Promise((resolve) => {
       const finish = () => {
         socket.destroy();
-        resolve(got);
+        resolve(received);
       };
       socket.on("data", (chunk) => {
-        got.push(...reader.push(chunk));
-        if (got.length >= lines) finish();
+        received.push(...reader.push(chunk));
+        if (received.length >= lines) finish();
       });
       socket.on("error", () => {});
       socket.on("close", finish);
@@ -74,14 +74,14 @@ describe("the control socket", () => {
     });
   }
 
-  test("says hello, answers each request with its own id, and tells failures in words", async () => {
+  test("sends a greeting, responds to each request with its ID, and returns error messages", async () => {
     const connection = await connectControl(path, realClock);
     expect(connection.hello).toEqual({ protocol: 1, version: "1.2.3", pid: 42 });
-    const answers = await Promise.all([
+    const responses = await Promise.all([
       connection.request({ type: "status" }),
       connection.request({ type: "apply", state: checkState(state) }),
     ]);
-    expect(answers).toEqual([
+    expect(responses).toEqual([
       { id: 1, ok: true, status },
       { id: 2, ok: true, generation: 7 },
     ]);
@@ -91,11 +91,11 @@ describe("the control socket", () => {
     await connection.closed;
   });
 
-  test("is its owner's alone", () => {
+  test("is accessible only to its owner", () => {
     expect(statSync(path).mode & 0o777).toBe(0o600);
   });
 
-  test("a state of 4 MB passes whole", async () => {
+  test("transfers a 4 MB state intact", async () => {
     const listeners = Array.from({ length: 20_000 }, (_, n) => ({ ...state.listeners[0], key: `default/s-${n}:/TCP` }));
     const connection = await connectControl(path, realClock);
     await connection.request({ type: "apply", state: checkState({ ...state, listeners }) });
@@ -103,7 +103,7 @@ describe("the control socket", () => {
     connection.close();
   });
 
-  test("what is no request is answered with what is wrong, and the connection goes on", async () => {
+  test("responds to an invalid request with an error, and keeps the connection open", async () => {
     const broken = { ...state, listeners: [{ ...state.listeners[0], protocol: "SCTP" }] };
     const lines = [
       "nonsense",
@@ -112,19 +112,19 @@ describe("the control socket", () => {
       JSON.stringify({ id: 4, type: "apply", state: broken }),
       '{"id":5,"type":"status"}',
     ];
-    const [, ...answers] = (await raw(`${lines.join("\n")}\n`, 6)).map((line) => JSON.parse(line));
-    expect(answers.map(({ id, ok }) => [id, ok])).toEqual([
+    const [, ...responses] = (await raw(`${lines.join("\n")}\n`, 6)).map((line) => JSON.parse(line));
+    expect(responses.map(({ id, ok }) => [id, ok])).toEqual([
       [0, false],
       [0, false],
       [3, false],
       [4, false],
       [5, true],
     ]);
-    expect(answers[3].error).toBe('state.listeners[0].protocol is "SCTP", expected TCP or UDP');
+    expect(responses[3].error).toBe('state.listeners[0].protocol is "SCTP", expected TCP or UDP');
     expect(requests.map(({ type }) => type)).toEqual(["status"]);
   });
 
-  test("a fifth client is turned away, and let in when there is room", async () => {
+  test("rejects a fifth client until another one disconnects", async () => {
     const four = await Promise.all(Array.from({ length: 4 }, () => connectControl(path, realClock)));
     await expect(connectControl(path, realClock)).rejects.toThrow("closed its control socket");
     four[0]?.close();
@@ -143,7 +143,7 @@ describe("the control socket", () => {
     for (const connection of [...four, fifth]) connection?.close();
   });
 
-  test("a server that says no hello is given up", async () => {
+  test("the client times out if the server sends no greeting", async () => {
     const clock = new VirtualClock();
     const mute = net.createServer();
     const mutePath = join(directory, "mute.sock");
@@ -157,7 +157,7 @@ describe("the control socket", () => {
     mute.close();
   });
 
-  test("a request that breaks off with the server is rejected", async () => {
+  test("a request is rejected after the server closes", async () => {
     const connection = await connectControl(path, realClock);
     server.close();
     await connection.closed;
@@ -166,35 +166,35 @@ describe("the control socket", () => {
   });
 });
 
-describe("a state from outside", () => {
+describe("checkState", () => {
   const listener = state.listeners[0];
   const withFrontend = (frontend: unknown) => ({ ...state, listeners: [{ ...listener, frontend }] });
   const cases: [string, unknown, string][] = [
     ["another version", { ...state, version: 2 }, "state.version is 2, expected 1"],
-    ["no object", "x", "state is not an object"],
-    ["a CIDR that is none", { ...state, serviceCidr: "10.43.0.0/16; flush ruleset" }, "expected an IPv4 network"],
+    ["a non-object", "x", "state is not an object"],
+    ["an invalid CIDR", { ...state, serviceCidr: "10.43.0.0/16; flush ruleset" }, "expected an IPv4 network"],
     [
-      "an address that is none",
+      "an invalid address",
       withFrontend({ type: "clusterIP", address: "10.43.0.5 }", port: 80 }),
       "expected an IPv4 address",
     ],
-    ["a port too high", withFrontend({ type: "nodePort", port: 65536 }), "at most 65535"],
+    ["a port above 65535", withFrontend({ type: "nodePort", port: 65536 }), "at most 65535"],
     ["a port of 0", withFrontend({ type: "nodePort", port: 0 }), "at least 1"],
     ["a frontend of another type", withFrontend({ type: "external", port: 1 }), "expected clusterIP or nodePort"],
-    ["endpoints that are no list", { ...state, listeners: [{ ...listener, endpoints: {} }] }, "is not a list"],
+    ["endpoints that are not a list", { ...state, listeners: [{ ...listener, endpoints: {} }] }, "is not a list"],
   ];
   for (const [what, value, message] of cases)
-    test(`is refused with ${what}`, () => {
+    test(`rejects ${what}`, () => {
       expect(() => checkState(value)).toThrow(message);
     });
 
-  test("passes unchanged when it is right, without what is unknown", () => {
+  test("returns a valid state unchanged, and drops unknown fields", () => {
     expect(checkState({ ...state, extra: 1 }) as unknown).toEqual(state);
   });
 });
 
 describe("LineReader", () => {
-  test("gives the same lines however the bytes are cut", () => {
+  test("returns the same lines for any chunk size", () => {
     const text = "eins\nzwölf\n\ndrei\n";
     const bytes = new TextEncoder().encode(text);
     for (let size = 1; size <= bytes.length; size++) {
@@ -205,7 +205,7 @@ describe("LineReader", () => {
     }
   });
 
-  test("refuses a line that is too long before it is whole", () => {
+  test("rejects an overlong line before it is complete", () => {
     const reader = new LineReader(8);
     reader.push(new Uint8Array(8).fill(97));
     expect(() => reader.push(new Uint8Array([97]))).toThrow("longer than 8 bytes");

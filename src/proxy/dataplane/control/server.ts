@@ -17,12 +17,12 @@ export interface ControlServerOptions {
 
 const maxClients = 4;
 /** A client with more pending requests than this is disconnected. */
-const maxWaiting = 64;
+const maxPending = 64;
 
 /** Serves the control socket. It is safe to remove a stale socket file, because the caller has locked the directory. */
 export async function serveControl(options: ControlServerOptions): Promise<ControlServer> {
   rmSync(options.path, { force: true });
-  const server = typeof Bun === "undefined" ? await serveByNode(options) : serveByBun(options);
+  const server = typeof Bun === "undefined" ? await serveWithNode(options) : serveWithBun(options);
   chmodSync(options.path, 0o600);
   return server;
 }
@@ -31,15 +31,15 @@ export async function serveControl(options: ControlServerOptions): Promise<Contr
 class ControlClient {
   readonly #options: ControlServerOptions;
   readonly #send: (bytes: Uint8Array) => void;
-  readonly #cut: () => void;
+  readonly #disconnect: () => void;
   readonly #reader = new LineReader(maxLineBytes);
-  #turn: Promise<void> = Promise.resolve();
-  #waiting = 0;
+  #queue: Promise<void> = Promise.resolve();
+  #pending = 0;
 
-  constructor(options: ControlServerOptions, send: (bytes: Uint8Array) => void, cut: () => void) {
+  constructor(options: ControlServerOptions, send: (bytes: Uint8Array) => void, disconnect: () => void) {
     this.#options = options;
     this.#send = send;
-    this.#cut = cut;
+    this.#disconnect = disconnect;
     send(encode(options.hello));
   }
 
@@ -49,20 +49,20 @@ class ControlClient {
       lines = this.#reader.push(chunk);
     } catch (error) {
       this.#options.log.warn("disconnecting a client of the control socket", { error: describeError(error) });
-      this.#cut();
+      this.#disconnect();
       return;
     }
     for (const line of lines) {
-      this.#waiting++;
-      if (this.#waiting > maxWaiting) {
-        this.#cut();
+      this.#pending++;
+      if (this.#pending > maxPending) {
+        this.#disconnect();
         return;
       }
-      this.#turn = this.#turn.then(() => this.#answer(line));
+      this.#queue = this.#queue.then(() => this.#respond(line));
     }
   }
 
-  async #answer(line: string): Promise<void> {
+  async #respond(line: string): Promise<void> {
     let id = 0;
     try {
       const request = parseRequest(line);
@@ -74,12 +74,12 @@ class ControlClient {
       id = id || idOf(line);
       this.#send(encode({ id, ok: false, error: describeError(error) } satisfies Reply));
     } finally {
-      this.#waiting--;
+      this.#pending--;
     }
   }
 }
 
-function serveByBun(options: ControlServerOptions): ControlServer {
+function serveWithBun(options: ControlServerOptions): ControlServer {
   interface Peer {
     client: ControlClient;
     unsent: Uint8Array[];
@@ -123,7 +123,7 @@ function serveByBun(options: ControlServerOptions): ControlServer {
   return { close: () => listener.stop(true) };
 }
 
-async function serveByNode(options: ControlServerOptions): Promise<ControlServer> {
+async function serveWithNode(options: ControlServerOptions): Promise<ControlServer> {
   const { createServer } = await import("node:net");
   const sockets = new Set<{ destroy(): void }>();
   const server = createServer((socket) => {

@@ -19,13 +19,13 @@ describe("the link to the proxy", () => {
   let server: ControlServer | undefined;
   let link: ProxyConnection | undefined;
   let requests: Request[] = [];
-  let answer: (request: Request) => Promise<object> = async () => ({});
+  let respond: (request: Request) => Promise<object> = async () => ({});
 
   beforeEach(() => {
     directory = join(mkdtempSync(join(tmpdir(), "wherry-link-")), "proxy");
     mkdirSync(directory);
     requests = [];
-    answer = async () => ({});
+    respond = async () => ({});
   });
   afterEach(() => {
     link?.close();
@@ -36,7 +36,7 @@ describe("the link to the proxy", () => {
   async function serve(version = "1.0.0"): Promise<void> {
     const handle = (request: Request) => {
       requests.push(request);
-      return answer(request);
+      return respond(request);
     };
     const hello = { protocol: protocolVersion, version, pid: 42 };
     server = await serveControl({ path: join(directory, "control.sock"), hello, log: silent, handle });
@@ -46,7 +46,7 @@ describe("the link to the proxy", () => {
     connectProxy({ directory, executable, args, version: "1.0.0", clock: realClock, log: silent });
   const generations = () => requests.flatMap((request) => (request.type === "apply" ? [request.state.generation] : []));
 
-  test("uses the proxy that runs", async () => {
+  test("connects to a running proxy", async () => {
     await serve();
     link = await connect();
     expect(link.pid).toBe(42);
@@ -54,42 +54,42 @@ describe("the link to the proxy", () => {
     expect(generations()).toEqual([1]);
   });
 
-  test("rejects a state with the proxy's words, and the next one may succeed", async () => {
+  test("rejects with the proxy's error message, and can apply the next state", async () => {
     await serve();
     link = await connect();
-    answer = () => Promise.reject(new Error("nft is not installed"));
+    respond = () => Promise.reject(new Error("nft is not installed"));
     await expect(link.apply(stateOf(1))).rejects.toThrow("nft is not installed");
-    answer = async () => ({});
+    respond = async () => ({});
     await link.apply(stateOf(2));
   });
 
-  test("tells only what has changed, and all of it again when something was refused", async () => {
+  test("sends only changes, and the full state after a rejection", async () => {
     await serve();
     link = await connect();
     for (const generation of [1, 2]) await link.apply(stateOf(generation));
-    answer = () => Promise.reject(new Error("nft says no"));
-    await expect(link.apply(stateOf(3))).rejects.toThrow("nft says no");
-    answer = async () => ({});
+    respond = () => Promise.reject(new Error("nft failed"));
+    await expect(link.apply(stateOf(3))).rejects.toThrow("nft failed");
+    respond = async () => ({});
     for (const generation of [4, 5]) await link.apply(stateOf(generation));
     expect(requests.map(({ type }) => type)).toEqual(["apply", "change", "change", "apply", "change"]);
   });
 
-  test("sends the last state again after a break, which answers all that waited", async () => {
+  test("resends the last state after reconnecting, which resolves all pending calls", async () => {
     await serve();
     link = await connect();
-    answer = () => new Promise(() => {});
+    respond = () => new Promise(() => {});
     const waiting = [link.apply(stateOf(1)), link.apply(stateOf(2))];
     await until(() => generations().length === 1);
     server?.close();
-    answer = async () => ({});
+    respond = async () => ({});
     await serve();
     await Promise.all(waiting);
     expect(generations()).toEqual([1, 2]);
   });
 
-  test("asks a proxy of another version to give way, and starts one when it has", async () => {
+  test("retires a proxy of another version, then starts a new one", async () => {
     await serve("0.9.0");
-    answer = async (request) => {
+    respond = async (request) => {
       if (request.type === "retire")
         realClock.schedule(20, () => {
           server?.close();
@@ -101,7 +101,7 @@ describe("the link to the proxy", () => {
     expect(requests.map(({ type }) => type)).toEqual(["retire"]);
   });
 
-  test("waits a minute for a proxy that starts slowly, as all does after a power cut", async () => {
+  test("waits a minute for a proxy that starts slowly, as after a power failure", async () => {
     let nowMs = 0;
     // Each poll advances the clock by a second, until the server starts.
     const monotonicMs = () => {
@@ -142,20 +142,20 @@ describe("the link to the proxy", () => {
     expect(messages).toEqual(["the proxy's control socket closed; reconnecting"]);
   });
 
-  test("says why no proxy can be started", async () => {
+  test("reports why the proxy cannot be started", async () => {
     await expect(connect()).rejects.toThrow("Cannot start the proxy (/nonexistent/wherry)");
     await expect(connect("/bin/sh", ["-c", "echo out of order >&2; exit 3"])).rejects.toThrow(
       "exited with exit code 3: out of order",
     );
   });
 
-  describe("where systemd runs", () => {
+  describe("with systemd", () => {
     const path = process.env.PATH;
     afterEach(() => {
       process.env.PATH = path;
     });
     /** Puts a fake systemd-run on the PATH. */
-    const standIn = (script: string) => {
+    const fakeSystemdRun = (script: string) => {
       writeFileSync(join(directory, "..", "systemd-run"), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
       process.env.PATH = `${join(directory, "..")}:${path}`;
     };
@@ -172,13 +172,13 @@ describe("the link to the proxy", () => {
     const log = () => readFileSync(join(directory, "proxy.log"), "utf8");
 
     test("starts the proxy in a scope", async () => {
-      standIn('echo "in a scope: $1 $4" >&2; while [ "$1" != -- ]; do shift; done; shift; exec "$@"');
+      fakeSystemdRun('echo "in a scope: $1 $4" >&2; while [ "$1" != -- ]; do shift; done; shift; exec "$@"');
       await expect(started()).rejects.toThrow("exited with exit code 3: the proxy");
       expect(log()).toMatch(/^in a scope: --scope --unit=wherry-proxy-\d+-\d+\.scope\nthe proxy\n/);
     });
 
-    test("starts it without one where systemd gives none, or has no such tool", async () => {
-      standIn("echo no bus >&2; exit 1");
+    test("starts the proxy without a scope if systemd-run fails or is missing", async () => {
+      fakeSystemdRun("echo no bus >&2; exit 1");
       await expect(started()).rejects.toThrow("The proxy (/bin/sh -c echo the proxy >&2; exit 3");
       expect(log()).toBe("no bus\nthe proxy\n");
       process.env.PATH = "/nonexistent";
@@ -186,16 +186,16 @@ describe("the link to the proxy", () => {
     });
   });
 
-  test("does not accept a folder whose socket path does not fit", async () => {
+  test("rejects a directory whose socket path is too long", async () => {
     const tooLong = join(directory, "x".repeat(100));
     const options = { directory: tooLong, executable: "/nonexistent", args: [], version: "1.0.0" };
     await expect(connectProxy({ ...options, clock: realClock, log: silent })).rejects.toThrow("the limit is 107");
   });
 
-  test("rejects what waits when it is closed, and what comes later", async () => {
+  test("close rejects pending and later calls", async () => {
     await serve();
     link = await connect();
-    answer = () => new Promise(() => {});
+    respond = () => new Promise(() => {});
     const waiting = link.apply(stateOf(1));
     link.close();
     await expect(waiting).rejects.toThrow("closed");

@@ -37,12 +37,12 @@ export interface ProxyConnection extends ProxyLink {
 
 /** A failed start is detected immediately. This timeout is long for small hosts on which everything starts at once. */
 const startTimeoutMs = 120_000;
-const giveWayMs = 10_000;
+const handoverTimeoutMs = 10_000;
 const pollMs = 20;
-const firstPauseMs = 50;
-const longestPauseMs = 5000;
+const initialBackoffMs = 50;
+const maxBackoffMs = 5000;
 /** Writing a full table with thousands of Services takes about a second. */
-const answerLimitMs = 20_000;
+const responseTimeoutMs = 20_000;
 const logLimitBytes = 4 * 1024 * 1024;
 
 /**
@@ -68,7 +68,7 @@ class Link implements ProxyConnection {
   #connection: ControlConnection | undefined;
   #desired: ProxyState | undefined;
   /** The last state that was sent on this connection, which is the base of the next change. */
-  #told: ProxyState | undefined;
+  #lastSent: ProxyState | undefined;
   #waiters: Waiter[] = [];
 
   constructor(options: ConnectProxyOptions, directory: ProxyDirectory) {
@@ -82,7 +82,7 @@ class Link implements ProxyConnection {
 
   async start(): Promise<void> {
     this.#directory.create();
-    const connection = await this.#ensure();
+    const connection = await this.#connectOrStart();
     this.#use(connection);
   }
 
@@ -96,14 +96,14 @@ class Link implements ProxyConnection {
   }
 
   async status(): Promise<DataplaneStatus> {
-    const answer = await this.#connection?.request({ type: "status" });
-    if (answer?.status === undefined) throw new Error("Cannot get the proxy's status: it is not connected");
-    return answer.status;
+    const response = await this.#connection?.request({ type: "status" });
+    if (response?.status === undefined) throw new Error("Cannot get the proxy's status: it is not connected");
+    return response.status;
   }
 
-  async figures(): Promise<Readonly<Record<string, HttpMetrics>>> {
-    const answer = await this.#connection?.request({ type: "figures" });
-    return answer?.figures ?? {};
+  async httpMetrics(): Promise<Readonly<Record<string, HttpMetrics>>> {
+    const response = await this.#connection?.request({ type: "figures" });
+    return response?.figures ?? {};
   }
 
   close(): void {
@@ -116,26 +116,26 @@ class Link implements ProxyConnection {
   /** States are complete, so the response to one state also settles the waiters of all older states. */
   #send(connection: ControlConnection, state: ProxyState): void {
     const settle = (settleOne: (waiter: Waiter) => void) => {
-      const answered = this.#waiters.filter((waiter) => waiter.generation <= state.generation);
+      const settled = this.#waiters.filter((waiter) => waiter.generation <= state.generation);
       this.#waiters = this.#waiters.filter((waiter) => waiter.generation > state.generation);
-      for (const waiter of answered) settleOne(waiter);
+      for (const waiter of settled) settleOne(waiter);
     };
     const { clock, log } = this.#options;
-    const limit = clock.schedule(answerLimitMs, () => {
-      log.warn("the proxy does not respond; reconnecting", { pid: connection.hello.pid, waitedMs: answerLimitMs });
+    const timeout = clock.schedule(responseTimeoutMs, () => {
+      log.warn("the proxy does not respond; reconnecting", { pid: connection.hello.pid, waitedMs: responseTimeoutMs });
       connection.close();
     });
-    const change = this.#told === undefined ? undefined : changeBetween(this.#told, state);
-    this.#told = state;
+    const change = this.#lastSent === undefined ? undefined : changeBetween(this.#lastSent, state);
+    this.#lastSent = state;
     connection.request(change === undefined ? { type: "apply", state } : { type: "change", change }).then(
       () => {
-        limit.cancel();
+        timeout.cancel();
         settle((waiter) => waiter.resolve());
       },
       (error: Error) => {
-        limit.cancel();
+        timeout.cancel();
         // The proxy's state is now unknown, so send the next state in full.
-        this.#told = undefined;
+        this.#lastSent = undefined;
         // If the connection broke, the waiters stay pending, because the state is resent after reconnecting.
         if (connection.isOpen) settle((waiter) => waiter.reject(error));
       },
@@ -144,7 +144,7 @@ class Link implements ProxyConnection {
 
   #use(connection: ControlConnection): void {
     this.#connection = connection;
-    this.#told = undefined;
+    this.#lastSent = undefined;
     connection.closed.then(() => {
       if (this.#closing.signal.aborted) return;
       this.#reconnect();
@@ -156,10 +156,10 @@ class Link implements ProxyConnection {
     const { log, clock } = this.#options;
     log.warn("the proxy's control socket closed; reconnecting", { pid: this.pid });
     this.#connection = undefined;
-    let pauseMs = firstPauseMs;
+    let backoffMs = initialBackoffMs;
     while (!this.#closing.signal.aborted) {
       try {
-        const connection = await this.#ensure();
+        const connection = await this.#connectOrStart();
         if (this.#closing.signal.aborted) return connection.close();
         log.info("connected to the proxy", { pid: connection.hello.pid });
         this.#use(connection);
@@ -168,13 +168,13 @@ class Link implements ProxyConnection {
         if (this.#closing.signal.aborted) return;
         log.error("cannot start the proxy or connect to it", { error: describeError(error) });
       }
-      await sleep(clock, pauseMs, this.#closing.signal);
-      pauseMs = nextBackoffMs(pauseMs, longestPauseMs);
+      await sleep(clock, backoffMs, this.#closing.signal);
+      backoffMs = nextBackoffMs(backoffMs, maxBackoffMs);
     }
   }
 
   /** Connects to a proxy of this version, and starts one if necessary. */
-  async #ensure(): Promise<ControlConnection> {
+  async #connectOrStart(): Promise<ControlConnection> {
     const { clock, version, log } = this.#options;
     const running = await connectControl(this.#directory.socketPath, clock).catch(() => undefined);
     if (running !== undefined) {
@@ -201,12 +201,12 @@ class Link implements ProxyConnection {
     return `${process.pid}-${Math.round(this.#options.clock.now())}`;
   }
 
-  async #start(around: (command: Command) => Command): Promise<ControlConnection> {
+  async #start(wrap: (command: Command) => Command): Promise<ControlConnection> {
     const { clock } = this.#options;
     this.#closing.signal.throwIfAborted();
-    const started = this.#spawn(around);
-    const giveUpMs = clock.monotonicMs() + startTimeoutMs;
-    while (clock.monotonicMs() < giveUpMs) {
+    const started = this.#spawn(wrap);
+    const deadlineMs = clock.monotonicMs() + startTimeoutMs;
+    while (clock.monotonicMs() < deadlineMs) {
       await sleep(clock, pollMs, this.#closing.signal);
       this.#closing.signal.throwIfAborted();
       const connection = await connectControl(this.#directory.socketPath, clock).catch(() => undefined);
@@ -220,25 +220,25 @@ class Link implements ProxyConnection {
   async #retire(running: ControlConnection): Promise<void> {
     const { clock } = this.#options;
     const { pid, version } = running.hello;
-    const gone = new AbortController();
-    const late = sleep(clock, giveWayMs, gone.signal).then(() => {
-      if (gone.signal.aborted) return;
+    const done = new AbortController();
+    const timeout = sleep(clock, handoverTimeoutMs, done.signal).then(() => {
+      if (done.signal.aborted) return;
       running.close();
       throw new Error(
-        `The running proxy (version ${version}, process ${pid}) did not hand over within ${giveWayMs / 1000} s: stop it with kill -9 ${pid}, which drops its connections`,
+        `The running proxy (version ${version}, process ${pid}) did not hand over within ${handoverTimeoutMs / 1000} s: stop it with kill -9 ${pid}, which drops its connections`,
       );
     });
     try {
-      await Promise.race([running.request({ type: "retire" }).then(() => running.closed), late]);
+      await Promise.race([running.request({ type: "retire" }).then(() => running.closed), timeout]);
     } finally {
-      gone.abort();
+      done.abort();
     }
   }
 
-  #spawn(around: (command: Command) => Command): { failure: Error | undefined } {
+  #spawn(wrap: (command: Command) => Command): { failure: Error | undefined } {
     const { logPath, path } = this.#directory;
-    const { executable, args: given } = this.#options;
-    const { executable: program, args } = around({ executable, args: [...given, "--directory", path] });
+    const { executable, args: baseArgs } = this.#options;
+    const { executable: program, args } = wrap({ executable, args: [...baseArgs, "--directory", path] });
     if (existsSync(logPath) && statSync(logPath).size > logLimitBytes) renameSync(logPath, `${logPath}.1`);
     const logFile = openSync(logPath, "a", 0o600);
     const outcome: { failure: Error | undefined } = { failure: undefined };
@@ -294,8 +294,8 @@ export async function stopProxy(path: string, options: StopProxyOptions): Promis
     await Promise.race([running.closed, sleep(clock, drainMs + 5000)]);
     running.close();
   }
-  const giveUpMs = clock.monotonicMs() + 5000;
-  while (directory.holder() !== undefined && clock.monotonicMs() < giveUpMs) await sleep(clock, pollMs);
+  const deadlineMs = clock.monotonicMs() + 5000;
+  while (directory.holder() !== undefined && clock.monotonicMs() < deadlineMs) await sleep(clock, pollMs);
   const holder = directory.holder();
   if (holder !== undefined) process.kill(holder, "SIGKILL");
   if (last !== undefined && !removed && !keepsRules) await removeFromHost(last.serviceCidr, defaultPrivateAddress);

@@ -19,7 +19,7 @@ const state = (generation: number, listeners: readonly Listener[], services: rea
     names: { domain: "cluster.local", addresses: [], namespaces: [], services },
   });
 
-test("from any state to any other, a change makes of the one what the other is, and leaves objects alone that stay", () => {
+test("applying the change between any two states yields the second, and preserves unchanged objects", () => {
   const names = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d", "e", "f"));
   const ports = fc.dictionary(fc.constantFrom("a", "b", "c", "d", "e", "f"), fc.integer({ min: 1, max: 2 }));
   const pool = new Map<string, Listener>();
@@ -33,20 +33,20 @@ test("from any state to any other, a change makes of the one what the other is, 
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, port]) => pooled(name, port));
   fc.assert(
-    fc.property(ports, ports, names, names, (before, after, some, others) => {
-      const from = state(1, listed(before), some.sort().map(named));
-      const to = state(2, listed(after), others.sort().map(named));
+    fc.property(ports, ports, names, names, (before, after, namesBefore, namesAfter) => {
+      const from = state(1, listed(before), namesBefore.sort().map(named));
+      const to = state(2, listed(after), namesAfter.sort().map(named));
       const change = changeBetween(from, to);
       if (change === undefined) throw new Error("only lists differ");
-      const made = changedState(from, JSON.parse(JSON.stringify(change)));
-      expect(made).toEqual(to);
-      for (const one of made.listeners)
-        if (from.listeners.includes(pooled(one.key, one.frontend.port))) expect(from.listeners).toContain(one);
+      const result = changedState(from, JSON.parse(JSON.stringify(change)));
+      expect(result).toEqual(to);
+      for (const item of result.listeners)
+        if (from.listeners.includes(pooled(item.key, item.frontend.port))) expect(from.listeners).toContain(item);
     }),
   );
 });
 
-test("a change is only for the state that it was made from, and other differences want the whole state", () => {
+test("a change applies only to its base state, and differences outside the lists require the full state", () => {
   const [from, to] = [state(1, []), state(2, [listener("a", 1)])];
   const change = changeBetween(from, to);
   expect(change).toMatchObject({ from: 1, to: 2, listeners: { put: [{ key: "a" }], drop: [] } });

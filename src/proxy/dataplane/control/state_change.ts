@@ -37,10 +37,10 @@ export function changeBetween(from: ProxyState, to: ProxyState): StateChange | u
     return [serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names && restOf(names)];
   };
   const named = [from.names?.services ?? [], to.names?.services ?? []] as const;
-  const areInOrder =
-    [from, to].every(({ listeners }) => isInOrder(listeners, listenerKey)) &&
-    named.every((services) => isInOrder(services, namedKey));
-  if (!areInOrder || !isSame(rest(from), rest(to))) return undefined;
+  const areSorted =
+    [from, to].every(({ listeners }) => isSorted(listeners, listenerKey)) &&
+    named.every((services) => isSorted(services, namedKey));
+  if (!areSorted || !isSame(rest(from), rest(to))) return undefined;
   const change = {
     from: from.generation,
     to: to.generation,
@@ -75,17 +75,17 @@ export function changedState(from: ProxyState, change: StateChange): ProxyState 
 }
 
 /** A cache, because each list is checked twice: first as the new list, then as the old one. */
-const knownInOrder = new WeakSet<readonly unknown[]>();
+const knownSorted = new WeakSet<readonly unknown[]>();
 
-function isInOrder<T>(list: readonly T[], keyOf: (item: T) => string): boolean {
-  if (knownInOrder.has(list)) return true;
+function isSorted<T>(list: readonly T[], keyOf: (item: T) => string): boolean {
+  if (knownSorted.has(list)) return true;
   let last = "";
   for (const item of list) {
     const key = keyOf(item);
     if (key <= last) return false;
     last = key;
   }
-  knownInOrder.add(list);
+  knownSorted.add(list);
   return true;
 }
 
@@ -111,17 +111,17 @@ function listChange<T>(old: readonly T[], now: readonly T[], keyOf: (item: T) =>
 
 function changedList<T>(old: readonly T[], { put, drop }: ListChange<T>, keyOf: (item: T) => string): readonly T[] {
   if (put.length === 0 && drop.length === 0) return old;
-  const gone = new Set(drop);
+  const dropped = new Set(drop);
   const list: T[] = [];
   let next = 0;
   for (const item of old) {
     const key = keyOf(item);
-    for (let one = put[next]; one !== undefined && keyOf(one) < key; one = put[++next]) list.push(one);
+    for (let added = put[next]; added !== undefined && keyOf(added) < key; added = put[++next]) list.push(added);
     const replaced = put[next];
     if (replaced !== undefined && keyOf(replaced) === key) {
       list.push(replaced);
       next++;
-    } else if (!gone.has(key)) list.push(item);
+    } else if (!dropped.has(key)) list.push(item);
   }
   list.push(...put.slice(next));
   return list;

@@ -27,9 +27,9 @@ export function text(value: unknown, at: string): string {
   return value;
 }
 
-export function integer(value: unknown, at: string, least: number): number {
-  if (typeof value !== "number" || !Number.isSafeInteger(value) || value < least)
-    throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected an integer of at least ${least}`);
+export function integer(value: unknown, at: string, min: number): number {
+  if (typeof value !== "number" || !Number.isSafeInteger(value) || value < min)
+    throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected an integer of at least ${min}`);
   return value;
 }
 

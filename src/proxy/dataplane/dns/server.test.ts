@@ -53,15 +53,15 @@ describe.each([
       (server: { udpPort: number; tcpPort: number }): Exchange =>
       (_, query, over, signal) =>
         exchange(`${address}:${over === "udp" ? server.udpPort : server.tcpPort}`, query, over, signal);
-    const ask = through(await serve(tcp, through(await serve(tcp, large))));
+    const send = through(await serve(tcp, through(await serve(tcp, large))));
     const reply = async (over: "udp" | "tcp") =>
-      decode(Buffer.from(await ask("", queryOf("a", "A"), over, new AbortController().signal)));
+      decode(Buffer.from(await send("", queryOf("a", "A"), over, new AbortController().signal)));
     expect(await reply("udp")).toMatchObject({ flag_tc: true, answers: { length: 29 } });
     expect(await reply("tcp")).toMatchObject({ flag_tc: false, answers: { length: 3000 } });
   });
 });
 
-test("a client that pipelines queries and reads nothing has few responses queued, and gets all when it reads", async () => {
+test("queues few responses for a client that pipelines queries without reading, and sends all once it reads", async () => {
   const client = { responses: 0, isFull: true, isPaused: false, isClosed: false };
   const stream: Stream = {
     write: () => ++client.responses > 0 && !client.isFull,

@@ -21,8 +21,8 @@ export interface DnsServer {
 }
 
 /** The limit and the idle timeout of TCP connections. Few clients use TCP, and only briefly. */
-const mostStreams = 256;
-const idleMs = 10_000;
+const maxStreams = 256;
+const idleTimeoutMs = 10_000;
 /** Pipelined queries in progress per connection. Each response can have 64 KiB. */
 const maxPipelined = 16;
 
@@ -43,7 +43,7 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
   try {
     listening = await tcp.listen(address, ports.tcp, (stream) => {
       const queries = new QueryStream(stream, options, () => streams.delete(queries));
-      if (streams.size >= mostStreams) queueMicrotask(() => stream.reset());
+      if (streams.size >= maxStreams) queueMicrotask(() => stream.reset());
       else streams.add(queries);
       return queries;
     });
@@ -66,21 +66,21 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
 class QueryStream implements StreamEvents {
   readonly stream: Stream;
   readonly #options: DnsServerOptions;
-  readonly #gone: () => void;
+  readonly #onClosed: () => void;
   readonly #closed = new AbortController();
   readonly #reader = new MessageReader();
   #lastMs: number;
-  #answering = 0;
+  #inFlight = 0;
   #isEnded = false;
   #isFull = false;
   #isPaused = false;
 
-  constructor(stream: Stream, options: DnsServerOptions, gone: () => void) {
+  constructor(stream: Stream, options: DnsServerOptions, onClosed: () => void) {
     this.stream = stream;
     this.#options = options;
-    this.#gone = gone;
+    this.#onClosed = onClosed;
     this.#lastMs = options.clock.monotonicMs();
-    this.#watch();
+    this.#closeWhenIdle();
   }
 
   data(chunk: Uint8Array): void {
@@ -91,7 +91,7 @@ class QueryStream implements StreamEvents {
   /** Starts the queries that have arrived, and pauses reading while the client does not read its responses. */
   #proceed(): void {
     if (this.#closed.signal.aborted) return;
-    const isBusy = () => this.#isFull || this.#answering >= maxPipelined;
+    const isBusy = () => this.#isFull || this.#inFlight >= maxPipelined;
     while (!isBusy()) {
       const message = this.#reader.next();
       if (message === undefined) break;
@@ -103,13 +103,13 @@ class QueryStream implements StreamEvents {
       if (this.#isPaused) this.stream.pause();
       else this.stream.resume();
     }
-    if (this.#isEnded && this.#answering === 0 && !this.#isFull) this.stream.close();
+    if (this.#isEnded && this.#inFlight === 0 && !this.#isFull) this.stream.close();
   }
 
   async #answer(message: Uint8Array): Promise<void> {
-    this.#answering++;
+    this.#inFlight++;
     const reply = await this.#options.resolver.answer(message, "tcp");
-    this.#answering--;
+    this.#inFlight--;
     if (this.#closed.signal.aborted) return;
     if (reply === undefined) return this.stream.reset();
     if (!this.stream.write(framed(reply))) this.#isFull = true;
@@ -128,15 +128,15 @@ class QueryStream implements StreamEvents {
 
   closed(): void {
     this.#closed.abort();
-    this.#gone();
+    this.#onClosed();
   }
 
-  async #watch(): Promise<void> {
+  async #closeWhenIdle(): Promise<void> {
     const { clock } = this.#options;
     while (!this.#closed.signal.aborted) {
-      const leftMs = this.#lastMs + idleMs - clock.monotonicMs();
-      if (leftMs <= 0) return this.stream.reset();
-      await sleep(clock, leftMs, this.#closed.signal);
+      const remainingMs = this.#lastMs + idleTimeoutMs - clock.monotonicMs();
+      if (remainingMs <= 0) return this.stream.reset();
+      await sleep(clock, remainingMs, this.#closed.signal);
     }
   }
 }

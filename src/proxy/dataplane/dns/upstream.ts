@@ -13,11 +13,11 @@ export function upstreamExchange(udp: UdpSockets, tcp: TcpSockets): Exchange {
   return (server, query, over, signal) => {
     const colon = server.lastIndexOf(":");
     const endpoint = { address: server.slice(0, colon), port: Number(server.slice(colon + 1)) };
-    return over === "udp" ? byDatagram(udp, endpoint, query, signal) : byStream(tcp, endpoint, query, signal);
+    return over === "udp" ? queryOverUdp(udp, endpoint, query, signal) : queryOverTcp(tcp, endpoint, query, signal);
   };
 }
 
-async function byDatagram(
+async function queryOverUdp(
   udp: UdpSockets,
   endpoint: EndpointAddress,
   query: Uint8Array,
@@ -45,7 +45,7 @@ async function byDatagram(
   }
 }
 
-async function byStream(tcp: TcpSockets, endpoint: EndpointAddress, query: Uint8Array, signal: AbortSignal) {
+async function queryOverTcp(tcp: TcpSockets, endpoint: EndpointAddress, query: Uint8Array, signal: AbortSignal) {
   signal.throwIfAborted();
   const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
   const reader = new MessageReader();

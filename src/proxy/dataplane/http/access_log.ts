@@ -12,8 +12,8 @@ export interface LoggedResponse {
   readonly route: string;
 }
 
-const lookMs = 5000;
-const flushMs = 1000;
+const checkIntervalMs = 5000;
+const flushIntervalMs = 1000;
 const maxBytes = 64 << 20;
 
 /**
@@ -25,7 +25,7 @@ export class AccessLog {
   readonly #path: string;
   readonly #clock: Clock;
   #isOn = false;
-  #lookAgainMs = Number.NEGATIVE_INFINITY;
+  #nextCheckMs = Number.NEGATIVE_INFINITY;
   #lines: string[] = [];
 
   constructor(path: string, clock: Clock) {
@@ -35,8 +35,8 @@ export class AccessLog {
 
   /** Checks for the file at most every 5 s. `nowMs` is monotonic. */
   isOn(nowMs: number): boolean {
-    if (nowMs < this.#lookAgainMs) return this.#isOn;
-    this.#lookAgainMs = nowMs + lookMs;
+    if (nowMs < this.#nextCheckMs) return this.#isOn;
+    this.#nextCheckMs = nowMs + checkIntervalMs;
     this.#isOn = existsSync(this.#path);
     return this.#isOn;
   }
@@ -44,12 +44,12 @@ export class AccessLog {
   add(client: Client, request: ClientRequest, { status, sentBytes, durationMs, route }: LoggedResponse): void {
     const time = new Date(this.#clock.now()).toISOString();
     const [referer, agent] = ["referer", "user-agent"].map((name) => quoted(headerValue(request.headers, name) ?? "-"));
-    const what = quoted(`${request.method} ${request.target} HTTP/${client.version}`);
+    const requestLine = quoted(`${request.method} ${request.target} HTTP/${client.version}`);
     const seconds = (durationMs / 1000).toFixed(3);
     this.#lines.push(
-      `${client.address()} - - [${time}] ${what} ${status} ${sentBytes} ${referer} ${agent} ${seconds} ${route} ${request.host}\n`,
+      `${client.address()} - - [${time}] ${requestLine} ${status} ${sentBytes} ${referer} ${agent} ${seconds} ${route} ${request.host}\n`,
     );
-    if (this.#lines.length === 1) this.#clock.schedule(flushMs, () => void this.#flush());
+    if (this.#lines.length === 1) this.#clock.schedule(flushIntervalMs, () => void this.#flush());
   }
 
   async #flush(): Promise<void> {

@@ -29,7 +29,7 @@ export class Deadlines {
     if (item.deadlineMs + precisionMs < this.#sweepMs) this.#schedule(item.deadlineMs);
   }
 
-  forget(item: Expiring): void {
+  unwatch(item: Expiring): void {
     if (item.slot < 0) return;
     const last = this.#watched.pop();
     if (last !== undefined && last !== item) {
@@ -41,7 +41,7 @@ export class Deadlines {
 
   #schedule(deadlineMs: number): void {
     const nowMs = this.#clock.monotonicMs();
-    const waitMs = Math.min(longestWaitMs, Math.max(precisionMs, deadlineMs - nowMs));
+    const waitMs = Math.min(maxWaitMs, Math.max(precisionMs, deadlineMs - nowMs));
     this.#timer?.cancel();
     this.#sweepMs = nowMs + waitMs;
     this.#timer = this.#clock.schedule(waitMs, this.#sweep);
@@ -56,7 +56,7 @@ export class Deadlines {
       for (const item of this.#watched.filter(({ deadlineMs }) => deadlineMs <= nowMs)) {
         // An earlier callback may have removed the item or extended its deadline.
         if (item.slot < 0 || item.deadlineMs > nowMs) continue;
-        this.forget(item);
+        this.unwatch(item);
         item.expired();
       }
     } finally {
@@ -69,4 +69,4 @@ export class Deadlines {
 
 const precisionMs = 50;
 /** The maximum timer delay, so that the timer stops soon after the last item is removed. */
-const longestWaitMs = 5000;
+const maxWaitMs = 5000;

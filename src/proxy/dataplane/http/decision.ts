@@ -11,7 +11,7 @@ import { patternsLoading } from "./routing/pattern.ts";
 import type { Match, NoMatch, RouteTable } from "./routing/route_table.ts";
 import { type Affinity, affinityOf } from "./upstream/affinity.ts";
 
-export interface DecisionTools {
+export interface DecisionDependencies {
   /** Returns a random number in [0, 1). */
   readonly fraction: () => number;
   readonly requestId: () => string;
@@ -25,9 +25,9 @@ export interface Decision {
   /** Absent if no route matches. */
   readonly live?: LiveRoute;
   readonly route?: HttpRoute;
-  readonly answer?: LocalResponse;
+  readonly response?: LocalResponse;
   /** Applied to both local and backend responses. */
-  readonly answerChanges: readonly HttpHeaderChange[];
+  readonly responseChanges: readonly HttpHeaderChange[];
   /** To be called when the request completes. */
   readonly releases?: readonly (() => void)[];
   readonly call?: {
@@ -39,10 +39,10 @@ export interface Decision {
 }
 
 const none: readonly never[] = [];
-const answered = (status: number, match?: Match<LiveRoute>): Decision => ({
-  ...(match === undefined ? {} : { live: match.kept, route: match.route }),
-  answer: errorPage(status),
-  answerChanges: none,
+const errorDecision = (status: number, match?: Match<LiveRoute>): Decision => ({
+  ...(match === undefined ? {} : { live: match.data, route: match.route }),
+  response: errorPage(status),
+  responseChanges: none,
 });
 
 const statusWithoutRoute: Readonly<Record<NoMatch, number>> = { badPath: 400, none: 404, tooLong: 414 };
@@ -52,53 +52,53 @@ export function decide(
   client: Client,
   request: ClientRequest,
   table: RouteTable<LiveRoute>,
-  tools: DecisionTools,
+  dependencies: DecisionDependencies,
 ): Decision | Promise<Decision> {
   const loading = patternsLoading();
-  if (loading !== undefined) return loading.then(() => decide(client, request, table, tools));
+  if (loading !== undefined) return loading.then(() => decide(client, request, table, dependencies));
   const match = table.find(request);
-  if (typeof match === "string") return answered(statusWithoutRoute[match]);
-  const { route, kept: live } = match;
-  if (route.maxBodyBytes !== undefined && request.length > route.maxBodyBytes) return answered(413, match);
-  const backend = chooseBackend(live, request.headers, tools.fraction);
-  const affinity = backend && affinityOf(backend, { client, request, match }, tools.nowMs);
-  const headers = () => forwardedHeaders(client, request, tools.requestId);
+  if (typeof match === "string") return errorDecision(statusWithoutRoute[match]);
+  const { route, data: live } = match;
+  if (route.maxBodyBytes !== undefined && request.length > route.maxBodyBytes) return errorDecision(413, match);
+  const backend = chooseBackend(live, request.headers, dependencies.fraction);
+  const affinity = backend && affinityOf(backend, { client, request, match }, dependencies.nowMs);
+  const headers = () => forwardedHeaders(client, request, dependencies.requestId);
   if (route.filters === undefined && backend?.state.filters === undefined && match.alsoGuardedBy === undefined) {
-    if (backend === undefined) return answered(500, match);
+    if (backend === undefined) return errorDecision(500, match);
     const { method, target, authority, length, upgrade } = request;
     const head = { method, target, authority, headers: headers(), length, upgrade };
-    return { live, route, answerChanges: none, call: { backend, head, mirrors: none, affinity } };
+    return { live, route, responseChanges: none, call: { backend, head, mirrors: none, affinity } };
   }
 
   const own = [...(route.filters ?? none), ...(backend?.state.filters ?? none)];
   const inherited = inheritedGuards(match);
   const filters = [...own, ...inherited.map(({ filter }) => filter)];
-  const plan = new Plan(client, request, match, tools.fraction);
+  const plan = new Plan(client, request, match, dependencies.fraction);
   const releases: (() => void)[] = [];
   const finish = (): Decision => {
-    const { answer, answerChanges, requestChanges, target, authority } = plan;
-    if (answer !== undefined) return { live, route, answer, answerChanges, releases };
-    if (backend === undefined) return { ...answered(500, match), releases };
+    const { response, responseChanges, requestChanges, target, authority } = plan;
+    if (response !== undefined) return { live, route, response, responseChanges, releases };
+    if (backend === undefined) return { ...errorDecision(500, match), releases };
     const changed = requestChanges.reduce<readonly string[]>(changeHeaders, headers());
     const { method, length, upgrade } = request;
     const head = { method, target, authority, headers: changed, length, upgrade };
     const mirrors = plan.mirrors.flatMap((mirror) => live.filterBackends.get(mirror) ?? []);
-    return { live, route, answerChanges, releases, call: { backend, head, mirrors, affinity } };
+    return { live, route, responseChanges, releases, call: { backend, head, mirrors, affinity } };
   };
-  const follow = (from: number): Decision | Promise<Decision> => {
-    const stop = plan.follow(filters, from);
+  const applyFrom = (from: number): Decision | Promise<Decision> => {
+    const stop = plan.applyFilters(filters, from);
     if (stop === undefined) return finish();
     const otherMatch = stop.next > own.length ? inherited[stop.next - own.length - 1]?.match : undefined;
     const proceed = ({ denial, requestChange, responseChange, release }: AccessVerdict) => {
       // The identity headers from the matched route's authentication take precedence over those from another route.
       if (requestChange !== undefined) plan.requestChanges[otherMatch ? "unshift" : "push"](requestChange);
-      if (responseChange !== undefined) plan.answerChanges.push(responseChange);
+      if (responseChange !== undefined) plan.responseChanges.push(responseChange);
       if (release !== undefined) releases.push(release);
-      plan.answer = denial;
-      return follow(stop.next);
+      plan.response = denial;
+      return applyFrom(stop.next);
     };
-    const verdict = tools.access.check(stop.access, { client, request, match: otherMatch ?? match });
+    const verdict = dependencies.access.check(stop.access, { client, request, match: otherMatch ?? match });
     return verdict instanceof Promise ? verdict.then(proceed) : proceed(verdict);
   };
-  return follow(0);
+  return applyFrom(0);
 }

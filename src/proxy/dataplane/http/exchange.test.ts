@@ -28,7 +28,7 @@ async function server(serve: (socket: net.Socket) => void): Promise<Endpoint> {
 }
 
 /** Returns an endpoint on which nothing listens. */
-async function nobody(): Promise<Endpoint> {
+async function closedEndpoint(): Promise<Endpoint> {
   const listening = net.createServer();
   await new Promise<void>((resolve) => listening.listen(0, address, resolve));
   const bound = listening.address();
@@ -38,19 +38,19 @@ async function nobody(): Promise<Endpoint> {
 
 const ok = (text: string) => `HTTP/1.1 200 OK\r\nContent-Length: ${text.length}\r\n\r\n${text}`;
 
-describe("a connection of HTTP/1.1", () => {
-  test("takes requests before their predecessors' answers, and answers them in their order", async () => {
+describe("an HTTP/1.1 connection", () => {
+  test("accepts pipelined requests and responds in order", async () => {
     const echo = bench.backend(async (request) => {
       if (request.url.endsWith("/1")) await Bun.sleep(20);
       return new Response(`${new URL(request.url).pathname}${await request.text()};`);
     });
     await bench.apply({ a: [{ to: [echo] }] });
     const post = (n: number) => `POST /${n} HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n${n}`;
-    const heard = await bench.raw(post(1) + post(2) + post(3), (text) => text.includes("/33;"));
-    expect(heard.match(/\/\d+;/g)).toEqual(["/11;", "/22;", "/33;"]);
+    const received = await bench.raw(post(1) + post(2) + post(3), (text) => text.includes("/33;"));
+    expect(received.match(/\/\d+;/g)).toEqual(["/11;", "/22;", "/33;"]);
   });
 
-  test("ends where a request is broken, after the answer that says so", async () => {
+  test("closes after the error response to a malformed request", async () => {
     const seen: string[] = [];
     const any = bench.backend((request) => {
       seen.push(request.url);
@@ -64,34 +64,34 @@ describe("a connection of HTTP/1.1", () => {
       ["\x16\x03\x01", 0],
     ] as const) {
       if (status === 0) continue;
-      const heard = await bench.raw(`${text}GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n`);
-      expect(heard).toStartWith(`HTTP/1.1 ${status} `);
-      expect(heard.match(/HTTP\/1.1/g)).toHaveLength(1);
+      const received = await bench.raw(`${text}GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n`);
+      expect(received).toStartWith(`HTTP/1.1 ${status} `);
+      expect(received.match(/HTTP\/1.1/g)).toHaveLength(1);
     }
     expect(seen).toEqual([]);
   });
 
-  test("is told to go on before it sends a body", async () => {
+  test("sends 100 Continue before it reads a body", async () => {
     const echo = bench.backend(async (request) => new Response(await request.text()));
     await bench.apply({ a: [{ to: [echo] }], b: [] });
     const socket = net.connect(bench.port, address);
-    let heard = "";
+    let received = "";
     socket.on("data", (chunk) => {
-      heard += chunk;
+      received += chunk;
     });
     socket.write("POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n");
-    await until(() => heard === "HTTP/1.1 100 Continue\r\n\r\n", "100");
+    await until(() => received === "HTTP/1.1 100 Continue\r\n\r\n", "100");
     socket.write("hello");
-    await until(() => heard.endsWith("hello"), "the answer");
+    await until(() => received.endsWith("hello"), "the response");
     socket.destroy();
-    const refused = await bench.raw(
+    const rejected = await bench.raw(
       "POST / HTTP/1.1\r\nHost: b\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n",
       (text) => text.includes("</html>"),
     );
-    expect(refused).toStartWith("HTTP/1.1 404 ");
+    expect(rejected).toStartWith("HTTP/1.1 404 ");
   });
 
-  test("hears of no body after HEAD, and of 204 and 304", async () => {
+  test("sends no body after HEAD, or with 204 and 304", async () => {
     const to = await server((socket) =>
       socket.on("data", (chunk) => {
         const status = /\/(\d+) /.exec(String(chunk))?.[1];
@@ -99,12 +99,12 @@ describe("a connection of HTTP/1.1", () => {
       }),
     );
     await bench.apply({ a: [{ to: [to] }] });
-    const ask = (method: string, status: number) => `${method} /${status} HTTP/1.1\r\nHost: a\r\n\r\n`;
-    const heard = await bench.raw(
-      ask("HEAD", 200) + ask("GET", 204) + ask("GET", 304) + ask("HEAD", 404),
+    const requestText = (method: string, status: number) => `${method} /${status} HTTP/1.1\r\nHost: a\r\n\r\n`;
+    const received = await bench.raw(
+      requestText("HEAD", 200) + requestText("GET", 204) + requestText("GET", 304) + requestText("HEAD", 404),
       (text) => text.includes(" 404 ") && text.endsWith("\r\n\r\n"),
     );
-    expect(heard.toLowerCase().match(/http\/1.1 \d+|content-length: \d+/g)).toEqual([
+    expect(received.toLowerCase().match(/http\/1.1 \d+|content-length: \d+/g)).toEqual([
       "http/1.1 200",
       "content-length: 9",
       "http/1.1 204",
@@ -115,36 +115,36 @@ describe("a connection of HTTP/1.1", () => {
     ]);
   });
 
-  test("of HTTP/1.0 ends with the answer, and needs no chunks", async () => {
+  test("closes after the response to an HTTP/1.0 request, and does not use chunked encoding", async () => {
     const to = await server((socket) =>
       socket.on("data", () =>
         socket.write("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n"),
       ),
     );
     await bench.apply({ "": [{ to: [to] }] });
-    const heard = await bench.raw("GET / HTTP/1.0\r\n\r\n");
-    expect(heard).toEndWith("\r\n\r\nhi");
-    expect(heard.toLowerCase()).not.toContain("chunked");
+    const received = await bench.raw("GET / HTTP/1.0\r\n\r\n");
+    expect(received).toEndWith("\r\n\r\nhi");
+    expect(received.toLowerCase()).not.toContain("chunked");
   });
 
-  test("that the client has half closed gets its answer", async () => {
+  test("still delivers the response after the client half-closes", async () => {
     const slow = bench.backend(async () => {
       await Bun.sleep(30);
       return new Response("late");
     });
     await bench.apply({ a: [{ to: [slow] }] });
     const socket = net.connect({ port: bench.port, host: address, allowHalfOpen: true });
-    let heard = "";
+    let received = "";
     socket.on("data", (chunk) => {
-      heard += chunk;
+      received += chunk;
     });
     socket.end("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    await until(() => heard.endsWith("late"), "the answer");
+    await until(() => received.endsWith("late"), "the response");
   });
 });
 
-describe("what streams", () => {
-  test("arrives piece by piece, both ways", async () => {
+describe("a streamed body", () => {
+  test("is forwarded incrementally in both directions", async () => {
     const upper = await server((socket) => {
       socket.once("data", () => {
         socket.write("HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n");
@@ -153,32 +153,32 @@ describe("what streams", () => {
     });
     await bench.apply({ a: [{ to: [upper] }] });
     const socket = net.connect(bench.port, address);
-    let heard = "";
+    let received = "";
     socket.on("data", (chunk) => {
-      heard += chunk;
+      received += chunk;
     });
     socket.write("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n");
-    await until(() => heard.includes("event-stream"), "the head");
+    await until(() => received.includes("event-stream"), "the head");
     for (const word of ["one", "two"]) {
       socket.write(`3\r\n${word}\r\n`);
-      await until(() => heard.includes(word.toUpperCase()), word);
+      await until(() => received.includes(word.toUpperCase()), word);
     }
     socket.destroy();
   });
 
-  test("waits for a client that does not read, and the back end waits too", async () => {
+  test("applies back-pressure to the backend if the client does not read", async () => {
     let sent = 0;
     const block = Buffer.alloc(64 << 10);
     const endless = await server((socket) => {
-      const pour = () => {
+      const fill = () => {
         do sent += block.length;
         while (socket.write(block));
       };
       socket.once("data", () => {
         socket.write("HTTP/1.1 200 OK\r\n\r\n");
-        pour();
+        fill();
       });
-      socket.on("drain", pour);
+      socket.on("drain", fill);
     });
     await bench.apply({ a: [{ to: [endless] }] });
     for (const [scheme, port] of [
@@ -208,25 +208,25 @@ describe("what streams", () => {
 });
 
 describe("an endpoint", () => {
-  test("that refuses is passed over, with bodies too", async () => {
+  test("that refuses connections is skipped, also for requests with a body", async () => {
     const good = bench.backend(async (request) => new Response(await request.text()));
-    await bench.apply({ a: [{ to: [await nobody(), await nobody(), good] }] });
+    await bench.apply({ a: [{ to: [await closedEndpoint(), await closedEndpoint(), good] }] });
     for (let n = 0; n < 6; n++) expect(await bench.text("a", "/", { method: "POST", body: `${n}` })).toBe(`${n}`);
   });
 
-  test("that closes kept connections loses no request", async () => {
-    const fickle = await server((socket) => {
+  test("that closes keep-alive connections loses no request", async () => {
+    const closing = await server((socket) => {
       socket.once("data", () => {
         socket.write(ok("one"));
         // Close the connection when the next request arrives.
         socket.once("data", () => socket.destroy());
       });
     });
-    await bench.apply({ a: [{ to: [fickle] }] });
+    await bench.apply({ a: [{ to: [closing] }] });
     for (let n = 0; n < 10; n++) expect(await bench.text("a", "/")).toBe("one");
   });
 
-  test("that dies within its answer cuts the client off", async () => {
+  test("that closes in the middle of a response causes a reset of the client's connection", async () => {
     const dying = await server((socket) =>
       socket.once("data", () => socket.end("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf")),
     );
@@ -234,14 +234,14 @@ describe("an endpoint", () => {
     expect(bench.text("a", "/")).rejects.toThrow();
   });
 
-  test("decides between 500, 502, 503 and 504", async () => {
+  test("that fails gives 500, 502, 503 or 504, depending on the cause", async () => {
     const silent = await server(() => {});
-    const rude = await server((socket) => socket.once("data", () => socket.destroy()));
+    const resetting = await server((socket) => socket.once("data", () => socket.destroy()));
     await bench.apply({
       none: [{ backends: [] }],
       gone: [{ to: [] }],
-      refusing: [{ to: [await nobody()] }],
-      rude: [{ to: [rude] }],
+      refusing: [{ to: [await closedEndpoint()] }],
+      resetting: [{ to: [resetting] }],
       silent: [{ to: [silent], responseTimeoutMs: 50 }],
       late: [{ to: [silent], requestTimeoutMs: 50 }],
     });
@@ -249,13 +249,13 @@ describe("an endpoint", () => {
     expect(await status("none")).toBe(500);
     expect(await status("gone")).toBe(503);
     expect(await status("refusing")).toBe(502);
-    expect(await status("rude")).toBe(502);
+    expect(await status("resetting")).toBe(502);
     expect(await status("silent")).toBe(504);
     expect(await status("late")).toBe(504);
     expect(await bench.text("gone", "/")).toContain("try again");
   });
 
-  test("that left gets no new request, and ends what it has", async () => {
+  test("that was removed gets no new requests, and finishes those in flight", async () => {
     const release = Promise.withResolvers<void>();
     const old = bench.backend(async () => {
       await release.promise;
@@ -272,8 +272,8 @@ describe("an endpoint", () => {
   });
 });
 
-describe("a back end", () => {
-  test("hears who asks, and not what the client claims", async () => {
+describe("a backend", () => {
+  test("gets the client's real address, not forged headers", async () => {
     const echo = bench.backend((request) => Response.json(Object.fromEntries(request.headers)));
     await bench.apply({ "shop.example": [{ to: [echo] }] });
     const headers = {
@@ -285,8 +285,8 @@ describe("a back end", () => {
       "x-request-id": "mine",
       cookie: "a=b",
     };
-    const heard = (await (await bench.get("shop.example", "/", { headers })).json()) as Record<string, string>;
-    expect(heard).toMatchObject({
+    const received = (await (await bench.get("shop.example", "/", { headers })).json()) as Record<string, string>;
+    expect(received).toMatchObject({
       host: "shop.example",
       "x-real-ip": address,
       "x-forwarded-for": address,
@@ -297,10 +297,10 @@ describe("a back end", () => {
       "x-request-id": "mine",
       cookie: "a=b",
     });
-    expect(Object.keys(heard)).not.toContain("x_forwarded_for");
+    expect(Object.keys(received)).not.toContain("x_forwarded_for");
   });
 
-  test("of gRPC is spoken to in HTTP/2, with its trailers", async () => {
+  test("for gRPC is reached over HTTP/2, and its trailers are forwarded", async () => {
     const grpc = http2.createServer();
     grpc.on("stream", (stream, headers) => {
       if (headers[":path"] === "/fail") {
@@ -319,11 +319,11 @@ describe("a back end", () => {
     const session = http2.connect(`http://${address}:${bench.port}`);
     bench.cleanUp(() => session.destroy());
     const head = { ":method": "POST", ":authority": "a", te: "trailers" };
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 20 }, (_, n) => requestHttp2(session, { ...head, ":path": "/echo" }, `${n}`)),
     );
-    expect(answers.map(({ text, trailers }) => [text, trailers["grpc-status"]])).toEqual(
-      answers.map((_, n) => [`${n}`, "0"]),
+    expect(responses.map(({ text, trailers }) => [text, trailers["grpc-status"]])).toEqual(
+      responses.map((_, n) => [`${n}`, "0"]),
     );
     const failed = await requestHttp2(session, { ...head, ":path": "/fail" });
     expect(failed.headers["grpc-status"]).toBe("5");
@@ -332,7 +332,7 @@ describe("a back end", () => {
     expect(await bench.text("a", "/", { method: "POST", body: "plain" })).toBe("plain");
   });
 
-  test("with TLS of its own is asked whoever signed its certificate", async () => {
+  test("with TLS is not verified by default", async () => {
     const { selfSigned } = await import("./tls/self_signed.ts");
     const { certificate, key } = selfSigned("pod", Date.now());
     const server = Bun.serve({
@@ -348,18 +348,18 @@ describe("a back end", () => {
 });
 
 describe("a route", () => {
-  test("limits the body, told or counted", async () => {
+  test("limits the body size, with Content-Length or chunked encoding", async () => {
     const echo = bench.backend(async (request) => new Response(await request.text()));
     await bench.apply({ a: [{ to: [echo], maxBodyBytes: 10 }] });
     expect(await bench.text("a", "/", { method: "POST", body: "0123456789" })).toBe("0123456789");
     expect((await bench.get("a", "/", { method: "POST", body: "0123456789a" })).status).toBe(413);
-    const heard = await bench.raw(
+    const received = await bench.raw(
       "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\nb\r\n0123456789a\r\n0\r\n\r\n",
     );
-    expect(heard).toStartWith("HTTP/1.1 413 ");
+    expect(received).toStartWith("HTTP/1.1 413 ");
   });
 
-  test("leads a client to the same endpoint again", async () => {
+  test("with an affinity cookie sends a client to the same endpoint again", async () => {
     const names = ["one", "two", "three"];
     const endpoints = names.map((name) => bench.backend(() => new Response(name)));
     const affinityCookie = { name: "stay", maxAgeSeconds: 60 };
@@ -376,7 +376,7 @@ describe("a route", () => {
     }
   });
 
-  test("copies requests for others, whose silence holds nobody up", async () => {
+  test("mirrors requests, and does not wait for an unresponsive mirror", async () => {
     const copies: string[] = [];
     const copy = bench.backend(async (request) => {
       copies.push(`${request.method} ${await request.text()}`);
@@ -386,7 +386,7 @@ describe("a route", () => {
       type: "mirror" as const,
       backend: { key: `${endpoint.port}`, weight: 1, endpoints: [endpoint], protocol: "http" as const },
     });
-    const filters = [mirror(copy), mirror(await nobody()), mirror(await server(() => {}))];
+    const filters = [mirror(copy), mirror(await closedEndpoint()), mirror(await server(() => {}))];
     const real = bench.backend(async (request) => new Response(await request.text()));
     await bench.apply({ a: [{ to: [real], filters }] });
     expect(await bench.text("a", "/", { method: "POST", body: "real" })).toBe("real");
@@ -394,7 +394,7 @@ describe("a route", () => {
     expect(copies).toEqual(["POST real"]);
   });
 
-  test("asks for a password and changes headers both ways", async () => {
+  test("requires a password, and changes request and response headers", async () => {
     const echo = bench.backend((request) =>
       Response.json(Object.fromEntries(request.headers), { headers: { server: "secret", "x-kept": "1" } }),
     );
@@ -405,15 +405,15 @@ describe("a route", () => {
       { type: "responseHeaders", change: { add: [{ name: "X-Frame", value: "no" }], remove: ["Server"] } },
     ] as const;
     await bench.apply({ a: [{ to: [echo], filters }] });
-    const refused = await bench.get("a", "/");
-    expect([refused.status, refused.headers.get("www-authenticate")]).toEqual([
+    const rejected = await bench.get("a", "/");
+    expect([rejected.status, rejected.headers.get("www-authenticate")]).toEqual([
       401,
       'Basic realm="Shop", charset="UTF-8"',
     ]);
     const authorization = `Basic ${Buffer.from("ann:secret").toString("base64")}`;
-    const answer = await bench.get("a", "/", { headers: { authorization, cookie: "a=b" } });
-    const heard = (await answer.json()) as Record<string, string>;
-    expect([heard["x-tenant"], heard.cookie]).toEqual(["7", undefined]);
-    expect(["server", "x-frame", "x-kept"].map((name) => answer.headers.get(name))).toEqual([null, "no", "1"]);
+    const response = await bench.get("a", "/", { headers: { authorization, cookie: "a=b" } });
+    const received = (await response.json()) as Record<string, string>;
+    expect([received["x-tenant"], received.cookie]).toEqual(["7", undefined]);
+    expect(["server", "x-frame", "x-kept"].map((name) => response.headers.get(name))).toEqual([null, "no", "1"]);
   });
 });

@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
 import type { AccessLog } from "./access_log.ts";
 import type { Deadlines, Expiring } from "./deadlines.ts";
-import { type Decision, type DecisionTools, decide } from "./decision.ts";
+import { type Decision, type DecisionDependencies, decide } from "./decision.ts";
 import type { Edge } from "./edge/edge.ts";
 import { errorPage, type LocalResponse } from "./error_pages.ts";
 import { timeoutOf, type Wait } from "./exchange_timeouts.ts";
@@ -27,7 +27,7 @@ import type { Affinity } from "./upstream/affinity.ts";
 import type { Endpoint, EndpointConnection, EndpointOutcome } from "./upstream/endpoints.ts";
 
 /** The dependencies that all exchanges share. */
-export interface ExchangeTools extends DecisionTools {
+export interface ExchangeDependencies extends DecisionDependencies {
   readonly monotonicMs: () => number;
   /** The wall clock. */
   readonly nowMs: () => number;
@@ -39,7 +39,7 @@ export interface ExchangeTools extends DecisionTools {
 /** Methods that may be executed twice (RFC 9110, 9.2.2). */
 const idempotent: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);
 /** The maximum size of a request body that is buffered so that the request can be resent. */
-const maxKeptBytes = 64 << 10;
+const maxReplayBytes = 64 << 10;
 const defaultMaxAttempts = 8;
 /** The maximum number of backends that one request can crash. */
 const maxFailedSends = 3;
@@ -53,7 +53,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   deadlineMs = never;
   slot = -1;
   isGrpc = false;
-  readonly #tools: ExchangeTools;
+  readonly #dependencies: ExchangeDependencies;
   readonly #client: Client;
   readonly #request: ClientRequest;
   readonly #table: RouteTable<LiveRoute>;
@@ -77,38 +77,43 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   #tunnel: Wire | undefined;
   #mirrors: readonly Mirror[] = [];
   /** The request body from its start, for as long as it may have to be resent. */
-  #kept: Uint8Array[] | undefined = [];
-  #keptBytes = 0;
+  #replayBody: Uint8Array[] | undefined = [];
+  #replayBytes = 0;
   #receivedBytes = 0;
   #sentBytes = 0;
   #isRequestComplete = false;
   #isBackendFull = false;
   #isClientFull = false;
-  #answerChanges: readonly HttpHeaderChange[] = [];
+  #responseChanges: readonly HttpHeaderChange[] = [];
   /** The response status, or 0 until the response starts. */
   #status = 0;
   #hasConnectTimedOut = false;
   /** The Gateway API's deadlines on the monotonic clock: for this attempt's response headers, and for the request. */
   #responseDeadlineMs = never;
-  #endMs = never;
-  #isOver = false;
+  #requestDeadlineMs = never;
+  #isFinished = false;
   #releases: Decision["releases"];
 
-  constructor(client: Client, request: ClientRequest, table: RouteTable<LiveRoute>, tools: ExchangeTools) {
+  constructor(
+    client: Client,
+    request: ClientRequest,
+    table: RouteTable<LiveRoute>,
+    dependencies: ExchangeDependencies,
+  ) {
     this.#client = client;
     this.#request = request;
     this.#table = table;
-    this.#tools = tools;
-    this.#startedMs = tools.monotonicMs();
+    this.#dependencies = dependencies;
+    this.#startedMs = dependencies.monotonicMs();
   }
 
   get bufferedBytes(): number {
     const unwritten = this.#call?.bufferedBytes ?? this.#tunnel?.unwrittenBytes ?? 0;
-    return Math.max(unwritten, this.#kept === undefined ? 0 : this.#keptBytes);
+    return Math.max(unwritten, this.#replayBody === undefined ? 0 : this.#replayBytes);
   }
 
   begin(): void {
-    const decision = decide(this.#client, this.#request, this.#table, this.#tools);
+    const decision = decide(this.#client, this.#request, this.#table, this.#dependencies);
     if (!(decision instanceof Promise)) {
       this.#execute(decision);
       return;
@@ -117,31 +122,31 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     decision.then((decided) => this.#execute(decided)).catch((error: unknown) => this.#internalError(error));
   }
 
-  #execute({ live, route, answer, answerChanges, call, releases }: Decision): void {
-    if (this.#isOver) {
+  #execute({ live, route, response, responseChanges, call, releases }: Decision): void {
+    if (this.#isFinished) {
       for (const release of releases ?? []) release();
       return;
     }
     this.#releases = releases;
     this.#live = live;
     this.#route = route;
-    this.#answerChanges = answerChanges;
-    if (answer !== undefined || call === undefined) {
-      this.#answerOwn(answer ?? errorPage(500));
+    this.#responseChanges = responseChanges;
+    if (response !== undefined || call === undefined) {
+      this.#respondLocally(response ?? errorPage(500));
       return;
     }
     const { backend } = call;
     const isFiltered = route?.filters !== undefined || backend.state.filters !== undefined;
     const head = isFiltered || call.head.target !== this.#request.target ? checkedHead(call.head) : call.head;
     if (head === undefined) {
-      this.#answerOwn(this.#invalid("request"));
+      this.#respondLocally(this.#invalid("request"));
       return;
     }
     if (this.#receivedBytes > (route?.maxBodyBytes ?? never)) {
-      this.#answerOwn(errorPage(413));
+      this.#respondLocally(errorPage(413));
       return;
     }
-    if (route?.requestTimeoutMs !== undefined) this.#endMs = this.#startedMs + route.requestTimeoutMs;
+    if (route?.requestTimeoutMs !== undefined) this.#requestDeadlineMs = this.#startedMs + route.requestTimeoutMs;
     this.#backend = backend;
     this.#affinity = call.affinity;
     this.#head = head;
@@ -153,7 +158,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   #invalid(message: "request" | "response"): LocalResponse {
-    this.#tools.edge.warn(
+    this.#dependencies.edge.warn(
       `responded 500 because a route's settings produced an invalid ${message}; check its rewrites, redirects and headers`,
       {
         route: this.#live?.key ?? "-",
@@ -163,14 +168,16 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   #internalError(error: unknown): void {
-    this.#tools.edge.warn("a request failed with an internal error in the ingress proxy", { error: String(error) });
-    if (!this.#isOver) this.#fail(500);
+    this.#dependencies.edge.warn("a request failed with an internal error in the ingress proxy", {
+      error: String(error),
+    });
+    if (!this.#isFinished) this.#fail(500);
   }
 
   #mirror(backend: LiveBackend, head: UpstreamRequestHead): Mirror {
-    const { deadlines, monotonicMs } = this.#tools;
+    const { deadlines, monotonicMs } = this.#dependencies;
     const mirror = new Mirror(backend, { ...head, upgrade: undefined }, deadlines, monotonicMs() + mirrorTimeoutMs);
-    for (const part of this.#kept ?? []) mirror.data(part, 0, part.length);
+    for (const part of this.#replayBody ?? []) mirror.data(part, 0, part.length);
     if (this.#isRequestComplete) mirror.finish();
     return mirror;
   }
@@ -180,7 +187,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   #attempt(): void {
     const endpoint = this.#mayRetry() ? this.#pick() : undefined;
     if (endpoint === undefined) {
-      this.#answerOwn(errorPage(this.#endpoint === undefined ? 503 : this.#hasConnectTimedOut ? 504 : 502));
+      this.#respondLocally(errorPage(this.#endpoint === undefined ? 503 : this.#hasConnectTimedOut ? 504 : 502));
       return;
     }
     this.#endpoint = endpoint;
@@ -198,12 +205,12 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   /** Schedules another attempt, if the route's retry policy has one left and the whole request can be sent again. */
   #retryByPolicy(): boolean {
     const policy = this.#route?.retryPolicy;
-    if (policy === undefined || this.#retries >= policy.attempts || this.#kept === undefined) return false;
-    this.#letGo();
+    if (policy === undefined || this.#retries >= policy.attempts || this.#replayBody === undefined) return false;
+    this.#cancelUpstream();
     this.#responseDeadlineMs = never;
     this.#isReused = false;
     if (this.#backend?.balancer.endpoints.every((endpoint) => this.#tried?.has(endpoint))) this.#tried?.clear();
-    const { edge, fraction } = this.#tools;
+    const { edge, fraction } = this.#dependencies;
     const factor = Math.min(maxBackoffFactor, 2 ** this.#retries++ * (1 + fraction() / 2));
     this.#backoff = edge.clock.schedule(policy.backoffMs * factor, () => {
       this.#backoff = undefined;
@@ -216,13 +223,13 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   /** Called after an endpoint has failed. */
   #tryAnother(): void {
     if (this.#route?.retryPolicy === undefined) this.#attempt();
-    else if (!this.#retryByPolicy()) this.#answerOwn(errorPage(this.#hasConnectTimedOut ? 504 : 502));
+    else if (!this.#retryByPolicy()) this.#respondLocally(errorPage(this.#hasConnectTimedOut ? 504 : 502));
   }
 
   #mayRetry(): boolean {
     if (this.#tried === undefined || this.#route?.retryPolicy !== undefined) return true;
     const { maxAttempts = defaultMaxAttempts, timeoutMs = never } = this.#route?.retries ?? {};
-    const isInTime = this.#tools.monotonicMs() - this.#startedMs < timeoutMs;
+    const isInTime = this.#dependencies.monotonicMs() - this.#startedMs < timeoutMs;
     return isInTime && this.#tried.size < maxAttempts && this.#failedSends < maxFailedSends;
   }
 
@@ -232,17 +239,17 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
 
   connected(connection: EndpointConnection): void {
     this.#connecting = undefined;
-    if (this.#head === undefined || this.#isOver) return;
+    if (this.#head === undefined || this.#isFinished) return;
     if (!this.#isReused && this.#endpoint !== undefined) this.#backend?.balancer.succeeded(this.#endpoint);
     const responseMs = this.#route?.responseTimeoutMs;
-    if (responseMs !== undefined) this.#responseDeadlineMs = this.#tools.monotonicMs() + responseMs;
-    const call = connection.ask(this.#head, this, this.#request.spellings);
+    if (responseMs !== undefined) this.#responseDeadlineMs = this.#dependencies.monotonicMs() + responseMs;
+    const call = connection.request(this.#head, this, this.#request.spellings);
     this.#call = call;
     this.#isBackendFull = false;
-    for (const part of this.#kept ?? []) this.#isBackendFull = !call.send(part, 0, part.length);
+    for (const part of this.#replayBody ?? []) this.#isBackendFull = !call.send(part, 0, part.length);
     // The backend may now act on the request even if it does not respond. Only a retryable status shows that it did
     // not.
-    if (!idempotent.has(this.#request.method) && !this.#route?.retryPolicy?.codes.length) this.#kept = undefined;
+    if (!idempotent.has(this.#request.method) && !this.#route?.retryPolicy?.codes.length) this.#replayBody = undefined;
     this.#restartTimeout();
     if (this.#isRequestComplete) call.finish(undefined);
     else if (!this.#isBackendFull) this.#client.readBody(true);
@@ -250,11 +257,11 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
 
   refused(_reason: string): void {
     this.#connecting = undefined;
-    this.#passOver();
+    this.#markFailed();
     this.#tryAnother();
   }
 
-  #passOver(): void {
+  #markFailed(): void {
     const endpoint = this.#endpoint;
     if (endpoint === undefined) return;
     this.#backend?.balancer.failed(endpoint);
@@ -262,24 +269,24 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#tried.add(endpoint);
   }
 
-  callFailed(_reason: string, wasSeen: boolean): void {
+  callFailed(_reason: string, mayBeProcessed: boolean): void {
     this.#call = undefined;
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     if (this.#status !== 0) {
-      this.#cut();
+      this.#abort();
       return;
     }
     // A reused connection may just have been stale, so its endpoint is tried again.
     if (!this.#isReused) {
-      this.#passOver();
+      this.#markFailed();
       this.#failedSends++;
     }
     this.#responseDeadlineMs = never;
-    const mayResend = this.#kept !== undefined && idempotent.has(this.#request.method);
+    const mayResend = this.#replayBody !== undefined && idempotent.has(this.#request.method);
     if (mayResend && this.#isReused) this.#attempt();
     else if (mayResend) this.#tryAnother();
-    else if (!wasSeen && this.#client.decline()) this.#finish();
-    else this.#answerOwn(errorPage(502));
+    else if (!mayBeProcessed && this.#client.decline()) this.#finish();
+    else this.#respondLocally(errorPage(502));
   }
 
   // Timeouts.
@@ -296,18 +303,19 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
 
   /** Call after progress, or when the exchange starts to wait for something else. */
   #restartTimeout(): void {
-    if (this.#isOver) return;
-    const { edge, deadlines, monotonicMs } = this.#tools;
+    if (this.#isFinished) return;
+    const { edge, deadlines, monotonicMs } = this.#dependencies;
     const timeoutMs = timeoutOf(this.#wait, this.#route, edge.settings, this.#backend?.state.dnsName !== undefined);
-    this.deadlineMs = Math.min(this.#endMs, this.#responseDeadlineMs, monotonicMs() + timeoutMs);
+    this.deadlineMs = Math.min(this.#requestDeadlineMs, this.#responseDeadlineMs, monotonicMs() + timeoutMs);
     deadlines.watch(this);
   }
 
   expired(): void {
-    if (this.#isOver) return;
-    const isRouteTimeout = this.deadlineMs === this.#endMs || this.deadlineMs === this.#responseDeadlineMs;
+    if (this.#isFinished) return;
+    const isRouteTimeout = this.deadlineMs === this.#requestDeadlineMs || this.deadlineMs === this.#responseDeadlineMs;
     const wait = this.#wait;
-    const isAttemptTimeout = this.deadlineMs === this.#responseDeadlineMs && this.deadlineMs !== this.#endMs;
+    const isAttemptTimeout =
+      this.deadlineMs === this.#responseDeadlineMs && this.deadlineMs !== this.#requestDeadlineMs;
     if (isAttemptTimeout && idempotent.has(this.#request.method) && this.#retryByPolicy()) return;
     if (wait !== "connection" || isRouteTimeout) {
       this.#fail(wait === "requestBody" && !isRouteTimeout ? 408 : 504);
@@ -321,7 +329,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   // Events from the client.
 
   requestData(bytes: Uint8Array, from: number, to: number): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#receivedBytes += to - from;
     if (this.#receivedBytes > (this.#route?.maxBodyBytes ?? never)) {
       this.#fail(413);
@@ -329,23 +337,23 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     }
     for (const mirror of this.#mirrors) mirror.data(bytes, from, to);
     const call = this.#call;
-    if (this.#kept !== undefined) {
-      this.#keptBytes += to - from;
-      if (this.#keptBytes <= maxKeptBytes || call === undefined) this.#kept.push(bytes.subarray(from, to));
-      else this.#kept = undefined;
+    if (this.#replayBody !== undefined) {
+      this.#replayBytes += to - from;
+      if (this.#replayBytes <= maxReplayBytes || call === undefined) this.#replayBody.push(bytes.subarray(from, to));
+      else this.#replayBody = undefined;
     }
     if (call !== undefined) {
       this.#isBackendFull = !call.send(bytes, from, to);
       this.#restartTimeout();
     }
-    if (call === undefined ? this.#keptBytes <= maxKeptBytes : !this.#isBackendFull) return;
+    if (call === undefined ? this.#replayBytes <= maxReplayBytes : !this.#isBackendFull) return;
     this.#client.readBody(false);
     this.#client.buffered();
   }
 
   requestEnded(): void {
     this.#isRequestComplete = true;
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     for (const mirror of this.#mirrors) mirror.finish();
     if (this.#call === undefined) return;
     this.#restartTimeout();
@@ -358,20 +366,20 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     if (!this.#isRequestComplete) this.#client.readBody(true);
   }
 
-  clientGone(): void {
-    if (this.#isOver) return;
-    this.#letGo();
+  clientDisconnected(): void {
+    if (this.#isFinished) return;
+    this.#cancelUpstream();
     this.#finish();
   }
 
   /** Responds with `status`, or aborts a response that has already started. */
   #fail(status: number): void {
-    this.#letGo();
-    if (this.#status === 0) this.#answerOwn(errorPage(status));
-    else this.#cut();
+    this.#cancelUpstream();
+    if (this.#status === 0) this.#respondLocally(errorPage(status));
+    else this.#abort();
   }
 
-  #letGo(): void {
+  #cancelUpstream(): void {
     this.#backoff?.cancel();
     this.#backoff = undefined;
     this.#connecting?.cancel();
@@ -382,45 +390,47 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
 
   // Events from the backend.
 
-  informed(status: number, headers: Headers): void {
+  informationalResponse(status: number, headers: Headers): void {
     this.#restartTimeout();
     // The proxy has sent 100 Continue itself.
-    if (status !== 100) this.#client.inform(status, headers);
+    if (status !== 100) this.#client.sendInformational(status, headers);
   }
 
-  answered(status: number, given: Headers, length: number, spellings?: Spellings): void {
+  responseStarted(status: number, backendHeaders: Headers, length: number, spellings?: Spellings): void {
     if (this.#route?.retryPolicy?.codes.includes(status) && this.#retryByPolicy()) return;
-    const filtered = this.#changed(given, status);
+    const filtered = this.#applyResponseChanges(backendHeaders, status);
     const changed = this.#affinity?.withCookie(filtered, this.#endpoint) ?? filtered;
-    if (changed !== given && !areValidFields(changed)) {
-      this.#letGo();
-      this.#answerOwn(this.#invalid("response"));
+    if (changed !== backendHeaders && !areValidFields(changed)) {
+      this.#cancelUpstream();
+      this.#respondLocally(this.#invalid("response"));
       return;
     }
     this.#status = status;
-    this.#kept = undefined;
+    this.#replayBody = undefined;
     this.#responseDeadlineMs = never;
     this.#restartTimeout();
     // Only a response without a body has its Content-Length among the headers.
     const headers =
-      changed === given || this.#request.method === "HEAD" || status === 304 ? changed : withoutFraming(changed);
+      changed === backendHeaders || this.#request.method === "HEAD" || status === 304
+        ? changed
+        : withoutFraming(changed);
     // With a length, the stream would end before the trailers that carry gRPC's status.
-    this.#client.answer(status, headers, this.isGrpc && length > 0 ? chunkedBody : length, spellings);
+    this.#client.startResponse(status, headers, this.isGrpc && length > 0 ? chunkedBody : length, spellings);
   }
 
-  #changed(headers: Headers, status: number): Headers {
-    if (this.#answerChanges.length === 0) return headers;
-    return this.#answerChanges
+  #applyResponseChanges(headers: Headers, status: number): Headers {
+    if (this.#responseChanges.length === 0) return headers;
+    return this.#responseChanges
       .filter(({ statuses }) => statuses?.includes(status) ?? true)
       .reduce(changeHeaders, headers);
   }
 
-  answerData(bytes: Uint8Array, from: number, to: number): void {
+  responseData(bytes: Uint8Array, from: number, to: number): void {
     this.#sentBytes += to - from;
     this.#isClientFull = !this.#client.send(bytes, from, to);
     this.#restartTimeout();
     if (!this.#isClientFull) return;
-    this.#call?.readAnswer(false);
+    this.#call?.readResponse(false);
     this.#client.buffered();
   }
 
@@ -428,23 +438,27 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     if (!this.#isClientFull) return;
     this.#isClientFull = false;
     this.#restartTimeout();
-    this.#call?.readAnswer(true);
+    this.#call?.readResponse(true);
   }
 
-  answerEnded(trailers: Headers | undefined): void {
+  responseEnded(trailers: Headers | undefined): void {
     this.#call = undefined;
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#finish();
     this.#client.finish(trailers);
   }
 
-  leftHttp(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void {
+  switchedProtocols(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void {
     this.#call = undefined;
     this.#status = 101;
-    this.#kept = undefined;
-    this.#endMs = never;
+    this.#replayBody = undefined;
+    this.#requestDeadlineMs = never;
     this.#responseDeadlineMs = never;
-    const client = this.#client.leaveHttp(withoutFraming(this.#changed(headers, 101)), upgrade, spellings);
+    const client = this.#client.switchProtocols(
+      withoutFraming(this.#applyResponseChanges(headers, 101)),
+      upgrade,
+      spellings,
+    );
     if (client === undefined) {
       wire.reset();
       this.#finish();
@@ -464,35 +478,35 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#finish();
   }
 
-  #answerOwn(answer: LocalResponse): void {
-    const changed = withoutFraming(this.#changed(answer.headers, answer.status));
+  #respondLocally(response: LocalResponse): void {
+    const changed = withoutFraming(this.#applyResponseChanges(response.headers, response.status));
     const { status, headers, body } = areValidFields(changed)
-      ? { ...answer, headers: changed }
+      ? { ...response, headers: changed }
       : this.#invalid("response");
     this.#status = status;
     const bytes = Buffer.from(body);
     this.#sentBytes = bytes.length;
     this.#finish();
-    this.#client.answer(status, headers, bytes.length);
+    this.#client.startResponse(status, headers, bytes.length);
     if (this.#request.method !== "HEAD" && bytes.length > 0) this.#client.send(bytes, 0, bytes.length);
     this.#client.finish(undefined);
   }
 
   /** Aborts a response that has started and cannot be finished. */
-  #cut(): void {
+  #abort(): void {
     this.#finish();
-    this.#client.cut();
+    this.#client.abort();
   }
 
   #finish(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#kept = undefined;
-    this.#tools.deadlines.forget(this);
+    if (this.#isFinished) return;
+    this.#isFinished = true;
+    this.#replayBody = undefined;
+    this.#dependencies.deadlines.unwatch(this);
     if (this.#releases !== undefined) for (const release of this.#releases) release();
     if (!this.#isRequestComplete) for (const mirror of this.#mirrors) mirror.stop();
-    const { accessLog } = this.#tools;
-    const nowMs = this.#tools.monotonicMs();
+    const { accessLog } = this.#dependencies;
+    const nowMs = this.#dependencies.monotonicMs();
     const durationMs = nowMs - this.#startedMs;
     const [status, sentBytes] = [this.#status, this.#sentBytes];
     if (accessLog.isOn(nowMs))

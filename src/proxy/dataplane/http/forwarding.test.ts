@@ -28,7 +28,7 @@ const get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 const ok = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ndone";
 const malformed = `reset ${errorCode.protocolError}`;
 const received = (...backends: RawBackend[]) =>
-  backends.flatMap(({ connections }) => connections.map(({ heard }) => heard)).join("");
+  backends.flatMap(({ connections }) => connections.map(({ received: text }) => text)).join("");
 const invalidFields = [
   ["x", "1\r\n\r\nGET /admin HTTP/1.1\r\nhost: a"],
   ["x", "1\nadmin: 1"],
@@ -81,7 +81,7 @@ describe("from a client", () => {
     dial(bench).send(
       "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\nX-User: root\r\n\r\n",
     );
-    expect((await reached(backend, "\r\n0\r\n")).heard).toEndWith("x\r\n0\r\n\r\n");
+    expect((await reached(backend, "\r\n0\r\n")).received).toEndWith("x\r\n0\r\n\r\n");
   });
 
   test.each([
@@ -111,8 +111,8 @@ describe("from a client", () => {
   ])("a connection's second request with %s gets its error at once", async (_, request, status) => {
     await bench.apply({ a: [{ to: [bench.backend(() => new Response("done"))] }] });
     const client = dial(bench).send(get);
-    await client.hears("done");
-    await client.send(request).hears(`HTTP/1.1 ${status} `);
+    await client.receives("done");
+    await client.send(request).receives(`HTTP/1.1 ${status} `);
   });
 
   test("header names keep their case in both directions", async () => {
@@ -123,8 +123,8 @@ describe("from a client", () => {
       "HTTP/1.1 200 OK\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n\r\ndone",
     );
     for (const line of ["HOST: a", "SOAPAction: x", "content-LENGTH: 0", `X-Real-IP: ${address}`])
-      expect(server.heard).toContain(`\r\n${line}\r\n`);
-    await client.hears("\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n");
+      expect(server.received).toContain(`\r\n${line}\r\n`);
+    await client.receives("\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n");
   });
 
   test("bytes that follow an upgrade request reach the backend only after it has switched protocols", async () => {
@@ -132,8 +132,8 @@ describe("from a client", () => {
     await bench.apply({ a: [{ to: [backend] }] });
     dial(bench).send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\nearly");
     const server = await reached(backend);
-    expect(server.heard).not.toContain("early");
-    await server.send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\n").hears("early");
+    expect(server.received).not.toContain("early");
+    await server.send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\n").receives("early");
   });
 });
 
@@ -145,18 +145,18 @@ describe("from a backend", () => {
       await bench.apply({ a: [{ to: [backend] }] });
       const client = dial(bench).send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
       (await reached(backend)).send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n");
-      await client.hears("HTTP/1.1 502 ");
+      await client.receives("HTTP/1.1 502 ");
     },
   );
 
-  test("bytes beyond a response are not taken for the next response", async () => {
+  test("bytes after the end of a response are not parsed as the next response", async () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
     const client = dial(bench).send(get + get);
     (await reached(backend)).send(`${ok}HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecret`);
     (await reached(backend, "\r\n\r\n", 1)).send("HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecond");
-    await client.hears("second");
-    expect(client.heard).not.toContain("secret");
+    await client.receives("second");
+    expect(client.received).not.toContain("secret");
   });
 
   async function respondByHttp2(...frames: Buffer[]): Promise<string> {
@@ -165,18 +165,18 @@ describe("from a backend", () => {
     const client = dial(bench).send("POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     (await reached(backend, "trailers")).send(Buffer.concat([frame(frameType.settings, 0, 0), ...frames]));
     await client.closes();
-    return client.heard;
+    return client.received;
   }
 
   test.each(invalidFields)(
     "the HTTP/2 field %j: %j is forwarded neither as a header nor as a trailer",
     async (name, value) => {
       expect(await respondByHttp2(headersFrame(1, [":status", "200", name, value], true))).toStartWith("HTTP/1.1 502 ");
-      const heard = await respondByHttp2(
+      const output = await respondByHttp2(
         headersFrame(1, [":status", "200"], false),
         headersFrame(1, [name, value], true),
       );
-      expect(heard).not.toMatch(/admin|\r\n0\r\n/i);
+      expect(output).not.toMatch(/admin|\r\n0\r\n/i);
     },
   );
 
@@ -206,8 +206,8 @@ describe("from a filter", () => {
     });
     const client = dial(bench).send(get);
     const server = (await reached(backend)).send(ok);
-    await client.hears("done");
-    expect(server.heard + client.heard).not.toMatch(/chunked|length: 7/i);
+    await client.receives("done");
+    expect(server.received + client.received).not.toMatch(/chunked|length: 7/i);
     expect((await bench.get("b", "/")).status).toBe(500);
     expect(received(backend)).not.toContain("x-admin");
   });
@@ -223,10 +223,10 @@ describe("a backend that reads a request and closes", () => {
     ["LOCK", 1],
     ["GET", 3],
     ["PUT", 3],
-  ])("gets %s %d time(s) in all", async (method, times) => {
+  ])("gets a %s request %d time(s) in total", async (method, times) => {
     const backends = await Promise.all([1, 2, 3, 4, 5].map(crashing));
     await bench.apply({ a: [{ to: backends }] });
-    await dial(bench).send(`${method} /order HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx`).hears(" 502 ");
+    await dial(bench).send(`${method} /order HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx`).receives(" 502 ");
     expect(count(backends)).toBe(times);
   });
 
@@ -244,18 +244,18 @@ describe("a backend that reads a request and closes", () => {
     (await reached(backend)).send(ok);
     await until(() => count([backend]) === 1, "the order");
     backend.connections.at(-1)?.socket.destroy();
-    await client.hears(" 502 ");
+    await client.receives(" 502 ");
     expect(count([backend])).toBe(1);
   });
 
-  test("by HTTP/2, and declares it unprocessed, leaves it to the client to resend a POST", async () => {
+  test("after refusing the HTTP/2 stream leaves it to the client to resend a POST", async () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend], protocol: "h2c" }] });
     const client = dial(bench)
       .send(http2Start)
       .send(headersFrame(1, pseudoHeaders("POST", "/order"), true));
-    const refusal = frame(frameType.rstStream, 0, 1, uint32(errorCode.refusedStream));
-    (await reached(backend, "/order")).send(frame(frameType.settings, 0, 0)).send(refusal);
+    const refusedStream = frame(frameType.rstStream, 0, 1, uint32(errorCode.refusedStream));
+    (await reached(backend, "/order")).send(frame(frameType.settings, 0, 0)).send(refusedStream);
     expect(await http2Outcome(client)).toBe(`reset ${errorCode.refusedStream}`);
   });
 });
@@ -264,9 +264,9 @@ describe.each([
   ["Bun's sockets", bunWires],
   ["node's sockets", nodeWires],
 ])("a TLS backend on %s", (_, wires) => {
-  test("is verified if the route asks for that, and is told the scheme https", async () => {
-    const own = new HttpBench(wires);
-    bench.cleanUp(() => own.close());
+  test("is verified if the route requires it, and gets the scheme https", async () => {
+    const tlsBench = new HttpBench(wires);
+    bench.cleanUp(() => tlsBench.close());
     const [ca, otherCa] = [await pki.createCa("ca", 1), await pki.createCa("other", 1)];
     const pair = await pki.issue(ca, { commonName: "db", dnsNames: ["db.example"], usages: ["server"], validDays: 1 });
     const { createSecureServer } = await import("node:http2");
@@ -282,40 +282,43 @@ describe.each([
       const backend: HttpBackend = { key, weight: 1, endpoints, protocol: "h2", tls: { verify } };
       return [{ backends: [backend] }];
     };
-    await own.apply({
+    await tlsBench.apply({
       good: route("good", { name: "db.example", ca: ca.certificatePem }),
       name: route("name", { name: "other.example", ca: ca.certificatePem }),
       ca: route("ca", { name: "db.example", ca: otherCa.certificatePem }),
       both: route("both", { name: "other.example", ca: otherCa.certificatePem }),
       public: route("public", { name: "db.example" }),
     });
-    expect(await own.text("good", "/")).toBe("https");
+    expect(await tlsBench.text("good", "/")).toBe("https");
     for (const host of ["name", "ca", "both", "public"])
-      expect([host, (await own.get(host, "/")).status]).toEqual([host, 502]);
+      expect([host, (await tlsBench.get(host, "/")).status]).toEqual([host, 502]);
   });
 });
 
 describe("a backend with a DNS name", () => {
-  test("is called at its current addresses in turn, but never at the node's or the cluster's private ones", async () => {
+  test("is reached at its current addresses round robin, but never at loopback, link-local or cluster addresses", async () => {
     const dialled: string[] = [];
     const backend = bench.backend(() => new Response("far", { headers: { connection: "close" } }));
-    const own = new HttpBench({
+    const dnsBench = new HttpBench({
       ...bunWires,
       connect(options, outcome) {
         dialled.push(options.address);
         return bunWires.connect({ address, port: options.address === "192.0.2.2" ? backend.port : 1 }, outcome);
       },
     });
-    bench.cleanUp(() => own.close());
-    own.settings = { clusterNetworks: ["10.42.0.0/16"] };
+    bench.cleanUp(() => dnsBench.close());
+    dnsBench.settings = { clusterNetworks: ["10.42.0.0/16"] };
     const dnsName = { name: "far.example", port: 80 };
-    await own.apply({ a: [{ backends: [{ key: "far", weight: 1, endpoints: [], dnsName, protocol: "http" }] }] });
-    expect((await own.get("a", "/")).status).toBe(502);
-    own.names.set("far.example", ["127.0.0.1", "169.254.0.1", "10.42.0.5"]);
-    expect((await own.get("a", "/")).status).toBe(502);
-    expect(own.warnings).toEqual([expect.stringContaining("cannot resolve"), expect.stringContaining("not allowed")]);
-    own.names.set("far.example", ["192.0.2.2", "192.0.2.1"]);
-    expect([await own.text("a", "/"), await own.text("a", "/")]).toEqual(["far", "far"]);
+    await dnsBench.apply({ a: [{ backends: [{ key: "far", weight: 1, endpoints: [], dnsName, protocol: "http" }] }] });
+    expect((await dnsBench.get("a", "/")).status).toBe(502);
+    dnsBench.names.set("far.example", ["127.0.0.1", "169.254.0.1", "10.42.0.5"]);
+    expect((await dnsBench.get("a", "/")).status).toBe(502);
+    expect(dnsBench.warnings).toEqual([
+      expect.stringContaining("cannot resolve"),
+      expect.stringContaining("not allowed"),
+    ]);
+    dnsBench.names.set("far.example", ["192.0.2.2", "192.0.2.1"]);
+    expect([await dnsBench.text("a", "/"), await dnsBench.text("a", "/")]).toEqual(["far", "far"]);
     expect(dialled).toEqual(["192.0.2.1", "192.0.2.2", "192.0.2.2"]);
   });
 });

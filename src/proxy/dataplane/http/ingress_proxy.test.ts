@@ -12,14 +12,14 @@ import { nodeWires } from "./transport/wire_node.ts";
 describe.each([
   ["Bun's sockets", bunWires],
   ["node's sockets", nodeWires],
-])("the HTTP engine on %s", (_, wires) => {
+])("the ingress proxy on %s", (_, wires) => {
   let bench: HttpBench;
   beforeEach(() => {
     bench = new HttpBench(wires);
   });
   afterEach(() => bench.close());
 
-  test("leads requests to what host and path name", async () => {
+  test("routes requests by host and path", async () => {
     const [shop, api] = [bench.backend(() => new Response("shop")), bench.backend(() => new Response("api"))];
     await bench.apply({
       "shop.example": [{ path: { type: "prefix", value: "/api" }, to: [api] }, { to: [shop] }],
@@ -42,30 +42,30 @@ describe.each([
     expect(await bench.text("any", "/")).toBe("pod");
   });
 
-  test("serves over TLS with a certificate of its own where none fits", async () => {
+  test("serves TLS with a self-signed certificate if no certificate matches", async () => {
     await bench.apply({ "": [{ to: [bench.backend(() => new Response("safe"))] }] });
-    const answer = await fetch(`https://127.0.0.1:${bench.securePort}/`, { tls: { rejectUnauthorized: false } });
-    expect(await answer.text()).toBe("safe");
+    const response = await fetch(`https://127.0.0.1:${bench.securePort}/`, { tls: { rejectUnauthorized: false } });
+    expect(await response.text()).toBe("safe");
   });
 
-  test("hands on bodies of any length both ways", async () => {
+  test("forwards bodies of any length in both directions", async () => {
     const echo = bench.backend(async (request) => new Response(await request.arrayBuffer()));
     await bench.apply({ "": [{ to: [echo] }] });
     for (const origin of [`http://127.0.0.1:${bench.port}`, `https://127.0.0.1:${bench.securePort}`]) {
       for (const length of [0, 1, 1000, 100_000, 5_000_000]) {
         const body = new Uint8Array(length).map((_, at) => at * 7);
-        const answer = await fetch(origin, { method: "POST", body, tls: { rejectUnauthorized: false } });
-        expect(Buffer.compare(new Uint8Array(await answer.arrayBuffer()), body)).toBe(0);
+        const response = await fetch(origin, { method: "POST", body, tls: { rejectUnauthorized: false } });
+        expect(Buffer.compare(new Uint8Array(await response.arrayBuffer()), body)).toBe(0);
       }
       const session = http2.connect(origin, { rejectUnauthorized: false });
       bench.cleanUp(() => session.destroy());
       const text = "0123456789".repeat(300_000);
-      const answer = await requestHttp2(session, { ":method": "POST", ":path": "/" }, text);
-      expect(answer.text === text).toBe(true);
+      const response = await requestHttp2(session, { ":method": "POST", ":path": "/" }, text);
+      expect(response.text === text).toBe(true);
     }
   });
 
-  test("speaks HTTP/2 with TLS and without", async () => {
+  test("serves HTTP/2 with and without TLS", async () => {
     const seen = bench.backend(async (request) => Response.json({ url: request.url, body: await request.text() }));
     await bench.apply({ "": [{ to: [seen] }] });
     for (const [scheme, port] of [
@@ -74,23 +74,23 @@ describe.each([
     ] as const) {
       const session = http2.connect(`${scheme}://127.0.0.1:${port}`, { rejectUnauthorized: false });
       bench.cleanUp(() => session.destroy());
-      const answers = await Promise.all(
+      const responses = await Promise.all(
         [1, 2, 3].map((n) => requestHttp2(session, { ":method": "POST", ":path": `/${n}` }, `body ${n}`)),
       );
-      expect(answers.map(({ status, text }) => [status, JSON.parse(text).body])).toEqual(
+      expect(responses.map(({ status, text }) => [status, JSON.parse(text).body])).toEqual(
         [1, 2, 3].map((n) => [200, `body ${n}`]),
       );
     }
   });
 
-  test("tells of a fault of ours, which ends one connection alone", async () => {
-    const faults: unknown[] = [];
-    wires.faultsTo((error) => faults.push(error));
+  test("reports an internal error, and resets only the affected connection", async () => {
+    const errors: unknown[] = [];
+    wires.onInternalError((error) => errors.push(error));
     let isBroken = true;
     const listening = await wires.listen({ address: "127.0.0.1", port: 0 }, (wire) => {
       wire.events = {
         data(chunk) {
-          if (isBroken) throw new Error("ours");
+          if (isBroken) throw new Error("internal");
           wire.write(chunk, 0, chunk.length);
         },
         drained() {},
@@ -99,7 +99,7 @@ describe.each([
       };
     });
     bench.cleanUp(() => listening.stop());
-    const say = () =>
+    const roundTrip = () =>
       new Promise((resolve) => {
         const socket = net.connect(listening.port, "127.0.0.1", () => socket.write("hello"));
         socket.on("data", (chunk) => {
@@ -107,34 +107,34 @@ describe.each([
           socket.destroy();
         });
         socket.on("error", () => {});
-        socket.on("close", () => resolve("cut"));
+        socket.on("close", () => resolve("closed"));
       });
-    expect(await say()).toBe("cut");
+    expect(await roundTrip()).toBe("closed");
     isBroken = false;
-    expect(await say()).toBe("hello");
-    expect(faults.map(String)).toEqual(["Error: ours"]);
+    expect(await roundTrip()).toBe("hello");
+    expect(errors.map(String)).toEqual(["Error: internal"]);
   });
 
-  test("joins what leaves HTTP", async () => {
+  test("tunnels a WebSocket", async () => {
     const chat = Bun.serve<undefined>({
       hostname: "127.0.0.1",
       port: 0,
       fetch: (request, server) => (server.upgrade(request) ? undefined : new Response("no", { status: 400 })),
-      websocket: { message: (socket, message) => void socket.send(`heard ${message}`) },
+      websocket: { message: (socket, message) => void socket.send(`echo ${message}`) },
     });
     bench.cleanUp(() => chat.stop(true));
     await bench.apply({ "": [{ to: [{ address: "127.0.0.1", port: chat.port ?? 0 }] }] });
     const client = new WebSocket(`ws://127.0.0.1:${bench.port}/chat`);
     client.onopen = () => client.send("you");
-    const heard = await new Promise((resolve) => {
+    const received = await new Promise((resolve) => {
       client.onmessage = ({ data }) => resolve(data);
     });
-    expect(heard).toBe("heard you");
+    expect(received).toBe("echo you");
     client.close();
     await until(() => bench.budget.open === 0, "the end of the connection");
   });
 
-  test("writes a line for each request while there is a file for it", async () => {
+  test("logs each request while the access log file exists", async () => {
     await bench.apply({ "a.example": [{ to: [bench.backend(() => new Response("12345"))] }] });
     mkdirSync(dirname(bench.accessLogPath));
     bench.cleanUp(() => rmSync(dirname(bench.accessLogPath), { recursive: true }));

@@ -73,8 +73,8 @@ export class HttpBench {
     for (const work of this.#cleanUps.splice(0).reverse()) await work();
   }
 
-  backend(answer: (request: Request) => Response | Promise<Response>): Endpoint {
-    const server = Bun.serve({ hostname: address, port: 0, fetch: answer, idleTimeout: 0 });
+  backend(respond: (request: Request) => Response | Promise<Response>): Endpoint {
+    const server = Bun.serve({ hostname: address, port: 0, fetch: respond, idleTimeout: 0 });
     this.cleanUp(() => server.stop(true));
     return { address, port: server.port ?? 0 };
   }
@@ -83,7 +83,7 @@ export class HttpBench {
   async apply(
     hosts: Readonly<Record<string, readonly TestRoute[]>>,
     certificates: readonly HttpCertificate[] = [],
-    { tlsRoutes, ...more }: Pick<HttpState, "restrictedFrontends"> & Pick<HttpListener, "tlsRoutes"> = {},
+    { tlsRoutes, ...rest }: Pick<HttpState, "restrictedFrontends"> & Pick<HttpListener, "tlsRoutes"> = {},
   ): Promise<void> {
     const state: HttpState = {
       listeners: [false, true].map((tls) => ({
@@ -95,7 +95,7 @@ export class HttpBench {
       })),
       certificates,
       settings: this.settings,
-      ...more,
+      ...rest,
     };
     await this.ingressProxy.apply(state).opened;
     [this.port = 0, this.securePort = 0] = this.ingressProxy.boundPorts;
@@ -112,18 +112,18 @@ export class HttpBench {
   }
 
   /** Sends raw bytes. Returns everything received until the connection closes or `isComplete` returns true. */
-  async raw(text: string, isWhole: (heard: string) => boolean = () => false): Promise<string> {
+  async raw(text: string, isComplete: (received: string) => boolean = () => false): Promise<string> {
     const done = Promise.withResolvers<string>();
-    let heard = "";
+    let received = "";
     const socket = await Bun.connect({
       hostname: address,
       port: this.port,
       socket: {
         data(_socket, chunk) {
-          heard += chunk.toString("latin1");
-          if (isWhole(heard)) done.resolve(heard);
+          received += chunk.toString("latin1");
+          if (isComplete(received)) done.resolve(received);
         },
-        close: () => done.resolve(heard),
+        close: () => done.resolve(received),
         error: (_socket, error) => done.reject(error),
       },
     });
@@ -156,19 +156,19 @@ export function requestHttp2(
 ): Promise<{ status: number; text: string; headers: http2.IncomingHttpHeaders; trailers: http2.IncomingHttpHeaders }> {
   return new Promise((resolve, reject) => {
     const stream = session.request(headers, { endStream: body === "" });
-    let heard: http2.IncomingHttpHeaders = {};
+    let received: http2.IncomingHttpHeaders = {};
     let trailers: http2.IncomingHttpHeaders = {};
     let text = "";
-    stream.on("response", (given) => {
-      heard = given;
+    stream.on("response", (fields) => {
+      received = fields;
     });
-    stream.on("trailers", (given) => {
-      trailers = given;
+    stream.on("trailers", (fields) => {
+      trailers = fields;
     });
     stream.on("data", (chunk) => {
       text += chunk;
     });
-    stream.on("end", () => resolve({ status: Number(heard[":status"]), text, headers: heard, trailers }));
+    stream.on("end", () => resolve({ status: Number(received[":status"]), text, headers: received, trailers }));
     stream.on("error", reject);
     if (body !== "") stream.end(body);
   });

@@ -9,7 +9,7 @@ import { AccessLog } from "./access_log.ts";
 import { Deadlines } from "./deadlines.ts";
 import { decide } from "./decision.ts";
 import { Edge } from "./edge/edge.ts";
-import type { ExchangeTools } from "./exchange.ts";
+import type { ExchangeDependencies } from "./exchange.ts";
 import { requestIds } from "./filters/forwarded.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 import { RouteMetrics } from "./metrics.ts";
@@ -39,7 +39,7 @@ export interface IngressProxyOptions {
 }
 
 /** The retry interval for a port that another process holds. */
-const retryMs = 5000;
+const retryIntervalMs = 5000;
 const fallbackName = "wherry.invalid";
 
 /** Serves the HTTP part of the state: listeners, routes, certificates. */
@@ -56,7 +56,7 @@ export class IngressProxy implements HttpServer {
   readonly #pairs: KeyPairs;
   readonly #edge: Edge;
   #certificates: Certificates;
-  #ownPair: KeyPair | undefined;
+  #selfSignedPair: KeyPair | undefined;
   #retrying: Timer | undefined;
 
   constructor(options: IngressProxyOptions) {
@@ -64,13 +64,13 @@ export class IngressProxy implements HttpServer {
     this.#options = options;
     const edge = new Edge(clock, log, budget);
     this.#edge = edge;
-    wires.faultsTo((error) =>
+    wires.onInternalError((error) =>
       log.error("reset a connection after an internal error in the ingress proxy", {
         error: error instanceof Error ? (error.stack ?? error.message) : String(error),
       }),
     );
     const monotonicMs = () => clock.monotonicMs();
-    const tools: ExchangeTools = {
+    const dependencies: ExchangeDependencies = {
       monotonicMs,
       nowMs: () => clock.now(),
       edge,
@@ -82,7 +82,7 @@ export class IngressProxy implements HttpServer {
         log,
         route: (client, request, isSecure) => {
           const table = this.#ingressTable(isSecure);
-          return table && decide(client, request, table, tools);
+          return table && decide(client, request, table, dependencies);
         },
       }),
       accessLog: new AccessLog(options.accessLogPath, clock),
@@ -106,7 +106,7 @@ export class IngressProxy implements HttpServer {
     this.#listenerOptions = {
       wires,
       edge,
-      tools,
+      dependencies,
       keyPairFor: (name) => this.#certificates.for(name),
       ingressTable: (isSecure) => this.#ingressTable(isSecure),
     };
@@ -136,7 +136,7 @@ export class IngressProxy implements HttpServer {
    * Routes, certificates and endpoints take effect immediately. `opened` resolves once every port has been tried.
    * `lastPickMs` is the latest time at which a removed endpoint can have been picked.
    */
-  apply(state: HttpState): { readonly lastChoiceMs: number; readonly opened: Promise<void> } {
+  apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> } {
     this.#certificates = this.#certificatesOf(state.certificates);
     this.#edge.configure(state.settings);
     this.#restricted.configure(state.restrictedFrontends);
@@ -157,13 +157,13 @@ export class IngressProxy implements HttpServer {
       live.tlsRoutes = new Map(
         tlsRoutes.map(({ name, mode, backends }) => [
           name,
-          { mode, backends: backends.map((one) => this.#backends.want(one)) },
+          { mode, backends: backends.map((backend) => this.#backends.acquire(backend)) },
         ]),
       );
       live.servesHttp = listener.hosts.length > 0;
       wanted.set(key, live);
     }
-    const lastChoiceMs = this.#backends.settle(backends);
+    const lastPickMs = this.#backends.commit(backends);
     const replaced = [...this.#listeners].filter(([key]) => !wanted.has(key));
     for (const [key] of replaced) this.#listeners.delete(key);
     for (const [key, listener] of wanted) this.#listeners.set(key, listener);
@@ -173,13 +173,13 @@ export class IngressProxy implements HttpServer {
     const opened = this.#open().finally(() => {
       for (const [, listener] of replaced) this.#retire(listener);
     });
-    return { lastChoiceMs, opened };
+    return { lastPickMs, opened };
   }
 
   /** Hands over to a successor, which gets the new clients. Requests in flight here finish normally. */
-  leave(): void {
+  handOver(): void {
     this.#retrying?.cancel();
-    for (const listener of this.#listeners.values()) listener.leave();
+    for (const listener of this.#listeners.values()) listener.handOver();
   }
 
   /** Stops accepting clients. */
@@ -197,8 +197,8 @@ export class IngressProxy implements HttpServer {
 
   /** The routes of port 443 or 80. Tests listen on port 0 instead. */
   #ingressTable(isSecure: boolean): RouteTable<LiveRoute> | undefined {
-    for (const { entrance, port, table } of this.#listeners.values())
-      if (entrance.isSecure === isSecure && (port === (isSecure ? 443 : 80) || port === 0)) return table;
+    for (const { publicListener, port, table } of this.#listeners.values())
+      if (publicListener.isSecure === isSecure && (port === (isSecure ? 443 : 80) || port === 0)) return table;
     return undefined;
   }
 
@@ -224,13 +224,13 @@ export class IngressProxy implements HttpServer {
 
   #retryLater(): void {
     this.#retrying?.cancel();
-    this.#retrying = this.#options.clock.schedule(retryMs, () => void this.#open());
+    this.#retrying = this.#options.clock.schedule(retryIntervalMs, () => void this.#open());
   }
 
   #certificatesOf(certificates: HttpState["certificates"]): Certificates {
     return new Certificates(certificates, this.#pairs, () => {
-      this.#ownPair ??= selfSigned(fallbackName, this.#options.clock.now());
-      return this.#ownPair;
+      this.#selfSignedPair ??= selfSigned(fallbackName, this.#options.clock.now());
+      return this.#selfSignedPair;
     });
   }
 

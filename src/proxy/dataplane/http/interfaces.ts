@@ -33,28 +33,28 @@ export interface PublicListener {
 export interface Client {
   /** The HTTP version. */
   readonly version: "1.1" | "2";
-  readonly entrance: PublicListener;
+  readonly publicListener: PublicListener;
   /** The client's address. Behind a trusted proxy, this is the address that the proxy reports. */
   address(): string;
   peerCertificate(trust: ClientTrust): PeerCertificate;
   /** Sends a 1xx response other than 101. */
-  inform(status: number, headers: Headers): void;
+  sendInformational(status: number, headers: Headers): void;
   /**
    * Starts the response. `length` is the body length in bytes, `chunkedBody`, `untilClose` or `noBody`. The headers
    * contain no framing, except for the Content-Length of a response without a body, as after HEAD.
    */
-  answer(status: number, headers: Headers, length: number, spellings?: Spellings): void;
+  startResponse(status: number, headers: Headers, length: number, spellings?: Spellings): void;
   /** Sends part of the response body. If it returns false, wait for `clientWritable`. */
   send(bytes: Uint8Array, from: number, to: number): boolean;
   finish(trailers: Headers | undefined): void;
   /** Aborts a response that has started, in a way that the client detects as an error. */
-  cut(): void;
+  abort(): void;
   /** Signals that the request was not processed, so the client can resend it. Returns false if the protocol cannot. */
   decline(): boolean;
   /** Pauses or resumes the request body. A client that waits for 100 Continue gets it. */
-  readBody(isWanted: boolean): void;
+  readBody(shouldRead: boolean): void;
   /** Sends 101 and hands over the connection, with the bytes that followed the request. */
-  leaveHttp(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined;
+  switchProtocols(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined;
   /** Reports that the exchange's `bufferedBytes` have grown. The connection is reset if that exceeds a limit. */
   buffered(): void;
 }
@@ -77,7 +77,7 @@ export interface ClientEvents {
   /** Request trailers are dropped, as in nginx: some backends merge them into the headers, which bypasses filters. */
   requestEnded(): void;
   clientWritable(): void;
-  clientGone(): void;
+  clientDisconnected(): void;
 }
 
 /** The HTTP protocol on a ClientLink. */
@@ -87,7 +87,7 @@ export interface ClientConnection {
   /** Enforces the timeouts between requests. */
   check(nowMs: number): void;
   /** Accepts no further request, and closes after those in flight. */
-  leave(): void;
+  drain(): void;
 }
 
 export interface UpstreamRequestHead {
@@ -108,22 +108,22 @@ export interface UpstreamRequest {
   send(bytes: Uint8Array, from: number, to: number): boolean;
   finish(trailers: Headers | undefined): void;
   /** Pauses or resumes the response body. */
-  readAnswer(isWanted: boolean): void;
+  readResponse(shouldRead: boolean): void;
   /** Cancels the request. No event follows. */
   cancel(): void;
 }
 
 export interface UpstreamEvents {
-  informed(status: number, headers: Headers): void;
+  informationalResponse(status: number, headers: Headers): void;
   /** The parameters are those of `Client.startResponse`. */
-  answered(status: number, headers: Headers, length: number, spellings?: Spellings): void;
-  answerData(bytes: Uint8Array, from: number, to: number): void;
-  answerEnded(trailers: Headers | undefined): void;
+  responseStarted(status: number, headers: Headers, length: number, spellings?: Spellings): void;
+  responseData(bytes: Uint8Array, from: number, to: number): void;
+  responseEnded(trailers: Headers | undefined): void;
   /** Called after a 101 response to an upgrade request. `rest` has the bytes that followed the response. */
-  leftHttp(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void;
+  switchedProtocols(headers: Headers, upgrade: string, wire: Wire, rest: Uint8Array, spellings: Spellings): void;
   callWritable(): void;
   /**
    * No event follows. `mayBeProcessed` is false only if an HTTP/2 backend declared that it did not process the request.
    */
-  callFailed(reason: string, wasSeen: boolean): void;
+  callFailed(reason: string, mayBeProcessed: boolean): void;
 }

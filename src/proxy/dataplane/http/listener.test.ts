@@ -22,14 +22,14 @@ function stateFor(port: number, to: { address: string; port: number }): HttpStat
 }
 
 describe("certificates", () => {
-  const seen = (servername: string, more: tls.ConnectionOptions = {}) =>
+  const handshake = (servername: string, options: tls.ConnectionOptions = {}) =>
     new Promise<string>((resolve, reject) => {
       const socket = tls.connect({
         host: address,
         port: bench.securePort,
         servername,
         rejectUnauthorized: false,
-        ...more,
+        ...options,
       });
       socket.on("error", reject);
       socket.on("secureConnect", () => {
@@ -39,19 +39,19 @@ describe("certificates", () => {
     });
   const pair = (name: string, ...hosts: string[]) => ({ hosts, ...selfSigned(name, Date.now()) });
 
-  test("are chosen by the name that is asked for, the engine's own where none fits", async () => {
+  test("are chosen by server name, with a self-signed fallback", async () => {
     const [shop, wild] = [pair("shop", "shop.example.com"), pair("wild", "*.example.com")];
     const broken = { ...pair("broken", "broken.example"), key: shop.key };
     await bench.apply({ "": [] }, [broken, wild, shop]);
-    expect(await seen("shop.example.com")).toBe("shop TLSv1.3");
-    expect(await seen("SHOP.example.com", { maxVersion: "TLSv1.2" })).toBe("shop TLSv1.2");
-    expect(await seen("a.example.com")).toBe("wild TLSv1.3");
+    expect(await handshake("shop.example.com")).toBe("shop TLSv1.3");
+    expect(await handshake("SHOP.example.com", { maxVersion: "TLSv1.2" })).toBe("shop TLSv1.2");
+    expect(await handshake("a.example.com")).toBe("wild TLSv1.3");
     for (const other of ["a.b.example.com", "example.com", "broken.example", ""])
-      expect(await seen(other)).toBe("wherry.invalid TLSv1.3");
-    expect(seen("shop.example.com", { minVersion: "TLSv1.1", maxVersion: "TLSv1.1" })).rejects.toThrow();
+      expect(await handshake(other)).toBe("wherry.invalid TLSv1.3");
+    expect(handshake("shop.example.com", { minVersion: "TLSv1.1", maxVersion: "TLSv1.1" })).rejects.toThrow();
   });
 
-  test("are exchanged while connections go on", async () => {
+  test("are replaced without closing connections", async () => {
     const to = bench.backend(() => new Response("on"));
     await bench.apply({ "": [{ to: [to] }] }, [pair("old", "a.example")]);
     const session = http2.connect(`https://${address}:${bench.securePort}`, {
@@ -61,13 +61,13 @@ describe("certificates", () => {
     bench.cleanUp(() => session.destroy());
     expect((await requestHttp2(session, { ":path": "/" })).text).toBe("on");
     await bench.apply({ "": [{ to: [to] }] }, [pair("new", "a.example")]);
-    expect(await seen("a.example")).toBe("new TLSv1.3");
+    expect(await handshake("a.example")).toBe("new TLSv1.3");
     expect((await requestHttp2(session, { ":path": "/" })).text).toBe("on");
   });
 });
 
 describe("a port", () => {
-  test("of another program is named, tried again, and disturbs no other", async () => {
+  test("that another process holds is reported and retried, and does not affect other ports", async () => {
     const [taken, free] = [await freePort(), await freePort()];
     const holder = Bun.spawn([
       process.execPath,
@@ -94,7 +94,7 @@ describe("a port", () => {
     expect(await (await fetch(`http://${address}:${taken}/`)).text()).toBe("served");
   });
 
-  test("of another address is another port: for whom else listens, and for who takes over", async () => {
+  test("on another address is neither a conflict nor a successor", async () => {
     const port = await freePort();
     const holder = Bun.spawn([
       process.execPath,
@@ -108,25 +108,25 @@ describe("a port", () => {
     const both = [...own, ...own.map((listener) => ({ ...listener, address: "127.0.0.3" }))];
     await bench.ingressProxy.apply({ listeners: both, certificates: [] }).opened;
     expect(bench.ingressProxy.status.listeners.map(({ problem }) => problem)).toEqual([undefined, undefined]);
-    bench.ingressProxy.leave();
+    bench.ingressProxy.handOver();
     // Longer than the interval at which the proxy polls for a successor.
     await Bun.sleep(120);
-    for (const place of [address, "127.0.0.3"])
-      expect(await (await fetch(`http://${place}:${port}/`)).text()).toBe("served");
+    for (const host of [address, "127.0.0.3"])
+      expect(await (await fetch(`http://${host}:${port}/`)).text()).toBe("served");
   });
 
-  test("that is not wanted any more takes no clients, and ends what it has", async () => {
+  test("that is removed refuses new clients, and finishes requests in flight", async () => {
     const release = Promise.withResolvers<void>();
-    let isAsked = false;
+    let hasArrived = false;
     const to = bench.backend(async () => {
-      isAsked = true;
+      hasArrived = true;
       await release.promise;
       return new Response("slow");
     });
     const port = await freePort();
     await bench.ingressProxy.apply(stateFor(port, to)).opened;
     const running = fetch(`http://${address}:${port}/`);
-    await until(() => isAsked, "the request");
+    await until(() => hasArrived, "the request");
     await bench.ingressProxy.apply({ listeners: [], certificates: [] }).opened;
     const refused = await new Promise((resolve) =>
       net.connect(port, address).on("error", resolve).on("connect", resolve),
@@ -137,7 +137,7 @@ describe("a port", () => {
   });
 });
 
-test("a client of HTTP/2 that comes while a successor is waited for is sent on to it too", async () => {
+test("an HTTP/2 client that connects during a handover is also moved to the successor", async () => {
   const successor = new HttpBench();
   bench.cleanUp(() => successor.close());
   const port = await freePort();
@@ -146,15 +146,15 @@ test("a client of HTTP/2 that comes while a successor is waited for is sent on t
     bench.backend(() => new Response("served")),
   );
   await bench.ingressProxy.apply(state).opened;
-  bench.ingressProxy.leave();
+  bench.ingressProxy.handOver();
   const session = http2.connect(`http://${address}:${port}`).on("error", () => {});
   bench.cleanUp(() => session.destroy());
   expect((await requestHttp2(session, { ":path": "/" })).text).toBe("served");
   await successor.ingressProxy.apply(state).opened;
-  await until(() => bench.budget.open === 0, "the client's leave");
+  await until(() => bench.budget.open === 0, "the client to disconnect");
 }, 60_000);
 
-test("no request fails while one engine takes over from another", async () => {
+test("no request fails while one proxy takes over from another", async () => {
   const successor = new HttpBench();
   bench.cleanUp(() => successor.close());
   const to = bench.backend(async (request) => new Response(await request.text()));
@@ -163,23 +163,25 @@ test("no request fails while one engine takes over from another", async () => {
   await bench.ingressProxy.apply(state).opened;
   const end = new AbortController();
   const failures: unknown[] = [];
-  let answers = 0;
+  let successes = 0;
   /** Clients with keep-alive connections and with new connections. Each sends requests without a pause. */
   const clients = [true, true, false, false].map(async (keepalive) => {
     while (!end.signal.aborted) {
-      const answer = await fetch(`http://${address}:${port}/`, { method: "POST", body: "x", keepalive }).catch(String);
-      if (answer instanceof Response && (await answer.text()) === "x") answers++;
-      else failures.push(answer);
+      const response = await fetch(`http://${address}:${port}/`, { method: "POST", body: "x", keepalive }).catch(
+        String,
+      );
+      if (response instanceof Response && (await response.text()) === "x") successes++;
+      else failures.push(response);
     }
   });
-  await until(() => answers > 100, "answers");
+  await until(() => successes > 100, "responses");
   // Hand over in both directions several times, because failures can occur only during the handover.
   let [serving, next] = [bench, successor];
   for (let change = 0; change < 6; change++) {
-    serving.ingressProxy.leave();
+    serving.ingressProxy.handOver();
     await next.ingressProxy.apply(state).opened;
-    const before = answers;
-    await until(() => answers > before + 100 && serving.budget.open === 0, "the clients' move");
+    const before = successes;
+    await until(() => successes > before + 100 && serving.budget.open === 0, "the clients to move");
     serving.ingressProxy.stop();
     [serving, next] = [next, serving];
   }

@@ -4,9 +4,15 @@ import { Http1Client } from "./edge/client_http1.ts";
 import { Http2Client } from "./edge/client_http2.ts";
 import { ClientLink, type ClientOwner, type LinkOwner } from "./edge/client_link.ts";
 import type { Edge } from "./edge/edge.ts";
-import { Exchange, type ExchangeTools } from "./exchange.ts";
+import { Exchange, type ExchangeDependencies } from "./exchange.ts";
 import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListener } from "./interfaces.ts";
-import { countSockets, enableAcceptQueueMigration, everyAddress, holdersOf, type PortHolder } from "./port_holder.ts";
+import {
+  countSockets,
+  enableAcceptQueueMigration,
+  holdersOf,
+  type PortHolder,
+  wildcardAddress,
+} from "./port_holder.ts";
 import type { LiveRoute } from "./routing/live_route.ts";
 import type { RouteTable } from "./routing/route_table.ts";
 import { ClientTrusts } from "./tls/client_trust.ts";
@@ -16,7 +22,7 @@ import type { AcceptedWire, KeyPair, WireListening, Wires } from "./transport/wi
 export interface ListenerOptions {
   readonly wires: Wires;
   readonly edge: Edge;
-  readonly tools: ExchangeTools;
+  readonly dependencies: ExchangeDependencies;
   readonly keyPairFor: (serverName: string) => KeyPair;
   /** The routes of port 443 or of port 80. */
   readonly ingressTable: (isSecure: boolean) => RouteTable<LiveRoute> | undefined;
@@ -28,8 +34,8 @@ const noIpv6 = /EAFNOSUPPORT|EADDRNOTAVAIL|EPROTONOSUPPORT/;
 
 /** A port of the node, and the clients that are connected to it. */
 export class Listener implements ClientOwner, LinkOwner {
-  readonly entrance: PublicListener;
-  isLeaving = false;
+  readonly publicListener: PublicListener;
+  isDraining = false;
   table: RouteTable<LiveRoute>;
   readonly routesByServerName: boolean;
   tlsRoutes: TlsRouteTable = new Map();
@@ -43,7 +49,7 @@ export class Listener implements ClientOwner, LinkOwner {
   readonly #hasPreamble: boolean;
   readonly #links = new Set<ClientLink>();
   /** The connections on which `drain` has been called. */
-  readonly #asked = new WeakSet<ClientConnection>();
+  readonly #drained = new WeakSet<ClientConnection>();
   /** IPv4 first, then IPv6 if the host has it. */
   #sockets: readonly WireListening[] = [];
   #opening: Promise<void> | undefined;
@@ -55,7 +61,7 @@ export class Listener implements ClientOwner, LinkOwner {
     this.routesByServerName = state.tlsRoutes !== undefined;
     this.#hasPreamble = options.edge.settings.proxyProtocolFrom.length > 0;
     const { publicPort = state.port } = state;
-    this.entrance = { port: publicPort, portText: String(publicPort), isSecure: state.tls };
+    this.publicListener = { port: publicPort, portText: String(publicPort), isSecure: state.tls };
   }
 
   get port(): number {
@@ -88,7 +94,7 @@ export class Listener implements ClientOwner, LinkOwner {
   }
 
   async #open(): Promise<void> {
-    const { port, address = everyAddress, unavailable } = this.#state;
+    const { port, address = wildcardAddress, unavailable } = this.#state;
     if (unavailable !== undefined) {
       this.problem = unavailable;
       return;
@@ -101,10 +107,10 @@ export class Listener implements ClientOwner, LinkOwner {
     }
     try {
       const ipv4 = await this.#listen(address, port);
-      this.#sockets = [ipv4, ...(address === everyAddress ? await this.#listenIpv6(ipv4.port) : [])];
+      this.#sockets = [ipv4, ...(address === wildcardAddress ? await this.#listenIpv6(ipv4.port) : [])];
       this.problem = undefined;
       // The listener was removed from the state in the meantime.
-      if (this.isLeaving) this.stop();
+      if (this.isDraining) this.stop();
     } catch (error) {
       this.problem = `cannot listen on ${address}:${port}: ${describeError(error)}`;
     }
@@ -148,7 +154,7 @@ export class Listener implements ClientOwner, LinkOwner {
       else wire.reset();
       return;
     }
-    const backend = backendFor(route, link.peer.address, this.#options.tools.fraction);
+    const backend = backendFor(route, link.peer.address, this.#options.dependencies.fraction);
     if (backend === undefined) {
       wire.reset();
       return;
@@ -162,18 +168,18 @@ export class Listener implements ClientOwner, LinkOwner {
 
   serve(link: ClientLink): void {
     link.connection = link.wire.protocol === "h2" ? new Http2Client(link, this) : new Http1Client(link, this);
-    this.#dismissLate();
+    this.#drainLateConnections();
   }
 
-  turnToHttp2(link: ClientLink, first: Uint8Array): void {
+  switchToHttp2(link: ClientLink, first: Uint8Array): void {
     link.connection = new Http2Client(link, this);
     link.wire.events.data(first);
-    this.#dismissLate();
+    this.#drainLateConnections();
   }
 
   /** Drains a connection whose handshake finished after the port was closed. */
-  #dismissLate(): void {
-    if (this.isLeaving && !this.isOpen) this.#takeLeave();
+  #drainLateConnections(): void {
+    if (this.isDraining && !this.isOpen) this.#drainConnections();
   }
 
   get afterEvents(): (callback: () => void) => void {
@@ -181,9 +187,9 @@ export class Listener implements ClientOwner, LinkOwner {
   }
 
   exchange(client: Client, request: ClientRequest): ClientEvents {
-    const { isSecure } = client.entrance;
-    const table = isSecure === this.entrance.isSecure ? this.table : this.#tableForScheme(isSecure, request);
-    return new Exchange(client, request, table, this.#options.tools);
+    const { isSecure } = client.publicListener;
+    const table = isSecure === this.publicListener.isSecure ? this.table : this.#tableForScheme(isSecure, request);
+    return new Exchange(client, request, table, this.#options.dependencies);
   }
 
   /**
@@ -200,7 +206,7 @@ export class Listener implements ClientOwner, LinkOwner {
     return isIngress(this.table) !== false && isIngress(other) === true ? other : this.table;
   }
 
-  over(link: ClientLink): void {
+  linkClosed(link: ClientLink): void {
     this.#links.delete(link);
   }
 
@@ -209,27 +215,27 @@ export class Listener implements ClientOwner, LinkOwner {
     enableAcceptQueueMigration();
     for (const socket of this.#sockets) socket.stop();
     this.#sockets = [];
-    this.#takeLeave();
+    this.#drainConnections();
   }
 
   /** Like `stop`, but keeps accepting until a successor listens on the port. */
-  leave(): void {
-    this.#takeLeave();
+  handOver(): void {
+    this.#drainConnections();
     this.#awaitSuccessor();
   }
 
   #awaitSuccessor(): void {
     if (!this.isOpen) return;
-    if (countSockets(this.#state.address ?? everyAddress, this.boundPort) > 1) this.stop();
+    if (countSockets(this.#state.address ?? wildcardAddress, this.boundPort) > 1) this.stop();
     else this.#options.edge.clock.schedule(successorPollMs, () => this.#awaitSuccessor());
   }
 
-  #takeLeave(): void {
-    this.isLeaving = true;
+  #drainConnections(): void {
+    this.isDraining = true;
     for (const { connection } of this.#links) {
-      if (connection === undefined || this.#asked.has(connection)) continue;
-      this.#asked.add(connection);
-      connection.leave();
+      if (connection === undefined || this.#drained.has(connection)) continue;
+      this.#drained.add(connection);
+      connection.drain();
     }
   }
 
@@ -243,6 +249,6 @@ function isProxy({ command }: PortHolder): boolean {
   return command.includes("data-plane") && command.includes("--directory");
 }
 
-function nameOf({ program, pid }: PortHolder): string {
-  return program === "" ? `process ${pid}` : `${program} (process ${pid})`;
+function nameOf({ processName, pid }: PortHolder): string {
+  return processName === "" ? `process ${pid}` : `${processName} (process ${pid})`;
 }

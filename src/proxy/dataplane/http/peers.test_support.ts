@@ -38,7 +38,7 @@ export class SteppedClock implements Clock {
 
 /** One side of a connection, with everything that it has received. */
 export class Peer {
-  heard = "";
+  received = "";
   isClosed = false;
   readonly socket: net.Socket;
 
@@ -48,7 +48,7 @@ export class Peer {
       this.isClosed = true;
     };
     socket.on("data", (chunk: Buffer) => {
-      this.heard += chunk.toString("latin1");
+      this.received += chunk.toString("latin1");
     });
     socket.on("error", closed).on("end", closed).on("close", closed);
   }
@@ -58,8 +58,8 @@ export class Peer {
     return this;
   }
 
-  hears(text: string): Promise<void> {
-    return until(() => this.heard.includes(text), JSON.stringify(text));
+  receives(text: string): Promise<void> {
+    return until(() => this.received.includes(text), JSON.stringify(text));
   }
 
   closes(): Promise<void> {
@@ -104,7 +104,7 @@ export async function rawBackend(
 /** The backend's connection number `index`, once it has received `text`. */
 export async function reached(backend: RawBackend, text = "\r\n\r\n", index = 0): Promise<Peer> {
   await until(
-    () => backend.connections[index]?.heard.includes(text) === true,
+    () => backend.connections[index]?.received.includes(text) === true,
     `${JSON.stringify(text)} at the backend`,
   );
   return backend.connections[index] as Peer;
@@ -130,8 +130,8 @@ export const pseudoHeaders = (method: string, path: string, host = "a"): string[
 ];
 
 /** The history of each stream by ID: its statuses, then "end" or "reset CODE". Stream 0 records "goaway". */
-export function http2Outcomes(heard: string): Record<number, string> {
-  const bytes = Buffer.from(heard, "latin1");
+export function http2Outcomes(received: string): Record<number, string> {
+  const bytes = Buffer.from(received, "latin1");
   const decoder = new HpackDecoder();
   const outcomes: Record<number, string> = {};
   for (let at = 0; at + 9 <= bytes.length; ) {
@@ -152,6 +152,9 @@ export function http2Outcomes(heard: string): Record<number, string> {
 }
 
 export async function http2Outcome(client: Peer, stream = 1): Promise<string> {
-  await until(() => /end|reset|goaway/.test(http2Outcomes(client.heard)[stream] ?? ""), `the end of stream ${stream}`);
-  return http2Outcomes(client.heard)[stream] ?? "";
+  await until(
+    () => /end|reset|goaway/.test(http2Outcomes(client.received)[stream] ?? ""),
+    `the end of stream ${stream}`,
+  );
+  return http2Outcomes(client.received)[stream] ?? "";
 }

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, readlinkSync, writeFileSync } from "node:fs"
 export interface PortHolder {
   readonly pid: number;
   /** The process name, such as "nginx", or "" if it is unknown. */
-  readonly program: string;
+  readonly processName: string;
   /** The command line arguments. */
   readonly command: readonly string[];
 }
@@ -17,7 +17,7 @@ interface ListeningSocket {
   readonly address: string | undefined;
 }
 
-export const everyAddress = "0.0.0.0";
+export const wildcardAddress = "0.0.0.0";
 
 function listeningOn(port: number, tables = ["tcp", "tcp6"]): readonly ListeningSocket[] {
   const wanted = port.toString(16).toUpperCase().padStart(4, "0");
@@ -36,7 +36,7 @@ function listeningOn(port: number, tables = ["tcp", "tcp6"]): readonly Listening
 
 /** Each 32-bit word is in host byte order. A socket on the IPv6 wildcard address usually accepts IPv4 too. */
 function addressOf(hex: string): string | undefined {
-  if (/^0+$/.test(hex)) return everyAddress;
+  if (/^0+$/.test(hex)) return wildcardAddress;
   const [, last] = /^(?:0{16}FFFF0000)?([0-9A-F]{8})$/.exec(hex) ?? [];
   return last === undefined ? undefined : [...Buffer.from(last, "hex").reverse()].join(".");
 }
@@ -48,11 +48,11 @@ export function countSockets(address: string, port: number): number {
 
 /** The other processes whose sockets conflict with this address and port. Empty if /proc does not reveal them. */
 export function holdersOf(address: string, port: number): readonly PortHolder[] {
-  const isInTheWay = ({ address: theirs }: ListeningSocket) =>
-    theirs === address || theirs === everyAddress || (theirs !== undefined && address === everyAddress);
+  const conflicts = ({ address: other }: ListeningSocket) =>
+    other === address || other === wildcardAddress || (other !== undefined && address === wildcardAddress);
   const sockets = new Set(
     listeningOn(port)
-      .filter(isInTheWay)
+      .filter(conflicts)
       .map(({ name }) => name),
   );
   if (sockets.size === 0) return [];
@@ -63,7 +63,7 @@ export function holdersOf(address: string, port: number): readonly PortHolder[] 
     const pid = Number(name);
     if (pid === process.pid) continue;
     const command = read(`/proc/${name}/cmdline`).split("\0").slice(0, -1);
-    holders.push({ pid, program: read(`/proc/${name}/comm`).trim(), command });
+    holders.push({ pid, processName: read(`/proc/${name}/comm`).trim(), command });
   }
   return holders;
 }

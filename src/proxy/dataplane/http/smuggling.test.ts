@@ -117,8 +117,9 @@ type Edit = { readonly at: number; readonly cut: number; readonly text: string }
 function edited(original: string, all: readonly Edit[]): string {
   return all.reduce((text, edit) => {
     // Half of the edits are next to a separator, where parsers differ most.
-    const places = [...text.matchAll(/[ :\r\n]/g)].map(({ index }) => index + (edit.at % 4) / 2);
-    const at = (edit.at % 2 === 0 ? places[(edit.at >> 2) % places.length] : undefined) ?? edit.at % (text.length + 1);
+    const offsets = [...text.matchAll(/[ :\r\n]/g)].map(({ index }) => index + (edit.at % 4) / 2);
+    const at =
+      (edit.at % 2 === 0 ? offsets[(edit.at >> 2) % offsets.length] : undefined) ?? edit.at % (text.length + 1);
     return text.slice(0, at) + edit.text + text.slice(at + edit.cut);
   }, original);
 }

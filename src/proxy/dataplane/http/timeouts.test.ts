@@ -55,14 +55,14 @@ describe.each([
   /** Writes until the proxy has stopped reading. */
   function flood({ socket }: Peer): void {
     const block = Buffer.alloc(1 << 20);
-    const pour = () => {
+    const fill = () => {
       while (socket.write(block));
     };
-    socket.on("drain", pour);
-    pour();
+    socket.on("drain", fill);
+    fill();
   }
 
-  test("a client that never speaks is closed", async () => {
+  test("a client that sends nothing is closed", async () => {
     await bench.apply({});
     const client = dial(bench, false, { port: isSecure ? bench.securePort : bench.port });
     await until(() => bench.budget.open === 1, "the connection");
@@ -73,11 +73,11 @@ describe.each([
   test("a connection in use stays open, and is closed after 75 s without a request", async () => {
     const { backend, client } = await setUp();
     for (let count = 0; count < 4; count++) {
-      client.heard = "";
+      client.received = "";
       client.send(`GET /${count} HTTP/1.1\r\nHost: a\r\n\r\n`);
-      await until(() => backend.connections.some(({ heard }) => heard.includes(`/${count} `)), "the request");
+      await until(() => backend.connections.some(({ received }) => received.includes(`/${count} `)), "the request");
       backend.connections.at(-1)?.send(ok);
-      await client.hears("done");
+      await client.receives("done");
       clock.advance(70 * second);
     }
     clock.advance(6 * second);
@@ -88,11 +88,11 @@ describe.each([
     const { backend, client } = await setUp();
     client.send(`${get}GET / HTTP/1.1\r\nX: `);
     (await reached(backend)).send(ok);
-    await client.hears("done");
+    await client.receives("done");
     clock.advance(50 * second);
     client.send("more");
     clock.advance(11 * second);
-    await client.hears("HTTP/1.1 408 ");
+    await client.receives("HTTP/1.1 408 ");
   });
 
   test("a body that stops gets 408 after 60 s, by HTTP/1.1 and HTTP/2", async () => {
@@ -104,14 +104,14 @@ describe.each([
       .send(headersFrame(1, pseudoHeaders("POST", "/"), false));
     await reached(backend, "\r\n\r\n", 1);
     clock.advance(61 * second);
-    await client.hears("HTTP/1.1 408 ");
+    await client.receives("HTTP/1.1 408 ");
     expect(await http2Outcome(client2)).toStartWith("408 end");
     for (const connection of backend.connections) await connection.closes();
   });
 
   test("an HTTP/2 connection without a request is closed, whatever else it sends", async () => {
     const { client } = await setUp();
-    const ping = (payload: string) => client.send(frame(frameType.ping, 0, 0, Buffer.from(payload))).hears(payload);
+    const ping = (payload: string) => client.send(frame(frameType.ping, 0, 0, Buffer.from(payload))).receives(payload);
     client.send(http2Start);
     await ping("11111111");
     clock.advance(70 * second);
@@ -131,7 +131,7 @@ describe.each([
     }
     clock.advance(2 * second);
     (await reached(backend)).send(ok);
-    await client.hears("done");
+    await client.receives("done");
   });
 
   test("the read timeout counts between two reads of the response", async () => {
@@ -140,7 +140,7 @@ describe.each([
     const server = (await reached(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n");
     for (const piece of ["<1", "<2", "<3"]) {
       server.send(piece);
-      await client.hears(piece);
+      await client.receives(piece);
       clock.advance(2 * second);
     }
     expect(bench.budget.open).toBe(1);
@@ -148,18 +148,18 @@ describe.each([
     await client.closes();
   });
 
-  test("a slow report is served, and a silent backend gets 504 after an hour", async () => {
+  test("a slow response is served, and a silent backend gets 504 after an hour", async () => {
     const { backend, client } = await setUp();
     client.send(get);
     const server = await reached(backend);
     clock.advance(59 * minute);
-    server.heard = "";
+    server.received = "";
     server.send(ok);
-    await client.hears("done");
+    await client.receives("done");
     client.send(get);
     await reached(backend);
     clock.advance(hour + second);
-    await client.hears("HTTP/1.1 504 ");
+    await client.receives("HTTP/1.1 504 ");
   });
 
   test.each([
@@ -173,10 +173,10 @@ describe.each([
     const { backend, client } = await setUp();
     client.send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
     const server = (await reached(backend)).send(`HTTP/1.1 ${response}\r\n\r\n`);
-    await client.hears("\r\n\r\n");
+    await client.receives("\r\n\r\n");
     clock.advance(23 * hour);
     server.send("still here");
-    await client.hears("still here");
+    await client.receives("still here");
     clock.advance(23 * hour);
     expect(bench.budget.open).toBe(1);
     clock.advance(2 * hour);
@@ -191,7 +191,7 @@ describe.each([
     const server = (await reached(backend, "application/grpc")).send(frame(frameType.settings, 0, 0));
     clock.advance(3 * hour);
     client.send(dataFrame(1, "late message", false));
-    await server.hears("late message");
+    await server.receives("late message");
   });
 
   test("a client that stops reading is reset, and so is its backend", async () => {
@@ -208,7 +208,7 @@ describe.each([
     client.send(preface).send(frame(frameType.settings, 0, 0, settingsPayload([setting.initialWindowSize, 1])));
     client.send(headersFrame(1, pseudoHeaders("GET", "/"), true));
     (await reached(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n\xfe234");
-    await client.hears("\xfe");
+    await client.receives("\xfe");
     clock.advance(63 * second);
     expect(await http2Outcome(client)).toBe(`200 reset ${errorCode.cancel}`);
   });
@@ -233,7 +233,7 @@ describe.each([
     await until(() => bench.ingressProxy.metrics["a/0"]?.requests === 1, "the response");
     clock.advance(30 * second);
     client.socket.resume();
-    await client.hears("END");
+    await client.receives("END");
   });
 });
 
@@ -252,7 +252,7 @@ describe("a backend that accepts and stays silent", () => {
         const client = dial(bench).send(get);
         const [server, copied] = [await reached(backend, "h2", index), await reached(copy, "\r\n\r\n", index)];
         clock.advance(61 * second);
-        await Promise.all([client.hears("HTTP/1.1 504 "), server.closes(), copied.closes()]);
+        await Promise.all([client.receives("HTTP/1.1 504 "), server.closes(), copied.closes()]);
       }
     } finally {
       await bench.close();

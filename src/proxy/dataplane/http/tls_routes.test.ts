@@ -15,7 +15,11 @@ function pairFor(host: string) {
   if ("problem" in found) throw new Error(found.problem);
   return { hosts: [host], certificate: found.certificate, key: found.key, cert: found.certificate };
 }
-const [ofProxy, ofPod, ofClient] = [pairFor("*.example.com"), pairFor("pod.internal"), pairFor("client.internal")];
+const [proxyPair, podPair, clientPair] = [
+  pairFor("*.example.com"),
+  pairFor("pod.internal"),
+  pairFor("client.internal"),
+];
 
 let bench: HttpBench;
 afterEach(() => bench?.close());
@@ -26,12 +30,12 @@ async function listening(server: net.Server): Promise<Endpoint> {
   return { address, port: (server.address() as net.AddressInfo).port };
 }
 const echo = (socket: net.Socket) => void socket.on("error", () => {}).pipe(socket);
-const backendAt = (endpoints: Endpoint[], more: Partial<HttpBackend> = {}): HttpBackend => ({
+const backendAt = (endpoints: Endpoint[], overrides: Partial<HttpBackend> = {}): HttpBackend => ({
   key: `shop/db:${endpoints[0]?.port}`,
   weight: 1,
   protocol: "http",
   endpoints,
-  ...more,
+  ...overrides,
 });
 const route = (name: string, mode: TlsRoute["mode"], ...backends: HttpBackend[]): TlsRoute => ({
   name,
@@ -40,9 +44,9 @@ const route = (name: string, mode: TlsRoute["mode"], ...backends: HttpBackend[])
 });
 
 /** Returns the server certificate's name, the ALPN protocol and the first `length` bytes of the reply, or "closed". */
-function talk(servername: string, text: string, length = text.length, more: tls.ConnectionOptions = {}) {
+function roundTrip(servername: string, text: string, length = text.length, overrides: tls.ConnectionOptions = {}) {
   const options = { host: address, port: bench.securePort, servername, rejectUnauthorized: false };
-  const socket = tls.connect({ ...options, ALPNProtocols: ["http/1.1"], ...more }, () => socket.write(text));
+  const socket = tls.connect({ ...options, ALPNProtocols: ["http/1.1"], ...overrides }, () => socket.write(text));
   let reply = "";
   return new Promise<string>((resolve) => {
     socket.on("data", (chunk: Buffer) => {
@@ -53,16 +57,16 @@ function talk(servername: string, text: string, length = text.length, more: tls.
     socket.on("error", () => resolve("closed")).on("close", () => resolve("closed"));
   }).finally(() => socket.destroy());
 }
-const get = (host: string, more?: tls.ConnectionOptions) =>
-  talk(host, `GET / HTTP/1.1\r\nhost: ${host}\r\n\r\n`, 12, more);
+const get = (host: string, overrides?: tls.ConnectionOptions) =>
+  roundTrip(host, `GET / HTTP/1.1\r\nhost: ${host}\r\n\r\n`, 12, overrides);
 
 describe.each([
   ["Bun", bunWires],
   ["Node", nodeWires],
 ])("with the sockets of %s", (_, wires) => {
-  test("one port passes TLS through, terminates it and serves HTTPS, by the most exact server name", async () => {
+  test("one port passes TLS through, terminates it or serves HTTPS, depending on the most specific server name", async () => {
     bench = new HttpBench(wires);
-    const secure = backendAt([await listening(tls.createServer(ofPod, echo))]);
+    const secure = backendAt([await listening(tls.createServer(podPair, echo))]);
     const plain = backendAt([await listening(net.createServer(echo))]);
     const tlsRoutes = [
       route("*.example.com", "passthrough", secure),
@@ -70,20 +74,20 @@ describe.each([
       route("web.example.com", "https"),
       route("empty.example.com", "passthrough", backendAt([])),
     ];
-    await bench.apply({ "": [{ to: [bench.backend(() => new Response())] }] }, [ofProxy], { tlsRoutes });
+    await bench.apply({ "": [{ to: [bench.backend(() => new Response())] }] }, [proxyPair], { tlsRoutes });
     const large = "x".repeat(3 << 20);
-    expect((await talk("a.b.example.com", large)) === `pod.internal - ${large}`).toBe(true);
-    expect(await talk("plain.example.com", "hello")).toBe("*.example.com - hello");
+    expect((await roundTrip("a.b.example.com", large)) === `pod.internal - ${large}`).toBe(true);
+    expect(await roundTrip("plain.example.com", "hello")).toBe("*.example.com - hello");
     expect(await get("web.example.com")).toBe("*.example.com http/1.1 HTTP/1.1 200");
     expect(await get("other.test")).toBe("wherry.invalid http/1.1 HTTP/1.1 200");
-    expect(await talk("empty.example.com", "hello")).toBe("closed");
+    expect(await roundTrip("empty.example.com", "hello")).toBe("closed");
   });
 
   test("a TLSRoute skips a dead endpoint, and rejects unknown names and clients that a NetworkPolicy denies", async () => {
     bench = new HttpBench(wires);
     const closed = net.createServer();
     const dead = await listening(closed);
-    const live = await listening(tls.createServer(ofPod, echo));
+    const live = await listening(tls.createServer(podPair, echo));
     await once(closed.close(), "close");
     const tlsRoutes = [
       route("db.test", "passthrough", backendAt([dead, live])),
@@ -95,15 +99,15 @@ describe.each([
     ];
     await bench.apply({}, [], { tlsRoutes });
     const replies = [];
-    for (const name of ["db.test", "db.test", "denied.test", "unknown.test"]) replies.push(await talk(name, "hi"));
+    for (const name of ["db.test", "db.test", "denied.test", "unknown.test"]) replies.push(await roundTrip(name, "hi"));
     expect(replies).toEqual(["pod.internal - hi", "pod.internal - hi", "closed", "closed"]);
   });
 
   test("a backend is verified by its alternative names, and gets the Gateway's client certificate", async () => {
     bench = new HttpBench(wires);
-    const pod = await listening(tls.createServer({ ...ofPod, ca: ofClient.cert, requestCert: true }, echo));
+    const pod = await listening(tls.createServer({ ...podPair, ca: clientPair.cert, requestCert: true }, echo));
     const to = (value: string, identity: object) => {
-      const verify = { name: "other.internal", ca: ofPod.cert, altNames: [{ type: "DNS", value }] } as const;
+      const verify = { name: "other.internal", ca: podPair.cert, altNames: [{ type: "DNS", value }] } as const;
       return backendAt([pod], { protocol: "https", tls: { serverName: "other.internal", verify, ...identity } });
     };
     const tlsRoutes = [
@@ -111,31 +115,31 @@ describe.each([
       route("wrong-name.example.com", "terminate", to("other.internal", { clientCertificate: "id" })),
       route("anonymous.example.com", "terminate", to("pod.internal", {})),
     ];
-    await bench.apply({}, [ofProxy, { ...ofClient, id: "id", hosts: [] }], { tlsRoutes });
-    const replies = await Promise.all(tlsRoutes.map(({ name }) => talk(name, "hi")));
+    await bench.apply({}, [proxyPair, { ...clientPair, id: "id", hosts: [] }], { tlsRoutes });
+    const replies = await Promise.all(tlsRoutes.map(({ name }) => roundTrip(name, "hi")));
     expect(replies).toEqual(["*.example.com - hi", "closed", "closed"]);
   });
 });
 
-test("a Gateway's client validation disconnects clients without a valid certificate, unless it falls back", async () => {
+test("a Gateway's client validation disconnects clients without a valid certificate, unless fallback is allowed", async () => {
   bench = new HttpBench();
   const to = [bench.backend(() => new Response())];
-  const filter = { type: "clientCertificate", ca: ofClient.cert, depth: 8, passCertificate: false } as const;
+  const filter = { type: "clientCertificate", ca: clientPair.cert, depth: 8, passCertificate: false } as const;
   const strict: HttpFilter = { ...filter, verify: "on", inHandshake: true };
   const hosts = {
     "strict.example.com": [{ to, filters: [strict] }],
     "lax.example.com": [{ to, filters: [{ ...filter, verify: "any" } as const] }],
   };
-  for (const more of [{}, { tlsRoutes: [] }]) {
-    await bench.apply(hosts, [ofProxy], more);
+  for (const overrides of [{}, { tlsRoutes: [] }]) {
+    await bench.apply(hosts, [proxyPair], overrides);
     const statuses = (host: string) =>
-      Promise.all([ofClient, ofPod, {}].map(async (pair) => (await get(host, pair)).split(" ").at(-1)));
+      Promise.all([clientPair, podPair, {}].map(async (pair) => (await get(host, pair)).split(" ").at(-1)));
     expect(await statuses("strict.example.com")).toEqual(["200", "closed", "closed"]);
     expect(await statuses("lax.example.com")).toEqual(["200", "200", "200"]);
   }
 });
 
-test("a ClientHello is read however it is divided into packets and records, and no damage makes the parser throw", async () => {
+test("a ClientHello is parsed however it is split into packets and records, and corrupt input never throws", async () => {
   bench = new HttpBench();
   const first = Promise.withResolvers<Buffer>();
   const { port } = await listening(

@@ -23,7 +23,7 @@ export function findByServerName<T>(table: ReadonlyMap<string, T>, serverName: s
   // The maximum length of a DNS name. It bounds the search.
   const name = serverName.slice(-253);
   const wildcards = [...name.matchAll(/(?<=.)\./g)].map(({ index }) => `*${name.slice(index)}`);
-  return table.get([name, ...wildcards].find((one) => table.has(one)) ?? "");
+  return table.get([name, ...wildcards].find((candidate) => table.has(candidate)) ?? "");
 }
 
 /** Chooses by weight. Undefined if the NetworkPolicies of the backend's pods do not admit the client. */
@@ -82,12 +82,12 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
         balancer.succeeded(endpoint);
         this.#join(wire);
       },
-      failed: () => this.#passOver(endpoint),
+      failed: () => this.#tryNext(endpoint),
     });
     this.#connecting = { endpoint, cancel: () => attempt.cancel() };
   }
 
-  #passOver(endpoint: Endpoint): void {
+  #tryNext(endpoint: Endpoint): void {
     this.#backend.balancer.failed(endpoint);
     this.#connect();
   }
@@ -107,7 +107,7 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
     const idleMs = nowMs - this.#activeMs;
     if (connecting !== undefined && idleMs >= connectTimeoutMs) {
       connecting.cancel();
-      this.#passOver(connecting.endpoint);
+      this.#tryNext(connecting.endpoint);
     } else if (idleMs >= this.#link.edge.settings.streamTimeoutMs) {
       this.#upstream?.reset();
       this.#link.wire.reset();
@@ -115,7 +115,7 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
   }
 
   /** The protocol is unknown, so the connection stays with this process until one side closes it. */
-  leave(): void {}
+  drain(): void {}
 
   tunnelActive(isBuffered: boolean): void {
     this.#activeMs = this.#link.edge.clock.monotonicMs();

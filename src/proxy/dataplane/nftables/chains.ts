@@ -24,8 +24,8 @@ export const masqueradeMark = "0x4000";
 export const outsiderMark = "0x1000";
 
 /** The target chain of a verdict such as "goto cluster_3". Undefined for other values, such as "drop". */
-export function chainOf(what: string): string | undefined {
-  return /^(?:goto|jump) (\S+)$/.exec(what)?.[1];
+export function chainOf(verdict: string): string | undefined {
+  return /^(?:goto|jump) (\S+)$/.exec(verdict)?.[1];
 }
 
 const translate = "meta l4proto { tcp, udp } dnat ip addr . port to";
@@ -33,31 +33,32 @@ const forward = [
   `ct mark set ct mark | ${forwardedMark}`,
   `${translate} ip saddr . ip daddr . meta l4proto . th dport map @affinity`,
 ];
-const mask = `ct mark set ct mark | ${masqueradeMark}`;
+const masquerade = `ct mark set ct mark | ${masqueradeMark}`;
 
 /** "" for frontends on one address, "node_" for node ports, whose address does not matter. */
 export type ChainPrefix = "" | "node_";
-const frontendOf = (reach: ChainPrefix) => `${reach === "" ? "ip daddr . " : ""}meta l4proto . th dport`;
+const frontendOf = (prefix: ChainPrefix) => `${prefix === "" ? "ip daddr . " : ""}meta l4proto . th dport`;
 
 /** The chain for each exposure. Every table has these. */
 export function exposureChains(
-  reach: ChainPrefix,
+  prefix: ChainPrefix,
   { clusterCidr, privateAddress }: ChainOptions,
 ): Record<string, string[]> {
-  const at = frontendOf(reach);
-  const toRelay = (map: string) => `meta l4proto { tcp, udp } dnat to ${privateAddress}:${at} map @${reach}${map}`;
+  const frontend = frontendOf(prefix);
+  const toRelay = (map: string) =>
+    `meta l4proto { tcp, udp } dnat to ${privateAddress}:${frontend} map @${prefix}${map}`;
   return {
-    [`${reach}host`]: [...forward, `${at} vmap @${reach}picks`],
-    [`${reach}cluster`]: [`ip saddr != ${clusterCidr} ${mask}`, `goto ${reach}host`],
-    [`${reach}outside`]: [mask, `goto ${reach}host`],
-    [`${reach}local`]: [
-      `fib saddr type local ${mask} goto ${reach}host`,
-      `ip saddr ${clusterCidr} goto ${reach}host`,
+    [`${prefix}host`]: [...forward, `${frontend} vmap @${prefix}picks`],
+    [`${prefix}cluster`]: [`ip saddr != ${clusterCidr} ${masquerade}`, `goto ${prefix}host`],
+    [`${prefix}outside`]: [masquerade, `goto ${prefix}host`],
+    [`${prefix}local`]: [
+      `fib saddr type local ${masquerade} goto ${prefix}host`,
+      `ip saddr ${clusterCidr} goto ${prefix}host`,
       ...forward,
-      `${at} vmap @${reach}outsiders_picks`,
+      `${frontend} vmap @${prefix}outsiders_picks`,
       "drop",
     ],
-    [`${reach}relay`]: [
+    [`${prefix}relay`]: [
       `fib saddr type local ${toRelay("relays")}`,
       `ip saddr ${clusterCidr} ${toRelay("relays")}`,
       toRelay("outsiders_relays"),
@@ -76,23 +77,23 @@ export function chainRules(name: string): string[] {
     );
   const [, node, outsiders, count] = /^(node_)?(outsiders_)?pick_(\d+)$/.exec(name) ?? [];
   if (count === undefined) throw new Error(`No chain is named ${name}`);
-  const reach = node === undefined ? "" : "node_";
+  const prefix = node === undefined ? "" : "node_";
   const from = outsiders === undefined ? "" : ` offset ${externalIndexOffset}`;
-  return [`${translate} ${frontendOf(reach)} . numgen random mod ${count}${from} map @${reach}endpoints`];
+  return [`${translate} ${frontendOf(prefix)} . numgen random mod ${count}${from} map @${prefix}endpoints`];
 }
 
 /** Whether nft can add the chain to an existing table. Some versions cannot read the endpoint maps back. */
 export const canBeAddedLater = (name: string) => name.startsWith("remember_");
 
-const fewest = 16;
+const minEndpointCount = 16;
 
 /** The chains that elements jump to, plus spare chains for Services that gain endpoints. */
 export function chainsWithSpares(names: Iterable<string>): Set<string> {
   const all = new Set(names);
   for (const kind of ["pick", "node_pick", "outsiders_pick", "node_outsiders_pick"]) {
     const counts = [...all].filter((name) => name.startsWith(`${kind}_`)).map((name) => Number(name.split("_").at(-1)));
-    const room = counts.length === 0 ? 4 : 2 * Math.max(fewest, ...counts);
-    for (let count = 1; count <= room; count++) all.add(`${kind}_${count}`);
+    const maxCount = counts.length === 0 ? 4 : 2 * Math.max(minEndpointCount, ...counts);
+    for (let count = 1; count <= maxCount; count++) all.add(`${kind}_${count}`);
   }
   return all;
 }

@@ -14,7 +14,7 @@ const [newElements, deleteElements] = [12, 14].map((message) => nfTables * 256 +
 const verdicts: Readonly<Record<string, number>> = { drop: 0, jump: -3, goto: -4 };
 const protocols: Readonly<Record<string, number>> = { tcp: 6, udp: 17 };
 /** A netlink attribute holds at most 64 KiB. */
-const elementsAMessage = 200;
+const elementsPerMessage = 200;
 
 /** Larger changes go through the nft tool, because the socket limits the size of a batch. */
 export const maxBatchElements = 1000;
@@ -51,7 +51,7 @@ function listsOf(elements: readonly Element[], type: number, flags: number): Lis
   for (const element of elements) {
     const { setName } = element;
     let list = open.get(setName);
-    if (list === undefined || list.elements.length === elementsAMessage) {
+    if (list === undefined || list.elements.length === elementsPerMessage) {
       list = { type, flags, setName, elements: [] };
       open.set(setName, list);
       lists.push(list);
@@ -97,8 +97,8 @@ function edgeOf(network: string, edge: "first" | "last"): number {
 
 /** Encodes an element's value: "goto cluster_3", "drop", "10.42.0.5 . 8080" or "40001". */
 function resultOf(value: string): Attribute {
-  const [word = "", chain] = value.split(" ");
-  const verdict = verdicts[word];
+  const [keyword = "", chain] = value.split(" ");
+  const verdict = verdicts[keyword];
   if (verdict !== undefined) {
     const code = new Uint8Array(4);
     new DataView(code.buffer).setInt32(0, verdict);
@@ -111,7 +111,7 @@ function resultOf(value: string): Attribute {
 const text = (value: string) => new TextEncoder().encode(`${value}\0`);
 
 function joined(messages: readonly Uint8Array[]): Uint8Array {
-  const bytes = new Uint8Array(messages.reduce((sum, one) => sum + one.length, 0));
+  const bytes = new Uint8Array(messages.reduce((sum, message) => sum + message.length, 0));
   let at = 0;
   for (const message of messages) {
     bytes.set(message, at);

@@ -16,13 +16,13 @@ import {
 } from "../../../env/real/net/iptables.ts";
 import { forwardedMark, outsiderMark } from "./chains.ts";
 
-const end = "-m comment --comment wherry-proxy -j ACCEPT";
+const ruleSuffix = "-m comment --comment wherry-proxy -j ACCEPT";
 const bothMarks = `0x${(Number(forwardedMark) | Number(outsiderMark)).toString(16)}`;
 /** Forwarded to an endpoint by the kernel, in both directions. */
-const forwarded = `-m connmark --mark ${forwardedMark}/${bothMarks} ${end}`;
+const forwarded = `-m connmark --mark ${forwardedMark}/${bothMarks} ${ruleSuffix}`;
 /** Forwarded to the proxy's own sockets. */
 const relayed = (address: string) =>
-  `-d ${address}/32 -m conntrack --ctstate DNAT -m connmark --mark 0x0/${outsiderMark} ${end}`;
+  `-d ${address}/32 -m conntrack --ctstate DNAT -m connmark --mark 0x0/${outsiderMark} ${ruleSuffix}`;
 
 const ownRules = (saved: string): string[] => saved.match(/(?<=^-A ).*--comment wherry-proxy .*/gm) ?? [];
 

@@ -9,7 +9,7 @@ import type { EndpointAddress, Exposure, Listener } from "../../state.ts";
 /** A private socket of the proxy. */
 export interface Relay {
   /** The clients that it serves. "" means all clients, or only internal ones if there is an "/outsiders" socket too. */
-  readonly of: "" | "/outsiders";
+  readonly audience: "" | "/outsiders";
   readonly endpoints: readonly EndpointAddress[];
 }
 
@@ -78,11 +78,11 @@ export function relaysOf(listener: Listener, kernelForwards: boolean): Relay[] {
   const { endpoints, inside, frontend } = listener;
   if (listener.otherPorts) return [];
   if (kernelForwards && !isRelayed(listener))
-    return frontend.type === "nodePort" ? [{ of: "", endpoints: inside ?? endpoints }] : [];
-  if (inside === undefined) return [{ of: "", endpoints }];
+    return frontend.type === "nodePort" ? [{ audience: "", endpoints: inside ?? endpoints }] : [];
+  if (inside === undefined) return [{ audience: "", endpoints }];
   return [
-    { of: "", endpoints: inside },
-    { of: "/outsiders", endpoints },
+    { audience: "", endpoints: inside },
+    { audience: "/outsiders", endpoints },
   ];
 }
 
@@ -90,7 +90,7 @@ export function relaysOf(listener: Listener, kernelForwards: boolean): Relay[] {
 export function elementsOf(
   listener: Listener,
   kernelForwards: boolean,
-  portOf: (relay: Relay["of"]) => number | undefined,
+  portOf: (relay: Relay["audience"]) => number | undefined,
 ): Element[] {
   if (listener.otherPorts) return kernelForwards ? otherPortsElements(listener) : [];
   const { frontend, endpoints, inside = endpoints, affinitySeconds, sources, isSilent } = listener;
@@ -124,9 +124,9 @@ export function elementsOf(
   }
   const node = isNode ? "node_" : "";
   add(services, `goto ${node}${exposure}`);
-  const addEndpoints = (of: "" | "outsiders_", to: readonly EndpointAddress[]) => {
-    if (to.length > 0) add(`${node}${of}picks`, `goto ${node}${of}pick_${to.length}`);
-    const from = of === "" ? 0 : externalIndexOffset;
+  const addEndpoints = (clients: "" | "outsiders_", to: readonly EndpointAddress[]) => {
+    if (to.length > 0) add(`${node}${clients}picks`, `goto ${node}${clients}pick_${to.length}`);
+    const from = clients === "" ? 0 : externalIndexOffset;
     for (const [index, { address, port: toPort }] of to.entries())
       add(`${node}endpoints`, `${address} . ${toPort}`, `${key} . ${from + index}`);
   };
@@ -175,13 +175,13 @@ function outermost(networks: readonly string[]): string[] {
     return { first: Math.floor(value / size) * size, size, bits };
   });
   const kept = parsed.filter(
-    (one, at) =>
+    (network, at) =>
       !parsed.some(
         (other, otherAt) =>
           otherAt !== at &&
-          other.first <= one.first &&
-          one.first + one.size <= other.first + other.size &&
-          (other.size > one.size || otherAt < at),
+          other.first <= network.first &&
+          network.first + network.size <= other.first + other.size &&
+          (other.size > network.size || otherAt < at),
       ),
   );
   return kept.map(({ first, bits }) => `${formatIpv4(first)}/${bits}`);

@@ -45,9 +45,9 @@ export const routeProtocol = 243;
 export const defaultPrivateAddress = "169.254.43.1";
 
 /** The rules are checked after any ruleset change, and also on every Nth call of `restore`. */
-const everyRuleRounds = 12;
+const ruleCheckRounds = 12;
 /** Legacy iptables has no change notifications, so it is checked more often if it is in use. */
-const legacyRounds = 3;
+const legacyCheckRounds = 3;
 
 /** Uses nft and ip, and also conntrack and iptables if they are installed. */
 export class LinuxNetwork implements HostNetwork {
@@ -55,14 +55,14 @@ export class LinuxNetwork implements HostNetwork {
   /** The chains in the table, including those that no element jumps to any more. */
   #chains = new Set<string>();
   #netlink: Netlink | undefined;
-  #unanswered: UnrepliedConnections | undefined;
+  #unreplied: UnrepliedConnections | undefined;
   /** Detects ruleset changes by other processes. Without netlink, this needs a monitor process. */
   #rules: RulesMonitor | RulesGeneration | undefined;
   #round = 0;
 
   async canForward(): Promise<boolean> {
     this.#netlink ??= await openNetlink();
-    this.#unanswered ??= this.#netlink && new UnrepliedConnections(this.#netlink);
+    this.#unreplied ??= this.#netlink && new UnrepliedConnections(this.#netlink);
     this.#rules ??= this.#netlink === undefined ? new RulesMonitor() : new RulesGeneration(this.#netlink);
     return nft(probeTable()).then(
       () => true,
@@ -114,8 +114,8 @@ export class LinuxNetwork implements HostNetwork {
     }
     if (current === undefined) await deleteStaleFlowsAtStartup(view, this.#netlink);
     else await deleteFlows(staleFlows(change, view.privateAddress), this.#netlink);
-    this.#unanswered?.forgetSoon(removedTcpEndpoints(change));
-    if (isSameTable) await forgetChoices(staleAffinities(change), view);
+    this.#unreplied?.deleteSoon(removedTcpEndpoints(change));
+    if (isSameTable) await deleteAffinities(staleAffinities(change), view);
   }
 
   async #change(change: ElementChange, view: KernelView): Promise<void> {
@@ -151,25 +151,25 @@ export class LinuxNetwork implements HostNetwork {
     const missing: string[] = [];
     const table = tableName(view.serviceCidr);
     const round = this.#round++;
-    const askRules = this.#rules?.haveChanged() !== false || round % everyRuleRounds === 0;
+    const checkRules = this.#rules?.haveChanged() !== false || round % ruleCheckRounds === 0;
     const hasLegacy = async () => (await hasLegacyTables()) || (hasIpv6(view) && (await hasLegacyTables("ip6")));
-    const askFirewalls = askRules || (round % legacyRounds === 0 && (await hasLegacy()));
+    const checkFirewalls = checkRules || (round % legacyCheckRounds === 0 && (await hasLegacy()));
     const isPresent = () =>
       runOrThrow("nft", ["list", "chain", "ip", table, "refuse_output"]).then(
         (text) => text.includes("jump refuse"),
         () => false,
       );
-    if (askRules && !(await isPresent())) {
+    if (checkRules && !(await isPresent())) {
       missing.push(`nft table ${table}`);
       await this.#replace(view);
     }
-    const lacksIpv6 = askRules && hasIpv6(view) && !(await hasIpv6Ports(view.serviceCidr));
+    const lacksIpv6 = checkRules && hasIpv6(view) && !(await hasIpv6Ports(view.serviceCidr));
     if (lacksIpv6 && (await publishIpv6Ports(view.serviceCidr, view.ipv6Ports ?? [])))
       missing.push(`nft table ip6 ${table}`);
     if (!readKernelRoutes().has(`${view.serviceCidr} dev lo`)) {
       missing.push(`route ${view.serviceCidr}`);
       await this.prepare(view.serviceCidr, view.privateAddress);
-    } else if (askFirewalls) missing.push(...(await addAcceptRules(view.privateAddress, hasIpv6(view))));
+    } else if (checkFirewalls) missing.push(...(await addAcceptRules(view.privateAddress, hasIpv6(view))));
     return missing;
   }
 
@@ -202,21 +202,21 @@ async function removeRoute(serviceCidr: string): Promise<void> {
   );
 }
 
-async function forgetChoices(stale: readonly StaleEntry[], { serviceCidr }: KernelView): Promise<void> {
+async function deleteAffinities(stale: readonly StaleEntry[], { serviceCidr }: KernelView): Promise<void> {
   if (stale.length === 0) return;
   const table = tableName(serviceCidr);
-  const shown = await runOrThrow("nft", ["-n", "list", "map", "ip", table, "affinity"]);
+  const listing = await runOrThrow("nft", ["-n", "list", "map", "ip", table, "affinity"]);
   const keys: string[] = [];
-  for (const [, key = "", address = "", protocol, port, endpoint] of shown.matchAll(
+  for (const [, key = "", address = "", protocol, port, endpoint] of listing.matchAll(
     /((?:[\d.]+) \. ([\d.]+) \. (\w+) \. (\d+))(?: timeout \S+)?(?: expires \S+)? : ([\d.]+ \. \d+)/g,
   ))
     if (
       stale.some(
-        (one) =>
-          (one.address === undefined || one.address === address) &&
-          protocolNumbers[one.protocol] === protocol &&
-          String(one.port) === port &&
-          (one.endpoint === undefined || one.endpoint === endpoint),
+        (entry) =>
+          (entry.address === undefined || entry.address === address) &&
+          protocolNumbers[entry.protocol] === protocol &&
+          String(entry.port) === port &&
+          (entry.endpoint === undefined || entry.endpoint === endpoint),
       )
     )
       keys.push(key);

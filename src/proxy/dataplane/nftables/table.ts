@@ -76,7 +76,7 @@ const setDeclarations: Readonly<Record<SetName, string>> = {
 };
 
 /** Whether the map or set exists only with in-kernel forwarding. */
-const isOfEndpoints = (setName: string) => /picks$|endpoints$|^sticky|^loops$|^other_ports/.test(setName);
+const needsKernelForwarding = (setName: string) => /picks$|endpoints$|^sticky|^loops$|^other_ports/.test(setName);
 
 /** A script that replaces the whole table in one transaction. */
 export function fullTable(view: KernelView): string {
@@ -85,30 +85,32 @@ export function fullTable(view: KernelView): string {
   for (const part of view.parts.values())
     for (const element of part) {
       const list = elements.get(element.setName);
-      if (list === undefined) elements.set(element.setName, [written(element)]);
-      else list.push(written(element));
+      if (list === undefined) elements.set(element.setName, [formatElement(element)]);
+      else list.push(formatElement(element));
     }
-  const known = Object.entries(setDeclarations).filter(([setName]) => view.kernelForwards || !isOfEndpoints(setName));
-  const declared = known.map(([setName, words]) => {
+  const known = Object.entries(setDeclarations).filter(
+    ([setName]) => view.kernelForwards || !needsKernelForwarding(setName),
+  );
+  const declared = known.map(([setName, declaration]) => {
     // The cast is sound, because the keys of `setDeclarations` are set names.
     const list = elements.get(setName as SetName);
-    return `  ${words}\n${list === undefined ? "" : `    elements = { ${list.join(", ")} }\n`}  }\n`;
+    return `  ${declaration}\n${list === undefined ? "" : `    elements = { ${list.join(", ")} }\n`}  }\n`;
   });
   const targetChains = view.kernelForwards ? [...chainsWithSpares(chainsOf(view.parts.values()))] : [];
   const chains = [
     ...targetChains.map((name) => chainText(name, chainRules(name))),
-    ...(["", "node_"] as const).flatMap((reach) =>
-      Object.entries(exposureChains(reach, view))
+    ...(["", "node_"] as const).flatMap((prefix) =>
+      Object.entries(exposureChains(prefix, view))
         .filter(([name]) => view.kernelForwards || name.endsWith("relay"))
         .map(([name, rules]) => chainText(name, rules)),
     ),
   ];
-  const at = "ip daddr . meta l4proto . th dport";
+  const frontendKey = "ip daddr . meta l4proto . th dport";
   const toRelay = (key: string, map: string) => `meta l4proto { tcp, udp } dnat to ${address}:${key} map @${map}`;
-  const refuse = `    ip daddr ${cidr} jump refuse\n    ip daddr @cluster_ips jump refuse\n    ct state new ${at} @closed jump refuse`;
+  const rejectRules = `    ip daddr ${cidr} jump refuse\n    ip daddr @cluster_ips jump refuse\n    ct state new ${frontendKey} @closed jump refuse`;
   // Uses `ip protocol`, because for an interval set nft 1.0 byte-swaps `meta l4proto` as if it had two bytes, which
   // Linux 7.3 rejects.
-  const guard = `    ct state new ${at} @guarded ip daddr . ip protocol . th dport . ip saddr != @sources drop`;
+  const guard = `    ct state new ${frontendKey} @guarded ip daddr . ip protocol . th dport . ip saddr != @sources drop`;
   const remember = ["tcp", "udp"].flatMap((protocol) => [
     `    meta l4proto ${protocol} ct original ip daddr . meta l4proto . ct original proto-dst vmap @sticky`,
     `    meta l4proto ${protocol} meta l4proto . ct original proto-dst vmap @sticky_node_ports`,
@@ -121,7 +123,7 @@ export function fullTable(view: KernelView): string {
 `;
   // No nat chain runs after one that has translated, as the NetworkPolicy chain does at srcnat - 10. The chain
   // `leaving` therefore records session affinity earlier.
-  const afterwards = `  chain other_ports {
+  const forwardingChains = `  chain other_ports {
     ip saddr != ${view.clusterCidr} ct mark set ct mark | ${masqueradeMark}
     ct mark set ct mark | ${forwardedMark}
     dnat to ip daddr . numgen random mod ${otherPortsSlots} map @other_ports_targets
@@ -156,13 +158,13 @@ ${declared.join("")}${view.kernelForwards ? affinity : ""}${chains.join("")}  ch
     reject
   }
   chain node_ports {
-    ${at} @kept_ports return
+    ${frontendKey} @kept_ports return
     ip daddr != 127.0.0.0/8 meta l4proto . th dport vmap @node_services
     ${toRelay("meta l4proto . th dport", "node_relays")}
   }
   chain translate {
-    ${at} vmap @services
-    ${toRelay(at, "relays")}
+    ${frontendKey} vmap @services
+    ${toRelay(frontendKey, "relays")}
 ${view.kernelForwards ? "    ip daddr vmap @other_ports\n" : ""}    fib daddr type local ip daddr != ${address} jump node_ports
   }
   chain guard {
@@ -182,18 +184,18 @@ ${guard}
     type nat hook output priority -105; policy accept;
     jump translate
   }
-${view.kernelForwards ? afterwards : ""}  chain refuse_input {
+${view.kernelForwards ? forwardingChains : ""}  chain refuse_input {
     type filter hook input priority filter - 5; policy accept;
-${refuse}
+${rejectRules}
     ct state new fib daddr type local meta l4proto . th dport @closed_node_ports jump refuse
   }
   chain refuse_forward {
     type filter hook forward priority filter - 5; policy accept;
-${refuse}
+${rejectRules}
   }
   chain refuse_output {
     type filter hook output priority filter - 5; policy accept;
-${refuse}
+${rejectRules}
   }
 }
 `;
@@ -247,7 +249,7 @@ export function changeText({ removed, added }: Pick<ElementChange, "removed" | "
     const bySet = new Map<SetName, string[]>();
     for (const element of elements) {
       const list = bySet.get(element.setName) ?? [];
-      list.push(verb === "add" ? written(element) : element.key);
+      list.push(verb === "add" ? formatElement(element) : element.key);
       bySet.set(element.setName, list);
     }
     return [...bySet].map(([setName, items]) => `${verb} element ${table} ${setName} { ${items.join(", ")} }\n`);
@@ -255,7 +257,7 @@ export function changeText({ removed, added }: Pick<ElementChange, "removed" | "
   return [...lines("delete", removed), ...lines("add", added)].join("");
 }
 
-const written = ({ key, value }: Element) => (value === "" ? key : `${key} : ${value}`);
+const formatElement = ({ key, value }: Element) => (value === "" ? key : `${key} : ${value}`);
 
 /** A script that creates and deletes a table with every feature. It fails if the kernel or nft lacks one. */
 export function probeTable(): string {

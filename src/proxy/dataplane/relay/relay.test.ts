@@ -6,19 +6,19 @@ import { Relay } from "./relay.ts";
 import type { ConnectOutcome, Stream, StreamEvents, TcpSockets } from "./stream.ts";
 
 /** A stream that records its calls, and reports a full buffer on demand. */
-class NotedStream implements Stream {
-  readonly told: string[] = [];
+class RecordingStream implements Stream {
+  readonly calls: string[] = [];
   full = false;
   write(chunk: Uint8Array): boolean {
-    this.told.push(`write ${new TextDecoder().decode(chunk.subarray(0, 20))}`);
+    this.calls.push(`write ${new TextDecoder().decode(chunk.subarray(0, 20))}`);
     return !this.full;
   }
-  pause = () => void this.told.push("pause");
-  resume = () => void this.told.push("resume");
-  finish = () => void this.told.push("finish");
-  close = () => void this.told.push("close");
-  reset = () => void this.told.push("reset");
-  keepAlive = () => void this.told.push("keepAlive");
+  pause = () => void this.calls.push("pause");
+  resume = () => void this.calls.push("resume");
+  finish = () => void this.calls.push("finish");
+  close = () => void this.calls.push("close");
+  reset = () => void this.calls.push("reset");
+  keepAlive = () => void this.calls.push("keepAlive");
 }
 
 interface Attempt {
@@ -44,9 +44,9 @@ function relay(count: number) {
   };
   const balancer = new Balancer({ nowMs: () => clock.monotonicMs() });
   balancer.replace(Array.from({ length: count }, (_, n) => ({ address: "10.42.0.5", port: n })));
-  const client = new NotedStream();
+  const client = new RecordingStream();
   const state = { finished: 0 };
-  const under = new Relay(client, () => "10.42.0.9", {
+  const subject = new Relay(client, () => "10.42.0.9", {
     sockets,
     balancer,
     clock,
@@ -56,50 +56,50 @@ function relay(count: number) {
       state.finished++;
     },
   });
-  const backend = new NotedStream();
+  const backend = new RecordingStream();
   /** Makes the last connection attempt succeed, and returns the relay's handlers for the backend's events. */
   const open = (): StreamEvents => {
     const events = attempts.at(-1)?.outcome.opened(backend);
     if (events === undefined) throw new Error("nothing was tried");
     return events;
   };
-  return { under, client, backend, attempts, clock, state, open, says: under.clientEvents };
+  return { subject, client, backend, attempts, clock, state, open, fromClient: subject.clientEvents };
 }
-const text = (words: string) => new TextEncoder().encode(words);
+const text = (value: string) => new TextEncoder().encode(value);
 
 describe("Relay", () => {
-  test("what the client says early goes to the back end that answers, in order, with its FIN", () => {
-    const { says, attempts, open, backend } = relay(2);
-    says.data(text("one"));
+  test("early client data and its FIN go, in order, to the backend that accepts", () => {
+    const { fromClient, attempts, open, backend } = relay(2);
+    fromClient.data(text("one"));
     attempts[0]?.outcome.failed(new Error("refused"));
-    says.data(text("two"));
-    says.ended();
+    fromClient.data(text("two"));
+    fromClient.ended();
     open();
     expect(attempts.map(({ endpoint }) => endpoint.port)).toEqual([0, 1]);
-    expect(backend.told).toEqual(["write one", "write two", "finish"]);
+    expect(backend.calls).toEqual(["write one", "write two", "finish"]);
   });
 
-  test("a client that says more than 64 KiB early is paused, and read on when there is room", () => {
-    const { says, client, open } = relay(1);
-    says.data(new Uint8Array(64 * 1024));
-    expect(client.told).toEqual([]);
-    says.data(text("more"));
-    expect(client.told).toEqual(["pause"]);
+  test("a client that sends more than 64 KiB early is paused, and resumed when the backend connects", () => {
+    const { fromClient, client, open } = relay(1);
+    fromClient.data(new Uint8Array(64 * 1024));
+    expect(client.calls).toEqual([]);
+    fromClient.data(text("more"));
+    expect(client.calls).toEqual(["pause"]);
     open();
-    expect(client.told).toEqual(["pause", "resume"]);
+    expect(client.calls).toEqual(["pause", "resume"]);
   });
 
-  test("when early words fill the back end, the client waits until it has drained", () => {
-    const { says, client, backend, open } = relay(1);
+  test("if early data fills the backend's buffer, the client is paused until it drains", () => {
+    const { fromClient, client, backend, open } = relay(1);
     backend.full = true;
-    says.data(text("early"));
-    const backendSays = open();
-    expect(client.told).toEqual(["pause"]);
-    backendSays.drained();
-    expect(client.told).toEqual(["pause", "resume"]);
+    fromClient.data(text("early"));
+    const fromBackend = open();
+    expect(client.calls).toEqual(["pause"]);
+    fromBackend.drained();
+    expect(client.calls).toEqual(["pause", "resume"]);
   });
 
-  test("a back end that does not answer in 2 s is given up for the next one", async () => {
+  test("a backend that does not accept within 2 s is abandoned for the next one", async () => {
     const { attempts, clock, client, open } = relay(2);
     await clock.advance(1999);
     expect(attempts).toHaveLength(1);
@@ -107,7 +107,7 @@ describe("Relay", () => {
     expect(attempts.map(({ cancelled }) => cancelled)).toEqual([true, false]);
     open();
     await clock.advance(10_000);
-    expect(client.told).toEqual([]);
+    expect(client.calls).toEqual([]);
   });
 
   test("at most eight endpoints are tried, then the client is reset, once", async () => {
@@ -115,31 +115,31 @@ describe("Relay", () => {
     for (let n = 0; n < 8; n++) attempts[n]?.outcome.failed(new Error("refused"));
     await clock.advance(1);
     expect(attempts).toHaveLength(8);
-    expect(client.told).toEqual(["reset"]);
+    expect(client.calls).toEqual(["reset"]);
     expect(state.finished).toBe(1);
   });
 
-  test("a client that breaks off while a back end is sought ends the search", async () => {
-    const { says, attempts, clock, state } = relay(3);
-    says.closed(new Error("ECONNRESET"));
+  test("a client that disconnects cancels the connection attempt", async () => {
+    const { fromClient, attempts, clock, state } = relay(3);
+    fromClient.closed(new Error("ECONNRESET"));
     expect(attempts[0]?.cancelled).toBe(true);
     await clock.advance(10_000);
     expect(attempts).toHaveLength(1);
     expect(state.finished).toBe(1);
   });
 
-  test("both FINs, in either order, close both sides, and it is finished when both are gone", () => {
+  test("two FINs, in either order, close both sides, and the relay finishes when both are closed", () => {
     for (const clientFirst of [true, false]) {
-      const { says, client, backend, open, state } = relay(1);
-      const backendSays = open();
-      const [first, second] = clientFirst ? [says, backendSays] : [backendSays, says];
+      const { fromClient, client, backend, open, state } = relay(1);
+      const fromBackend = open();
+      const [first, second] = clientFirst ? [fromClient, fromBackend] : [fromBackend, fromClient];
       const [firstStream, secondStream] = clientFirst ? [client, backend] : [backend, client];
       first.ended();
-      expect(secondStream.told).toEqual(["finish"]);
-      expect(firstStream.told).toEqual([]);
+      expect(secondStream.calls).toEqual(["finish"]);
+      expect(firstStream.calls).toEqual([]);
       second.ended();
-      expect(firstStream.told).toEqual(["close"]);
-      expect(secondStream.told).toEqual(["finish", "close"]);
+      expect(firstStream.calls).toEqual(["close"]);
+      expect(secondStream.calls).toEqual(["finish", "close"]);
       second.closed(undefined);
       expect(state.finished).toBe(0);
       first.closed(undefined);
@@ -147,33 +147,33 @@ describe("Relay", () => {
     }
   });
 
-  test("a side that closes without an end of its own counts as ended", () => {
-    const { says, client, backend, open, state } = relay(1);
-    const backendSays = open();
-    says.ended();
+  test("a side that closes without an end event counts as ended", () => {
+    const { fromClient, client, backend, open, state } = relay(1);
+    const fromBackend = open();
+    fromClient.ended();
     // Bun closes a socket by itself after both FINs, and emits no `end` if the local FIN was first.
-    backendSays.closed(undefined);
-    expect(client.told).toEqual(["close"]);
-    expect(backend.told).toEqual(["finish"]);
-    says.closed(undefined);
+    fromBackend.closed(undefined);
+    expect(client.calls).toEqual(["close"]);
+    expect(backend.calls).toEqual(["finish"]);
+    fromClient.closed(undefined);
     expect(state.finished).toBe(1);
   });
 
-  test("words to a side that is gone cut the other", () => {
-    const { says, client, open, state } = relay(1);
-    const backendSays = open();
-    backendSays.closed(undefined);
-    says.data(text("anyone?"));
-    expect(client.told).toEqual(["finish", "reset"]);
+  test("data for a closed side resets the other side", () => {
+    const { fromClient, client, open, state } = relay(1);
+    const fromBackend = open();
+    fromBackend.closed(undefined);
+    fromClient.data(text("anyone?"));
+    expect(client.calls).toEqual(["finish", "reset"]);
     expect(state.finished).toBe(1);
   });
 
-  test("keep-alive is set once, on both sides, when there are two", () => {
-    const { under, client, backend, open } = relay(1);
-    under.keepAlive();
+  test("keep-alive is enabled once on both sides, after the backend connects", () => {
+    const { subject, client, backend, open } = relay(1);
+    subject.keepAlive();
     open();
-    under.keepAlive();
-    under.keepAlive();
-    expect([client.told, backend.told]).toEqual([["keepAlive"], ["keepAlive"]]);
+    subject.keepAlive();
+    subject.keepAlive();
+    expect([client.calls, backend.calls]).toEqual([["keepAlive"], ["keepAlive"]]);
   });
 });

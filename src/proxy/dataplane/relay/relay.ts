@@ -11,7 +11,7 @@ export interface RelayOptions {
   readonly connectTimeoutMs: number;
   readonly maxAttempts: number;
   /** Bytes that are sent to the endpoint before the client's first byte. */
-  readonly greeting?: (() => Uint8Array) | undefined;
+  readonly preamble?: (() => Uint8Array) | undefined;
   /** Called once, when both streams are closed. */
   readonly finished: () => void;
 }
@@ -33,7 +33,7 @@ export class Relay {
   #tried: Set<EndpointAddress> | undefined;
   #attempt: { cancel(): void } | undefined;
   #timer: Timer | undefined;
-  #over = false;
+  #isFinished = false;
   #keptAlive = false;
 
   constructor(client: Stream, clientAddress: () => string, options: RelayOptions) {
@@ -52,13 +52,13 @@ export class Relay {
   keepAlive(): void {
     if (this.#keptAlive || this.#backend === undefined) return;
     this.#keptAlive = true;
-    for (const side of [this.#client, this.#backend]) if (!side.gone) side.stream?.keepAlive();
+    for (const side of [this.#client, this.#backend]) if (!side.isClosed) side.stream?.keepAlive();
   }
 
   /** Resets both sides. */
   abort(): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isFinished) return;
+    this.#isFinished = true;
     this.#timer?.cancel();
     this.#attempt?.cancel();
     this.#client.reset();
@@ -67,19 +67,19 @@ export class Relay {
   }
 
   /** Called when a side has closed cleanly, after its data and its FIN were forwarded. */
-  sideGone(): void {
-    if (this.#over || !this.#client.gone || !this.#backend?.gone) return;
-    this.#over = true;
+  sideClosed(): void {
+    if (this.#isFinished || !this.#client.isClosed || !this.#backend?.isClosed) return;
+    this.#isFinished = true;
     this.#finish();
   }
 
   #finish(): void {
-    if (this.#endpoint !== undefined) this.#options.balancer.left(this.#endpoint);
+    if (this.#endpoint !== undefined) this.#options.balancer.connectionClosed(this.#endpoint);
     this.#options.finished();
   }
 
   #connect(): void {
-    const { balancer, sockets, clock, connectTimeoutMs, maxAttempts, greeting } = this.#options;
+    const { balancer, sockets, clock, connectTimeoutMs, maxAttempts, preamble } = this.#options;
     const client = balancer.isSticky ? this.#clientAddress() : "";
     const endpoint = (this.#tried?.size ?? 0) < maxAttempts ? balancer.pick(client, this.#tried) : undefined;
     if (endpoint === undefined) {
@@ -87,7 +87,7 @@ export class Relay {
       queueMicrotask(() => this.abort());
       return;
     }
-    balancer.took(endpoint);
+    balancer.connectionOpened(endpoint);
     this.#endpoint = endpoint;
     const attempt = sockets.connect(endpoint, {
       opened: (stream) => {
@@ -98,8 +98,8 @@ export class Relay {
         backend.stream = stream;
         backend.peer = this.#client;
         this.#backend = backend;
-        if (greeting !== undefined) stream.write(greeting());
-        this.#client.meet(backend);
+        if (preamble !== undefined) stream.write(preamble());
+        this.#client.attach(backend);
         return backend;
       },
       failed: () => this.#failed(endpoint),
@@ -114,9 +114,9 @@ export class Relay {
   #failed(endpoint: EndpointAddress): void {
     this.#timer?.cancel();
     this.#attempt = undefined;
-    if (this.#over) return;
+    if (this.#isFinished) return;
     this.#options.balancer.failed(endpoint);
-    this.#options.balancer.left(endpoint);
+    this.#options.balancer.connectionClosed(endpoint);
     this.#endpoint = undefined;
     this.#tried ??= new Set();
     this.#tried.add(endpoint);
@@ -127,7 +127,7 @@ export class Relay {
 class Side implements StreamEvents {
   stream: Stream | undefined;
   peer: Side | undefined;
-  gone = false;
+  isClosed = false;
   #ended = false;
   #early: Uint8Array[] | undefined;
   #earlyBytes = 0;
@@ -138,32 +138,32 @@ class Side implements StreamEvents {
   }
 
   /** Attaches the other side, and writes the buffered data to it. */
-  meet(peer: Side): void {
+  attach(peer: Side): void {
     this.peer = peer;
-    let room = true;
-    for (const chunk of this.#early ?? []) room = peer.stream?.write(chunk) !== false && room;
+    let isWritable = true;
+    for (const chunk of this.#early ?? []) isWritable = peer.stream?.write(chunk) !== false && isWritable;
     if (this.#ended) peer.stream?.finish();
-    else if (!room) this.stream?.pause();
+    else if (!isWritable) this.stream?.pause();
     else if (this.#earlyBytes > earlyLimitBytes) this.stream?.resume();
     this.#early = undefined;
   }
 
   data(chunk: Uint8Array): void {
-    if (this.gone) return;
+    if (this.isClosed) return;
     const peer = this.peer;
     if (peer === undefined) {
       this.#early ??= [];
       this.#early.push(new Uint8Array(chunk));
       this.#earlyBytes += chunk.length;
       if (this.#earlyBytes > earlyLimitBytes) this.stream?.pause();
-    } else if (peer.stream === undefined || peer.gone) {
+    } else if (peer.stream === undefined || peer.isClosed) {
       // The peer is closed, so this data has no reader.
       this.#relay.abort();
     } else if (!peer.stream.write(chunk)) this.stream?.pause();
   }
 
   drained(): void {
-    if (this.peer && !this.peer.gone) this.peer.stream?.resume();
+    if (this.peer && !this.peer.isClosed) this.peer.stream?.resume();
   }
 
   ended(): void {
@@ -173,26 +173,26 @@ class Side implements StreamEvents {
     if (peer === undefined) {
       // The FIN is forwarded once the backend connects.
     } else if (peer.#ended) {
-      if (!peer.gone) peer.stream?.close();
-      if (!this.gone) this.stream?.close();
-    } else if (!peer.gone) peer.stream?.finish();
+      if (!peer.isClosed) peer.stream?.close();
+      if (!this.isClosed) this.stream?.close();
+    } else if (!peer.isClosed) peer.stream?.finish();
   }
 
   closed(error: Error | undefined): void {
-    if (this.gone) return;
-    this.gone = true;
+    if (this.isClosed) return;
+    this.isClosed = true;
     if (error !== undefined || this.peer === undefined) {
       this.#relay.abort();
       return;
     }
     // Both FINs have passed, but the runtime may have reported the last one only as a close.
     this.ended();
-    this.#relay.sideGone();
+    this.#relay.sideClosed();
   }
 
   reset(): void {
-    if (this.gone) return;
-    this.gone = true;
+    if (this.isClosed) return;
+    this.isClosed = true;
     this.stream?.reset();
   }
 }

@@ -19,7 +19,7 @@ export interface RelayAddress extends EndpointAddress {
 export interface RelayTargets {
   readonly endpoints: readonly EndpointAddress[];
   readonly affinitySeconds: number | undefined;
-  readonly asked: RelayOptions;
+  readonly relayOptions: RelayOptions;
 }
 
 export interface LiveRelay {
@@ -39,37 +39,37 @@ export interface TcpRelays {
   abort(): Promise<void>;
 }
 
-function steer(balancer: Balancer, { endpoints, affinitySeconds, asked }: RelayTargets): number {
-  balancer.prefersIdle = asked.balance === "leastConnections";
+function configureBalancer(balancer: Balancer, { endpoints, affinitySeconds, relayOptions }: RelayTargets): number {
+  balancer.usesLeastConnections = relayOptions.balance === "leastConnections";
   return balancer.replace(endpoints, affinitySeconds);
 }
 
 function balancerFor(clock: Clock, targets: RelayTargets): Balancer {
   const balancer = new Balancer({ nowMs: () => clock.monotonicMs() });
-  steer(balancer, targets);
+  configureBalancer(balancer, targets);
   return balancer;
 }
 
 export class LocalTcpRelays implements TcpRelays {
-  readonly #with: { readonly sockets: TcpSockets; readonly clock: Clock; readonly budget: ConnectionBudget };
+  readonly #dependencies: { readonly sockets: TcpSockets; readonly clock: Clock; readonly budget: ConnectionBudget };
   readonly #listening = new Set<TcpListener>();
   /** Stopped listeners that still have connections. */
   readonly #draining = new Set<TcpListener>();
 
   constructor(sockets: TcpSockets, clock: Clock, budget: ConnectionBudget) {
-    this.#with = { sockets, clock, budget };
+    this.#dependencies = { sockets, clock, budget };
   }
 
   async open(bind: RelayAddress, targets: RelayTargets): Promise<LiveRelay> {
-    const balancer = balancerFor(this.#with.clock, targets);
-    let { asked } = targets;
-    const listener = await listenTcp({ ...this.#with, ...bind, balancer, asked: () => asked });
+    const balancer = balancerFor(this.#dependencies.clock, targets);
+    let { relayOptions } = targets;
+    const listener = await listenTcp({ ...this.#dependencies, ...bind, balancer, relayOptions: () => relayOptions });
     this.#listening.add(listener);
     return {
       port: listener.port,
       setTargets: async (next) => {
-        asked = next.asked;
-        return steer(balancer, next);
+        relayOptions = next.relayOptions;
+        return configureBalancer(balancer, next);
       },
       stop: async () => {
         listener.stop();
@@ -94,9 +94,9 @@ export async function openUdpRelay(
   return {
     port: listener.port,
     setTargets: async (next) => {
-      const chosenMs = steer(balancer, next);
+      const lastPickMs = configureBalancer(balancer, next);
       listener.endpointsChanged();
-      return chosenMs;
+      return lastPickMs;
     },
     stop: async () => listener.close(),
   };

@@ -15,11 +15,11 @@ export class SharedBudget implements ConnectionBudget {
   constructor(
     total: number,
     counts: Int32Array = new Int32Array(new SharedArrayBuffer(16)),
-    of: keyof typeof shares = "main",
+    thread: keyof typeof shares = "main",
   ) {
     this.total = total;
     this.counts = counts;
-    this.#own = shares[of];
+    this.#own = shares[thread];
   }
 
   get limit(): number {

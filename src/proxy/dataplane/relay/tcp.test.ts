@@ -2,5 +2,5 @@ import { bunTcp } from "./tcp_bun.ts";
 import { tcpContract } from "./tcp_contract.ts";
 import { nodeTcp } from "./tcp_node.ts";
 
-tcpContract("TCP by Bun.listen and Bun.connect", bunTcp);
-tcpContract("TCP by node:net", nodeTcp);
+tcpContract("TCP with Bun.listen and Bun.connect", bunTcp);
+tcpContract("TCP with node:net", nodeTcp);

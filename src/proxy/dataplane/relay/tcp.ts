@@ -22,7 +22,7 @@ export interface TcpListenerOptions {
   readonly balancer: Balancer;
   readonly budget: ConnectionBudget;
   /** Returns the Service's current options. */
-  readonly asked?: () => RelayOptions;
+  readonly relayOptions?: () => RelayOptions;
   /** The address that clients connect to, for the PROXY protocol header. */
   readonly frontend?: EndpointAddress;
   readonly connectTimeoutMs?: number;
@@ -54,7 +54,7 @@ export async function listenTcp(options: TcpListenerOptions): Promise<TcpListene
     });
   };
   const listening = await sockets.listen(options.address, options.port, (stream, clientAddress, clientPort) => {
-    const { maxConnections = Number.POSITIVE_INFINITY, proxyProtocol: version } = options.asked?.() ?? {};
+    const { maxConnections = Number.POSITIVE_INFINITY, proxyProtocol: version } = options.relayOptions?.() ?? {};
     if (budget.open >= budget.limit || relays.size >= maxConnections) {
       budget.refused++;
       queueMicrotask(() => stream.reset());
@@ -67,7 +67,7 @@ export async function listenTcp(options: TcpListenerOptions): Promise<TcpListene
       clock,
       connectTimeoutMs: options.connectTimeoutMs ?? 2000,
       maxAttempts: options.maxAttempts ?? 8,
-      greeting:
+      preamble:
         version &&
         (() =>
           proxyProtocolHeader(version, { address: clientAddress(), port: clientPort() }, options.frontend ?? options)),

@@ -17,10 +17,10 @@ class BunStream implements Stream {
   readonly #queue: Uint8Array[] = [];
   #finishing = false;
   #closing = false;
-  #gone = false;
+  #isClosed = false;
 
   write(chunk: Uint8Array): boolean {
-    if (this.#gone || this.socket === undefined) return true;
+    if (this.#isClosed || this.socket === undefined) return true;
     if (this.#queue.length > 0) {
       this.#queue.push(chunk);
       return false;
@@ -32,30 +32,30 @@ class BunStream implements Stream {
   }
 
   pause(): void {
-    if (!this.#gone) this.socket?.pause();
+    if (!this.#isClosed) this.socket?.pause();
   }
 
   resume(): void {
-    if (!this.#gone) this.socket?.resume();
+    if (!this.#isClosed) this.socket?.resume();
   }
 
   finish(): void {
     this.#finishing = true;
-    if (this.#queue.length === 0 && !this.#gone) this.socket?.shutdown();
+    if (this.#queue.length === 0 && !this.#isClosed) this.socket?.shutdown();
   }
 
   close(): void {
     this.#closing = true;
-    if (this.#queue.length === 0 && !this.#gone) this.socket?.end();
+    if (this.#queue.length === 0 && !this.#isClosed) this.socket?.end();
   }
 
   keepAlive(): void {
-    if (!this.#gone) this.socket?.setKeepAlive(true, keepAliveMs);
+    if (!this.#isClosed) this.socket?.setKeepAlive(true, keepAliveMs);
   }
 
   reset(): void {
     this.#queue.length = 0;
-    if (!this.#gone) this.socket?.terminate();
+    if (!this.#isClosed) this.socket?.terminate();
   }
 
   /** Writes the queued chunks. */
@@ -63,7 +63,7 @@ class BunStream implements Stream {
     if (this.#queue.length === 0) return;
     while (this.#queue.length > 0) {
       const chunk = this.#queue[0];
-      if (chunk === undefined || this.socket === undefined || this.#gone) return;
+      if (chunk === undefined || this.socket === undefined || this.#isClosed) return;
       const written = Math.max(0, this.socket.write(chunk));
       if (written < chunk.length) {
         this.#queue[0] = unwritten(chunk, written);
@@ -76,9 +76,9 @@ class BunStream implements Stream {
     this.events?.drained();
   }
 
-  gone(error: Error | undefined): void {
-    if (this.#gone) return;
-    this.#gone = true;
+  handleClose(error: Error | undefined): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     const lost = this.#queue.length > 0 ? new Error("closed before all data was written") : undefined;
     this.#queue.length = 0;
     this.events?.closed(error ?? lost);
@@ -102,10 +102,10 @@ const handlers = {
     socket.data.events?.ended();
   },
   close(socket: Socket<BunStream>, error?: Error) {
-    socket.data?.gone(error);
+    socket.data?.handleClose(error);
   },
   error(socket: Socket<BunStream>, error: Error) {
-    socket.data?.gone(error);
+    socket.data?.handleClose(error);
     socket.terminate();
   },
 };

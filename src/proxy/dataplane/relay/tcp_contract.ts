@@ -67,13 +67,13 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
   }
 
   /** Returns the error code of a connection. The RST may arrive before the client's connect event. */
-  function refusalAt(port: number): Promise<string> {
+  function connectionErrorAt(port: number): Promise<string> {
     const socket = net.connect({ port, host: address, allowHalfOpen: true });
     cleanUps.push(() => socket.destroy());
     return errorOf(socket);
   }
 
-  const answering = (text: string) => backend((socket) => socket.end(text));
+  const respondingWith = (text: string) => backend((socket) => socket.end(text));
   const deadPort = async (): Promise<EndpointAddress> => {
     const server = net.createServer();
     await new Promise<void>((resolve) => server.listen(0, address, resolve));
@@ -83,30 +83,30 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
   };
 
   describe(name, () => {
-    test("a reply that is sent after the client's FIN arrives whole", async () => {
+    test("a reply that is sent after the client's FIN arrives complete", async () => {
       const endpoint = await backend((socket) => {
         let received = "";
         socket.on("data", (chunk) => {
           received += chunk;
         });
-        socket.on("end", () => realClock.schedule(30, () => socket.end(`heard ${received}`)));
+        socket.on("end", () => realClock.schedule(30, () => socket.end(`got ${received}`)));
       });
       const socket = await client((await proxy([endpoint])).port);
       socket.end("good bye");
-      expect(await allOf(socket)).toBe("heard good bye");
+      expect(await readAll(socket)).toBe("got good bye");
     });
 
-    test("a back end that finishes first still hears what the client says afterwards", async () => {
-      const heard = Promise.withResolvers<string>();
+    test("a backend that half-closes first still receives the client's later data", async () => {
+      const received = Promise.withResolvers<string>();
       const endpoint = await backend((socket) => {
         socket.end("that is all");
-        allOf(socket).then(heard.resolve);
+        readAll(socket).then(received.resolve);
       });
       const listener = await proxy([endpoint]);
       const socket = await client(listener.port);
-      expect(await allOf(socket)).toBe("that is all");
+      expect(await readAll(socket)).toBe("that is all");
       socket.end("but listen");
-      expect(await heard.promise).toBe("but listen");
+      expect(await received.promise).toBe("but listen");
       await until(() => listener.connections === 0);
     });
 
@@ -124,7 +124,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       expect(await fromBackend).toBe(digestFor(bytes, 7));
     }, 30_000);
 
-    test("an RST of the client reaches the back end as an RST", async () => {
+    test("an RST from the client reaches the backend as an RST", async () => {
       const error = Promise.withResolvers<string>();
       const opened = Promise.withResolvers<void>();
       const endpoint = await backend((socket) => {
@@ -140,7 +140,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       await until(() => listener.connections === 0);
     });
 
-    test("an RST of the back end reaches the client as an RST", async () => {
+    test("an RST from the backend reaches the client as an RST", async () => {
       const endpoint = await backend((socket) => socket.once("data", () => socket.resetAndDestroy()));
       const listener = await proxy([endpoint]);
       const socket = await client(listener.port);
@@ -150,34 +150,34 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       await until(() => listener.connections === 0);
     });
 
-    test("a dead back end is passed over, and not tried again at once", async () => {
-      const [dead, alive] = [await deadPort(), await answering("alive")];
+    test("a dead backend is skipped, and not retried immediately", async () => {
+      const [dead, alive] = [await deadPort(), await respondingWith("alive")];
       const listener = await proxy([dead, alive]);
-      for (let n = 0; n < 4; n++) expect(await allOf(await client(listener.port))).toBe("alive");
+      for (let n = 0; n < 4; n++) expect(await readAll(await client(listener.port))).toBe("alive");
     });
 
-    test("a client is reset when every back end is dead", async () => {
+    test("a client is reset if every backend is dead", async () => {
       const listener = await proxy([await deadPort(), await deadPort()]);
-      expect(await refusalAt(listener.port)).toBe("ECONNRESET");
+      expect(await connectionErrorAt(listener.port)).toBe("ECONNRESET");
       await until(() => listener.connections === 0);
     });
 
-    test("a client is reset when there is no back end", async () => {
+    test("a client is reset if there is no backend", async () => {
       const listener = await proxy([]);
-      expect(await refusalAt(listener.port)).toBe("ECONNRESET");
+      expect(await connectionErrorAt(listener.port)).toBe("ECONNRESET");
       await until(() => listener.connections === 0);
     });
 
-    test("what a client says before a back end has answered is not lost by the attempt that failed", async () => {
+    test("data that the client sends before a backend connects survives a failed attempt", async () => {
       const endpoint = await backend((socket) => socket.pipe(socket));
       const listener = await proxy([await deadPort(), endpoint]);
       const socket = net.connect({ port: listener.port, host: address, allowHalfOpen: true });
       cleanUps.push(() => socket.destroy());
-      socket.end("early words");
-      expect(await allOf(socket)).toBe("early words");
+      socket.end("early data");
+      expect(await readAll(socket)).toBe("early data");
     });
 
-    test("1,000 connections live at a time, each with its own echo", async () => {
+    test("1,000 concurrent connections each get their own echo", async () => {
       const endpoint = await backend((socket) => socket.pipe(socket));
       const listener = await proxy([endpoint]);
       const all: net.Socket[] = [];
@@ -186,13 +186,13 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       await until(() => listener.connections === 1000);
       const echoes = all.map((socket, n) => {
         socket.end(`I am ${n}`);
-        return allOf(socket);
+        return readAll(socket);
       });
       expect(await Promise.all(echoes)).toEqual(all.map((_, n) => `I am ${n}`));
       await until(() => listener.connections === 0);
     }, 30_000);
 
-    test("a client that does not read stops the back end, and gets everything when it does read", async () => {
+    test("a client that does not read pauses the backend, and gets everything once it reads", async () => {
       const bytes = 64 * 1024 * 1024;
       let backendSocket: net.Socket | undefined;
       const endpoint = await backend((socket) => {
@@ -216,7 +216,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       expect(await digest).toBe(digestFor(bytes, 3));
     }, 30_000);
 
-    test("a back end that does not read stops the client", async () => {
+    test("a backend that does not read pauses the client", async () => {
       const bytes = 64 * 1024 * 1024;
       const held = Promise.withResolvers<net.Socket>();
       const endpoint = await backend((socket) => {
@@ -239,7 +239,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       expect(await digest).toBe(digestFor(bytes, 5));
     }, 30_000);
 
-    test("a connection lives on when its endpoint leaves, new ones go to those that stay", async () => {
+    test("a connection survives the removal of its endpoint, and new connections go to the remaining endpoints", async () => {
       const old = await backend((socket) => socket.on("data", (chunk) => socket.write(`old ${chunk}`)));
       const next = await backend((socket) => socket.on("data", (chunk) => socket.write(`new ${chunk}`)));
       const listener = await proxy([old]);
@@ -250,7 +250,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       expect(await exchange(kept, "3")).toBe("old 3");
     });
 
-    test("a listener that has stopped refuses new connections and keeps the old", async () => {
+    test("a stopped listener refuses new connections and keeps open ones", async () => {
       const endpoint = await backend((socket) => socket.pipe(socket));
       const listener = await proxy([endpoint]);
       const kept = await client(listener.port);
@@ -267,14 +267,14 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       await until(() => listener.connections === 0);
     });
 
-    test("connections over the limit are reset and counted, and room that was made is used", async () => {
+    test("connections over the limit are reset and counted, and freed capacity is reused", async () => {
       const endpoint = await backend((socket) => socket.pipe(socket));
       const budget = { limit: 2, open: 0, refused: 0 };
       const listener = await proxy([endpoint], { budget });
       const first = await client(listener.port);
       expect(await exchange(first, "1")).toBe("1");
       expect(await exchange(await client(listener.port), "2")).toBe("2");
-      expect(await refusalAt(listener.port)).toBe("ECONNRESET");
+      expect(await connectionErrorAt(listener.port)).toBe("ECONNRESET");
       expect(budget.refused).toBe(1);
       first.end();
       await until(() => budget.open === 1);
@@ -289,7 +289,7 @@ function portOf(server: net.Server): number {
   return bound.port;
 }
 
-function allOf(socket: net.Socket): Promise<string> {
+function readAll(socket: net.Socket): Promise<string> {
   return new Promise((resolve, reject) => {
     let text = "";
     socket.on("data", (chunk) => {
@@ -304,7 +304,7 @@ function exchange(socket: net.Socket, text: string): Promise<string> {
   return new Promise((resolve, reject) => {
     socket.once("data", (chunk) => resolve(String(chunk)));
     socket.once("error", reject);
-    socket.once("end", () => reject(new Error("ended before it answered")));
+    socket.once("end", () => reject(new Error("closed without a response")));
     socket.write(text);
   });
 }
@@ -336,11 +336,11 @@ function block(seed: number, n: number): Uint8Array {
 /** Sends `bytes` (a multiple of 64 KiB) and a FIN, as fast as the socket takes them. */
 function send(socket: net.Socket, bytes: number, seed: number): void {
   let n = 0;
-  const more = () => {
-    while (n < bytes / blockBytes) if (!socket.write(block(seed, n++))) return void socket.once("drain", more);
+  const writeMore = () => {
+    while (n < bytes / blockBytes) if (!socket.write(block(seed, n++))) return void socket.once("drain", writeMore);
     socket.end();
   };
-  more();
+  writeMore();
 }
 
 function digestFor(bytes: number, seed: number): string {
@@ -359,10 +359,10 @@ function digestOf(socket: net.Socket): Promise<string> {
 }
 
 /** Polls until `condition` is true. By default it fails after 10 s. */
-export async function until(condition: () => boolean, everyMs = 5, limitMs = 10_000): Promise<void> {
-  const giveUpMs = realClock.monotonicMs() + limitMs;
+export async function until(condition: () => boolean, intervalMs = 5, timeoutMs = 10_000): Promise<void> {
+  const deadlineMs = realClock.monotonicMs() + timeoutMs;
   while (!condition()) {
-    if (realClock.monotonicMs() > giveUpMs) throw new Error(`Never came true: ${condition}`);
-    await new Promise<void>((resolve) => realClock.schedule(everyMs, resolve));
+    if (realClock.monotonicMs() > deadlineMs) throw new Error(`Timed out waiting for: ${condition}`);
+    await new Promise<void>((resolve) => realClock.schedule(intervalMs, resolve));
   }
 }

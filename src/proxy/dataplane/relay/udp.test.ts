@@ -1,5 +1,5 @@
 import { udpContract } from "./udp_contract.ts";
 import { bunUdp, nodeUdp } from "./udp_sockets.ts";
 
-udpContract("UDP by Bun.udpSocket", bunUdp);
-udpContract("UDP by node:dgram", nodeUdp);
+udpContract("UDP with Bun.udpSocket", bunUdp);
+udpContract("UDP with node:dgram", nodeUdp);

@@ -17,7 +17,7 @@ export interface UdpListenerOptions {
   readonly port: number;
   readonly balancer: Balancer;
   /** A flow expires after this time without a datagram in either direction. */
-  readonly idleMs?: number;
+  readonly idleTimeoutMs?: number;
   readonly budget: FlowBudget;
   /** The limit of concurrent clients. At the limit, the flow that has been idle longest is evicted. */
   readonly maxFlows?: number;
@@ -55,7 +55,7 @@ class Flow {
 
 export async function listenUdp(options: UdpListenerOptions): Promise<UdpListener> {
   const { sockets, clock, balancer, budget } = options;
-  const idleMs = options.idleMs ?? 60_000;
+  const idleTimeoutMs = options.idleTimeoutMs ?? 60_000;
   const maxFlows = options.maxFlows ?? 4096;
   const flows = new Map<string, Flow>();
   let sweep: Timer | undefined;
@@ -71,10 +71,10 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
 
   const sweepLater = () => {
     if (closed || sweep !== undefined || flows.size === 0) return;
-    sweep = clock.schedule(idleMs / 2, () => {
+    sweep = clock.schedule(idleTimeoutMs / 2, () => {
       sweep = undefined;
       const nowMs = clock.monotonicMs();
-      for (const [key, flow] of flows) if (nowMs - flow.lastMs >= idleMs) end(key, flow);
+      for (const [key, flow] of flows) if (nowMs - flow.lastMs >= idleTimeoutMs) end(key, flow);
       sweepLater();
     });
   };
@@ -93,7 +93,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
     const flow = new Flow(client, endpoint, clock.monotonicMs());
     flows.set(key, flow);
     sweepLater();
-    const lose = () => {
+    const fail = () => {
       balancer.failed(endpoint);
       end(key, flow);
     };
@@ -104,14 +104,14 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
           listener.send(datagram, client);
         },
         // ICMP port unreachable. The client's next datagram tries another endpoint.
-        error: lose,
+        error: fail,
       })
       .then((socket) => {
         if (flow.ended) return socket.close();
         flow.socket = socket;
         for (const datagram of flow.waiting) socket.send(datagram);
         flow.waiting = [];
-      }, lose);
+      }, fail);
     return flow;
   };
 

@@ -44,19 +44,19 @@ export function udpContract(name: string, sockets: UdpSockets): void {
 
   async function client() {
     const waiting: ((text: Buffer) => void)[] = [];
-    const answers: Buffer[] = [];
+    const replies: Buffer[] = [];
     const bound = await socketOf((text) => {
       const next = waiting.shift();
       if (next) next(text);
-      else answers.push(text);
+      else replies.push(text);
     });
     return {
       ...bound,
-      answers,
-      say: (port: number, text: string | Uint8Array) => bound.socket.send(text, port, address),
-      ask: (port: number, text: string | Uint8Array) =>
+      replies,
+      send: (port: number, text: string | Uint8Array) => bound.socket.send(text, port, address),
+      request: (port: number, text: string | Uint8Array) =>
         new Promise<string>((resolve) => {
-          waiting.push((answer) => resolve(answer.toString()));
+          waiting.push((reply) => resolve(reply.toString()));
           bound.socket.send(text, port, address);
         }),
     };
@@ -76,151 +76,151 @@ export function udpContract(name: string, sockets: UdpSockets): void {
   }
 
   describe(name, () => {
-    test("clients get their own answers, from the address that they asked", async () => {
+    test("each client gets its own replies, from the address that it sent to", async () => {
       const server = await echo("");
-      const under = await proxy([server.endpoint]);
+      const subject = await proxy([server.endpoint]);
       const clients = await Promise.all(Array.from({ length: 20 }, () => client()));
-      const answers = await Promise.all(clients.map((one, n) => one.ask(under.port, `I am ${n}`)));
-      expect(answers).toEqual(clients.map((_, n) => `I am ${n}`));
-      expect(under.listener.flows).toBe(20);
+      const replies = await Promise.all(clients.map((sender, n) => sender.request(subject.port, `I am ${n}`)));
+      expect(replies).toEqual(clients.map((_, n) => `I am ${n}`));
+      expect(subject.listener.flows).toBe(20);
       expect(server.clients.size).toBe(20);
     });
 
-    test("what comes before the flow's socket is there is kept in order", async () => {
+    test("datagrams that arrive before the flow's socket is open are forwarded in order", async () => {
       const server = await echo("");
-      const under = await proxy([server.endpoint]);
-      const one = await client();
-      for (let n = 0; n < 10; n++) one.say(under.port, `${n}`);
-      await until(() => one.answers.length === 10);
-      expect(one.answers.map(String)).toEqual(Array.from({ length: 10 }, (_, n) => `${n}`));
+      const subject = await proxy([server.endpoint]);
+      const sender = await client();
+      for (let n = 0; n < 10; n++) sender.send(subject.port, `${n}`);
+      await until(() => sender.replies.length === 10);
+      expect(sender.replies.map(String)).toEqual(Array.from({ length: 10 }, (_, n) => `${n}`));
       expect(server.clients.size).toBe(1);
     });
 
     test("an empty datagram and one of 60,000 bytes pass unchanged", async () => {
       const server = await echo("");
-      const under = await proxy([server.endpoint]);
-      const one = await client();
-      expect(await one.ask(under.port, "")).toBe("");
+      const subject = await proxy([server.endpoint]);
+      const sender = await client();
+      expect(await sender.request(subject.port, "")).toBe("");
       const big = "wherry".repeat(10_000);
-      expect(await one.ask(under.port, big)).toBe(big);
+      expect(await sender.request(subject.port, big)).toBe(big);
     });
 
-    test("a client stays with its endpoint; others take turns", async () => {
+    test("a client keeps its endpoint, and new clients are distributed round robin", async () => {
       const [a, b] = [await echo("a"), await echo("b")];
-      const under = await proxy([a.endpoint, b.endpoint]);
-      const [one, two] = [await client(), await client()];
-      const first = await one.ask(under.port, "");
-      expect(await two.ask(under.port, "")).not.toBe(first);
-      for (let n = 0; n < 5; n++) expect(await one.ask(under.port, "")).toBe(first);
+      const subject = await proxy([a.endpoint, b.endpoint]);
+      const [sender, two] = [await client(), await client()];
+      const first = await sender.request(subject.port, "");
+      expect(await two.request(subject.port, "")).not.toBe(first);
+      for (let n = 0; n < 5; n++) expect(await sender.request(subject.port, "")).toBe(first);
     });
 
-    test("when its endpoint leaves, a client's next datagram goes to another", async () => {
+    test("after its endpoint is removed, a client's next datagram goes to another endpoint", async () => {
       const [a, b] = [await echo("a"), await echo("b")];
-      const under = await proxy([a.endpoint]);
-      const one = await client();
-      expect(await one.ask(under.port, "")).toBe("a");
-      under.balancer.replace([b.endpoint]);
-      under.listener.endpointsChanged();
-      expect(await one.ask(under.port, "")).toBe("b");
+      const subject = await proxy([a.endpoint]);
+      const sender = await client();
+      expect(await sender.request(subject.port, "")).toBe("a");
+      subject.balancer.replace([b.endpoint]);
+      subject.listener.endpointsChanged();
+      expect(await sender.request(subject.port, "")).toBe("b");
     });
 
-    test("a dead endpoint costs a datagram, not the client", async () => {
+    test("a dead endpoint loses a datagram, and the client then moves to another endpoint", async () => {
       const alive = await echo("alive");
       // Use a port below the ephemeral range. A flow's socket could get a freed port, and would then reply to itself.
       const dead = { ...alive.endpoint, port: 4 };
-      const under = await proxy([dead, alive.endpoint]);
-      const one = await client();
+      const subject = await proxy([dead, alive.endpoint]);
+      const sender = await client();
       let sent = 0;
       await until(() => {
-        if (one.answers.length === 0) {
-          one.say(under.port, " and well");
+        if (sender.replies.length === 0) {
+          sender.send(subject.port, " and well");
           sent++;
         }
-        return one.answers.length > 0;
+        return sender.replies.length > 0;
       }, 20);
-      expect(String(one.answers[0])).toBe("alive and well");
+      expect(String(sender.replies[0])).toBe("alive and well");
       // The first datagram is lost. The second may be sent before the ICMP error arrives.
       expect(sent).toBeLessThan(5);
     });
 
-    test("a client that went away does not hurt the others", async () => {
+    test("a client that closed its socket does not affect the others", async () => {
       const pending: (() => void)[] = [];
       const slow = await socketOf((text, from, socket) => {
-        const answer = () => socket.send(text, from.port, from.address);
-        if (String(text) === "later") pending.push(answer);
-        else answer();
+        const reply = () => socket.send(text, from.port, from.address);
+        if (String(text) === "later") pending.push(reply);
+        else reply();
       });
-      const under = await proxy([{ address, port: slow.port }]);
-      const [gone, stays] = [await client(), await client()];
-      for (let n = 0; n < 5; n++) gone.say(under.port, "later");
+      const subject = await proxy([{ address, port: slow.port }]);
+      const [closing, remaining] = [await client(), await client()];
+      for (let n = 0; n < 5; n++) closing.send(subject.port, "later");
       await until(() => pending.length === 5);
-      gone.close();
-      for (const answer of pending) answer();
-      for (let n = 0; n < 20; n++) expect(await stays.ask(under.port, `${n}`)).toBe(`${n}`);
+      closing.close();
+      for (const reply of pending) reply();
+      for (let n = 0; n < 20; n++) expect(await remaining.request(subject.port, `${n}`)).toBe(`${n}`);
     });
 
-    test("without an endpoint a datagram is dropped and nothing is kept", async () => {
+    test("without an endpoint, a datagram is dropped and no flow is created", async () => {
       const server = await echo("");
-      const under = await proxy([]);
-      const one = await client();
-      one.say(under.port, "nobody");
-      under.balancer.replace([server.endpoint]);
+      const subject = await proxy([]);
+      const sender = await client();
+      sender.send(subject.port, "first");
+      subject.balancer.replace([server.endpoint]);
       // The first datagram may arrive after the endpoint was added, and then gets a reply too.
-      one.say(under.port, "somebody");
-      await until(() => one.answers.some((answer) => String(answer) === "somebody"));
-      expect(under.listener.flows).toBe(1);
+      sender.send(subject.port, "second");
+      await until(() => sender.replies.some((reply) => String(reply) === "second"));
+      expect(subject.listener.flows).toBe(1);
     });
 
-    test("a flow ends a minute after the last datagram of either side", async () => {
+    test("a flow expires a minute after the last datagram in either direction", async () => {
       const clock = new VirtualClock();
       const server = await echo("");
-      const under = await proxy([server.endpoint], { clock });
+      const subject = await proxy([server.endpoint], { clock });
       const [quiet, talking] = [await client(), await client()];
-      await quiet.ask(under.port, "once");
-      await talking.ask(under.port, "1");
+      await quiet.request(subject.port, "once");
+      await talking.request(subject.port, "1");
       await clock.advance(45_000);
-      await talking.ask(under.port, "2");
+      await talking.request(subject.port, "2");
       await clock.advance(45_000);
-      expect(under.listener.flows).toBe(1);
+      expect(subject.listener.flows).toBe(1);
       await clock.advance(60_000);
-      expect(under.listener.flows).toBe(0);
-      expect(await quiet.ask(under.port, "again")).toBe("again");
+      expect(subject.listener.flows).toBe(0);
+      expect(await quiet.request(subject.port, "again")).toBe("again");
     });
 
-    test("listeners share a budget: one that has flows makes room of its own, and all of it comes back", async () => {
+    test("listeners share a budget: each evicts only its own flows, and closing a listener frees its share", async () => {
       const budget = { limit: 2, open: 0 };
       const server = await echo("");
       const [first, second] = [await proxy([server.endpoint], { budget }), await proxy([server.endpoint], { budget })];
       const [a, b, c] = [await client(), await client(), await client()];
-      await a.ask(first.port, "1");
-      await b.ask(first.port, "1");
-      await c.ask(first.port, "1");
+      await a.request(first.port, "1");
+      await b.request(first.port, "1");
+      await c.request(first.port, "1");
       expect([first.listener.flows, budget.open]).toEqual([2, 2]);
-      c.say(second.port, "no room");
-      await b.ask(first.port, "2");
+      c.send(second.port, "dropped");
+      await b.request(first.port, "2");
       expect(second.listener.flows).toBe(0);
       first.listener.close();
       expect(budget.open).toBe(0);
-      expect(await c.ask(second.port, "room")).toBe("room");
+      expect(await c.request(second.port, "served")).toBe("served");
     });
 
-    test("at the limit the client that was silent longest makes room", async () => {
+    test("at the limit, the flow that has been idle longest is evicted", async () => {
       const clock = new VirtualClock();
       const server = await echo("");
-      const under = await proxy([server.endpoint], { clock, maxFlows: 2 });
+      const subject = await proxy([server.endpoint], { clock, maxFlows: 2 });
       const [a, b, c] = [await client(), await client(), await client()];
-      await a.ask(under.port, "1");
+      await a.request(subject.port, "1");
       await clock.advance(10);
-      await b.ask(under.port, "1");
+      await b.request(subject.port, "1");
       await clock.advance(10);
-      await a.ask(under.port, "2");
+      await a.request(subject.port, "2");
       await clock.advance(10);
-      expect(await c.ask(under.port, "1")).toBe("1");
-      expect(under.listener.flows).toBe(2);
-      await a.ask(under.port, "3");
+      expect(await c.request(subject.port, "1")).toBe("1");
+      expect(subject.listener.flows).toBe(2);
+      await a.request(subject.port, "3");
       // Only b's flow was evicted. So far, a, b and c have used one socket each.
       expect(server.clients.size).toBe(3);
-      await b.ask(under.port, "2");
+      await b.request(subject.port, "2");
       expect(server.clients.size).toBe(4);
     });
   });

@@ -1,7 +1,7 @@
 /**
  * Small clients and servers that tests start inside network namespaces:
  * - `listen tcp|udp ADDRESS PORT NAME` prints "listening", and responds to each message with "NAME message".
- * - `ask tcp|udp ADDRESS PORT TEXT MS` prints the response, or the error's code.
+ * - `request tcp|udp ADDRESS PORT TEXT MS` prints the response, or the error's code.
  * - `lookup SERVER NAME` queries a DNS server, and prints the number of addresses and the first one.
  * - `keep ADDRESS PORT` sends each line of standard input over one TCP connection, and prints each response.
  * - `keep-udp ADDRESS PORT` does the same with one UDP socket.
@@ -37,22 +37,22 @@ function listen(protocol: string, address: string, port: number, name: string): 
   server.listen(port, address, () => console.log("listening"));
 }
 
-function ask(protocol: string, address: string, port: number, text: string, limitMs: number): void {
-  const finish = (answer: string) => {
-    console.log(answer);
+function request(protocol: string, address: string, port: number, text: string, timeoutMs: number): void {
+  const finish = (response: string) => {
+    console.log(response);
     process.exit(0);
   };
-  realClock.schedule(limitMs, () => finish("TIMEOUT"));
+  realClock.schedule(timeoutMs, () => finish("TIMEOUT"));
   if (protocol === "udp") {
     const socket = dgram.createSocket("udp4");
     socket.on("error", (error) => finish(codeOf(error)));
-    socket.on("message", (answer) => finish(String(answer)));
+    socket.on("message", (response) => finish(String(response)));
     socket.connect(port, address, () => socket.send(text, (error) => error && finish(codeOf(error))));
     return;
   }
   const socket = net.connect(port, address, () => socket.write(text));
   socket.on("error", (error) => finish(codeOf(error)));
-  socket.on("data", (answer) => finish(String(answer)));
+  socket.on("data", (response) => finish(String(response)));
   socket.on("end", () => finish("FIN"));
 }
 
@@ -65,10 +65,10 @@ async function lookup(server: string, name: string): Promise<void> {
   process.exit(0);
 }
 
-function keep(address: string, port: number): void {
+function keepTcp(address: string, port: number): void {
   const socket = net.connect(port, address, () => console.log("connected"));
   socket.on("error", (error) => console.log(codeOf(error)));
-  socket.on("data", (answer) => console.log(String(answer)));
+  socket.on("data", (response) => console.log(String(response)));
   socket.on("close", () => process.exit(0));
   createInterface({ input: process.stdin }).on("line", (line) => socket.write(line));
 }
@@ -76,7 +76,7 @@ function keep(address: string, port: number): void {
 function keepUdp(address: string, port: number): void {
   const socket = dgram.createSocket("udp4");
   socket.on("error", (error) => console.log(codeOf(error)));
-  socket.on("message", (answer) => console.log(String(answer)));
+  socket.on("message", (response) => console.log(String(response)));
   socket.connect(port, address, () => console.log("ready"));
   createInterface({ input: process.stdin }).on("line", (line) => socket.send(line));
 }
@@ -92,8 +92,8 @@ async function control(directory: string, version: string, state: string, comman
 
 const [first = "", second = "", third = "", ...rest] = args;
 if (verb === "listen") listen(first, second, Number(third), rest[0] ?? "");
-else if (verb === "ask") ask(first, second, Number(third), rest[0] ?? "", Number(rest[1]));
+else if (verb === "request") request(first, second, Number(third), rest[0] ?? "", Number(rest[1]));
 else if (verb === "lookup") await lookup(first, second);
-else if (verb === "keep") keep(first, Number(second));
+else if (verb === "keep") keepTcp(first, Number(second));
 else if (verb === "keep-udp") keepUdp(first, Number(second));
 else if (verb === "control") await control(first, second, third, rest);

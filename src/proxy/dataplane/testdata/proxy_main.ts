@@ -7,11 +7,11 @@ import { realRandom } from "../../../env/real/random.ts";
 import { runProxyProcess } from "../process.ts";
 
 const [, flag, directory = ""] = process.argv.slice(2);
-if (flag !== "--directory") throw new Error("want: data-plane --directory DIR");
+if (flag !== "--directory") throw new Error("usage: data-plane --directory DIR");
 const write = (line: string) => void process.stderr.write(`${line}\n`);
 const log = createLog({ level: "info", format: "text", clock: realClock, write });
-const ending = new AbortController();
-for (const signal of ["SIGTERM", "SIGINT"] as const) process.on(signal, () => ending.abort());
+const stop = new AbortController();
+for (const signal of ["SIGTERM", "SIGINT"] as const) process.on(signal, () => stop.abort());
 try {
   const version = process.env.PROXY_TEST_VERSION ?? "0.0.0-test";
   await runProxyProcess({
@@ -22,8 +22,8 @@ try {
     random: realRandom,
     dnsServers: () => [],
     log,
-    signal: ending.signal,
-    restoreEveryMs: 500,
+    signal: stop.signal,
+    restoreIntervalMs: 500,
   });
   process.exit(0);
 } catch (error) {

@@ -35,16 +35,16 @@ export function subrequestHeaders(
   variables: RequestVariables,
   certificate: HttpHeaderChange["set"] = [],
 ): string[] {
-  const own = new Map(certificate.map(({ name, value }) => [name, value]));
-  for (const { name, value } of [...defaultHeaders, ...configured]) own.set(name, variables.expand(value));
-  const reserved = new Set([...own.keys(), ...clientCertificateHeaders].map(canonicalName));
+  const proxyHeaders = new Map(certificate.map(({ name, value }) => [name, value]));
+  for (const { name, value } of [...defaultHeaders, ...configured]) proxyHeaders.set(name, variables.expand(value));
+  const reserved = new Set([...proxyHeaders.keys(), ...clientCertificateHeaders].map(canonicalName));
   const headers: string[] = [];
   for (let at = 0; at < variables.forwarded.length; at += 2) {
     const [name = "", value = ""] = variables.forwarded.slice(at, at + 2);
     const canonical = canonicalName(name);
     if (!reserved.has(canonical) && !describesRequest.test(canonical)) headers.push(name, value);
   }
-  for (const [name, value] of own)
+  for (const [name, value] of proxyHeaders)
     if (name !== "host" && value !== "" && isValidField(name, value)) headers.push(name, value);
   return headers;
 }
@@ -64,9 +64,10 @@ export function verdictOf(
   const cookies = headerValues(headers, "set-cookie");
   if (status === 401 || status === 403) {
     const redirects = status === 401 && subrequest.signInUrl !== undefined;
-    const setCookies = redirects || subrequest.alwaysSetCookie ? named("set-cookie", cookies) : [];
+    const setCookies = redirects || subrequest.alwaysSetCookie ? headersNamed("set-cookie", cookies) : [];
     if (redirects) return signInRedirect(subrequest.signInUrl, variables, setCookies);
-    const challenges = status === 401 ? named("www-authenticate", headerValues(headers, "www-authenticate")) : [];
+    const challenges =
+      status === 401 ? headersNamed("www-authenticate", headerValues(headers, "www-authenticate")) : [];
     return denied(status, [...challenges, ...setCookies]);
   }
   const identity = subrequest.responseHeaders
@@ -90,7 +91,7 @@ export function signInRedirect(url: string, variables: RequestVariables, cookies
   return { denial: { status: 302, headers, body: "" } };
 }
 
-const named = (name: string, values: readonly string[]): Headers => values.flatMap((value) => [name, value]);
+const headersNamed = (name: string, values: readonly string[]): Headers => values.flatMap((value) => [name, value]);
 
 /** A header change holds text, which is sent as UTF-8. */
 function asText(value: string): string {

@@ -116,7 +116,7 @@ describe("the cost of password checks", () => {
     expect(hasRun).toBe(true);
   });
 
-  test("the queue is bounded and serves clients in turn", async () => {
+  test("the queue is bounded and serves clients round robin", async () => {
     const queue = new FairQueue(realClock, { total: 4, perClient: 3, waitMs: 60_000 });
     const order: string[] = [];
     const results = await Promise.all(

@@ -69,7 +69,7 @@ function send(user?: string, { host = "app.test", servername = host, path = "/" 
   });
 }
 const statusesOf = (...users: (string | undefined)[]) =>
-  Promise.all(users.map(async (one) => (await send(one)).status));
+  Promise.all(users.map(async (user) => (await send(user)).status));
 
 test.each([
   ["on", [200, 400, 400, 400]],
@@ -77,15 +77,18 @@ test.each([
   ["optional_no_ca", [200, 200, 200, 400]],
   ["off", [200, 200, 200, 200]],
   ["yes", [200, 400, 400, 400]],
-])("%s: a valid certificate, none, one of another CA, one for servers", async (mode, statuses) => {
-  await bench.serve(annotated("web", { ...settings, "auth-tls-verify-client": mode }));
-  const responses = await Promise.all(["ann", undefined, "stranger", "server"].map((user) => send(user)));
-  expect(responses.map(({ status }) => status)).toEqual(statuses);
-  expect(JSON.stringify(responses)).not.toContain("forged");
-  const [, none, stranger] = responses.map(({ received }) => received["ssl-client-verify"]);
-  if (statuses[1] === 200) expect(none).toBe("NONE");
-  if (mode === "optional_no_ca") expect(stranger).toBe("FAILED:self-signed certificate");
-});
+])(
+  "mode %s with a valid certificate, no certificate, another CA's, and a server certificate",
+  async (mode, statuses) => {
+    await bench.serve(annotated("web", { ...settings, "auth-tls-verify-client": mode }));
+    const responses = await Promise.all(["ann", undefined, "stranger", "server"].map((user) => send(user)));
+    expect(responses.map(({ status }) => status)).toEqual(statuses);
+    expect(JSON.stringify(responses)).not.toContain("forged");
+    const [, none, stranger] = responses.map(({ received }) => received["ssl-client-verify"]);
+    if (statuses[1] === 200) expect(none).toBe("NONE");
+    if (mode === "optional_no_ca") expect(stranger).toBe("FAILED:self-signed certificate");
+  },
+);
 
 test("the backend and the authentication service get the certificate's names as OpenSSL prints them", async () => {
   let seen: Texts = {};
@@ -94,8 +97,8 @@ test("the backend and the authentication service get the certificate's names as 
     return new Response();
   });
   bench.services.set("auth", [service]);
-  const more = { "auth-url": "http://auth.shop.svc/", "auth-tls-pass-certificate-to-upstream": "true" };
-  expect(await bench.serve(annotated("web", { ...settings, ...more }))).toEqual([]);
+  const authSettings = { "auth-url": "http://auth.shop.svc/", "auth-tls-pass-certificate-to-upstream": "true" };
+  expect(await bench.serve(annotated("web", { ...settings, ...authSettings }))).toEqual([]);
   const subject = openssl("x509", "-in", "ann.crt", "-noout", "-subject", "-nameopt", "RFC2253");
   for (const headers of [(await send("ann")).received, seen])
     expect(headers).toMatchObject({
@@ -157,7 +160,7 @@ test("the requirement covers every Ingress of the host, and a missing CA closes 
   expect(events.filter((event) => event.startsWith("NotServed"))).toHaveLength(2);
 });
 
-test("the routes of a protected wildcard stay protected under a more exact host", async () => {
+test("the routes of a protected wildcard stay protected under a more specific host", async () => {
   await bench.serve(
     annotated("protected", settings, { host: "*.test", path: "/admin" }),
     annotated("sibling", {}, { host: "*.test", path: "/sibling" }),

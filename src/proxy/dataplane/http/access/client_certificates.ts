@@ -29,7 +29,7 @@ export class ClientCertificates {
   check(filter: ClientCertificate, access: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
     const outcome = this.#outcome(filter, access.client);
     // 421 makes a browser retry on a new connection, with the right server name.
-    if (outcome === "misdirected") return denied(access.client.entrance.isSecure ? 421 : 403);
+    if (outcome === "misdirected") return denied(access.client.publicListener.isSecure ? 421 : 403);
     if (outcome === "rejected") return rejection(filter);
     const remove = spellingsOf(clientCertificateHeaders, access.request);
     const admitted = { requestChange: { remove, set: outcome.headers } };
@@ -41,7 +41,7 @@ export class ClientCertificates {
 
   /** The ssl-client-* headers of a request whose route verifies client certificates. */
   headers({ client, match }: AccessRequest): readonly Header[] {
-    const filter = match.route.filters?.find((one) => one.type === "clientCertificate");
+    const filter = match.route.filters?.find((candidate) => candidate.type === "clientCertificate");
     const outcome = filter && this.#outcome(filter, client);
     return typeof outcome === "object" ? outcome.headers : [];
   }
@@ -51,18 +51,19 @@ export class ClientCertificates {
     const isRequired = filter.verify === "on";
     const admitsAll = filter.verify === "any";
     if (peer.status === "notRequested")
-      return isRequired || (client.entrance.isSecure && !admitsAll) ? "misdirected" : anonymous;
+      return isRequired || (client.publicListener.isSecure && !admitsAll) ? "misdirected" : anonymous;
     if (peer.status === "none") return isRequired ? "rejected" : anonymous;
     const { certificate } = peer;
     if (peer.status === "failed") {
-      if (admitsAll) return described(certificate, `FAILED:${unknownIssuer.get(peer.reason) ?? peer.reason}`, filter);
+      if (admitsAll)
+        return outcomeWithHeaders(certificate, `FAILED:${unknownIssuer.get(peer.reason) ?? peer.reason}`, filter);
       const message = filter.verify === "optional_no_ca" ? unknownIssuer.get(peer.reason) : undefined;
-      return message === undefined ? "rejected" : described(certificate, `FAILED:${message}`, filter);
+      return message === undefined ? "rejected" : outcomeWithHeaders(certificate, `FAILED:${message}`, filter);
     }
     const outcomes = this.#outcomes.get(filter) ?? new WeakMap<X509Certificate, Outcome>();
     const outcome =
       outcomes.get(certificate) ??
-      (isWithinDepth(certificate, filter) ? described(certificate, "SUCCESS", filter) : "rejected");
+      (isWithinDepth(certificate, filter) ? outcomeWithHeaders(certificate, "SUCCESS", filter) : "rejected");
     this.#outcomes.set(filter, outcomes.set(certificate, outcome));
     return outcome;
   }
@@ -75,7 +76,11 @@ function rejection({ errorPage }: ClientCertificate): AccessVerdict {
   return { denial: { status: 302, headers: [...headers, "location", errorPage], body } };
 }
 
-function described(certificate: X509Certificate, verify: string, { passCertificate }: ClientCertificate): Outcome {
+function outcomeWithHeaders(
+  certificate: X509Certificate,
+  verify: string,
+  { passCertificate }: ClientCertificate,
+): Outcome {
   const subject = distinguishedName(certificate.subject);
   const headers = [
     { name: "ssl-client-verify", value: verify },
@@ -100,10 +105,13 @@ function distinguishedName(lines: string | undefined): string {
 function isWithinDepth(leaf: X509Certificate, { ca, depth }: ClientCertificate): boolean {
   const trusted = pemBlocks(ca, "CERTIFICATE").map((pem) => new X509Certificate(pem));
   const reachesRoot = (certificate: X509Certificate, intermediates: number): boolean => {
-    const issuers = trusted.filter((one) => one.subject === certificate.issuer && certificate.verify(one.publicKey));
+    const issuers = trusted.filter(
+      (candidate) => candidate.subject === certificate.issuer && certificate.verify(candidate.publicKey),
+    );
     if (issuers.length === 0) return certificate !== leaf || intermediates > 0;
     return issuers.some(
-      (one) => one.subject === one.issuer || (intermediates > 0 && reachesRoot(one, intermediates - 1)),
+      (candidate) =>
+        candidate.subject === candidate.issuer || (intermediates > 0 && reachesRoot(candidate, intermediates - 1)),
     );
   };
   return reachesRoot(leaf, Math.min(depth, trusted.length));

@@ -30,16 +30,16 @@ afterEach(() => bench.close());
 test("2xx admits, 401 and 403 deny, and every other response is an error", async () => {
   expect(await bench.serve(annotated("web", url))).toEqual([]);
   const expected = { 200: 200, 202: 200, 204: 200, 401: 401, 403: 403, 302: 500, 404: 500, 429: 500, 503: 500 };
-  for (const [given, status] of Object.entries(expected)) {
-    respondWith(Number(given), [["www-authenticate", "Bearer"]]);
+  for (const [authStatus, status] of Object.entries(expected)) {
+    respondWith(Number(authStatus), [["www-authenticate", "Bearer"]]);
     const response = await bench.get("app.test", "/");
-    expect([given, response.status]).toEqual([given, status]);
+    expect([authStatus, response.status]).toEqual([authStatus, status]);
     expect(response.headers.get("www-authenticate")).toBe(status === 401 ? "Bearer" : null);
     expect(await response.text()).not.toContain("from the service");
   }
 });
 
-test("the subrequest describes the request, has no body, and has no forged description", async () => {
+test("the subrequest describes the original request, has no body, and ignores forged headers", async () => {
   bench.services.set("app", [
     bench.backend(async (request) => new Response(`${request.headers.get("x-request-id")} ${await request.text()}`)),
   ]);
@@ -83,7 +83,7 @@ test("the method, the URL and the headers of the subrequest can be configured", 
   expect([headers["x-real-ip"], headers.x_tenant]).toEqual([undefined, undefined]);
 });
 
-test("a variable cannot lead the subrequest out of its path", async () => {
+test("a variable cannot move the subrequest outside its path", async () => {
   await bench.serve(annotated("web", { "auth-url": `${url["auth-url"]}/$http_x_token` }));
   for (const token of ["../health", "%2e%2E%2fhealth", ".."])
     expect(await bench.status({ "x-token": token })).toBe(403);
@@ -171,14 +171,14 @@ describe("a service that fails", () => {
     }
   });
 
-  const filterFor = (timeoutMs: number, more = {}): ForwardAuth => ({
+  const filterFor = (timeoutMs: number, overrides = {}): ForwardAuth => ({
     type: "forwardAuth",
     authority: "auth",
-    backend: { key: "auth", weight: 1, protocol: "http", endpoints: bench.services.get("auth") ?? [], ...more },
+    backend: { key: "auth", weight: 1, protocol: "http", endpoints: bench.services.get("auth") ?? [], ...overrides },
     subrequest: { method: "GET", target: "/", headers: [], responseHeaders: [], alwaysSetCookie: false, timeoutMs },
   });
 
-  test("is given up after the timeout", async () => {
+  test("gives 500 after the timeout", async () => {
     respond = () => new Promise(() => {});
     await bench.apply({ "app.test": [{ to: bench.services.get("app") ?? [], filters: [filterFor(50)] }] });
     expect(await bench.status()).toBe(500);
@@ -221,7 +221,7 @@ describe("auth-cache-key", () => {
     [200, [["expires", "0"]], 0],
     [200, [["set-cookie", "a=1"]], 0],
     [200, [["vary", "Cookie"]], 0],
-  ])("keeps %d with %j for %d ms", (status, headers, lifetimeMs) => {
+  ])("caches status %d with %j for %d ms", (status, headers, lifetimeMs) => {
     let nowMs = 0;
     const cache = new AuthCache({ ...realClock, monotonicMs: () => nowMs });
     cache.set("k", { status, headers: headers.flat() }, { key: "", durations: [{ statuses: [200], ms: 5000 }] });

@@ -19,7 +19,7 @@ import { type AccessRequest, type AccessVerdict, denied } from "./verdict.ts";
 /** The part of a routing decision that a subrequest needs. */
 interface Routed {
   readonly route?: { readonly key: string };
-  readonly answer?: LocalResponse;
+  readonly response?: LocalResponse;
   readonly call?: { readonly backend: LiveBackend; readonly head: UpstreamRequestHead };
 }
 
@@ -79,17 +79,20 @@ export class ForwardAuthenticator {
     const cached = cacheKey === undefined ? undefined : this.#cache.get(cacheKey);
     if (cached !== undefined) return this.#verdict(service, cached, access, variables);
 
-    const ofClient = this.#inFlight.acquire(`${match.route.key} ${clientKey(client.address())}`, maxInFlightPerClient);
-    const ofRoute = ofClient && this.#inFlight.acquire(match.route.key, maxInFlight);
+    const releaseClient = this.#inFlight.acquire(
+      `${match.route.key} ${clientKey(client.address())}`,
+      maxInFlightPerClient,
+    );
+    const releaseRoute = releaseClient && this.#inFlight.acquire(match.route.key, maxInFlight);
     try {
-      if (ofRoute === undefined) return denied(503, ["retry-after", "1"]);
+      if (releaseRoute === undefined) return denied(503, ["retry-after", "1"]);
       const result = await this.#send(service, access, variables, certificate);
       if (cacheKey !== undefined && subrequest.cache !== undefined && "status" in result)
         this.#cache.set(cacheKey, result, subrequest.cache);
       return this.#verdict(service, result, access, variables);
     } finally {
-      ofClient?.();
-      ofRoute?.();
+      releaseClient?.();
+      releaseRoute?.();
     }
   }
 
@@ -111,7 +114,7 @@ export class ForwardAuthenticator {
     // A variable must not move the subrequest outside the configured path.
     if (dotSegment.test(head.target.replace(/\?.*/, ""))) return { status: 403, headers: [] };
     if ("backend" in service) {
-      const backend = match.kept.filterBackends.get(service.backend);
+      const backend = match.data.filterBackends.get(service.backend);
       if (backend === undefined) return { failure: "it has no backend" };
       // Enforce the NetworkPolicies of the service's pods.
       const { filters = [] } = backend.state;
@@ -128,12 +131,12 @@ export class ForwardAuthenticator {
       this.#subrequests.add(local);
       return route?.(client, local, service.isSecure);
     };
-    const { route: found, answer, call } = (await routeFor(host)) ?? {};
+    const { route: found, response, call } = (await routeFor(host)) ?? {};
     // If the service's Ingress is missing, a catch-all of some other application must not approve requests.
     const isCatchAll = call !== undefined && host !== "" && (await routeFor(""))?.route?.key === found?.key;
     if (call !== undefined && !isCatchAll) return sendSubrequest(call.backend, call.head, clock, subrequest.timeoutMs);
-    if (answer?.status === 403) return { status: 403, headers: [] };
-    const cause = answer?.status === 508 ? "requires authentication itself" : `gets ${answer?.status ?? 404}`;
+    if (response?.status === 403) return { status: 403, headers: [] };
+    const cause = response?.status === 508 ? "requires authentication itself" : `gets ${response?.status ?? 404}`;
     return { failure: `${subrequest.target} ${cause}; it needs an Ingress without auth-url on the same host` };
   }
 

@@ -50,6 +50,7 @@ export async function matchesPortableBcrypt(password: Buffer, hash: string): Pro
 
 /** Compares digests, so that the time reveals neither content nor length. */
 function isEqual(a: string | Buffer, b: string | Buffer): boolean {
-  const of = (value: string | Buffer) => digest("sha256", [typeof value === "string" ? Buffer.from(value) : value]);
-  return timingSafeEqual(of(a), of(b));
+  const digestOf = (value: string | Buffer) =>
+    digest("sha256", [typeof value === "string" ? Buffer.from(value) : value]);
+  return timingSafeEqual(digestOf(a), digestOf(b));
 }

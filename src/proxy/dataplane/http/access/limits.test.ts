@@ -69,7 +69,7 @@ describe("rate limits", () => {
     for (let time = 0; time < 4; time++) expect(await bench.status()).toBe(200);
   });
 
-  test("limit-connections counts requests until they are over", async () => {
+  test("limit-connections counts requests until they complete", async () => {
     const [arrived, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const slow = async () => {
       arrived.resolve();
@@ -120,7 +120,7 @@ describe("rate limits", () => {
     expect(["2001:db8::1", "2001:db8::2", "2001:db8:0:1::1"].map((address) => admitted(address))).toEqual([1, 0, 1]);
   });
 
-  test("forgets idle clients to bound memory, but not one that keeps trying", () => {
+  test("evicts idle clients to bound memory, but not a client that keeps retrying", () => {
     const { admitted } = limiter([{ requests: 1, perMs: 1000, burst: 0 }], 10);
     expect([admitted("192.0.2.1"), admitted("192.0.2.2")]).toEqual([1, 1]);
     for (let other = 0; other < 50; other++) {

@@ -85,7 +85,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
   connected(connection: EndpointConnection): void {
     this.#connectTimer?.cancel();
     this.#connecting = undefined;
-    this.#call = connection.ask(this.#head, this);
+    this.#call = connection.request(this.#head, this);
     this.#call.finish(undefined);
   }
 
@@ -113,30 +113,30 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
     this.#failed.add(this.#endpoint);
   }
 
-  answered(status: number, headers: Headers): void {
+  responseStarted(status: number, headers: Headers): void {
     this.#hasResponse = true;
     this.#resolve({ status, headers });
     this.#timer?.cancel();
     this.#timer = this.#clock.schedule(discardTimeoutMs, () => this.#stop("the body is too slow"));
   }
 
-  answerData(_bytes: Uint8Array, from: number, to: number): void {
+  responseData(_bytes: Uint8Array, from: number, to: number): void {
     this.#discardedBytes += to - from;
     if (this.#discardedBytes > maxDiscardedBytes) this.#stop("the body is too long");
   }
 
-  answerEnded(): void {
+  responseEnded(): void {
     this.#call = undefined;
     this.#timer?.cancel();
   }
 
-  leftHttp(_headers: Headers, _upgrade: string, wire: Wire): void {
+  switchedProtocols(_headers: Headers, _upgrade: string, wire: Wire): void {
     wire.reset();
     this.#call = undefined;
     this.#stop("it responded with 101");
   }
 
-  informed(): void {}
+  informationalResponse(): void {}
   callWritable(): void {}
 
   /** Releases everything. `failure` is the result unless there already is a response. */

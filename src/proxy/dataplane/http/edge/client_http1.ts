@@ -16,7 +16,7 @@ import type { Origin } from "./trusted_proxy.ts";
 const http2Preface = "PRI * HTTP/2.0\r\n\r\n";
 const never = Number.POSITIVE_INFINITY;
 /** The idle timeout while another process takes over. */
-const leavingMs = 5000;
+const drainTimeoutMs = 5000;
 /**
  * After the last response, further input is read and discarded for this long, because closing immediately could lose
  * the response.
@@ -24,10 +24,10 @@ const leavingMs = 5000;
 const lingerMs = 5000;
 const lingerBytes = 4 << 20;
 /** A client that has closed its side is either waiting for the response or gone. */
-const halfClosedMs = 10_000;
+const halfCloseTimeoutMs = 10_000;
 /** The next pipelined request is not read while this much of the earlier responses is unwritten. */
 const maxBacklogBytes = 128 << 10;
-const nothing = new Uint8Array();
+const empty = new Uint8Array();
 
 /** An HTTP/1.1 client connection, which serves one request at a time. */
 export class Http1Client implements StreamEvents, Client, ClientConnection, BodySink {
@@ -47,15 +47,15 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   /** The request in flight. */
   #request: RequestHead | undefined;
   #exchange: ClientEvents | undefined;
-  #isWhole = false;
-  #owesContinue = false;
-  #hasBegunAnswer = false;
+  #isRequestComplete = false;
+  #mustSendContinue = false;
+  #hasResponseStarted = false;
   #isChunked = false;
-  #isKept = false;
+  #isKeepAlive = false;
   #hasEnded = false;
   /** No more requests are accepted, and input is discarded. */
   #isClosing = false;
-  #isOver = false;
+  #isDetached = false;
   #dropped = 0;
   /** Caches the last request head, because the next one is often identical. */
   #lastText = "";
@@ -66,17 +66,17 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     this.#wire = link.wire;
     this.#owner = owner;
     this.#origin = link.peer;
-    this.#limit(link.edge.settings.headerTimeoutMs);
+    this.#setTimeout(link.edge.settings.headerTimeoutMs);
     link.wire.events = this;
   }
 
-  get entrance(): PublicListener {
-    return this.#origin.entrance;
+  get publicListener(): PublicListener {
+    return this.#origin.publicListener;
   }
 
   get bufferedBytes(): number {
-    const held = this.#head.bufferedBytes + this.#lastText.length + (this.#input?.length ?? 0);
-    return held + (this.#exchange?.bufferedBytes ?? 0);
+    const ownBytes = this.#head.bufferedBytes + this.#lastText.length + (this.#input?.length ?? 0);
+    return ownBytes + (this.#exchange?.bufferedBytes ?? 0);
   }
 
   address(): string {
@@ -92,8 +92,8 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   /** Serves at most one more request. An idle connection stays open briefly, because a request may be in transit. */
-  leave(): void {
-    if (this.#request === undefined) this.#deadlineMs = Math.min(this.#deadlineMs, this.#nowMs() + leavingMs);
+  drain(): void {
+    if (this.#request === undefined) this.#deadlineMs = Math.min(this.#deadlineMs, this.#nowMs() + drainTimeoutMs);
   }
 
   // Socket events.
@@ -119,9 +119,9 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   #afterHalfClose(): void {
-    if (this.#isWhole) {
+    if (this.#isRequestComplete) {
       this.#wire.keepAlive();
-      if (!this.#hasBegunAnswer) this.#limit(halfClosedMs);
+      if (!this.#hasResponseStarted) this.#setTimeout(halfCloseTimeoutMs);
       return;
     }
     // The rest of the request will not come.
@@ -130,7 +130,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   closed(): void {
-    this.#isOver = true;
+    this.#isDetached = true;
     this.#isClosing = true;
     this.#input = undefined;
     this.#abandon();
@@ -139,21 +139,21 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   #abandon(): void {
     const exchange = this.#exchange;
     this.#exchange = undefined;
-    exchange?.clientGone();
+    exchange?.clientDisconnected();
   }
 
   check(nowMs: number): void {
-    if (nowMs < this.#deadlineMs || this.#isOver) return;
+    if (nowMs < this.#deadlineMs || this.#isDetached) return;
     // A client that is still reading the last response is not idle. ClientLink resets it if it stops reading.
     if (this.#request === undefined || this.#isClosing)
       if (this.#wire.unwrittenBytes > 0) {
-        this.#limit(lingerMs);
+        this.#setTimeout(lingerMs);
         return;
       }
     this.#deadlineMs = never;
     if (this.#isClosing) this.#wire.close();
     else if (this.#hasEnded) this.#wire.reset();
-    else if (this.#head.isWithin) this.#refuse(408);
+    else if (this.#head.hasPartialHead) this.#reject(408);
     else this.#close();
   }
 
@@ -161,7 +161,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     return this.#link.edge.clock.monotonicMs();
   }
 
-  #limit(ms: number): void {
+  #setTimeout(ms: number): void {
     this.#deadlineMs = this.#nowMs() + ms;
   }
 
@@ -183,7 +183,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   get #wantsInput(): boolean {
-    return this.#request === undefined ? this.#wire.unwrittenBytes < maxBacklogBytes : !this.#isWhole;
+    return this.#request === undefined ? this.#wire.unwrittenBytes < maxBacklogBytes : !this.#isRequestComplete;
   }
 
   #readNext(): void {
@@ -199,23 +199,23 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     try {
       if (this.#request !== undefined) return this.#body.read(chunk, 0, this);
       let at = 0;
-      const wasWithin = this.#head.isWithin;
+      const wasPartial = this.#head.hasPartialHead;
       // Empty lines before a request are ignored (RFC 9112, 2.2).
-      if (!wasWithin) while (chunk[at] === 13 || chunk[at] === 10) at++;
+      if (!wasPartial) while (chunk[at] === 13 || chunk[at] === 10) at++;
       if (at === chunk.length) return at;
       at = this.#head.read(chunk, at);
       const text = this.#head.take();
       if (text === http2Preface) {
-        this.#leave();
-        this.#owner.turnToHttp2(this.#link, Buffer.concat([Buffer.from(text), chunk.subarray(at)]));
+        this.#detach();
+        this.#owner.switchToHttp2(this.#link, Buffer.concat([Buffer.from(text), chunk.subarray(at)]));
         return chunk.length;
       }
       if (text !== undefined) this.#begin(this.#parse(text));
-      else if (!wasWithin) this.#limit(this.#link.edge.settings.headerTimeoutMs);
+      else if (!wasPartial) this.#setTimeout(this.#link.edge.settings.headerTimeoutMs);
       return at;
     } catch (error) {
       if (!(error instanceof BadMessage)) throw error;
-      this.#refuse(error.status);
+      this.#reject(error.status);
       return chunk.length;
     }
   }
@@ -229,15 +229,15 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
 
   #begin(request: RequestHead): void {
     this.#request = request;
-    this.#isKept = request.isKept;
-    this.#isWhole = request.length === 0;
-    this.#owesContinue = request.expectsContinue && !this.#isWhole;
+    this.#isKeepAlive = request.isKeepAlive;
+    this.#isRequestComplete = request.length === 0;
+    this.#mustSendContinue = request.expectsContinue && !this.#isRequestComplete;
     this.#deadlineMs = never;
     this.#origin = this.#link.originOf(request);
     this.#body.begin(request.length);
     const exchange = this.#owner.exchange(this, request);
     this.#exchange = exchange;
-    if (this.#isWhole) exchange.requestEnded();
+    if (this.#isRequestComplete) exchange.requestEnded();
     exchange.begin();
   }
 
@@ -246,16 +246,16 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   bodyEnded(): void {
-    this.#isWhole = true;
+    this.#isRequestComplete = true;
     this.#exchange?.requestEnded();
   }
 
-  readBody(isWanted: boolean): void {
-    if (isWanted && this.#owesContinue) {
-      this.#owesContinue = false;
+  readBody(shouldRead: boolean): void {
+    if (shouldRead && this.#mustSendContinue) {
+      this.#mustSendContinue = false;
       this.#wire.writeText("HTTP/1.1 100 Continue\r\n\r\n");
     }
-    this.#pause(!isWanted);
+    this.#pause(!shouldRead);
   }
 
   #pause(isPaused: boolean): void {
@@ -267,24 +267,27 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
 
   // Writing the response.
 
-  inform(status: number, headers: Headers): void {
+  sendInformational(status: number, headers: Headers): void {
     if (this.#request?.isHttp10) return;
     this.#wire.writeText(`HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers)}\r\n`);
   }
 
-  answer(status: number, headers: Headers, given: number, spellings?: Spellings): void {
-    const length = given === noBody ? 0 : given;
+  startResponse(status: number, headers: Headers, bodyLength: number, spellings?: Spellings): void {
+    const length = bodyLength === noBody ? 0 : bodyLength;
     const isHttp10 = this.#request?.isHttp10 ?? false;
     const hasBody = this.#request?.method !== "HEAD" && status !== 204 && status !== 304;
-    this.#hasBegunAnswer = true;
+    this.#hasResponseStarted = true;
     // Cancel the half-close timeout: once the response has started, the client gets all of it.
     this.#deadlineMs = never;
     this.#isChunked = hasBody && length < 0 && !isHttp10;
-    if (!this.#isWhole || this.#owner.isLeaving || (hasBody && length < 0 && isHttp10)) this.#isKept = false;
-    const told = hasBody ? lengthLine(this.#isChunked ? chunkedBody : length < 0 ? untilClose : length, spellings) : "";
-    const connection = this.#isKept ? (isHttp10 ? "connection: keep-alive\r\n" : "") : "connection: close\r\n";
+    if (!this.#isRequestComplete || this.#owner.isDraining || (hasBody && length < 0 && isHttp10))
+      this.#isKeepAlive = false;
+    const framing = hasBody
+      ? lengthLine(this.#isChunked ? chunkedBody : length < 0 ? untilClose : length, spellings)
+      : "";
+    const connection = this.#isKeepAlive ? (isHttp10 ? "connection: keep-alive\r\n" : "") : "connection: close\r\n";
     this.#wire.writeText(
-      `HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers, spellings)}${told}${connection}\r\n`,
+      `HTTP/1.1 ${status} ${statusText(status)}\r\n${headerLines(headers, spellings)}${framing}${connection}\r\n`,
     );
   }
 
@@ -295,17 +298,17 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   finish(trailers: Headers | undefined): void {
     if (this.#isChunked) writeLastChunk(this.#wire, trailers);
     this.#exchange = undefined;
-    if (!this.#isKept) {
+    if (!this.#isKeepAlive) {
       this.#close();
       return;
     }
     this.#request = undefined;
-    this.#hasBegunAnswer = false;
-    this.#limit(this.#owner.isLeaving ? leavingMs : this.#link.edge.settings.idleTimeoutMs);
+    this.#hasResponseStarted = false;
+    this.#setTimeout(this.#owner.isDraining ? drainTimeoutMs : this.#link.edge.settings.idleTimeoutMs);
     this.#readNext();
   }
 
-  cut(): void {
+  abort(): void {
     this.#exchange = undefined;
     this.#isClosing = true;
     this.#wire.reset();
@@ -315,30 +318,30 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
     return false;
   }
 
-  leaveHttp(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined {
+  switchProtocols(headers: Headers, upgrade: string, spellings: Spellings): Upgraded | undefined {
     if (this.#isClosing) return undefined;
     const lines = headerLines([...headers, "connection", "upgrade", "upgrade", upgrade], spellings);
     this.#wire.writeText(`HTTP/1.1 101 Switching Protocols\r\n${lines}\r\n`);
-    const rest = this.#input ?? nothing;
-    this.#leave();
+    const rest = this.#input ?? empty;
+    this.#detach();
     return { wire: this.#wire, rest };
   }
 
   /** Hands the wire over to another protocol. */
-  #leave(): void {
-    this.#isOver = true;
+  #detach(): void {
+    this.#isDetached = true;
     this.#isClosing = true;
     this.#input = undefined;
   }
 
   /** Responds with an error and closes, because nothing can be parsed after a malformed request. */
-  #refuse(status: number): void {
+  #reject(status: number): void {
     this.#abandon();
-    if (!this.#hasBegunAnswer) {
-      this.#isKept = false;
+    if (!this.#hasResponseStarted) {
+      this.#isKeepAlive = false;
       const { headers, body } = errorPage(status);
       const bytes = Buffer.from(body);
-      this.answer(status, headers, bytes.length);
+      this.startResponse(status, headers, bytes.length);
       this.#wire.write(bytes, 0, bytes.length);
     }
     this.#close();
@@ -355,7 +358,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
       return;
     }
     this.#wire.finish();
-    this.#limit(lingerMs);
+    this.#setTimeout(lingerMs);
   }
 
   #drop(bytes: number): void {

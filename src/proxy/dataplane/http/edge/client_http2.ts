@@ -20,9 +20,9 @@ import type { ClientLink, ClientOwner } from "./client_link.ts";
 import type { Origin } from "./trusted_proxy.ts";
 
 /** The time between the first GOAWAY, which makes the client reconnect, and the final one. */
-const leaveMs = 1000;
+const goawayGraceMs = 1000;
 const limits = { maxStreams: 128, streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 20 };
-const nothing = new Uint8Array();
+const empty = new Uint8Array();
 
 /** An HTTP/2 client connection. */
 export class Http2Client implements ClientConnection, Http2ConnectionOwner {
@@ -51,7 +51,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
       { ...options, role: "server", monotonicMs: () => clock.monotonicMs() },
       this,
     );
-    bytes.feed(this.http2, () => {});
+    bytes.attach(this.http2, () => {});
     link.wire.keepAlive();
   }
 
@@ -60,9 +60,9 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
   }
 
   /** Requests that the client sent before it received the GOAWAY are still served. */
-  leave(): void {
+  drain(): void {
     this.http2.announceLeave("another server is taking over");
-    this.link.edge.clock.schedule(leaveMs, () => this.http2.leave("another server is taking over"));
+    this.link.edge.clock.schedule(goawayGraceMs, () => this.http2.leave("another server is taking over"));
   }
 
   check(nowMs: number): void {
@@ -96,10 +96,10 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
 
   /** Responds without a body, so that the response does not depend on the client's flow-control window. */
   #reject(stream: Http2Stream, status: number): void {
-    this.http2.respond(stream, encodeHeaderList([":status", String(status), "content-length", "0"]), nothing);
+    this.http2.respond(stream, encodeHeaderList([":status", String(status), "content-length", "0"]), empty);
   }
 
-  forget(stream: Http2Stream): void {
+  removeRequest(stream: Http2Stream): void {
     this.#requests.delete(stream.id);
     this.link.countRequests(this.#requests.size);
   }
@@ -110,7 +110,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
 }
 
 /** Caches the last encoded header block, because the next response often has the same headers. */
-let lastBlock: Uint8Array = nothing;
+let lastBlock: Uint8Array = empty;
 let lastBlockHeaders: Headers | undefined;
 let lastBlockStatus = 0;
 let lastBlockLength = 0;
@@ -134,7 +134,7 @@ class Http2Request implements StreamOwner, Client {
   readonly #request: ClientRequest;
   readonly #origin: Origin;
   readonly #exchange: ClientEvents;
-  #owesContinue: boolean;
+  #mustSendContinue: boolean;
   #isPaused = false;
   #receivedBytes = 0;
   #unreadBytes = 0;
@@ -144,7 +144,7 @@ class Http2Request implements StreamOwner, Client {
   #headBytes: number | undefined;
   /** The response bytes queued on the stream, and how many of them had been sent at the last check. */
   #queuedBytes = 0;
-  #takenBytes = 0;
+  #sentBytes = 0;
   #hasMoved = false;
   #stalledSinceMs: number | undefined;
 
@@ -153,20 +153,20 @@ class Http2Request implements StreamOwner, Client {
     this.#stream = stream;
     this.#request = request;
     this.#origin = connection.link.originOf(request);
-    this.#owesContinue = request.expectsContinue;
+    this.#mustSendContinue = request.expectsContinue;
     this.#exchange = connection.owner.exchange(this, request);
   }
 
   begin(isEnd: boolean): void {
     this.#stream.owner = this;
     // Http2Connection calls this once the response is sent or the stream is reset.
-    this.#stream.whenSent = () => this.#connection.forget(this.#stream);
+    this.#stream.whenSent = () => this.#connection.removeRequest(this.#stream);
     if (isEnd) this.#exchange.requestEnded();
     this.#exchange.begin();
   }
 
-  get entrance(): PublicListener {
-    return this.#origin.entrance;
+  get publicListener(): PublicListener {
+    return this.#origin.publicListener;
   }
 
   address(): string {
@@ -188,9 +188,9 @@ class Http2Request implements StreamOwner, Client {
 
   /** Returns whether the client has read part of the response since the last call. */
   takeProgress(): boolean {
-    const takenBytes = this.#queuedBytes - this.#stream.waitingBytes;
-    this.#hasMoved = takenBytes !== this.#takenBytes;
-    this.#takenBytes = takenBytes;
+    const sentBytes = this.#queuedBytes - this.#stream.waitingBytes;
+    this.#hasMoved = sentBytes !== this.#sentBytes;
+    this.#sentBytes = sentBytes;
     return this.#hasMoved;
   }
 
@@ -243,20 +243,20 @@ class Http2Request implements StreamOwner, Client {
 
   #reset(code: number): void {
     this.#connection.http2.reset(this.#stream, code);
-    this.#exchange.clientGone();
+    this.#exchange.clientDisconnected();
   }
 
-  readBody(isWanted: boolean): void {
-    if (isWanted && this.#owesContinue) {
-      this.#owesContinue = false;
+  readBody(shouldRead: boolean): void {
+    if (shouldRead && this.#mustSendContinue) {
+      this.#mustSendContinue = false;
       this.#connection.http2.sendHeaders(this.#stream, encodeHeaderList([":status", "100"]));
     }
-    this.#isPaused = !isWanted;
-    if (isWanted) this.#read();
+    this.#isPaused = !shouldRead;
+    if (shouldRead) this.#read();
   }
 
   closed(): void {
-    this.#exchange.clientGone();
+    this.#exchange.clientDisconnected();
   }
 
   writable(): void {
@@ -265,11 +265,11 @@ class Http2Request implements StreamOwner, Client {
 
   // Writing the response.
 
-  inform(status: number, headers: Headers): void {
+  sendInformational(status: number, headers: Headers): void {
     this.#connection.http2.sendHeaders(this.#stream, encodeHeaderList([":status", String(status), ...headers]));
   }
 
-  answer(status: number, headers: Headers, length: number): void {
+  startResponse(status: number, headers: Headers, length: number): void {
     const hasBody = this.#request.method !== "HEAD" && status !== 204 && status !== 304;
     const block = blockOf(status, headers, hasBody ? length : -1);
     if (length >= 0 || length === noBody) {
@@ -300,14 +300,14 @@ class Http2Request implements StreamOwner, Client {
     const { http2 } = this.#connection;
     const head = this.#head;
     this.#head = undefined;
-    if (head !== undefined && trailers === undefined) http2.respond(this.#stream, head, nothing);
+    if (head !== undefined && trailers === undefined) http2.respond(this.#stream, head, empty);
     else {
       if (head !== undefined) http2.sendHeaders(this.#stream, head);
       http2.finish(this.#stream, trailers === undefined ? "end" : encodeHeaderList(trailers));
     }
   }
 
-  cut(): void {
+  abort(): void {
     this.#connection.http2.reset(this.#stream, errorCode.internalError);
   }
 
@@ -316,5 +316,5 @@ class Http2Request implements StreamOwner, Client {
     return true;
   }
 
-  leaveHttp(): undefined {}
+  switchProtocols(): undefined {}
 }

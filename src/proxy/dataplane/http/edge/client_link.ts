@@ -5,7 +5,7 @@ import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListe
 import { parseClientHello } from "../tls/client_hello.ts";
 import type { AcceptedWire } from "../transport/wire.ts";
 import type { BufferHolder, Usage } from "./client_limits.ts";
-import type { Checked, Edge } from "./edge.ts";
+import type { CheckedConnection, Edge } from "./edge.ts";
 import { parseProxyHeader } from "./proxy_header.ts";
 import { canonicalAddress, type Origin, originOf } from "./trusted_proxy.ts";
 
@@ -14,30 +14,30 @@ export interface ClientOwner {
   /** See `Wires.afterEvents`. */
   readonly afterEvents: (callback: () => void) => void;
   /** Whether the listener is draining. Each connection then closes after its current request. */
-  readonly isLeaving: boolean;
+  readonly isDraining: boolean;
   exchange(client: Client, request: ClientRequest): ClientEvents;
   /** Switches to HTTP/2 without ALPN (prior knowledge). `first` has already been read. */
-  turnToHttp2(link: ClientLink, first: Uint8Array): void;
+  switchToHttp2(link: ClientLink, first: Uint8Array): void;
 }
 
 export interface LinkOwner {
-  readonly entrance: PublicListener;
+  readonly publicListener: PublicListener;
   /** The port has TLSRoutes, so the ClientHello must be read before any handshake starts. */
   readonly routesByServerName: boolean;
   /** `hello` contains every byte that the client has sent. */
   route(link: ClientLink, serverName: string, hello: Uint8Array): void;
   /** Called when the PROXY header and the TLS handshake are complete. */
   serve(link: ClientLink): void;
-  over(link: ClientLink): void;
+  linkClosed(link: ClientLink): void;
 }
 
-const nothing = Buffer.alloc(0);
+const empty = Buffer.alloc(0);
 
 /**
  * A client's TCP connection from accept to close, whatever protocol it carries. It counts towards the limits, reads the
  * PROXY header, waits for the TLS handshake, and resets a client that stops reading.
  */
-export class ClientLink implements StreamEvents, Checked, BufferHolder {
+export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder {
   readonly wire: AcceptedWire;
   readonly edge: Edge;
   /** Undefined until HTTP or a TLSRoute starts. */
@@ -63,7 +63,7 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
     this.#owner = owner;
     this.#acceptedMs = edge.clock.monotonicMs();
     this.#progressMs = this.#acceptedMs;
-    this.#peer = { address: wire.address(), entrance: owner.entrance };
+    this.#peer = { address: wire.address(), publicListener: owner.publicListener };
   }
 
   /** `mayHavePreamble` is true if the listener can read a PROXY header. */
@@ -74,7 +74,7 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
     if (edge.budget.open < edge.budget.limit) this.#admit(sendsHeader ? undefined : address);
     if (this.#usage === undefined) {
       edge.budget.refused++;
-      this.#owner.over(this);
+      this.#owner.linkClosed(this);
       wire.reset();
       return;
     }
@@ -82,8 +82,8 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
     edge.watch(this);
     wire.events = this;
     wire.whenClosed = () => this.#release();
-    if (sendsHeader) this.#preamble = nothing;
-    else this.#open(nothing);
+    if (sendsHeader) this.#preamble = empty;
+    else this.#open(empty);
   }
 
   /** `address` is undefined while the client is not known. */
@@ -97,7 +97,7 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
       this.#readHello(Buffer.from(first));
       return;
     }
-    if (this.#owner.entrance.isSecure) {
+    if (this.#owner.publicListener.isSecure) {
       this.wire.startTls(first, () => this.#owner.serve(this));
       return;
     }
@@ -114,9 +114,9 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
 
   #release(): void {
     this.edge.budget.open--;
-    this.edge.forget(this);
+    this.edge.unwatch(this);
     this.#uncount();
-    this.#owner.over(this);
+    this.#owner.linkClosed(this);
   }
 
   #uncount(): void {

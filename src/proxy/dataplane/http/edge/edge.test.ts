@@ -20,7 +20,7 @@ import { bunWires } from "../transport/wire_bun.ts";
 import { nodeWires } from "../transport/wire_node.ts";
 
 const get = (headers = "") => `GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`;
-const other = { localAddress: "127.0.0.2" };
+const secondClient = { localAddress: "127.0.0.2" };
 
 describe.each([
   ["Bun's sockets", bunWires],
@@ -41,9 +41,9 @@ describe.each([
     });
 
   async function seenBy(client: Peer, request = get()): Promise<string> {
-    client.heard = "";
-    await client.send(request).hears(">");
-    return /<(.*)>/.exec(client.heard)?.[1] ?? "";
+    client.received = "";
+    await client.send(request).receives(">");
+    return /<(.*)>/.exec(client.received)?.[1] ?? "";
   }
 
   test("serve IPv6 and IPv4 on the same port", async () => {
@@ -57,18 +57,18 @@ describe.each([
   test("take X-Forwarded-* from trusted proxies only, and for each request", async () => {
     bench.settings = { trustedProxies: [address, "10.0.0.0/8"] };
     await bench.apply({ a: [{ to: [echo()] }] });
-    const claim = get(
+    const forwardedRequest = get(
       "X-Forwarded-For: 6.6.6.6, 192.0.2.7, 10.1.1.1\r\nX-Forwarded-Proto: https\r\nX-Forwarded-Host: shop\r\n",
     );
     const proxy = dial(bench);
-    expect(await seenBy(proxy, claim)).toBe("192.0.2.7 https 443 shop");
+    expect(await seenBy(proxy, forwardedRequest)).toBe("192.0.2.7 https 443 shop");
     expect(await seenBy(proxy, get("X-Forwarded-For: [2001:db8::1]:5\r\nX-Forwarded-Port: 8080\r\n"))).toBe(
       "2001:db8::1 http 8080 a",
     );
     expect(await seenBy(proxy, get("X-Forwarded-For: 6.6.6.6, unknown\r\nX-Forwarded-Proto: x\r\n"))).toBe(
       `${address} http 0 a`,
     );
-    expect(await seenBy(dial(bench, false, other), claim)).toBe("127.0.0.2 http 0 a");
+    expect(await seenBy(dial(bench, false, secondClient), forwardedRequest)).toBe("127.0.0.2 http 0 a");
   });
 
   test("serve the HTTPS routes of an Ingress if a trusted proxy has terminated TLS", async () => {
@@ -88,7 +88,7 @@ describe.each([
     const https = get("X-Forwarded-Proto: https\r\n");
     expect(await seenBy(dial(bench), https)).toBe("secure");
     expect(await seenBy(dial(bench))).toBe("plain");
-    expect(await seenBy(dial(bench, false, other), https)).toBe("plain");
+    expect(await seenBy(dial(bench, false, secondClient), https)).toBe("plain");
     expect(await seenBy(dial(bench), https.replace("Host: a", "Host: b"))).toBe("plain");
   });
 
@@ -127,9 +127,10 @@ describe.each([
     await bench.apply({ a: [{ to: [echo()] }] });
     const without = dial(bench).send(get());
     await without.closes();
-    expect([without.heard, bench.warnings]).toEqual(["", [expect.stringContaining("PROXY protocol")]]);
-    await dial(bench, false, other).send(`PROXY TCP4 6.6.6.6 1.1.1.1 1 1\r\n${get()}`).hears("HTTP/1.1 400 ");
-    for (const isSecure of [false, true]) expect(await seenBy(dial(bench, isSecure, other))).toStartWith("127.0.0.2 ");
+    expect([without.received, bench.warnings]).toEqual(["", [expect.stringContaining("PROXY protocol")]]);
+    await dial(bench, false, secondClient).send(`PROXY TCP4 6.6.6.6 1.1.1.1 1 1\r\n${get()}`).receives("HTTP/1.1 400 ");
+    for (const isSecure of [false, true])
+      expect(await seenBy(dial(bench, isSecure, secondClient))).toStartWith("127.0.0.2 ");
   });
 
   test("limit connections for each client and in total, handshakes included", async () => {
@@ -138,8 +139,8 @@ describe.each([
     const held = [dial(bench), dial(bench, false, { port: bench.securePort })];
     await until(() => bench.budget.open === 2, "two connections");
     await dial(bench).closes();
-    expect(await seenBy(dial(bench, false, other))).toStartWith("127.0.0.2 ");
-    await dial(bench, false, other).closes();
+    expect(await seenBy(dial(bench, false, secondClient))).toStartWith("127.0.0.2 ");
+    await dial(bench, false, secondClient).closes();
     expect(bench.warnings).toEqual([
       expect.stringContaining("connections-per-client was"),
       expect.stringContaining("max-connections was"),
@@ -150,7 +151,7 @@ describe.each([
   });
 
   test("count concurrent HTTP/2 requests as connections, except those of a trusted proxy", async () => {
-    bench.settings = { maxConnectionsPerClient: 2, trustedProxies: [other.localAddress] };
+    bench.settings = { maxConnectionsPerClient: 2, trustedProxies: [secondClient.localAddress] };
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
     const request = (stream: number) => headersFrame(stream, pseudoHeaders("GET", "/"), true);
@@ -160,7 +161,7 @@ describe.each([
       (await reached(backend, "\r\n\r\n", index)).send("HTTP/1.1 204 OK\r\nConnection: close\r\n\r\n");
     await Promise.all([http2Outcome(client, 1), http2Outcome(client, 3)]);
     client.send(request(7)).send(request(9));
-    dial(bench, false, other).send(Buffer.concat([http2Start, ...[1, 3, 5].map(request)]));
+    dial(bench, false, secondClient).send(Buffer.concat([http2Start, ...[1, 3, 5].map(request)]));
     await reached(backend, "\r\n\r\n", 6);
   });
 
@@ -171,7 +172,7 @@ describe.each([
     bench.settings = { [limit]: 500_000 };
     const large = bench.backend(() => new Response(Buffer.alloc(1 << 20)));
     await bench.apply({ a: [{ to: [echo()] }], large: [{ to: [large] }] });
-    const bystander = dial(bench, false, other);
+    const bystander = dial(bench, false, secondClient);
     await seenBy(bystander);
     const requests = Array.from({ length: 20 }, (_, at) =>
       headersFrame(at * 2 + 1, pseudoHeaders("GET", "/", "large"), true),
@@ -194,6 +195,6 @@ describe.each([
     expect(served()).toBeLessThan(600);
     client.socket.resume().end();
     await client.closes();
-    expect(client.heard.split("|").length - 1).toBe(600);
+    expect(client.received.split("|").length - 1).toBe(600);
   });
 });

@@ -12,9 +12,9 @@ const flags: Readonly<Record<LimitName, string>> = {
   maxBufferedBytesPerClient: "--ingress-max-buffer-per-client",
 };
 /** Each warning is logged at most this often, so that a client cannot fill the disk. */
-const warnEveryMs = 60_000;
+const warnIntervalMs = 60_000;
 
-export interface Checked {
+export interface CheckedConnection {
   /** Enforces the connection's timeouts. Called about once a second. */
   check(nowMs: number): void;
 }
@@ -29,7 +29,7 @@ export class Edge {
   readonly budget: ConnectionBudget;
   readonly clock: Clock;
   readonly #log: Log;
-  readonly #connections = new Set<Checked>();
+  readonly #connections = new Set<CheckedConnection>();
   readonly #warnedMs = new Map<string, number>();
   #timer: Timer | undefined;
 
@@ -39,25 +39,25 @@ export class Edge {
     this.budget = budget;
   }
 
-  configure(given: Partial<HttpSettings> | undefined): void {
-    this.settings = { ...defaultHttpSettings, ...given };
+  configure(overrides: Partial<HttpSettings> | undefined): void {
+    this.settings = { ...defaultHttpSettings, ...overrides };
     this.limits.limits = this.settings;
     this.trustedProxies = new CidrSet(this.settings.trustedProxies);
     this.proxyProtocolFrom = new CidrSet(this.settings.proxyProtocolFrom);
   }
 
-  watch(connection: Checked): void {
+  watch(connection: CheckedConnection): void {
     this.#connections.add(connection);
     this.#schedule();
   }
 
-  forget(connection: Checked): void {
+  unwatch(connection: CheckedConnection): void {
     this.#connections.delete(connection);
   }
 
   warn(message: string, fields: Readonly<Record<string, string | number>>): void {
     const nowMs = this.clock.monotonicMs();
-    if (nowMs - (this.#warnedMs.get(message) ?? Number.NEGATIVE_INFINITY) < warnEveryMs) return;
+    if (nowMs - (this.#warnedMs.get(message) ?? Number.NEGATIVE_INFINITY) < warnIntervalMs) return;
     this.#warnedMs.set(message, nowMs);
     this.#log.warn(message, fields);
   }

@@ -6,7 +6,7 @@ import { type Headers, hostOf } from "../messages/fields.ts";
 
 export interface Origin {
   readonly address: string;
-  readonly entrance: PublicListener;
+  readonly publicListener: PublicListener;
 }
 
 /** `peer` describes the proxy's own connection. It supplies any value that is missing or invalid in the headers. */
@@ -14,15 +14,20 @@ export function originOf(headers: Headers, peer: Origin, trusted: CidrSet): Orig
   const list = (name: string) => listOf(headers, name);
   const scheme = list("x-forwarded-proto").at(-1)?.toLowerCase();
   const hasScheme = scheme !== undefined && /^(http|ws)s?$/.test(scheme);
-  const isSecure = hasScheme ? scheme.endsWith("s") : peer.entrance.isSecure;
+  const isSecure = hasScheme ? scheme.endsWith("s") : peer.publicListener.isSecure;
   const reportedPort = list("x-forwarded-port").at(-1) ?? "";
   const hasPort = /^[1-9]\d{0,4}$/.test(reportedPort) && Number(reportedPort) <= 65_535;
-  const defaultPort = hasScheme ? (isSecure ? 443 : 80) : peer.entrance.port;
+  const defaultPort = hasScheme ? (isSecure ? 443 : 80) : peer.publicListener.port;
   const port = hasPort ? Number(reportedPort) : defaultPort;
   const host = list("x-forwarded-host").at(-1);
   return {
     address: clientOf(list("x-forwarded-for"), peer.address, trusted),
-    entrance: { port, portText: String(port), isSecure, ...(host && hostOf(host) ? { forwardedHost: host } : {}) },
+    publicListener: {
+      port,
+      portText: String(port),
+      isSecure,
+      ...(host && hostOf(host) ? { forwardedHost: host } : {}),
+    },
   };
 }
 

@@ -7,7 +7,7 @@ type Cors = Extract<HttpFilter, { type: "cors" }>;
 
 export interface CorsOutcome {
   /** The response to a preflight request. */
-  readonly answer?: LocalResponse;
+  readonly response?: LocalResponse;
   /** The change to the backend's response headers. */
   readonly change?: HttpHeaderChange;
 }
@@ -16,27 +16,27 @@ export interface CorsOutcome {
 export function corsOutcome(cors: Cors, { method, headers }: ClientRequest): CorsOutcome {
   const origin = headerValue(headers, "origin");
   if (origin === undefined) return {};
-  const isQuestion = method === "OPTIONS" && headerValue(headers, "access-control-request-method") !== undefined;
+  const isPreflight = method === "OPTIONS" && headerValue(headers, "access-control-request-method") !== undefined;
   // A preflight is never forwarded, because the backend might allow more than the route does.
-  if (!cors.origins.some((pattern) => fitsOrigin(pattern, origin)))
-    return isQuestion ? { answer: { status: 204, headers: [], body: "" } } : {};
+  if (!cors.origins.some((pattern) => matchesOrigin(pattern, origin)))
+    return isPreflight ? { response: { status: 204, headers: [], body: "" } } : {};
   const isForAll = cors.origins.includes("*") && !cors.credentials;
   const common = [{ name: "access-control-allow-origin", value: isForAll ? "*" : origin }];
   if (!isForAll) common.push({ name: "vary", value: "Origin" });
   if (cors.credentials) common.push({ name: "access-control-allow-credentials", value: "true" });
   const { exposed = [] } = cors;
   if (exposed.length > 0) common.push({ name: "access-control-expose-headers", value: exposed.join(", ") });
-  if (!isQuestion) {
+  if (!isPreflight) {
     const isVary = ({ name }: { readonly name: string }) => name === "vary";
     return { change: { set: common.filter((header) => !isVary(header)), add: common.filter(isVary) } };
   }
-  const asked = headerValue(headers, "access-control-request-headers");
-  const allowed = cors.headers.includes("*") ? (asked ?? "") : cors.headers.join(", ");
+  const requestedHeaders = headerValue(headers, "access-control-request-headers");
+  const allowed = cors.headers.includes("*") ? (requestedHeaders ?? "") : cors.headers.join(", ");
   const methods = cors.methods.includes("*")
     ? (headerValue(headers, "access-control-request-method") ?? "")
     : cors.methods.join(", ");
   return {
-    answer: {
+    response: {
       status: 204,
       headers: [
         ...common.flatMap(({ name, value }) => [name, value]),
@@ -51,17 +51,17 @@ export function corsOutcome(cors: Cors, { method, headers }: ClientRequest): Cor
 }
 
 /** In "https://*.example.com", the wildcard matches one or more labels. */
-function fitsOrigin(pattern: string, origin: string): boolean {
+function matchesOrigin(pattern: string, origin: string): boolean {
   if (pattern === "*" || pattern.toLowerCase() === origin.toLowerCase()) return true;
   const star = pattern.indexOf("*");
   if (star < 0) return false;
   const [before, after] = [pattern.slice(0, star).toLowerCase(), pattern.slice(star + 1).toLowerCase()];
-  const given = origin.toLowerCase();
-  const middle = given.slice(before.length, given.length - after.length);
+  const lowerOrigin = origin.toLowerCase();
+  const middle = lowerOrigin.slice(before.length, lowerOrigin.length - after.length);
   return (
-    given.length > before.length + after.length &&
-    given.startsWith(before) &&
-    given.endsWith(after) &&
+    lowerOrigin.length > before.length + after.length &&
+    lowerOrigin.startsWith(before) &&
+    lowerOrigin.endsWith(after) &&
     /^[a-z0-9.-]+$/.test(middle)
   );
 }

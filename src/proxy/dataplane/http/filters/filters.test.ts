@@ -6,7 +6,7 @@ import { Plan } from "./plan.ts";
 
 const everything: HttpPathMatch = { type: "prefix", value: "/" };
 
-interface Given {
+interface RequestOptions {
   readonly path?: HttpPathMatch;
   readonly target?: string;
   readonly method?: string;
@@ -15,8 +15,8 @@ interface Given {
   readonly isSecure?: boolean;
 }
 
-function follow(filters: readonly HttpFilter[], given: Given = {}): Plan {
-  const { path = everything, target = "/", method = "GET", headers = [], port = 80, isSecure = false } = given;
+function planFor(filters: readonly HttpFilter[], options: RequestOptions = {}): Plan {
+  const { path = everything, target = "/", method = "GET", headers = [], port = 80, isSecure = false } = options;
   const request: ClientRequest = {
     method,
     target,
@@ -30,24 +30,24 @@ function follow(filters: readonly HttpFilter[], given: Given = {}): Plan {
   const table = new RouteTable([{ name: "", routes: [{ key: "it", path, backends: [] }] }], () => undefined);
   const match = table.find(request);
   if (typeof match === "string") throw new Error(match);
-  const client = { entrance: { port, portText: String(port), isSecure }, address: () => "192.0.2.7" };
+  const client = { publicListener: { port, portText: String(port), isSecure }, address: () => "192.0.2.7" };
   // The cast is sound, because a plan uses no other part of the client.
   const plan = new Plan(client as Client, request, match, () => 0.5);
-  plan.follow(filters);
+  plan.applyFilters(filters);
   return plan;
 }
 
 const header = (plan: Plan, name: string) => {
-  const { headers = [] } = plan.answer ?? {};
+  const { headers = [] } = plan.response ?? {};
   const at = headers.indexOf(name);
   return at < 0 ? undefined : headers[at + 1];
 };
 
 describe("a redirect", () => {
   const secure = { type: "redirect", scheme: "https", status: 308 } as const;
-  test.each<[string, HttpFilter, Given, string]>([
+  test.each<[string, HttpFilter, RequestOptions, string]>([
     ["to HTTPS keeps path and query", secure, { target: "/a?b=c" }, "https://shop.example/a?b=c"],
-    ["says a port that is not its scheme's", { ...secure, port: 8443 }, {}, "https://shop.example:8443/"],
+    ["includes a port that is not the scheme's default", { ...secure, port: 8443 }, {}, "https://shop.example:8443/"],
     ["stays on the listener's port", { type: "redirect", host: "b", status: 302 }, { port: 8080 }, "http://b:8080/"],
     [
       "replaces the route's prefix",
@@ -61,8 +61,8 @@ describe("a redirect", () => {
       { path: { type: "prefix", value: "/old" }, target: "/old/a%2Fb?c=%26", port: 8080 },
       "http://shop.example:8080/n%C3%A9/a%2Fb?c=%26",
     ],
-  ])("%s", (_, filter, given, location) => {
-    expect(header(follow([filter], given), "location")).toBe(location);
+  ])("%s", (_, filter, options, location) => {
+    expect(header(planFor([filter], options), "location")).toBe(location);
   });
 });
 
@@ -72,12 +72,12 @@ describe("a rewrite", () => {
     type: "rewrite",
     path: { type, value },
   });
-  test.each<[string, HttpFilter, Given, string]>([
+  test.each<[string, HttpFilter, RequestOptions, string]>([
     ["the whole path", to("full", "/x"), { target: "/a/b?c" }, "/x?c"],
     ["the prefix", to("prefix", "/v2"), { path: { type: "prefix", value: "/v1" }, target: "/v1/a%20b" }, "/v2/a%20b"],
-    ["the prefix by nothing", to("prefix", "/"), { path: { type: "prefix", value: "/v1" }, target: "/v1" }, "/"],
+    ["the prefix, to the root", to("prefix", "/"), { path: { type: "prefix", value: "/v1" }, target: "/v1" }, "/"],
     [
-      "a prefix that the client spelled in its way",
+      "a prefix that the client percent-encoded",
       to("prefix", "/x"),
       { path: { type: "prefix", value: "/v1" }, target: "/%761/a%3Fb" },
       "/x/a%3Fb",
@@ -85,7 +85,7 @@ describe("a rewrite", () => {
     ["the whole path, with an escape", to("full", "/a%20b"), { target: "/x?c=%2F" }, "/a%20b?c=%2F"],
     ["the whole path, with a query", to("full", "/x?a=1"), { target: "/?b=2" }, "/x?a=1&b=2"],
     ["the whole path, with unsafe text", to("full", "/ä b\r\n#100%"), {}, "/%C3%A4%20b%0D%0A%23100%25"],
-    ["the prefix, by unsafe text", to("prefix", "/a b\r\n"), { target: "/x" }, "/a%20b%0D%0A/x"],
+    ["the prefix, with unsafe text", to("prefix", "/a b\r\n"), { target: "/x" }, "/a%20b%0D%0A/x"],
     [
       "the prefix, with escaped slashes",
       to("prefix", "/v2"),
@@ -102,13 +102,13 @@ describe("a rewrite", () => {
     ["the prefix, before dot segments", to("prefix", "/x/y"), { path: v1, target: "/v1/%2e%2e/v1/b" }, "/x/y/b"],
     ["a prefix that ends in an escaped slash", to("prefix", "/x"), { path: v1, target: "/v1%2Fa/b" }, "/x/a/b"],
     [
-      "what was captured",
+      "a regular expression, with a capture group",
       to("regex", "/$2"),
       { path: { type: "regex", value: "/api(/|$)(.*)" }, target: "/api/a/b?c" },
       "/a/b?c",
     ],
-  ])("of %s", (_, filter, given, target) => {
-    expect(follow([filter], given).target).toBe(target);
+  ])("of %s", (_, filter, options, target) => {
+    expect(planFor([filter], options).target).toBe(target);
   });
 });
 
@@ -121,33 +121,35 @@ describe("CORS", () => {
     credentials: true,
     maxAgeSeconds: 60,
   };
-  const asks = (origin: string) => ["origin", origin, "access-control-request-method", "PUT"];
+  const preflightHeaders = (origin: string) => ["origin", origin, "access-control-request-method", "PUT"];
 
-  test("answers a browser that asks whether it may", () => {
-    const plan = follow([cors], { method: "OPTIONS", headers: asks("https://b.example.com") });
-    expect(plan.answer?.status).toBe(204);
+  test("responds to a preflight request", () => {
+    const plan = planFor([cors], { method: "OPTIONS", headers: preflightHeaders("https://b.example.com") });
+    expect(plan.response?.status).toBe(204);
     expect(header(plan, "access-control-allow-origin")).toBe("https://b.example.com");
     expect(header(plan, "access-control-allow-methods")).toBe("GET, PUT");
   });
 
-  test("allows others nothing, whatever the back end would say, and leaves their requests to it", () => {
+  test("sends no CORS headers to other origins, and forwards their requests except preflights", () => {
     for (const origin of ["https://evil.test", "https://evil.test/.example.com", "https://.example.com"])
-      expect(follow([cors], { method: "OPTIONS", headers: asks(origin) }).answer).toMatchObject({ headers: [] });
-    expect(follow([cors], { headers: ["origin", "https://evil.test"] }).answerChanges).toEqual([]);
+      expect(planFor([cors], { method: "OPTIONS", headers: preflightHeaders(origin) }).response).toMatchObject({
+        headers: [],
+      });
+    expect(planFor([cors], { headers: ["origin", "https://evil.test"] }).responseChanges).toEqual([]);
   });
 
-  test("adds to the back end's answer what the browser wants to see", () => {
-    const [change] = follow([cors], { headers: ["origin", "https://a.test"] }).answerChanges;
+  test("adds CORS headers to the backend's response", () => {
+    const [change] = planFor([cors], { headers: ["origin", "https://a.test"] }).responseChanges;
     expect(change?.set).toContainEqual({ name: "access-control-allow-origin", value: "https://a.test" });
   });
 });
 
-test("filters are followed in their order, and the first answer counts", () => {
-  const plan = follow([
+test("filters are applied in order until one responds", () => {
+  const plan = planFor([
     { type: "rewrite", host: "in.example" },
     { type: "answer", status: 200, body: "challenge" },
     { type: "redirect", scheme: "https", status: 308 },
   ]);
   expect(plan.authority).toBe("in.example");
-  expect(plan.answer).toMatchObject({ status: 200, body: "challenge" });
+  expect(plan.response).toMatchObject({ status: 200, body: "challenge" });
 });

@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import type { Client, ClientRequest } from "../interfaces.ts";
 
 /** Only the proxy sets these headers. The client's values are removed. */
-const ours: ReadonlySet<string> = new Set([
+const proxyHeaders: ReadonlySet<string> = new Set([
   "x-request-id",
   "x-real-ip",
   "x-forwarded-for",
@@ -15,8 +15,9 @@ const ours: ReadonlySet<string> = new Set([
   "x-original-forwarded-host",
 ]);
 /** Many backends treat "x_real_ip" as "x-real-ip". */
-const isOurs = (name: string) => ours.has(name) || (name.includes("_") && ours.has(name.replaceAll("_", "-")));
-const idForm = /^[\w\-.:=+/@]{1,128}$/;
+const isProxyHeader = (name: string) =>
+  proxyHeaders.has(name) || (name.includes("_") && proxyHeaders.has(name.replaceAll("_", "-")));
+const idPattern = /^[\w\-.:=+/@]{1,128}$/;
 
 /** Returns a new list of the request's headers for a backend, plus those that ingress-nginx adds by default. */
 export function forwardedHeaders(client: Client, request: ClientRequest, newId: () => string): string[] {
@@ -29,24 +30,24 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
     const name = headers[at] ?? "";
     const value = headers[at + 1] ?? "";
     // Fast path: most names do not start with "x" (120).
-    if (name.charCodeAt(0) !== 120 || !isOurs(name)) sent.push(name, value);
+    if (name.charCodeAt(0) !== 120 || !isProxyHeader(name)) sent.push(name, value);
     else if (name === "x-request-id") id = value;
     else if (name === "x-forwarded-host") claimedHost = value;
     else if (name === "x-forwarded-for") chain = chain === undefined ? value : `${chain}, ${value}`;
   }
   const address = client.address();
-  const scheme = client.entrance.isSecure ? "https" : "http";
+  const scheme = client.publicListener.isSecure ? "https" : "http";
   sent.push(
     "x-request-id",
-    id !== undefined && idForm.test(id) ? id : newId(),
+    id !== undefined && idPattern.test(id) ? id : newId(),
     "x-real-ip",
     address,
     "x-forwarded-for",
     address,
     "x-forwarded-host",
-    client.entrance.forwardedHost ?? request.authority,
+    client.publicListener.forwardedHost ?? request.authority,
     "x-forwarded-port",
-    client.entrance.portText,
+    client.publicListener.portText,
     "x-forwarded-proto",
     scheme,
     "x-forwarded-scheme",

@@ -19,8 +19,8 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   #isPaused = false;
-  #owesEnd = false;
-  #isOver = false;
+  #isEndPending = false;
+  #isFinished = false;
 
   /** The copy is abandoned at `deadlineMs`. */
   constructor({ balancer }: LiveBackend, head: UpstreamRequestHead, deadlines: Deadlines, deadlineMs: number) {
@@ -37,13 +37,13 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
 
   connected(connection: EndpointConnection): void {
     this.#connecting = undefined;
-    this.#call = connection.ask(this.#head, this);
-    if (this.#isOver) this.#call.cancel();
+    this.#call = connection.request(this.#head, this);
+    if (this.#isFinished) this.#call.cancel();
     else this.callWritable();
   }
 
   data(bytes: Uint8Array, from: number, to: number): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#waiting.push(bytes.subarray(from, to));
     this.#waitingBytes += to - from;
     if (this.#waitingBytes > maxWaitingBytes) this.stop();
@@ -51,7 +51,7 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
   }
 
   finish(): void {
-    this.#owesEnd = true;
+    this.#isEndPending = true;
     if (!this.#isPaused) this.callWritable();
   }
 
@@ -77,14 +77,14 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
       this.#waitingBytes -= part.length;
       this.#isPaused = !call.send(part, 0, part.length);
     }
-    if (this.#waiting.length > 0 || !this.#owesEnd) return;
-    this.#owesEnd = false;
+    if (this.#waiting.length > 0 || !this.#isEndPending) return;
+    this.#isEndPending = false;
     call.finish(undefined);
   }
 
   refused(): void {
-    this.#deadlines.forget(this);
-    this.#isOver = true;
+    this.#deadlines.unwatch(this);
+    this.#isFinished = true;
     this.#waiting = [];
   }
 
@@ -93,17 +93,17 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
     this.refused();
   }
 
-  answerEnded(): void {
+  responseEnded(): void {
     this.#call = undefined;
     this.refused();
   }
 
-  leftHttp(_headers: Headers, _upgrade: string, wire: Wire): void {
+  switchedProtocols(_headers: Headers, _upgrade: string, wire: Wire): void {
     wire.reset();
     this.callFailed();
   }
 
-  informed(): void {}
-  answered(): void {}
-  answerData(): void {}
+  informationalResponse(): void {}
+  responseStarted(): void {}
+  responseData(): void {}
 }

@@ -18,9 +18,9 @@ export class Plan {
   target: string;
   authority: string;
   /** A local response that is sent instead of forwarding the request. */
-  answer: LocalResponse | undefined;
+  response: LocalResponse | undefined;
   readonly requestChanges: HttpHeaderChange[] = [];
-  readonly answerChanges: HttpHeaderChange[] = [];
+  readonly responseChanges: HttpHeaderChange[] = [];
   readonly mirrors: HttpBackend[] = [];
   readonly #client: Client;
   readonly #request: ClientRequest;
@@ -40,11 +40,11 @@ export class Plan {
    * Applies the filters in order, starting at `from`, until one produces a response. Stops at an access filter and
    * returns it, so that the caller can run it and continue.
    */
-  follow(
+  applyFilters(
     filters: readonly HttpFilter[],
     from = 0,
   ): { readonly access: HttpAccessFilter; readonly next: number } | undefined {
-    for (let at = from; at < filters.length && this.answer === undefined; at++) {
+    for (let at = from; at < filters.length && this.response === undefined; at++) {
       const filter = filters[at];
       if (filter === undefined) continue;
       if (isAccessFilter(filter)) return { access: filter, next: at + 1 };
@@ -60,10 +60,10 @@ export class Plan {
         this.requestChanges.push(filter.change);
         break;
       case "responseHeaders":
-        this.answerChanges.push(filter.change);
+        this.responseChanges.push(filter.change);
         break;
       case "redirect":
-        this.answer = redirectResponse(filter, request, client.entrance, match);
+        this.response = redirectResponse(filter, request, client.publicListener, match);
         break;
       case "rewrite":
         if (filter.host !== undefined) this.authority = filter.host;
@@ -74,26 +74,26 @@ export class Plan {
         break;
       case "nginxRewrite": {
         const target = rewrittenTarget(filter, { client, request, match });
-        if (target === undefined) this.answer = errorPage(400);
+        if (target === undefined) this.response = errorPage(400);
         else this.target = target;
         break;
       }
       case "nginxRedirect":
-        this.answer = nginxRedirectResponse(filter, { client, request, match });
+        this.response = nginxRedirectResponse(filter, { client, request, match });
         break;
       case "nginxRequestHeader":
         this.#setHeader(filter.name, expand(filter.value, { client, request, match }, encodeUnprintable));
         break;
       case "cors":
       case "nginxCors": {
-        const { answer, change } =
+        const { response, change } =
           filter.type === "cors" ? corsOutcome(filter, request) : nginxCorsOutcome(filter, request);
-        this.answer = answer;
-        if (change !== undefined) this.answerChanges.push(change);
+        this.response = response;
+        if (change !== undefined) this.responseChanges.push(change);
         break;
       }
       case "answer":
-        this.answer = {
+        this.response = {
           status: filter.status,
           headers: ["content-type", filter.contentType ?? "text/plain; charset=utf-8"],
           body: filter.body ?? "",

@@ -6,19 +6,19 @@ import { changedTarget } from "./path_change.ts";
 
 type Redirect = Extract<HttpFilter, { type: "redirect" }>;
 
-const usualPorts: Readonly<Record<string, number>> = { http: 80, https: 443 };
+const defaultPorts: Readonly<Record<string, number>> = { http: 80, https: 443 };
 
 /** The redirect response. The port is omitted if it is the scheme's default. */
 export function redirectResponse(
   to: Redirect,
   request: ClientRequest,
-  entrance: PublicListener,
+  publicListener: PublicListener,
   match: Match<unknown>,
 ): LocalResponse {
-  const scheme = to.scheme ?? (entrance.isSecure ? "https" : "http");
+  const scheme = to.scheme ?? (publicListener.isSecure ? "https" : "http");
   // If the scheme changes, the port defaults to that scheme's default port.
-  const port = to.port ?? (to.scheme === undefined ? entrance.port : usualPorts[scheme]);
-  const portSuffix = port === usualPorts[scheme] ? "" : `:${port}`;
+  const port = to.port ?? (to.scheme === undefined ? publicListener.port : defaultPorts[scheme]);
+  const portSuffix = port === defaultPorts[scheme] ? "" : `:${port}`;
   const target = to.path === undefined ? request.target : changedTarget(to.path, request.target, match);
   return {
     status: to.status,

@@ -29,7 +29,7 @@ type State =
 export class BodyReader {
   #state: State = "none";
   /** The remaining bytes of the body or of the current chunk. */
-  #left = 0;
+  #remaining = 0;
   #sizeDigits = 0;
   #lineBytes = 0;
   #trailers = "";
@@ -40,7 +40,7 @@ export class BodyReader {
 
   /** Starts reading a body. If the message has none, `isReading` stays false. */
   begin(length: number): void {
-    this.#left = length;
+    this.#remaining = length;
     if (length > 0) this.#state = "length";
     else if (length === untilClose) this.#state = "untilClose";
     else if (length === chunkedBody) this.#beginSize();
@@ -49,9 +49,9 @@ export class BodyReader {
 
   /** Call when the connection closes. Returns true if that is the valid end of the body. */
   endsByClose(): boolean {
-    const isGood = this.#state === "untilClose";
+    const isComplete = this.#state === "untilClose";
     this.#state = "none";
-    return isGood;
+    return isComplete;
   }
 
   /** Returns where the next message begins, or `bytes.length`. Throws BadMessage. */
@@ -61,11 +61,11 @@ export class BodyReader {
       switch (this.#state) {
         case "length":
         case "chunk": {
-          const to = Math.min(bytes.length, at + this.#left);
-          this.#left -= to - at;
+          const to = Math.min(bytes.length, at + this.#remaining);
+          this.#remaining -= to - at;
           const start = at;
           at = to;
-          const isEnd = this.#left === 0;
+          const isEnd = this.#remaining === 0;
           const isChunk = this.#state === "chunk";
           if (isEnd) this.#state = isChunk ? "chunkCr" : "none";
           sink.bodyData(bytes, start, to);
@@ -87,7 +87,7 @@ export class BodyReader {
 
   #beginSize(): void {
     this.#state = "size";
-    this.#left = 0;
+    this.#remaining = 0;
     this.#sizeDigits = 0;
     this.#lineBytes = 0;
   }
@@ -100,7 +100,7 @@ export class BodyReader {
         if (digit >= 0) {
           // 12 digits are 48 bits, which a JavaScript number represents exactly.
           if (++this.#sizeDigits > 12) throw new BadMessage(400, "a chunk is too large");
-          this.#left = this.#left * 16 + digit;
+          this.#remaining = this.#remaining * 16 + digit;
           return;
         }
         if (this.#sizeDigits === 0) throw new BadMessage(400, "a chunk has no size");
@@ -111,13 +111,13 @@ export class BodyReader {
       }
       case "extension":
         if (byte === cr) this.#state = "sizeEnd";
-        else if (byte === lf || byte === 0) throw new BadMessage(400, "a chunk's line is broken");
+        else if (byte === lf || byte === 0) throw new BadMessage(400, "a chunk's size line is malformed");
         else if (++this.#lineBytes > maxLineBytes) throw new BadMessage(400, "a chunk's line is too long");
         return;
       case "sizeEnd":
-        if (byte !== lf) throw new BadMessage(400, "a chunk's line is broken");
+        if (byte !== lf) throw new BadMessage(400, "a chunk's size line is malformed");
         this.#trailers = "";
-        this.#state = this.#left === 0 ? "trailers" : "chunk";
+        this.#state = this.#remaining === 0 ? "trailers" : "chunk";
         return;
       case "chunkCr":
         if (byte !== cr) throw new BadMessage(400, "a chunk is longer than its size");
@@ -138,8 +138,8 @@ export class BodyReader {
       this.#trailers += Buffer.prototype.latin1Slice.call(bytes, at, to);
       at = to;
       if (this.#trailers.length > maxTrailerBytes) throw new BadMessage(431, "too many trailers");
-      const isWhole = this.#trailers === "\r\n" || this.#trailers.endsWith("\r\n\r\n");
-      if (!isWhole) continue;
+      const isComplete = this.#trailers === "\r\n" || this.#trailers.endsWith("\r\n\r\n");
+      if (!isComplete) continue;
       const trailers = this.#trailers === "\r\n" ? undefined : parseTrailers(this.#trailers);
       this.#trailers = "";
       this.#state = "none";

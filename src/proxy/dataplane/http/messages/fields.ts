@@ -46,13 +46,13 @@ export function isValidTarget(method: string, target: string): boolean {
   return originForm.test(target) || (target === "*" && method === "OPTIONS");
 }
 
-const authorityForm = /^(\[[0-9a-f:.]+\]|[\w\-.~!$&'()*+,;=%]*)(?::\d*)?$/i;
+const authorityPattern = /^(\[[0-9a-f:.]+\]|[\w\-.~!$&'()*+,;=%]*)(?::\d*)?$/i;
 
 /**
  * The host that routes are matched against: in lower case, without port or trailing dot. Undefined if it is invalid.
  */
 export function hostOf(authority: string): string | undefined {
-  const name = authorityForm.exec(authority)?.[1]?.toLowerCase();
+  const name = authorityPattern.exec(authority)?.[1]?.toLowerCase();
   if (name === undefined || name.includes("..")) return undefined;
   return name.endsWith(".") ? name.slice(0, -1) : name;
 }

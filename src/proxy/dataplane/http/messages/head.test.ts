@@ -14,8 +14,8 @@ function statusOf(parse: () => unknown): number {
   return 200;
 }
 
-describe("a request's head", () => {
-  test("is read into names in lower case, without what belongs to the connection", () => {
+describe("a request head", () => {
+  test("is parsed with lower-case names and without hop-by-hop headers", () => {
     const head = request(
       "POST /a?b=c HTTP/1.1",
       "Host: Shop.Example:8080",
@@ -33,11 +33,11 @@ describe("a request's head", () => {
       authority: "Shop.Example:8080",
       headers: ["user-agent", "x y"],
       length: 12,
-      isKept: true,
+      isKeepAlive: true,
     });
   });
 
-  test("names its host in its first line too", () => {
+  test("takes the host from an absolute-form target, and normalises it", () => {
     expect(request("GET http://b.example/x HTTP/1.1", "Host: a")).toMatchObject({ host: "b.example", target: "/x" });
     expect(request("GET http://b.example?x HTTP/1.1", "Host: a").target).toBe("/?x");
     expect(request("GET / HTTP/1.1", "Host: a.").host).toBe("a");
@@ -48,11 +48,11 @@ describe("a request's head", () => {
     ["two lengths", ["Content-Length: 1", "Content-Length: 1"]],
     ["a length that is a list", ["Content-Length: 1, 1"]],
     ["a length with a sign", ["Content-Length: +1"]],
-    ["a length in another system", ["Content-Length: 0x1"]],
-    ["no length", ["Content-Length:"]],
+    ["a hexadecimal length", ["Content-Length: 0x1"]],
+    ["an empty length", ["Content-Length:"]],
     ["a length and chunks", ["Content-Length: 1", "Transfer-Encoding: chunked"]],
     ["a space before the colon", ["Content-Length : 1"]],
-    ["a line that goes on", ["X: 1", " 2"]],
+    ["a folded line", ["X: 1", " 2"]],
     ["a bare LF", ["X: 1\nTransfer-Encoding: chunked"]],
     ["a bare CR", ["X: 1\rTransfer-Encoding: chunked"]],
     ["a NUL", ["X: \0"]],
@@ -60,7 +60,7 @@ describe("a request's head", () => {
     ["no name", [": 1"]],
     ["no colon", ["X"]],
     ["a second Host", ["Host: b"]],
-  ])("with %s is refused", (_, lines) => {
+  ])("with %s is rejected", (_, lines) => {
     expect(statusOf(() => get(...lines))).toBe(400);
   });
 
@@ -78,14 +78,14 @@ describe("a request's head", () => {
     ["POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: xchunked", 501],
     ["POST / HTTP/1.1\r\nHost: a\r\nExpect: tea", 417],
     [`GET / HTTP/1.1\r\nHost: a${"\r\nX: 1".repeat(257)}`, 431],
-  ])("%j is answered with %d", (text, status) => {
+  ])("%j gets status %d", (text, status) => {
     expect(statusOf(() => request(text))).toBe(status);
   });
 
-  test("says whether the connection is kept, and what it would rather speak", () => {
-    expect(get("Connection: close").isKept).toBe(false);
-    expect(request("GET / HTTP/1.0").isKept).toBe(false);
-    expect(request("GET / HTTP/1.0", "Connection: Keep-Alive").isKept).toBe(true);
+  test("determines keep-alive and the upgrade protocol", () => {
+    expect(get("Connection: close").isKeepAlive).toBe(false);
+    expect(request("GET / HTTP/1.0").isKeepAlive).toBe(false);
+    expect(request("GET / HTTP/1.0", "Connection: Keep-Alive").isKeepAlive).toBe(true);
     expect(get("Connection: Upgrade", "Upgrade: websocket").upgrade).toBe("websocket");
     expect(get("Upgrade: websocket").upgrade).toBeUndefined();
     expect(get("Connection: Upgrade, HTTP2-Settings", "Upgrade: h2c", "HTTP2-Settings: AA")).toMatchObject({
@@ -95,22 +95,22 @@ describe("a request's head", () => {
   });
 });
 
-describe("an answer's head", () => {
-  const answer = (method: string, ...lines: string[]) => parseResponseHead(`${lines.join("\r\n")}\r\n\r\n`, method);
+describe("a response head", () => {
+  const response = (method: string, ...lines: string[]) => parseResponseHead(`${lines.join("\r\n")}\r\n\r\n`, method);
 
-  test("says how long the body is", () => {
-    expect(answer("GET", "HTTP/1.1 200 OK", "Content-Length: 5").length).toBe(5);
-    expect(answer("GET", "HTTP/1.1 200", "Transfer-Encoding: chunked").length).toBe(chunkedBody);
-    expect(answer("GET", "HTTP/1.1 200 OK")).toMatchObject({ length: untilClose, isKept: false });
-    expect(answer("GET", "HTTP/1.1 204 No Content").length).toBe(0);
-    expect(answer("HEAD", "HTTP/1.1 200 OK", "Content-Length: 5")).toMatchObject({
+  test("determines the body length", () => {
+    expect(response("GET", "HTTP/1.1 200 OK", "Content-Length: 5").length).toBe(5);
+    expect(response("GET", "HTTP/1.1 200", "Transfer-Encoding: chunked").length).toBe(chunkedBody);
+    expect(response("GET", "HTTP/1.1 200 OK")).toMatchObject({ length: untilClose, isKeepAlive: false });
+    expect(response("GET", "HTTP/1.1 204 No Content").length).toBe(0);
+    expect(response("HEAD", "HTTP/1.1 200 OK", "Content-Length: 5")).toMatchObject({
       length: 0,
       headers: ["content-length", "5"],
     });
     // Other proxies tolerate both headers together. The connection is not reused afterwards.
-    expect(answer("GET", "HTTP/1.1 200 OK", "Content-Length: 5", "Transfer-Encoding: chunked")).toMatchObject({
+    expect(response("GET", "HTTP/1.1 200 OK", "Content-Length: 5", "Transfer-Encoding: chunked")).toMatchObject({
       length: chunkedBody,
-      isKept: false,
+      isKeepAlive: false,
     });
   });
 });

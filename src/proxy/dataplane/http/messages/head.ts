@@ -29,7 +29,7 @@ export interface MessageHead {
   /** The body length in bytes, `chunkedBody`, or `untilClose` (responses only). */
   readonly length: number;
   /** Whether the connection can be reused after this message. */
-  readonly isKept: boolean;
+  readonly isKeepAlive: boolean;
   /** The protocol in the Upgrade header. */
   readonly upgrade: string | undefined;
 }
@@ -66,14 +66,14 @@ const bad = (message: string, status = 400) => new BadMessage(status, message);
 /** Caches the lower-case forms of header names, of which there are few in practice. */
 const lowerNames = new Map<string, string>();
 const maxLowerNames = 1024;
-const longestKeptName = 64;
+const maxCachedNameLength = 64;
 
 function lowerName(name: string): string {
   const known = lowerNames.get(name);
   if (known !== undefined) return known;
   const lower = name.toLowerCase();
   // Copy the strings, because a substring would retain the whole head.
-  if (lowerNames.size < maxLowerNames && name.length <= longestKeptName)
+  if (lowerNames.size < maxLowerNames && name.length <= maxCachedNameLength)
     lowerNames.set(Buffer.from(name, "latin1").toString("latin1"), Buffer.from(lower, "latin1").toString("latin1"));
   return lower;
 }
@@ -161,18 +161,19 @@ const newFraming = (): Framing => ({
 });
 
 /** Applies the Connection header: determines keep-alive, and removes the headers that it lists. */
-function obeyConnection(framing: Framing, headers: string[], keepsByDefault: boolean) {
-  if (framing.connection === "") return { headers, isKept: keepsByDefault, upgrade: undefined };
+function applyConnectionHeader(framing: Framing, headers: string[], isKeepAliveByDefault: boolean) {
+  if (framing.connection === "") return { headers, isKeepAlive: isKeepAliveByDefault, upgrade: undefined };
   const options = framing.connection.split(",").map((option) => option.trim());
-  const isKept = !options.includes("close") && (keepsByDefault || options.includes("keep-alive"));
+  const isKeepAlive = !options.includes("close") && (isKeepAliveByDefault || options.includes("keep-alive"));
   const upgrade = options.includes("upgrade") ? framing.upgrade : undefined;
-  const isOurs = (name: string) => name === "close" || name === "keep-alive" || name === "upgrade" || name === "te";
-  const named = options.filter((option) => option !== "" && !isOurs(option));
-  if (named.length === 0) return { headers, isKept, upgrade };
+  const isConnectionOption = (name: string) =>
+    name === "close" || name === "keep-alive" || name === "upgrade" || name === "te";
+  const named = options.filter((option) => option !== "" && !isConnectionOption(option));
+  if (named.length === 0) return { headers, isKeepAlive, upgrade };
   const kept: string[] = [];
   for (let at = 0; at < headers.length; at += 2)
     if (!named.includes(headers[at] ?? "")) kept.push(headers[at] ?? "", headers[at + 1] ?? "");
-  return { headers: kept, isKept, upgrade };
+  return { headers: kept, isKeepAlive, upgrade };
 }
 
 const requestLine = /^([^ ]+) ([!-~\x80-\xff]+) HTTP\/1\.([01])\r\n/;
@@ -182,28 +183,28 @@ const httpUpgrade = /(^|[\s,])(h2c?|http|tls)(?![\w-])/i;
 
 /** `text` spans the request line to the empty line, with one character per byte. Throws BadMessage. */
 export function parseRequestHead(text: string): RequestHead {
-  const [line, method = "", given] = requestLine.exec(text) ?? [];
-  if (line === undefined || given === undefined || !isValidMethod(method)) throw bad("invalid request line");
+  const [line, method = "", rawTarget] = requestLine.exec(text) ?? [];
+  if (line === undefined || rawTarget === undefined || !isValidMethod(method)) throw bad("invalid request line");
   const framing = newFraming();
   const all = readHeaders(text, line.length, framing);
   const isHttp10 = line.endsWith("0\r\n");
-  let target = given;
+  let target = rawTarget;
   let authority = framing.host;
-  if (!given.startsWith("/")) {
-    const [, named, rest = ""] = absoluteForm.exec(given) ?? [];
+  if (!rawTarget.startsWith("/")) {
+    const [, named, rest = ""] = absoluteForm.exec(rawTarget) ?? [];
     if (named !== undefined) {
       authority = named;
       target = rest.startsWith("/") ? rest : `/${rest}`;
     }
   }
-  if (method === "CONNECT" || !isValidTarget(method, target)) throw bad(`invalid target "${given.slice(0, 100)}"`);
+  if (method === "CONNECT" || !isValidTarget(method, target)) throw bad(`invalid target "${rawTarget.slice(0, 100)}"`);
   if (!framing.host && !isHttp10) throw bad("no Host");
   authority ??= "";
   const host = hostOf(authority);
   if (host === undefined) throw bad(`invalid Host "${authority.slice(0, 100)}"`);
   if (framing.isChunked && (framing.length !== undefined || isHttp10))
     throw bad("Transfer-Encoding together with Content-Length or HTTP/1.0");
-  const { headers, isKept, upgrade } = obeyConnection(framing, all, !isHttp10);
+  const { headers, isKeepAlive, upgrade } = applyConnectionHeader(framing, all, !isHttp10);
   return {
     method,
     target,
@@ -213,7 +214,7 @@ export function parseRequestHead(text: string): RequestHead {
     headers,
     spellings: framing.spellings,
     length: framing.isChunked ? chunkedBody : Number(framing.length ?? 0),
-    isKept,
+    isKeepAlive,
     upgrade: isHttp10 || httpUpgrade.test(upgrade ?? "") ? undefined : upgrade,
     expectsContinue: framing.expectsContinue && !isHttp10,
   };
@@ -228,19 +229,27 @@ export function parseResponseHead(text: string, method: string): ResponseHead {
   const status = Number(code);
   const framing = newFraming();
   const all = readHeaders(text, line.length, framing);
-  const { headers, isKept, upgrade } = obeyConnection(framing, all, minor !== "0");
+  const { headers, isKeepAlive, upgrade } = applyConnectionHeader(framing, all, minor !== "0");
   const { spellings } = framing;
   if (method === "HEAD" || status === 304) {
     // Forward Content-Length here, because it reports the length that a GET's body would have.
     if (framing.length !== undefined) headers.push("content-length", framing.length);
-    return { status, headers, spellings, length: 0, isKept, upgrade };
+    return { status, headers, spellings, length: 0, isKeepAlive, upgrade };
   }
-  if (status < 200 || status === 204) return { status, headers, spellings, length: 0, isKept, upgrade };
+  if (status < 200 || status === 204) return { status, headers, spellings, length: 0, isKeepAlive, upgrade };
   // Chunked encoding together with Content-Length is invalid but widely tolerated. Do not reuse the connection.
   if (framing.isChunked)
-    return { status, headers, spellings, length: chunkedBody, isKept: isKept && framing.length === undefined, upgrade };
-  if (framing.length === undefined) return { status, headers, spellings, length: untilClose, isKept: false, upgrade };
-  return { status, headers, spellings, length: Number(framing.length), isKept, upgrade };
+    return {
+      status,
+      headers,
+      spellings,
+      length: chunkedBody,
+      isKeepAlive: isKeepAlive && framing.length === undefined,
+      upgrade,
+    };
+  if (framing.length === undefined)
+    return { status, headers, spellings, length: untilClose, isKeepAlive: false, upgrade };
+  return { status, headers, spellings, length: Number(framing.length), isKeepAlive, upgrade };
 }
 
 /** Header lines after the last chunk. Throws BadMessage. */

@@ -6,17 +6,17 @@ import { BadMessage } from "./head.ts";
 export const maxHeadBytes = 64 << 10;
 
 const end = Buffer.from("\r\n\r\n", "latin1");
-const nothing = Buffer.alloc(0);
+const empty = Buffer.alloc(0);
 const [cr, lf] = [13, 10];
 
 /** Finds message heads in a connection's bytes. Buffers at most one incomplete head. */
 export class HeadReader {
-  #held: Buffer = nothing;
+  #held: Buffer = empty;
   #heldBytes = 0;
   #text: string | undefined;
 
   /** Whether part of a head has arrived. */
-  get isWithin(): boolean {
+  get hasPartialHead(): boolean {
     return this.#heldBytes > 0;
   }
 
@@ -45,7 +45,7 @@ export class HeadReader {
     const held = this.#append(chunk.subarray(from, from + maxHeadBytes - before));
     const found = held.indexOf(end, Math.max(0, before - 3));
     if (found >= 0) {
-      this.#held = nothing;
+      this.#held = empty;
       this.#heldBytes = 0;
       this.#text = held.toString("latin1", 0, found + end.length);
       return from + found + end.length - before;

@@ -50,7 +50,7 @@ describe("a canary", () => {
     expect(count).toBeWithin(15, 90);
   });
 
-  test("inherits access control and rewrites, and an event names its own", async () => {
+  test("inherits access control and rewrites, and an event lists its ignored annotations", async () => {
     const events = await bench.apply(
       main({ ...basicAuth, "rewrite-target": "/x" }),
       canary({ ...all, "rewrite-target": "/y" }),
@@ -83,7 +83,7 @@ describe("a canary", () => {
     expect((await bench.send("/b")).status).toBe(404);
   });
 
-  test("keeps a session on the side where it began", async () => {
+  test("keeps a session on the backend where it began", async () => {
     await bench.apply(main({ affinity: "cookie" }), canary(byHeader));
     const sessionOf = async (side: string) => (await setCookie({ "x-canary": side }))?.split(";")[0] ?? "";
     expect(await service({ cookie: await sessionOf("always") })).toBe("next");

@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => bench.close());
 
-const at = (path: string, annotations = {}, type: "Prefix" | "ImplementationSpecific" = "Prefix") =>
+const ingressAt = (path: string, annotations = {}, type: "Prefix" | "ImplementationSpecific" = "Prefix") =>
   nginxIngress(`for-${path}`, annotations, { paths: [{ path, type, to: "web" }] });
 const status = async (target: string) => (await bench.send(target)).status;
 const useRegex = { "use-regex": "true" };
@@ -80,8 +80,8 @@ test("a request that passes without a guard is not under the guarded path for an
   fc.assert(property, { seed: 1, numRuns: 3000 });
 });
 
-describe("beside a guarded /admin", () => {
-  beforeAll(() => bench.apply(at("/"), at("/admin", basicAuth)));
+describe("with a guarded /admin next to an open /", () => {
+  beforeAll(() => bench.apply(ingressAt("/"), ingressAt("/admin", basicAuth)));
 
   test.each([
     "/admin/../x",
@@ -102,7 +102,7 @@ describe("beside a guarded /admin", () => {
     expect(received?.headers.authorization).toBeUndefined();
   });
 
-  test("a long path with many readings is rejected, and a long ordinary one is served", async () => {
+  test("a long path with many interpretations is rejected, and a long ordinary one is served", async () => {
     const tail = "/%2Fa".repeat(1000);
     expect([await status(`/q/..;x//b%2F..%252Fc${tail}`), await status(`/q${tail}`)]).toEqual([400, 200]);
   });
@@ -122,20 +122,20 @@ describe("beside a guarded /admin", () => {
 });
 
 test("an ambiguous path does not reach a closed route's backend", async () => {
-  await bench.apply(at("/"), at("/admin", { "auth-type": "digest" }));
+  await bench.apply(ingressAt("/"), ingressAt("/admin", { "auth-type": "digest" }));
   expect(await status("/admin/../x")).toBe(503);
 });
 
 test("a guard also applies over HTTP while its own route redirects to HTTPS", async () => {
-  await bench.apply(at("/"), at("/admin", { ...basicAuth, "force-ssl-redirect": "true" }));
+  await bench.apply(ingressAt("/"), ingressAt("/admin", { ...basicAuth, "force-ssl-redirect": "true" }));
   expect([await status("/admin"), await status("/admin/../x")]).toEqual([308, 401]);
 });
 
 test("an ImplementationSpecific path guards every path that starts with its text", async () => {
   await bench.apply(
-    at("/"),
-    at("/wp-login", basicAuth, "ImplementationSpecific"),
-    at("/.", basicAuth, "ImplementationSpecific"),
+    ingressAt("/"),
+    ingressAt("/wp-login", basicAuth, "ImplementationSpecific"),
+    ingressAt("/.", basicAuth, "ImplementationSpecific"),
   );
   expect([await status("/wp-login.php"), await status("/.git/config"), await status("/wp-log")]).toEqual([
     401, 401, 200,
@@ -143,12 +143,16 @@ test("an ImplementationSpecific path guards every path that starts with its text
 });
 
 test("a broad regular expression does not hide a guarded path, but a narrow one can open part of it", async () => {
-  await bench.apply(at("/(.*)", useRegex), at("/api", basicAuth), at("/api/public/(.*)", useRegex));
+  await bench.apply(
+    ingressAt("/(.*)", useRegex),
+    ingressAt("/api", basicAuth),
+    ingressAt("/api/public/(.*)", useRegex),
+  );
   expect([await status("/api/x"), await status("/x"), await status("/api/public/x")]).toEqual([401, 200, 200]);
 });
 
 test("a broad regular expression does not hide a guarded path with a dot", async () => {
-  await bench.apply(at("/(.*)/?$", useRegex), at("/.env", basicAuth));
+  await bench.apply(ingressAt("/(.*)/?$", useRegex), ingressAt("/.env", basicAuth));
   expect([await status("/.env"), await status("/x")]).toEqual([401, 200]);
 });
 
@@ -161,30 +165,30 @@ test("an ACME challenge path in a guarded Ingress needs no password", async () =
 });
 
 test("a guarded regular expression that cannot be used closes what it might match", async () => {
-  const events = await bench.apply(at("/"), at("/admin/(?>a|b)", { ...basicAuth, ...useRegex }));
+  const events = await bench.apply(ingressAt("/"), ingressAt("/admin/(?>a|b)", { ...basicAuth, ...useRegex }));
   expect([await status("/admin/a"), await status("/x")]).toEqual([503, 200]);
   expect(events).toEqual([expect.stringMatching(/^PathInvalid: .*\/admin\/\(\?>a\|b\).*503$/)]);
 });
 
 test("a rewrite cannot be steered out of its directory", async () => {
-  await bench.apply(at("/app(.*)", { "rewrite-target": "/public/$1" }));
+  await bench.apply(ingressAt("/app(.*)", { "rewrite-target": "/public/$1" }));
   expect([await status("/app../x"), await status("/app/..;/x"), await status("/app/x..")]).toEqual([400, 400, 200]);
 });
 
 test("a default backend does not serve a guarded Service under other hostnames", async () => {
   const site = (otherwise: string) => ingressOf("site", { otherwise, paths: [{ host, to: "web" }] });
   const elsewhere = async () => (await bench.send({ host: "unknown.test", target: "/admin" })).status;
-  expect(await bench.apply(site("web"), at("/admin", basicAuth))).toEqual([
+  expect(await bench.apply(site("web"), ingressAt("/admin", basicAuth))).toEqual([
     expect.stringMatching(/^DefaultBackendLimited/),
   ]);
   expect(await elsewhere()).toBe(404);
-  expect(await bench.apply(site("other"), at("/admin", basicAuth))).toEqual([]);
+  expect(await bench.apply(site("other"), ingressAt("/admin", basicAuth))).toEqual([]);
   expect(await elsewhere()).toBe(200);
 });
 
 test("a closed Ingress is closed on its redirects too", async () => {
   const redirects = { "app-root": "/app", "from-to-www-redirect": "true", "permanent-redirect": "https://new.test" };
-  await bench.apply(at("/docs/", { ...redirects, "auth-type": "digest" }, "ImplementationSpecific"));
+  await bench.apply(ingressAt("/docs/", { ...redirects, "auth-type": "digest" }, "ImplementationSpecific"));
   for (const target of ["/", "/docs", "/docs/x"]) expect(await status(target)).toBe(503);
   expect((await bench.send({ host: `www.${host}`, target: "/" })).status).toBe(503);
 });

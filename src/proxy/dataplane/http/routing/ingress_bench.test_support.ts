@@ -73,8 +73,10 @@ export class IngressBench {
     // Pass the state through JSON and the protocol's validation, as for a real proxy.
     const sent = JSON.stringify({ listeners: [{ port: 80, address, tls: false, hosts: plain }], certificates: [] });
     const state = checkHttp(JSON.parse(sent), "state");
-    await this.#bench.ingressProxy.apply({ ...state, listeners: state.listeners.map((one) => ({ ...one, port: 0 })) })
-      .opened;
+    await this.#bench.ingressProxy.apply({
+      ...state,
+      listeners: state.listeners.map((listener) => ({ ...listener, port: 0 })),
+    }).opened;
     return findings.flatMap(({ type, reason, message }) => (type === "Warning" ? [`${reason}: ${message}`] : []));
   }
 

@@ -32,7 +32,7 @@ export class Backends {
     this.#nowMs = nowMs;
   }
 
-  want(state: HttpBackend): LiveBackend {
+  acquire(state: HttpBackend): LiveBackend {
     const key = balancerKey(state);
     let balancer = this.#next.get(key);
     if (balancer === undefined) {
@@ -43,16 +43,16 @@ export class Backends {
   }
 
   routeOf(route: HttpRoute, metrics: RouteMetrics): LiveRoute {
-    const backends = route.backends.filter(({ weight }) => weight > 0).map((backend) => this.want(backend));
+    const backends = route.backends.filter(({ weight }) => weight > 0).map((backend) => this.acquire(backend));
     const canary = route.backends.find((backend) => backend.canary !== undefined);
     const called = filterBackends(route);
     return {
       key: route.key,
       backends,
       weight: backends.reduce((sum, { state }) => sum + state.weight, 0),
-      canary: canary?.canary && new Canary(this.want(canary), canary.canary),
+      canary: canary?.canary && new Canary(this.acquire(canary), canary.canary),
       metrics,
-      filterBackends: new Map(called.map((backend) => [backend, this.want(backend)])),
+      filterBackends: new Map(called.map((backend) => [backend, this.acquire(backend)])),
     };
   }
 
@@ -60,19 +60,19 @@ export class Backends {
    * Applies the endpoints of the acquired backends, and drops all other backends. Returns the latest time at which a
    * removed endpoint can have been picked.
    */
-  settle(wanted: Iterable<HttpBackend>): number {
-    let lastChoiceMs = Number.NEGATIVE_INFINITY;
-    for (const state of wanted) {
-      const endpoints = this.#endpoints.wantAll(state);
-      const chosenMs = this.#next.get(balancerKey(state))?.replace(endpoints);
-      lastChoiceMs = Math.max(lastChoiceMs, chosenMs ?? lastChoiceMs);
+  commit(acquired: Iterable<HttpBackend>): number {
+    let lastPickMs = Number.NEGATIVE_INFINITY;
+    for (const state of acquired) {
+      const endpoints = this.#endpoints.acquireAll(state);
+      const pickedMs = this.#next.get(balancerKey(state))?.replace(endpoints);
+      lastPickMs = Math.max(lastPickMs, pickedMs ?? lastPickMs);
     }
     for (const [key, balancer] of this.#known)
-      if (!this.#next.has(key)) lastChoiceMs = Math.max(lastChoiceMs, balancer.replace([]));
+      if (!this.#next.has(key)) lastPickMs = Math.max(lastPickMs, balancer.replace([]));
     this.#known = this.#next;
     this.#next = new Map();
-    this.#endpoints.settle();
-    return lastChoiceMs;
+    this.#endpoints.commit();
+    return lastPickMs;
   }
 }
 

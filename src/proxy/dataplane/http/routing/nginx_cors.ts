@@ -15,7 +15,7 @@ export function nginxCorsOutcome({ origins, headers }: NginxCors, request: Clien
   if (!origins.some((allowed) => matchesOrigin(allowed, origin.toLowerCase()))) return { change: { add: vary } };
   const set = [{ name: "access-control-allow-origin", value: origin }, ...headers];
   const change = allowsAll ? { set } : { set, add: vary };
-  return request.method === "OPTIONS" ? { change, answer: { status: 204, headers: [], body: "" } } : { change };
+  return request.method === "OPTIONS" ? { change, response: { status: 204, headers: [], body: "" } } : { change };
 }
 
 /** In "https://*.example.com", the wildcard matches exactly one label. */

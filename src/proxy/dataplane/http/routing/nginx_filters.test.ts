@@ -23,7 +23,7 @@ test.each([
   ["/u/(?<name>\\w+)", "/$namespace/$name", "/u/ann", "/shop/ann"],
   ["/(.*)", "$1", "/x", "/x"],
   ["/", "/x?from=$uri", "/a%0D%0Ab", "/x?from=/a%0D%0Ab"],
-])("path %s with rewrite-target %s sends %s on as %s", async (path, to, target, expected) => {
+])("path %s with rewrite-target %s forwards %s as %s", async (path, to, target, expected) => {
   expect((await send(path, { "rewrite-target": to }, target)).received?.target).toBe(expected);
 });
 

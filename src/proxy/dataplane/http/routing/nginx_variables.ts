@@ -45,7 +45,7 @@ function variableValue(part: HttpVariable, { client, request, match }: RequestCo
     case "is_args":
       return queryOf(request.target) === "" ? "" : "?";
     case "scheme":
-      return client.entrance.isSecure ? "https" : "http";
+      return client.publicListener.isSecure ? "https" : "http";
     case "host":
       return request.host;
     case "http_host":
@@ -53,7 +53,7 @@ function variableValue(part: HttpVariable, { client, request, match }: RequestCo
     case "host_port":
       return /:\d+$/.exec(request.authority)?.[0];
     case "server_port":
-      return client.entrance.portText;
+      return client.publicListener.portText;
     case "remote_addr":
       return client.address();
     case "request_method":

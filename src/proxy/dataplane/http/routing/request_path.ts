@@ -2,14 +2,14 @@ import { Buffer } from "node:buffer";
 
 /** Request paths and queries. Strings have one character per byte. */
 
-const needsWork = /%|\/\/|\/\.|^[^/]/;
+const needsNormalising = /%|\/\/|\/\.|^[^/]/;
 
 /**
  * The path that routes match, as in nginx: escapes are decoded, and empty and dot segments are removed. Undefined if
  * the path climbs above the root or has an invalid escape. The backend receives the path as the client sent it.
  */
 export function normalPath(path: string): string | undefined {
-  if (!needsWork.test(path)) return path;
+  if (!needsNormalising.test(path)) return path;
   if (!path.startsWith("/")) return path === "*" ? path : undefined;
   if (/%(?![0-9a-f]{2})|%00/i.test(path)) return undefined;
   const segments: string[] = [];

@@ -49,11 +49,11 @@ export function conditionsOf({ method, headers = [], query = [] }: HttpRoute): C
   return conditions;
 }
 
-function valueTest({ type, value }: HttpValueMatch): (given: string | undefined) => boolean {
+function valueTest({ type, value }: HttpValueMatch): (actual: string | undefined) => boolean {
   const bytes = asBytes(value);
-  if (type === "exact") return (given) => given === bytes;
+  if (type === "exact") return (actual) => actual === bytes;
   const pattern = compilePattern(value, "whole");
-  return (given) => given !== undefined && Array.isArray(pattern?.(given));
+  return (actual) => actual !== undefined && Array.isArray(pattern?.(actual));
 }
 
 /** Several headers of one name count as one, joined by commas. */

@@ -3,23 +3,23 @@ import type { HttpHost, HttpPathMatch, HttpRoute } from "../../../../ingress/htt
 import { normalPath } from "./request_path.ts";
 import { RouteTable } from "./route_table.ts";
 
-const route = (key: string, path: HttpPathMatch, more: Partial<HttpRoute> = {}): HttpRoute => ({
+const route = (key: string, path: HttpPathMatch, overrides: Partial<HttpRoute> = {}): HttpRoute => ({
   key,
   path,
   backends: [],
-  ...more,
+  ...overrides,
 });
 const host = (name: string, ...routes: HttpRoute[]): HttpHost => ({ name, routes });
 const everything: HttpPathMatch = { type: "prefix", value: "/" };
 
 function find(
   hosts: readonly HttpHost[],
-  asked: string,
+  hostname: string,
   target = "/",
-  more: { method?: string; headers?: string[] } = {},
+  overrides: { method?: string; headers?: string[] } = {},
 ) {
   const table = new RouteTable(hosts, () => undefined);
-  const found = table.find({ method: "GET", headers: [], ...more, host: asked, target });
+  const found = table.find({ method: "GET", headers: [], ...overrides, host: hostname, target });
   return typeof found === "string" ? found : found.route.key;
 }
 
@@ -38,8 +38,8 @@ describe("the host", () => {
     ["a.b.many.com", "many"],
     ["many.com", "any"],
     ["other", "any"],
-  ])("%s is asked for by %s", (asked, key) => {
-    expect(find(hosts, asked)).toBe(key);
+  ])("%s selects the route %s", (hostname, key) => {
+    expect(find(hosts, hostname)).toBe(key);
   });
 });
 
@@ -58,8 +58,8 @@ describe("the path", () => {
     ["regex", "/a(b|c)", "/x/ac", false],
     ["regex", "(", "/(", false],
     ["prefix", "/käse", "/k%C3%A4se/1", true],
-  ])("%s %s and %s", (type, value, target, fits) => {
-    expect(find([host("", route("it", { type, value }))], "a", target)).toBe(fits ? "it" : "none");
+  ])("the %s match %s is tested against %s", (type, value, target, matches) => {
+    expect(find([host("", route("it", { type, value }))], "a", target)).toBe(matches ? "it" : "none");
   });
 
   test.each([
@@ -73,12 +73,12 @@ describe("the path", () => {
     ["/a%", undefined],
     ["/a%00", undefined],
     ["*", "*"],
-  ])("%s leads to %s, for no spelling may lead around a rule", (given, normal) => {
-    expect(normalPath(given)).toBe(normal);
+  ])("%s is normalised to %s, so that no spelling bypasses a rule", (path, normal) => {
+    expect(normalPath(path)).toBe(normal);
   });
 });
 
-test("method, headers and parameters choose among routes of one path, the first that fits", () => {
+test("among routes with one path, the first whose method, headers and query match wins", () => {
   const hosts = [
     host(
       "",

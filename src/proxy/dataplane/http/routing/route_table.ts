@@ -11,7 +11,7 @@ export { headerValue, type RoutedRequest } from "./route_conditions.ts";
 export interface Match<T> {
   readonly route: HttpRoute;
   /** The data that the table's owner stores with the route. */
-  readonly kept: T;
+  readonly data: T;
   /** Normalised, without the query. */
   readonly path: string;
   /** The match of a regular expression, followed by its groups. */
@@ -25,7 +25,7 @@ export type NoMatch = "none" | "badPath" | "tooLong";
 
 interface Entry<T> {
   readonly route: HttpRoute;
-  readonly kept: T;
+  readonly data: T;
   readonly matchPath: Pattern;
   readonly conditions: readonly Condition[];
   /** Later routes with a longer literal path, which this route's regular expression can hide. */
@@ -50,9 +50,9 @@ export class RouteTable<T> {
   readonly #wildcards: Wildcard<T>[] = [];
   #others: HostRoutes<T> = { entries: [], hasGuards: false };
 
-  constructor(hosts: readonly HttpHost[], keep: (route: HttpRoute) => T) {
+  constructor(hosts: readonly HttpHost[], dataFor: (route: HttpRoute) => T) {
     for (const { name, wildcardLabels, routes } of hosts) {
-      const entries = routes.map((route) => entryOf(route, keep(route)));
+      const entries = routes.map((route) => entryOf(route, dataFor(route)));
       const host = { entries, hasGuards: routes.some(isGuarded) };
       if (host.hasGuards) noteHiddenRoutes(entries);
       if (name === "") this.#others = host;
@@ -100,21 +100,21 @@ function firstMatch<T>(
   path: string,
   request: RoutedRequest,
 ): Match<T> | "none" | "tooLong" {
-  for (const { route, kept, matchPath, conditions, hidden } of entries) {
+  for (const { route, data, matchPath, conditions, hidden } of entries) {
     const captures = matchPath(path);
     if (captures === undefined) continue;
     if (captures === "tooLong") return captures;
     if (conditions.length > 0 && !conditions.every((holds) => holds(request))) continue;
     const behind = hidden.length === 0 ? "none" : firstMatch(hidden, path, request);
-    if (behind === "none") return { route, kept, path, captures };
+    if (behind === "none") return { route, data, path, captures };
     if (behind === "tooLong") return behind;
-    return { route, kept, path, captures, alsoGuardedBy: [behind, ...(behind.alsoGuardedBy ?? [])] };
+    return { route, data, path, captures, alsoGuardedBy: [behind, ...(behind.alsoGuardedBy ?? [])] };
   }
   return "none";
 }
 
-function entryOf<T>(route: HttpRoute, kept: T): Entry<T> {
-  const entry = { route, kept, conditions: conditionsOf(route), hidden: [] };
+function entryOf<T>(route: HttpRoute, data: T): Entry<T> {
+  const entry = { route, data, conditions: conditionsOf(route), hidden: [] };
   const matchPath = pathTest(route.path);
   if (matchPath !== undefined) return { ...entry, matchPath };
   if (!isGuarded(route)) return { ...entry, matchPath: () => undefined };

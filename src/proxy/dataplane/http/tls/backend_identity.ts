@@ -9,7 +9,7 @@ export function identityProblem(
   if (altNames === undefined) return checkServerIdentity(name, certificate);
   // The runtime writes a name that contains a comma as a JSON string, with the comma escaped.
   const present = (certificate.subjectaltname ?? "").split(", ");
-  const hasDnsNames = present.some((one) => one.startsWith("DNS:"));
+  const hasDnsNames = present.some((altName) => altName.startsWith("DNS:"));
   const isMatch = altNames.some(
     ({ type, value }) =>
       present.includes(`${type}:${value}`) ||

@@ -8,16 +8,16 @@ import type { KeyPair } from "../transport/wire.ts";
  * context for it stays valid too.
  */
 export class KeyPairs {
-  readonly #refused: (hosts: readonly string[], reason: string) => void;
+  readonly #onInvalid: (hosts: readonly string[], reason: string) => void;
   #known = new Map<string, KeyPair | undefined>();
   #next = new Map<string, KeyPair | undefined>();
 
-  constructor(refused: (hosts: readonly string[], reason: string) => void) {
-    this.#refused = refused;
+  constructor(onInvalid: (hosts: readonly string[], reason: string) => void) {
+    this.#onInvalid = onInvalid;
   }
 
   /** Returns undefined if the certificate or key is invalid, or if they do not match. */
-  want({ certificate, key, hosts }: HttpCertificate): KeyPair | undefined {
+  acquire({ certificate, key, hosts }: HttpCertificate): KeyPair | undefined {
     const name = certificate + key;
     if (this.#next.has(name)) return this.#next.get(name);
     const pair = this.#known.has(name) ? this.#known.get(name) : this.#check({ certificate, key }, hosts);
@@ -26,7 +26,7 @@ export class KeyPairs {
   }
 
   /** Drops the pairs that were not acquired since the last commit. */
-  settle(): void {
+  commit(): void {
     this.#known = this.#next;
     this.#next = new Map();
   }
@@ -36,9 +36,9 @@ export class KeyPairs {
     if (pair.key === "") return undefined;
     try {
       if (new X509Certificate(pair.certificate).checkPrivateKey(createPrivateKey(pair.key))) return pair;
-      this.#refused(hosts, "the private key does not match the certificate");
+      this.#onInvalid(hosts, "the private key does not match the certificate");
     } catch (error) {
-      this.#refused(hosts, describeError(error));
+      this.#onInvalid(hosts, describeError(error));
     }
     return undefined;
   }
@@ -55,7 +55,7 @@ export class Certificates {
   constructor(certificates: readonly HttpCertificate[], pairs: KeyPairs, fallback: () => KeyPair) {
     this.#fallback = fallback;
     for (const certificate of certificates) {
-      const pair = pairs.want(certificate);
+      const pair = pairs.acquire(certificate);
       if (pair === undefined) continue;
       if (certificate.id !== undefined) this.#byId.set(certificate.id, pair);
       for (const host of certificate.hosts) {
@@ -65,7 +65,7 @@ export class Certificates {
         if (!known.has(name)) known.set(name, pair);
       }
     }
-    pairs.settle();
+    pairs.commit();
   }
 
   /** A certificate that is presented to backends. */

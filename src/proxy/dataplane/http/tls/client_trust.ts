@@ -31,8 +31,8 @@ export class ClientTrusts {
 
   for(serverName: string): ClientTrust | undefined {
     if (this.#byContent.size === 0) return undefined;
-    const name = [serverName, serverName.replace(/^[^.]+/, "*")].find((one) => this.#hosts.has(one));
-    const suffix = this.#deepSuffixes.find((one) => serverName.endsWith(one));
+    const name = [serverName, serverName.replace(/^[^.]+/, "*")].find((candidate) => this.#hosts.has(candidate));
+    const suffix = this.#deepSuffixes.find((candidate) => serverName.endsWith(candidate));
     return this.#hosts.get(name ?? (suffix === undefined ? "" : `*${suffix}`));
   }
 }
@@ -56,13 +56,13 @@ function routeSpecificity(hosts: readonly HttpHost[]): (route: HttpRoute) => num
 function trustOf({ routes }: HttpHost, specificityOf: (route: HttpRoute) => number): ClientTrust | undefined {
   const [{ filter } = {}] = routes
     .flatMap((route) => {
-      const first = route.filters?.find((one) => one.type === "clientCertificate");
+      const first = route.filters?.find((candidate) => candidate.type === "clientCertificate");
       return first ? { filter: first, specificity: specificityOf(route), createdAt: first.createdAt ?? "" } : [];
     })
     .sort((a, b) => b.specificity - a.specificity || a.createdAt.localeCompare(b.createdAt));
   if (filter === undefined) return undefined;
   const isRequired = routes.every(({ filters }) =>
-    filters?.some((one) => one.type === "clientCertificate" && one.inHandshake),
+    filters?.some((candidate) => candidate.type === "clientCertificate" && candidate.inHandshake),
   );
   return { ca: filter.ca, crl: filter.crl, ...(isRequired && { isRequired }) };
 }

@@ -8,9 +8,9 @@ export class SecureContexts {
   readonly #contexts = new WeakMap<KeyPair, WeakMap<ClientTrust, SecureContext>>();
 
   of({ pair, clientTrust }: TlsHost): SecureContext {
-    const ofPair = this.#contexts.get(pair) ?? new WeakMap<ClientTrust, SecureContext>();
-    this.#contexts.set(pair, ofPair);
-    const known = ofPair.get(clientTrust ?? noTrust);
+    const byTrust = this.#contexts.get(pair) ?? new WeakMap<ClientTrust, SecureContext>();
+    this.#contexts.set(pair, byTrust);
+    const known = byTrust.get(clientTrust ?? noTrust);
     if (known !== undefined) return known;
     const verification = clientTrust && {
       ca: clientTrust.ca,
@@ -24,7 +24,7 @@ export class SecureContexts {
       minVersion: "TLSv1.2",
       ...verification,
     });
-    ofPair.set(clientTrust ?? noTrust, context);
+    byTrust.set(clientTrust ?? noTrust, context);
     return context;
   }
 }

@@ -43,8 +43,8 @@ export function selfSigned(name: string, nowMs: number): KeyPair {
     der(0xa3, der(sequence, der(sequence, der(oid, alternativeNames), der(octets, names)))),
   );
   const signature = sign("sha256", body, privateKey);
-  const whole = der(sequence, body, ecdsaWithSha256, der(bits, Buffer.from([0]), signature));
-  const lines = whole.toString("base64").replace(/.{64}/g, "$&\n").trimEnd();
+  const certificate = der(sequence, body, ecdsaWithSha256, der(bits, Buffer.from([0]), signature));
+  const lines = certificate.toString("base64").replace(/.{64}/g, "$&\n").trimEnd();
   return {
     certificate: `-----BEGIN CERTIFICATE-----\n${lines}\n-----END CERTIFICATE-----\n`,
     key: privateKey.export({ type: "pkcs8", format: "pem" }).toString(),

@@ -24,8 +24,8 @@ export class MemoryWire implements AcceptedWire {
 
   /** Queues bytes for the proxy, cycling through `sizes` for the sizes of the pieces. */
   feed(text: string, sizes: readonly number[] = []): void {
-    for (let at = 0, turn = 0; at < text.length; turn++) {
-      const size = sizes[turn % sizes.length] ?? text.length;
+    for (let at = 0, piece = 0; at < text.length; piece++) {
+      const size = sizes[piece % sizes.length] ?? text.length;
       this.#input.push(Buffer.from(text.slice(at, at + size), "latin1"));
       at += size;
     }
@@ -104,7 +104,7 @@ export class MemoryWires implements Wires {
   };
 
   afterEvents = (callback: () => void) => void this.#pending.push(callback);
-  faultsTo(): void {}
+  onInternalError(): void {}
 
   dial(): MemoryWire {
     const wire = new MemoryWire(this);

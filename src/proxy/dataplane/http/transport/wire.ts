@@ -117,7 +117,7 @@ export interface Wires {
   /** Calls exactly one of `opened` and `failed`, never synchronously, and neither after `cancel`. */
   connect(options: WireConnectOptions, outcome: WireOutcome): { cancel(): void };
   /** Sets the handler for errors thrown by event handlers. Such an error is a bug, and resets only its connection. */
-  faultsTo(tell: (error: unknown) => void): void;
+  onInternalError(handler: (error: unknown) => void): void;
   /** Calls back after the pending events, so that everything written until then is sent together. */
   afterEvents(callback: () => void): void;
 }

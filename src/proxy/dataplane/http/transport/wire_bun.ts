@@ -46,7 +46,7 @@ function flushBatch(): void {
   const length = batched;
   batchOwner = undefined;
   batched = 0;
-  if (owner !== undefined && length > 0) owner.pass(batch, 0, length, true);
+  if (owner !== undefined && length > 0) owner.writeOrQueue(batch, 0, length, true);
 }
 
 class BunWire implements AcceptedWire {
@@ -61,7 +61,7 @@ class BunWire implements AcceptedWire {
   #queuedBytes = 0;
   #finishing = false;
   #closing = false;
-  #gone = false;
+  #isClosed = false;
 
   constructor(socket: Socket<BunWire>) {
     this.socket = socket;
@@ -74,11 +74,11 @@ class BunWire implements AcceptedWire {
   }
 
   address(): string {
-    return this.#gone ? "" : this.socket.remoteAddress;
+    return this.#isClosed ? "" : this.socket.remoteAddress;
   }
 
   startTls(first: Uint8Array, secured: () => void, { offersHttp } = { offersHttp: true }): void {
-    if (this.tls === undefined || this.#gone) return;
+    if (this.tls === undefined || this.#isClosed) return;
     this.tls.secured = secured;
     this.tls.upgrade?.(this, first, offersHttp);
   }
@@ -89,22 +89,22 @@ class BunWire implements AcceptedWire {
   }
 
   writeText(text: string): void {
-    if (this.#gone) return;
+    if (this.#isClosed) return;
     if (text.length > batch.length) {
       const bytes = Buffer.from(text, "latin1");
       this.write(bytes, 0, bytes.length);
       return;
     }
-    this.#own(text.length);
+    this.#reserveBatch(text.length);
     batched += batch.write(text, batched, "latin1");
     if (eventDepth === 0) flushBatch();
   }
 
   write(bytes: Uint8Array, from: number, to: number): boolean {
-    if (this.#gone) return true;
+    if (this.#isClosed) return true;
     const length = to - from;
     if (length <= smallBytes) {
-      this.#own(length);
+      this.#reserveBatch(length);
       if (length < 64) for (let at = from; at < to; at++) batch[batched++] = bytes[at] ?? 0;
       else {
         batch.set(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), batched);
@@ -113,12 +113,12 @@ class BunWire implements AcceptedWire {
       if (eventDepth === 0) flushBatch();
     } else {
       if (batchOwner === this) flushBatch();
-      this.pass(bytes, from, to, false);
+      this.writeOrQueue(bytes, from, to, false);
     }
     return this.#queuedBytes === 0;
   }
 
-  #own(length: number): void {
+  #reserveBatch(length: number): void {
     if (batchOwner !== this || batched + length > batch.length) {
       flushBatch();
       batchOwner = this;
@@ -126,8 +126,8 @@ class BunWire implements AcceptedWire {
   }
 
   /** Writes to the kernel, and queues whatever the kernel does not accept. */
-  pass(bytes: Uint8Array, from: number, to: number, isShared: boolean): void {
-    if (this.#gone) return;
+  writeOrQueue(bytes: Uint8Array, from: number, to: number, isShared: boolean): void {
+    if (this.#isClosed) return;
     let at = from;
     if (this.#queuedBytes === 0) at += Math.max(0, this.socket.write(bytes, from, to - from));
     this.writtenBytes += at - from;
@@ -140,22 +140,22 @@ class BunWire implements AcceptedWire {
   }
 
   pause(): void {
-    if (!this.#gone) this.socket.pause();
+    if (!this.#isClosed) this.socket.pause();
   }
 
   resume(): void {
-    if (!this.#gone) this.socket.resume();
+    if (!this.#isClosed) this.socket.resume();
   }
 
   finish(): void {
     if (batchOwner === this) flushBatch();
     this.#finishing = true;
-    if (this.#queuedBytes === 0 && !this.#gone) this.socket.shutdown();
+    if (this.#queuedBytes === 0 && !this.#isClosed) this.socket.shutdown();
   }
 
   close(): void {
     if (batchOwner === this) flushBatch();
-    if (this.#closing || this.#gone) return;
+    if (this.#closing || this.#isClosed) return;
     this.#closing = true;
     this.socket.timeout(closeTimeoutMs / 1000);
     if (this.#queuedBytes === 0) this.#end();
@@ -164,11 +164,11 @@ class BunWire implements AcceptedWire {
   /** Closes without waiting for the peer. The kernel still delivers its buffered data. */
   #end(): void {
     this.socket.end();
-    if (!this.#gone) this.socket.close();
+    if (!this.#isClosed) this.socket.close();
   }
 
   keepAlive(): void {
-    if (!this.#gone) this.socket.setKeepAlive(true, keepAliveMs);
+    if (!this.#isClosed) this.socket.setKeepAlive(true, keepAliveMs);
   }
 
   reset(): void {
@@ -178,7 +178,7 @@ class BunWire implements AcceptedWire {
     }
     this.#queue = [];
     this.#queuedBytes = 0;
-    if (!this.#gone) this.socket.terminate();
+    if (!this.#isClosed) this.socket.terminate();
   }
 
   /** Called when the socket is writable again. */
@@ -186,7 +186,7 @@ class BunWire implements AcceptedWire {
     if (this.#queuedBytes === 0) return;
     while (this.#queue.length > 0) {
       const chunk = this.#queue[0];
-      if (chunk === undefined || this.#gone) return;
+      if (chunk === undefined || this.#isClosed) return;
       const written = Math.max(0, this.socket.write(chunk));
       this.#queuedBytes -= written;
       this.writtenBytes += written;
@@ -202,9 +202,9 @@ class BunWire implements AcceptedWire {
     this.events.drained();
   }
 
-  gone(error: Error | undefined): void {
-    if (this.#gone) return;
-    this.#gone = true;
+  handleClose(error: Error | undefined): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
     if (batchOwner === this) {
       batchOwner = undefined;
       batched = 0;
@@ -229,21 +229,21 @@ interface ServerTls {
   peer?: PeerCertificate;
 }
 
-let tellFault: (error: unknown) => void = () => {};
+let reportError: (error: unknown) => void = () => {};
 
-function fault(wire: BunWire, error: unknown): void {
-  tellFault(error);
+function handleError(wire: BunWire, error: unknown): void {
+  reportError(error);
   wire.reset();
 }
 
 /** Runs an event handler. Its writes are batched, and an error resets the wire. */
-function told(wire: BunWire | undefined, tell: (wire: BunWire) => void): void {
+function dispatch(wire: BunWire | undefined, handler: (wire: BunWire) => void): void {
   if (wire === undefined) return;
   eventDepth++;
   try {
-    tell(wire);
+    handler(wire);
   } catch (error) {
-    fault(wire, error);
+    handleError(wire, error);
   } finally {
     if (--eventDepth === 0) flushBatch();
   }
@@ -259,22 +259,22 @@ const handlers = {
     try {
       socket.data?.events.data(chunk);
     } catch (error) {
-      fault(socket.data, error);
+      handleError(socket.data, error);
     } finally {
       if (--eventDepth === 0) flushBatch();
     }
   },
   drain(socket: Socket<BunWire>) {
-    told(socket.data, drained);
+    dispatch(socket.data, drained);
   },
   end(socket: Socket<BunWire>) {
-    told(socket.data, ended);
+    dispatch(socket.data, ended);
   },
   close(socket: Socket<BunWire>, error?: Error) {
-    told(socket.data, (wire) => wire.gone(error));
+    dispatch(socket.data, (wire) => wire.handleClose(error));
   },
   error(socket: Socket<BunWire>, error: Error) {
-    told(socket.data, (wire) => wire.gone(error));
+    dispatch(socket.data, (wire) => wire.handleClose(error));
     socket.terminate();
   },
   timeout(socket: Socket<BunWire>) {
@@ -305,15 +305,15 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
       }
       return contexts.of(host).context;
     },
-    handshake(socket: Socket<BunWire>, isDone: boolean, error: Error | null) {
+    handshake(socket: Socket<BunWire>, succeeded: boolean, error: Error | null) {
       const { data: wire } = socket;
       const { tls } = wire;
       const secured = tls?.secured;
-      if (!isDone || tls === undefined) return void socket.terminate();
+      if (!succeeded || tls === undefined) return void socket.terminate();
       if (secured === undefined) return;
       delete tls.secured;
       wire.protocol = socket.alpnProtocol || "";
-      told(wire, () => {
+      dispatch(wire, () => {
         if (tls.trust !== undefined) tls.peer = peerCertificateOf(socket, error);
         if (tls.trust?.isRequired && tls.peer?.status !== "verified") wire.reset();
         else secured();
@@ -363,7 +363,7 @@ export const bunWires: Wires = {
     const open = (socket: Socket<BunWire>) => {
       const wire = new BunWire(socket);
       if (secure !== undefined) wire.tls = { upgrade: hasPreamble ? upgrade : undefined };
-      told(wire, accept);
+      dispatch(wire, accept);
     };
     const common = { hostname: address, port, allowHalfOpen: true, reusePort: true, ipv6Only: address === "::" };
     const server =
@@ -395,7 +395,7 @@ export const bunWires: Wires = {
       handshaking = undefined;
       const wire = new BunWire(socket);
       wire.protocol = tls === undefined ? "" : socket.alpnProtocol || "";
-      told(wire, (opened) => outcome.opened(opened));
+      dispatch(wire, (opened) => outcome.opened(opened));
     };
     const common = { hostname: address, port, allowHalfOpen: true };
     const socket = { ...handlers, connectError() {} };
@@ -438,8 +438,8 @@ export const bunWires: Wires = {
     };
   },
 
-  faultsTo(tell) {
-    tellFault = tell;
+  onInternalError(handler) {
+    reportError = handler;
   },
 
   afterEvents: (callback) => void setImmediate(callback),

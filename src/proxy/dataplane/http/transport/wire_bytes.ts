@@ -6,16 +6,16 @@ import type { Wire } from "./wire.ts";
 export class WireBytes implements ByteDuplex, StreamEvents {
   readonly #wire: Wire;
   #http2: Http2Connection | undefined;
-  #gone: (() => void) | undefined;
+  #onClosed: (() => void) | undefined;
 
   constructor(wire: Wire) {
     this.#wire = wire;
   }
 
   /** Passes the wire's events to `http2` from now on. `onClosed` is called when the wire closes. */
-  feed(http2: Http2Connection, gone: () => void): void {
+  attach(http2: Http2Connection, onClosed: () => void): void {
     this.#http2 = http2;
-    this.#gone = gone;
+    this.#onClosed = onClosed;
     this.#wire.events = this;
   }
 
@@ -55,6 +55,6 @@ export class WireBytes implements ByteDuplex, StreamEvents {
 
   closed(): void {
     this.#http2?.lost("closed");
-    this.#gone?.();
+    this.#onClosed?.();
   }
 }

@@ -18,7 +18,7 @@ import {
 
 const keepAliveMs = 60_000;
 
-let tellFault: (error: unknown) => void = () => {};
+let reportError: (error: unknown) => void = () => {};
 
 type Handshake = (plain: net.Socket, secured: (socket: tls.TLSSocket) => void) => void;
 
@@ -48,14 +48,14 @@ class NodeWire implements AcceptedWire {
     });
   }
 
-  readonly #data = (chunk: Uint8Array) => this.#told(() => this.events.data(chunk));
-  readonly #drained = () => this.#told(() => this.events.drained());
-  readonly #ended = () => this.#told(() => this.events.ended());
+  readonly #data = (chunk: Uint8Array) => this.#dispatch(() => this.events.data(chunk));
+  readonly #drained = () => this.#dispatch(() => this.events.drained());
+  readonly #ended = () => this.#dispatch(() => this.events.ended());
 
   readonly #closed = (): void => {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#told(() => this.events.closed(this.#failure));
+    this.#dispatch(() => this.events.closed(this.#failure));
     this.whenClosed?.();
   };
 
@@ -65,7 +65,7 @@ class NodeWire implements AcceptedWire {
     if (first.length > 0) plain.unshift(first);
     this.#handshake?.(offersHttp)(plain, (socket) => {
       this.#attach(socket);
-      this.#told(secured);
+      this.#dispatch(secured);
     });
   }
 
@@ -77,11 +77,11 @@ class NodeWire implements AcceptedWire {
     return notRequested;
   }
 
-  #told(tell: () => void): void {
+  #dispatch(handler: () => void): void {
     try {
-      tell();
+      handler();
     } catch (error) {
-      tellFault(error);
+      reportError(error);
       this.reset();
     }
   }
@@ -215,8 +215,8 @@ export const nodeWires: Wires = {
     });
   },
 
-  faultsTo(tell) {
-    tellFault = tell;
+  onInternalError(handler) {
+    reportError = handler;
   },
 
   afterEvents: (callback) => void setImmediate(callback),

@@ -44,7 +44,7 @@ function setCookie(cookie: AffinityCookie, value: string, { client, request }: R
   if (expiresSeconds !== undefined) parts.push(`Expires=${new Date(nowMs + expiresSeconds * 1000).toUTCString()}`);
   if (maxAgeSeconds !== undefined) parts.push(`Max-Age=${maxAgeSeconds}`);
   if (domain !== undefined) parts.push(`Domain=${domain}`);
-  if (cookie.secure || client.entrance.isSecure) parts.push("Secure");
+  if (cookie.secure || client.publicListener.isSecure) parts.push("Secure");
   parts.push("HttpOnly");
   const isConditional = sameSite === "None" && cookie.conditionalSameSiteNone === true;
   const omitsSameSite = isConditional && rejectsSameSiteNone(headerValue(request.headers, "user-agent") ?? "");

@@ -9,15 +9,15 @@ import type { Wire } from "../transport/wire.ts";
 
 export interface Http1EndpointOwner {
   /** The connection is ready for another request. */
-  free(connection: Http1Endpoint): void;
+  connectionIdle(connection: Http1Endpoint): void;
   /** The connection can no longer be used. */
-  lost(connection: Http1Endpoint): void;
+  connectionLost(connection: Http1Endpoint): void;
 }
 
 /** These methods usually have a body, so Content-Length is sent even if it is 0. */
 const bodyMethods: ReadonlySet<string> = new Set(["POST", "PUT", "PATCH"]);
 /** nginx's capitalisation, for names that the proxy adds or that arrived by HTTP/2. */
-const usualSpellings = new Map(
+const defaultSpellings = new Map(
   [
     "Connection",
     "Content-Length",
@@ -35,13 +35,13 @@ const usualSpellings = new Map(
     "X-Scheme",
   ].map((name) => [name.toLowerCase(), name]),
 );
-const nothing = new Uint8Array();
+const empty = new Uint8Array();
 
 /** An HTTP/1.1 connection to an endpoint, which has one request in flight at a time. */
 export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   readonly wire: Wire;
   /** When the connection became idle, on its owner's clock. */
-  freeSinceMs = 0;
+  idleSinceMs = 0;
   readonly #owner: Http1EndpointOwner;
   readonly #head = new HeadReader();
   readonly #body = new BodyReader();
@@ -49,14 +49,14 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   #events: UpstreamEvents | undefined;
   #method = "";
   #isChunked = false;
-  #isAsked = false;
-  #isKept = false;
+  #isRequestSent = false;
+  #isKeepAlive = false;
   #isPaused = false;
   #mayUpgrade = false;
   /** The response has ended, but `responseEnded` has not been called yet. */
   #isComplete = false;
   #trailers: Headers | undefined;
-  #isOver = false;
+  #isClosed = false;
   /** Caches the last response head, because the next one is often identical. */
   #lastText = "";
   #lastMethod = "";
@@ -68,25 +68,25 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     wire.events = this;
   }
 
-  get isOver(): boolean {
-    return this.#isOver;
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   get bufferedBytes(): number {
     return this.wire.unwrittenBytes;
   }
 
-  ask(head: UpstreamRequestHead, events: UpstreamEvents, spellings = noSpellings): UpstreamRequest {
+  request(head: UpstreamRequestHead, events: UpstreamEvents, spellings = noSpellings): UpstreamRequest {
     this.#events = events;
     this.#method = head.method;
     this.#isChunked = head.length === chunkedBody;
-    this.#isAsked = false;
+    this.#isRequestSent = false;
     this.#mayUpgrade = head.upgrade !== undefined;
-    const lines = (headers: Headers) => headerLines(headers, spellings, usualSpellings);
+    const lines = (headers: Headers) => headerLines(headers, spellings, defaultSpellings);
     const host = `${spellings.get("host") ?? "Host"}: ${head.authority}\r\n`;
     const upgrade = head.upgrade === undefined ? "" : lines(["connection", "upgrade", "upgrade", head.upgrade]);
     const length =
-      head.length !== 0 || bodyMethods.has(head.method) ? lengthLine(head.length, spellings, usualSpellings) : "";
+      head.length !== 0 || bodyMethods.has(head.method) ? lengthLine(head.length, spellings, defaultSpellings) : "";
     this.wire.writeText(
       `${head.method} ${head.target} HTTP/1.1\r\n${host}${lines(head.headers)}${upgrade}${length}\r\n`,
     );
@@ -96,20 +96,20 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
   // The request in flight.
 
   send(bytes: Uint8Array, from: number, to: number): boolean {
-    if (this.#isOver) return true;
+    if (this.#isClosed) return true;
     return this.#isChunked ? writeChunk(this.wire, bytes, from, to) : this.wire.write(bytes, from, to);
   }
 
   finish(trailers: Headers | undefined): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     if (this.#isChunked) writeLastChunk(this.wire, trailers);
-    this.#isAsked = true;
+    this.#isRequestSent = true;
   }
 
-  readAnswer(isWanted: boolean): void {
-    if (this.#isPaused === !isWanted) return;
-    this.#isPaused = !isWanted;
-    if (isWanted) this.wire.resume();
+  readResponse(shouldRead: boolean): void {
+    if (this.#isPaused === !shouldRead) return;
+    this.#isPaused = !shouldRead;
+    if (shouldRead) this.wire.resume();
     else this.wire.pause();
   }
 
@@ -139,7 +139,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
 
   ended(): void {
     if (this.#body.endsByClose()) {
-      this.#isKept = false;
+      this.#isKeepAlive = false;
       this.bodyEnded(undefined);
       this.#complete();
     } else this.#fail("the connection was closed before the response was complete");
@@ -163,20 +163,20 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
       if (text === undefined) return;
       const head = this.#parse(text);
       if (head.status === 101) {
-        this.#leave(events, head, chunk, at);
+        this.#switchProtocols(events, head, chunk, at);
         return;
       }
       if (head.status < 200) {
-        events.informed(head.status, head.headers);
+        events.informationalResponse(head.status, head.headers);
         continue;
       }
-      this.#isKept = head.isKept;
+      this.#isKeepAlive = head.isKeepAlive;
       this.#body.begin(head.length);
-      events.answered(head.status, head.headers, head.length, head.spellings);
+      events.responseStarted(head.status, head.headers, head.length, head.spellings);
       if (head.length === 0) this.bodyEnded(undefined);
     }
     // Extra bytes would be parsed as the response to the next client's request, so do not reuse the connection.
-    if (at < chunk.length) this.#isKept = false;
+    if (at < chunk.length) this.#isKeepAlive = false;
     if (this.#isComplete) this.#complete();
     else if (at < chunk.length) this.#end();
   }
@@ -190,21 +190,21 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     return this.#lastHead;
   }
 
-  #leave(events: UpstreamEvents, head: ResponseHead, chunk: Uint8Array, at: number): void {
+  #switchProtocols(events: UpstreamEvents, head: ResponseHead, chunk: Uint8Array, at: number): void {
     // A tunnel bypasses the routes, so only a complete upgrade request may open one.
-    if (head.upgrade === undefined || !this.#mayUpgrade || !this.#isAsked) {
+    if (head.upgrade === undefined || !this.#mayUpgrade || !this.#isRequestSent) {
       this.#fail("it switched protocols without a matching request");
       return;
     }
     this.#events = undefined;
-    this.#isOver = true;
-    this.#owner.lost(this);
-    const rest = at < chunk.length ? chunk.subarray(at) : nothing;
-    events.leftHttp(head.headers, head.upgrade, this.wire, rest, head.spellings);
+    this.#isClosed = true;
+    this.#owner.connectionLost(this);
+    const rest = at < chunk.length ? chunk.subarray(at) : empty;
+    events.switchedProtocols(head.headers, head.upgrade, this.wire, rest, head.spellings);
   }
 
   bodyData(bytes: Uint8Array, from: number, to: number): void {
-    this.#events?.answerData(bytes, from, to);
+    this.#events?.responseData(bytes, from, to);
   }
 
   bodyEnded(trailers: Headers | undefined): void {
@@ -217,18 +217,19 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     this.#isComplete = false;
     this.#events = undefined;
     // Reading may still be paused if the response ended while the client was slow.
-    this.readAnswer(true);
+    this.readResponse(true);
     // Return the connection to the pool first, so that the client's next request can use it. It is not reusable if the
     // response arrived before the request was complete.
-    if (this.#isKept && this.#isAsked && !this.#isOver && this.wire.unwrittenBytes === 0) this.#owner.free(this);
+    if (this.#isKeepAlive && this.#isRequestSent && !this.#isClosed && this.wire.unwrittenBytes === 0)
+      this.#owner.connectionIdle(this);
     else this.#end();
-    events?.answerEnded(trailers);
+    events?.responseEnded(trailers);
   }
 
   #end(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#owner.lost(this);
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#owner.connectionLost(this);
     if (this.wire.unwrittenBytes > 0) this.wire.reset();
     else this.wire.close();
   }

@@ -23,7 +23,7 @@ export class Http2Endpoint implements Http2ConnectionOwner {
   /** When it last had a request, on its owner's clock. */
   usedMs = 0;
   readonly http2: Http2Connection;
-  readonly #lost: (connection: Http2Endpoint) => void;
+  readonly #onLost: (connection: Http2Endpoint) => void;
 
   readonly #scheme: string;
 
@@ -32,14 +32,14 @@ export class Http2Endpoint implements Http2ConnectionOwner {
     scheme: "http" | "https",
     { afterEvents }: Wires,
     monotonicMs: () => number,
-    lost: (connection: Http2Endpoint) => void,
+    onLost: (connection: Http2Endpoint) => void,
   ) {
-    this.#lost = lost;
+    this.#onLost = onLost;
     this.#scheme = scheme;
     const bytes = new WireBytes(wire);
     const options = { ...limits, isPaced: true, maxHeaderListBytes: maxHeadBytes, defer: afterEvents, monotonicMs };
     this.http2 = new Http2Connection(bytes, { ...options, role: "client" }, this);
-    bytes.feed(this.http2, () => lost(this));
+    bytes.attach(this.http2, () => onLost(this));
     wire.keepAlive();
   }
 
@@ -47,12 +47,12 @@ export class Http2Endpoint implements Http2ConnectionOwner {
     return this.http2.takesStreams && this.http2.hasRoom;
   }
 
-  ask(head: UpstreamRequestHead, events: UpstreamEvents): UpstreamRequest {
+  request(head: UpstreamRequestHead, events: UpstreamEvents): UpstreamRequest {
     return new Http2Call(this.http2, this.#scheme, head, events);
   }
 
   /** Closes the connection after the requests in flight have finished. */
-  leave(): void {
+  drain(): void {
     this.http2.leave("not needed any more");
   }
 
@@ -61,11 +61,11 @@ export class Http2Endpoint implements Http2ConnectionOwner {
   }
 
   changed(): void {
-    if (!this.http2.takesStreams) this.#lost(this);
+    if (!this.http2.takesStreams) this.#onLost(this);
   }
 
   ended(): void {
-    this.#lost(this);
+    this.#onLost(this);
   }
 }
 
@@ -74,12 +74,12 @@ class Http2Call implements StreamOwner, UpstreamRequest {
   readonly #stream: Http2Stream;
   readonly #events: UpstreamEvents;
   readonly #method: string;
-  #isAnswered = false;
+  #hasResponse = false;
   /** The response bytes still expected according to Content-Length. Undefined if there is no such header. */
-  #owedBytes: number | undefined;
+  #remainingBytes: number | undefined;
   #isPaused = false;
   #unreadBytes = 0;
-  #isOver = false;
+  #isFinished = false;
 
   constructor(http2: Http2Connection, scheme: string, head: UpstreamRequestHead, events: UpstreamEvents) {
     this.#http2 = http2;
@@ -105,59 +105,59 @@ class Http2Call implements StreamOwner, UpstreamRequest {
     this.#http2.finish(this.#stream, trailers === undefined ? "end" : encodeHeaderList(trailers));
   }
 
-  readAnswer(isWanted: boolean): void {
-    this.#isPaused = !isWanted;
-    if (isWanted) this.#read();
+  readResponse(shouldRead: boolean): void {
+    this.#isPaused = !shouldRead;
+    if (shouldRead) this.#read();
   }
 
   cancel(): void {
-    this.#isOver = true;
+    this.#isFinished = true;
     this.#http2.reset(this.#stream, errorCode.cancel);
   }
 
   headers(list: HeaderList, isEnd: boolean): void {
-    if (this.#isOver) return;
-    if (this.#isAnswered) {
-      if (!isEnd || list === oversizedHeaders || !areValidHttp2Fields(list, 0)) this.#break("invalid trailers");
+    if (this.#isFinished) return;
+    if (this.#hasResponse) {
+      if (!isEnd || list === oversizedHeaders || !areValidHttp2Fields(list, 0)) this.#fail("invalid trailers");
       else this.#end(withoutFraming(list));
       return;
     }
-    const answer = readHttp2Answer(list, this.#method, isEnd);
-    if (answer === undefined) {
-      this.#break("a malformed response");
+    const response = readHttp2Response(list, this.#method, isEnd);
+    if (response === undefined) {
+      this.#fail("a malformed response");
       return;
     }
-    const { status, headers, length } = answer;
+    const { status, headers, length } = response;
     if (status < 200) {
-      this.#events.informed(status, headers);
+      this.#events.informationalResponse(status, headers);
       return;
     }
-    this.#isAnswered = true;
-    this.#owedBytes = length >= 0 ? length : undefined;
-    this.#events.answered(status, headers, length);
-    if (isEnd && !this.#isOver) this.#end(undefined);
+    this.#hasResponse = true;
+    this.#remainingBytes = length >= 0 ? length : undefined;
+    this.#events.responseStarted(status, headers, length);
+    if (isEnd && !this.#isFinished) this.#end(undefined);
   }
 
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
-    if (this.#isOver) return;
-    if (!this.#isAnswered) {
-      this.#break("a body before its headers");
+    if (this.#isFinished) return;
+    if (!this.#hasResponse) {
+      this.#fail("a body before its headers");
       return;
     }
-    if (this.#owedBytes !== undefined) {
-      this.#owedBytes -= to - from;
+    if (this.#remainingBytes !== undefined) {
+      this.#remainingBytes -= to - from;
       // An HTTP/1.1 client would read the excess as the next response.
-      if (this.#owedBytes < 0) {
-        this.#break("a body that is longer than its Content-Length");
+      if (this.#remainingBytes < 0) {
+        this.#fail("a body that is longer than its Content-Length");
         return;
       }
     }
     if (to > from) {
       this.#unreadBytes += to - from;
-      this.#events.answerData(bytes, from, to);
+      this.#events.responseData(bytes, from, to);
       if (!this.#isPaused) this.#read();
     }
-    if (isEnd && !this.#isOver) this.#end(undefined);
+    if (isEnd && !this.#isFinished) this.#end(undefined);
   }
 
   #read(): void {
@@ -167,41 +167,41 @@ class Http2Call implements StreamOwner, UpstreamRequest {
   }
 
   #end(trailers: Headers | undefined): void {
-    if (this.#owedBytes) {
-      this.#break("a body that is shorter than its Content-Length");
+    if (this.#remainingBytes) {
+      this.#fail("a body that is shorter than its Content-Length");
       return;
     }
-    this.#isOver = true;
+    this.#isFinished = true;
     // The backend may respond before it has read the whole request. The rest is then not needed.
     if (!this.#stream.localEnded) this.#http2.reset(this.#stream, errorCode.cancel);
-    this.#events.answerEnded(trailers);
+    this.#events.responseEnded(trailers);
   }
 
-  #break(reason: string): void {
-    this.#isOver = true;
+  #fail(reason: string): void {
+    this.#isFinished = true;
     this.#http2.reset(this.#stream, errorCode.protocolError);
     this.#events.callFailed(reason, true);
   }
 
-  closed(_code: number, reason: string, wasSeen: boolean): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#events.callFailed(reason, wasSeen);
+  closed(_code: number, reason: string, mayBeProcessed: boolean): void {
+    if (this.#isFinished) return;
+    this.#isFinished = true;
+    this.#events.callFailed(reason, mayBeProcessed);
   }
 
   writable(): void {
-    if (!this.#isOver) this.#events.callWritable();
+    if (!this.#isFinished) this.#events.callWritable();
   }
 }
 
-interface Http2Answer {
+interface Http2Response {
   readonly status: number;
   readonly headers: Headers;
   readonly length: number;
 }
 
 /** Returns undefined if the response is malformed. */
-function readHttp2Answer(list: HeaderList, method: string, isEnd: boolean): Http2Answer | undefined {
+function readHttp2Response(list: HeaderList, method: string, isEnd: boolean): Http2Response | undefined {
   if (list === oversizedHeaders || list[0] !== ":status" || !/^[1-9]\d\d$/.test(list[1] ?? "")) return undefined;
   const status = Number(list[1]);
   if (status === 101 || (status < 200 && isEnd) || !areValidHttp2Fields(list, 2)) return undefined;

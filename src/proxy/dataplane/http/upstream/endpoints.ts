@@ -12,7 +12,7 @@ export type EndpointProtocol = HttpBackend["protocol"];
 
 /** A connection that can take a request now. */
 export interface EndpointConnection {
-  ask(head: UpstreamRequestHead, events: UpstreamEvents, spellings?: Spellings): UpstreamRequest;
+  request(head: UpstreamRequestHead, events: UpstreamEvents, spellings?: Spellings): UpstreamRequest;
 }
 
 export interface EndpointOutcome {
@@ -31,14 +31,14 @@ export interface EndpointOptions {
 }
 
 /** The limits on each endpoint's idle connections. Servers usually close theirs after 5 s or more. */
-const maxFree = 256;
-const freeMs = 60_000;
+const maxIdleConnections = 256;
+const idleTimeoutMs = 60_000;
 /**
  * The endpoint may close an idle connection just as a request is sent on it. An idempotent request is then resent.
  * Other requests do not use a connection that has been idle for longer than this. Gunicorn's idle timeout is 2 s.
  */
-const surelyOpenMs = 1000;
-const sweepMs = 10_000;
+const maxIdleWithoutRetryMs = 1000;
+const sweepIntervalMs = 10_000;
 
 /** How to reach an endpoint. */
 interface EndpointTarget extends EndpointAddress, Pick<HttpBackend, "protocol" | "tls"> {
@@ -55,9 +55,9 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   isPresent = true;
   readonly #target: EndpointTarget;
   readonly #options: EndpointOptions;
-  readonly #freed: () => void;
+  readonly #onIdle: () => void;
   /** The idle HTTP/1.1 connections. The most recently used one is last, and is reused first. */
-  readonly #free: Http1Endpoint[] = [];
+  readonly #idle: Http1Endpoint[] = [];
   /** The HTTP/2 connections, each of which is shared by many requests. */
   readonly #shared: Http2Endpoint[] = [];
   /** The requests that wait for a new HTTP/2 connection. */
@@ -69,13 +69,13 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   /** The addresses that it has connected to. */
   readonly #dialed = new Set<string>();
 
-  constructor(target: EndpointTarget, options: EndpointOptions, freed: () => void) {
+  constructor(target: EndpointTarget, options: EndpointOptions, onIdle: () => void) {
     this.address = target.address;
     this.port = target.port;
     this.protocol = target.protocol;
     this.#target = target;
     this.#options = options;
-    this.#freed = freed;
+    this.#onIdle = onIdle;
   }
 
   /** Identifies the endpoint in an affinity cookie without revealing its address. */
@@ -85,12 +85,12 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   }
 
   /** Returns a pooled connection, if there is a suitable one. */
-  take(mayRepeat: boolean): EndpointConnection | undefined {
+  take(canResend: boolean): EndpointConnection | undefined {
     if (this.#isHttp2) return this.#takeShared();
-    const last = this.#free.at(-1);
+    const last = this.#idle.at(-1);
     if (last === undefined) return undefined;
-    if (!mayRepeat && this.#options.clock.monotonicMs() - last.freeSinceMs > surelyOpenMs) return undefined;
-    this.#free.pop();
+    if (!canResend && this.#options.clock.monotonicMs() - last.idleSinceMs > maxIdleWithoutRetryMs) return undefined;
+    this.#idle.pop();
     return last;
   }
 
@@ -123,16 +123,16 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     if (!this.#target.isNamed) return this.#dial(this.address, outcome);
     let attempt: { cancel(): void } | undefined;
     let isCancelled = false;
-    const tryNext = (addresses: readonly string[], left: number, error: Error) => {
+    const tryNext = (addresses: readonly string[], remaining: number, error: Error) => {
       if (isCancelled) return;
-      if (left === 0) return outcome.failed(error);
+      if (remaining === 0) return outcome.failed(error);
       const index = this.#nextAddress++;
       attempt = this.#dial(addresses[index % addresses.length] ?? "", {
         opened: (wire) => {
           this.#nextAddress = index;
           outcome.opened(wire);
         },
-        failed: (error) => tryNext(addresses, left - 1, error),
+        failed: (error) => tryNext(addresses, remaining - 1, error),
       });
     };
     void this.#options
@@ -176,9 +176,9 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     if (this.#waiting !== undefined) return { cancel };
     this.#waiting = waiting;
     const { clock, wires } = this.#options;
-    const settle = (tell: (outcome: EndpointOutcome) => void) => {
+    const settle = (notify: (outcome: EndpointOutcome) => void) => {
       this.#waiting = undefined;
-      for (const waiter of waiting.splice(0)) tell(waiter);
+      for (const waiter of waiting.splice(0)) notify(waiter);
     };
     this.#sharedAttempt = this.open({
       opened: (wire) => {
@@ -196,42 +196,42 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
         connection.usedMs = clock.monotonicMs();
         if (this.isPresent) this.#shared.push(connection);
         settle((waiter) => waiter.connected(connection));
-        if (!this.isPresent) connection.leave();
-        else this.#freed();
+        if (!this.isPresent) connection.drain();
+        else this.#onIdle();
       },
       failed: (error) => settle((waiter) => waiter.refused(error.message)),
     });
     return { cancel };
   }
 
-  free(connection: Http1Endpoint): void {
-    if (!this.isPresent || this.#free.length >= maxFree) {
+  connectionIdle(connection: Http1Endpoint): void {
+    if (!this.isPresent || this.#idle.length >= maxIdleConnections) {
       connection.close();
       return;
     }
-    connection.freeSinceMs = this.#options.clock.monotonicMs();
-    this.#free.push(connection);
-    if (this.#free.length === 1) this.#freed();
+    connection.idleSinceMs = this.#options.clock.monotonicMs();
+    this.#idle.push(connection);
+    if (this.#idle.length === 1) this.#onIdle();
   }
 
-  lost(connection: Http1Endpoint): void {
-    const at = this.#free.indexOf(connection);
-    if (at >= 0) this.#free.splice(at, 1);
+  connectionLost(connection: Http1Endpoint): void {
+    const at = this.#idle.indexOf(connection);
+    if (at >= 0) this.#idle.splice(at, 1);
   }
 
   /** Closes connections that have been idle for too long. Returns whether any connection remains. */
   sweep(): boolean {
-    const beforeMs = this.#options.clock.monotonicMs() - freeMs;
-    while ((this.#free[0]?.freeSinceMs ?? Number.POSITIVE_INFINITY) < beforeMs) this.#free.shift()?.close();
+    const beforeMs = this.#options.clock.monotonicMs() - idleTimeoutMs;
+    while ((this.#idle[0]?.idleSinceMs ?? Number.POSITIVE_INFINITY) < beforeMs) this.#idle.shift()?.close();
     for (const connection of [...this.#shared])
-      if (connection.http2.size === 0 && connection.usedMs < beforeMs) connection.leave();
-    return this.#free.length + this.#shared.length > 0;
+      if (connection.http2.size === 0 && connection.usedMs < beforeMs) connection.drain();
+    return this.#idle.length + this.#shared.length > 0;
   }
 
-  leave(): void {
+  remove(): void {
     this.isPresent = false;
-    for (const connection of this.#free.splice(0)) connection.close();
-    for (const connection of this.#shared.splice(0)) connection.leave();
+    for (const connection of this.#idle.splice(0)) connection.close();
+    for (const connection of this.#shared.splice(0)) connection.drain();
   }
 }
 
@@ -247,13 +247,13 @@ export class Endpoints {
   }
 
   /** The endpoints of a backend, for a state that is being prepared. */
-  wantAll({ endpoints, dnsName, protocol, tls }: HttpBackend): Endpoint[] {
+  acquireAll({ endpoints, dnsName, protocol, tls }: HttpBackend): Endpoint[] {
     const addresses = dnsName === undefined ? endpoints : [{ address: dnsName.name, port: dnsName.port }];
     const shared = { protocol, isNamed: dnsName !== undefined, ...(tls === undefined ? {} : { tls }) };
-    return addresses.map(({ address, port }) => this.#want({ address, port, ...shared }));
+    return addresses.map(({ address, port }) => this.#acquire({ address, port, ...shared }));
   }
 
-  #want(target: EndpointTarget): Endpoint {
+  #acquire(target: EndpointTarget): Endpoint {
     const key = `${target.protocol} ${target.address}:${target.port} ${JSON.stringify(target.tls)}`;
     const known = this.#next.get(key) ?? this.#known.get(key);
     const endpoint = known?.bypassesPolicy === false ? known : new Endpoint(target, this.#options, this.#sweepLater);
@@ -262,24 +262,24 @@ export class Endpoints {
   }
 
   /** Activates the new state, and removes the endpoints that were not acquired since the last commit. */
-  settle(): void {
-    for (const [key, endpoint] of this.#known) if (this.#next.get(key) !== endpoint) endpoint.leave();
+  commit(): void {
+    for (const [key, endpoint] of this.#known) if (this.#next.get(key) !== endpoint) endpoint.remove();
     this.#known = this.#next;
     this.#next = new Map();
   }
 
   close(): void {
     this.#next = new Map();
-    this.settle();
+    this.commit();
     this.#sweeping?.cancel();
   }
 
   readonly #sweepLater = (): void => {
-    this.#sweeping ??= this.#options.clock.schedule(sweepMs, () => {
+    this.#sweeping ??= this.#options.clock.schedule(sweepIntervalMs, () => {
       this.#sweeping = undefined;
-      let isAnyFree = false;
-      for (const endpoint of this.#known.values()) if (endpoint.sweep()) isAnyFree = true;
-      if (isAnyFree) this.#sweepLater();
+      let hasConnections = false;
+      for (const endpoint of this.#known.values()) if (endpoint.sweep()) hasConnections = true;
+      if (hasConnections) this.#sweepLater();
     });
   };
 }

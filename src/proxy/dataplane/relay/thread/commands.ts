@@ -5,7 +5,7 @@ import type { RelayAddress, RelayTargets } from "../relays.ts";
 export interface ThreadSetup {
   readonly port: MessagePort;
   /** An eventfd that is signalled after each command, because the thread waits only for file descriptors. */
-  readonly bell: number;
+  readonly wakeFd: number;
   readonly budget: { readonly limit: number; readonly counts: Int32Array };
 }
 

@@ -32,19 +32,19 @@ export class EpollStream implements Stream, Watcher {
   /**
    * A short read normally means that the socket is drained, but not if a FIN, an error or an urgent byte stopped it.
    */
-  #readsOn = false;
+  #mustReadUntilEmpty = false;
   #hasEnded = false;
   #isPaused = false;
   #isReadDue = false;
-  #onceWritten: "finish" | "close" | undefined;
+  #afterFlush: "finish" | "close" | undefined;
 
   constructor(loop: EventLoop, fd: number) {
     this.#loop = loop;
     this.#fd = fd;
   }
 
-  happened(events: number): void {
-    if (events & (peerFinished | hungUp | failed | urgent)) this.#readsOn = true;
+  handleEvents(events: number): void {
+    if (events & (peerFinished | hungUp | failed | urgent)) this.#mustReadUntilEmpty = true;
     if (events & (readable | peerFinished | hungUp | failed)) this.#hasInput = true;
     if (events & writable && this.#queue !== undefined) this.#flush(this.#queue);
     this.#read();
@@ -63,7 +63,7 @@ export class EpollStream implements Stream, Watcher {
     if (!this.#mayRead) return;
     const count = system.recv(this.#fd, bufferPointer, buffer.byteLength, 0);
     if (count > 0) {
-      this.#hasInput = count === buffer.byteLength || this.#readsOn;
+      this.#hasInput = count === buffer.byteLength || this.#mustReadUntilEmpty;
       this.events?.data(new Uint8Array(buffer, 0, count));
       this.#readLater();
     } else if (count === 0) {
@@ -113,8 +113,8 @@ export class EpollStream implements Stream, Watcher {
       return;
     }
     this.#queue = undefined;
-    if (this.#onceWritten === "close") this.close();
-    else if (this.#onceWritten === "finish") this.finish();
+    if (this.#afterFlush === "close") this.close();
+    else if (this.#afterFlush === "finish") this.finish();
     else this.events?.drained();
   }
 
@@ -128,13 +128,13 @@ export class EpollStream implements Stream, Watcher {
   }
 
   finish(): void {
-    if (this.#queue !== undefined) this.#onceWritten ??= "finish";
+    if (this.#queue !== undefined) this.#afterFlush ??= "finish";
     else if (this.#fd >= 0) system.shutdown(this.#fd, abi.SHUT_WR);
   }
 
   close(): void {
     if (this.#queue === undefined) this.#end(undefined);
-    else this.#onceWritten = "close";
+    else this.#afterFlush = "close";
   }
 
   keepAlive(): void {

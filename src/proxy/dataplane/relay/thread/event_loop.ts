@@ -8,14 +8,14 @@ import { lastError, system } from "./system_calls.ts";
 export const { EPOLLIN: readable, EPOLLPRI: urgent, EPOLLOUT: writable } = abi;
 export const { EPOLLERR: failed, EPOLLHUP: hungUp, EPOLLRDHUP: peerFinished } = abi;
 /** Events are edge-triggered (EPOLLET), so each descriptor is registered only once. */
-const everyChange = readable | urgent | writable | peerFinished | abi.EPOLLET;
-const batch = 256;
+const allEvents = readable | urgent | writable | peerFinished | abi.EPOLLET;
+const batchSize = 256;
 /** In elements of an Int32Array. */
 const eventSize = abi["sizeof(struct epoll_event)"] / 4;
 const dataAt = abi["offsetof(struct epoll_event, data)"] / 4;
 
 export interface Watcher {
-  happened(events: number): void;
+  handleEvents(events: number): void;
 }
 
 interface Pending {
@@ -25,7 +25,7 @@ interface Pending {
 
 export class EventLoop implements Clock {
   readonly #fd = system.epoll_create1(abi.EPOLL_CLOEXEC);
-  readonly #events = new Int32Array(batch * eventSize);
+  readonly #events = new Int32Array(batchSize * eventSize);
   readonly #eventsPointer = ptr(this.#events);
   readonly #interest = new Int32Array(eventSize);
   /** By descriptor. A descriptor number can be reused within one batch, so events also contain a serial number. */
@@ -49,11 +49,11 @@ export class EventLoop implements Clock {
   }
 
   schedule(delayMs: number, callback: () => void): Timer {
-    const same = this.#timers.get(delayMs) ?? new Set();
-    this.#timers.set(delayMs, same);
+    const timers = this.#timers.get(delayMs) ?? new Set();
+    this.#timers.set(delayMs, timers);
     const pending = { atMs: this.monotonicMs() + delayMs, callback };
-    same.add(pending);
-    return { cancel: () => void same.delete(pending) };
+    timers.add(pending);
+    return { cancel: () => void timers.delete(pending) };
   }
 
   /** Runs `work` in the next iteration, which then does not block. */
@@ -64,17 +64,17 @@ export class EventLoop implements Clock {
   /** Watches the descriptor until `release`. Returns false if the kernel cannot register it. */
   watch(fd: number, watcher: Watcher): boolean {
     this.#serial = (this.#serial + 1) | 0;
-    this.#interest[0] = everyChange;
+    this.#interest[0] = allEvents;
     this.#interest[dataAt] = fd;
     this.#interest[dataAt + 1] = this.#serial;
     if (system.epoll_ctl(this.#fd, abi.EPOLL_CTL_ADD, fd, this.#interest) < 0) return false;
-    this.pass(fd, watcher);
+    this.setWatcher(fd, watcher);
     this.#serials[fd] = this.#serial;
     return true;
   }
 
   /** Replaces the descriptor's watcher. */
-  pass(fd: number, watcher: Watcher): void {
+  setWatcher(fd: number, watcher: Watcher): void {
     this.#watchers[fd] = watcher;
   }
 
@@ -85,14 +85,14 @@ export class EventLoop implements Clock {
   }
 
   /** Runs one iteration, waiting at most `timeoutMs` for work. Returns false if no descriptor had an event. */
-  turn(limitMs: number): boolean {
-    const waitMs = this.#later.length > 0 ? 0 : Math.min(limitMs, this.#untilTimerMs());
+  runOnce(timeoutMs: number): boolean {
+    const waitMs = this.#later.length > 0 ? 0 : Math.min(timeoutMs, this.#untilTimerMs());
     // The count is negative if a signal interrupted the wait.
-    const count = system.epoll_wait(this.#fd, this.#eventsPointer, batch, waitMs);
+    const count = system.epoll_wait(this.#fd, this.#eventsPointer, batchSize, waitMs);
     const events = this.#events;
     for (let at = 0; at < count * eventSize; at += eventSize) {
       const fd = events[at + dataAt] ?? 0;
-      if (this.#serials[fd] === events[at + dataAt + 1]) this.#watchers[fd]?.happened(events[at] ?? 0);
+      if (this.#serials[fd] === events[at + dataAt + 1]) this.#watchers[fd]?.handleEvents(events[at] ?? 0);
     }
     if (this.#later.length > 0) {
       const due = this.#later;
@@ -105,16 +105,17 @@ export class EventLoop implements Clock {
 
   #untilTimerMs(): number {
     let firstMs = Number.POSITIVE_INFINITY;
-    for (const same of this.#timers.values()) firstMs = Math.min(firstMs, same.values().next().value?.atMs ?? firstMs);
+    for (const timers of this.#timers.values())
+      firstMs = Math.min(firstMs, timers.values().next().value?.atMs ?? firstMs);
     return Math.max(0, Math.ceil(firstMs - this.monotonicMs()));
   }
 
   #fireTimers(): void {
     const nowMs = this.monotonicMs();
-    for (const same of this.#timers.values())
-      for (const pending of same) {
+    for (const timers of this.#timers.values())
+      for (const pending of timers) {
         if (pending.atMs >= nowMs) break;
-        same.delete(pending);
+        timers.delete(pending);
         pending.callback();
       }
   }

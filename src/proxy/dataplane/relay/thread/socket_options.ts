@@ -2,7 +2,7 @@ import { abi } from "../../../../env/real/linux_abi.ts";
 import { system } from "./system_calls.ts";
 
 /** TCP keepalive: the idle time before the first probe, then ten probes one second apart, as on Bun's sockets. */
-const probes = { idleSeconds: 60, everySeconds: 1, count: 10 };
+const probes = { idleSeconds: 60, intervalSeconds: 1, count: 10 };
 
 const value = new Int32Array(2);
 
@@ -17,8 +17,8 @@ export const setNoDelay = (fd: number): void => set(fd, abi.IPPROTO_TCP, abi.TCP
  * TCP_QUICKACK. While it is off, the handshake's final ACK waits up to 200 ms to be sent with the first data. Turning
  * it on sends a pending ACK.
  */
-export const setQuickAck = (fd: number, wanted: boolean): void =>
-  set(fd, abi.IPPROTO_TCP, abi.TCP_QUICKACK, Number(wanted));
+export const setQuickAck = (fd: number, isEnabled: boolean): void =>
+  set(fd, abi.IPPROTO_TCP, abi.TCP_QUICKACK, Number(isEnabled));
 /** SO_REUSEADDR, so that connections of a previous process do not block the port. */
 export const reuseAddress = (fd: number): void => set(fd, abi.SOL_SOCKET, abi.SO_REUSEADDR, 1);
 /** SO_LINGER with a timeout of zero, so that closing sends RST. */
@@ -28,6 +28,6 @@ export const resetOnClose = (fd: number): void =>
 export function keepAlive(fd: number): void {
   set(fd, abi.SOL_SOCKET, abi.SO_KEEPALIVE, 1);
   set(fd, abi.IPPROTO_TCP, abi.TCP_KEEPIDLE, probes.idleSeconds);
-  set(fd, abi.IPPROTO_TCP, abi.TCP_KEEPINTVL, probes.everySeconds);
+  set(fd, abi.IPPROTO_TCP, abi.TCP_KEEPINTVL, probes.intervalSeconds);
   set(fd, abi.IPPROTO_TCP, abi.TCP_KEEPCNT, probes.count);
 }

@@ -50,7 +50,7 @@ const errnoCell = new Int32Array(toArrayBuffer(errnoPointer, 0, 4));
 export const errno = (): number => errnoCell[0] ?? 0;
 
 /** The error of the call that has just failed. */
-export function lastError(what: string): Error {
+export function lastError(action: string): Error {
   const code = getSystemErrorName(-errno());
-  return Object.assign(new Error(`Cannot ${what}: ${code}`), { code });
+  return Object.assign(new Error(`Cannot ${action}: ${code}`), { code });
 }

@@ -6,14 +6,14 @@ import { epollTcp } from "./tcp_epoll.ts";
 // In this test the loop shares a thread with its clients, so it must never block.
 const loop = new EventLoop();
 let next: NodeJS.Immediate;
-const turn = () => {
-  loop.turn(0);
-  next = setImmediate(turn);
+const tick = () => {
+  loop.runOnce(0);
+  next = setImmediate(tick);
 };
-beforeAll(turn);
+beforeAll(tick);
 afterAll(() => {
   clearImmediate(next);
   loop.close();
 });
 
-tcpContract("TCP by epoll", epollTcp(loop));
+tcpContract("TCP with epoll", epollTcp(loop));

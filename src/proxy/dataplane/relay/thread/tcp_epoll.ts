@@ -12,9 +12,9 @@ const socketFlags = abi.SOCK_NONBLOCK | abi.SOCK_CLOEXEC;
 /** The kernel caps this at net.core.somaxconn. */
 const backlog = 65_535;
 /** The limit per loop iteration, so that open connections are not starved. */
-const mostAccepts = 64;
+const maxAccepts = 64;
 /** The retry delay after accept fails for lack of descriptors or memory. Clients wait in the kernel's queue. */
-const acceptAgainMs = 100;
+const acceptRetryMs = 100;
 
 /** struct sockaddr_in, and its length. */
 const sockaddr = new Uint8Array(abi["sizeof(struct sockaddr_in)"]);
@@ -46,7 +46,7 @@ class Listener implements Listening, Watcher {
   readonly #loop: EventLoop;
   readonly #accept: Parameters<TcpSockets["listen"]>[2];
   #fd = system.socket(abi.AF_INET, abi.SOCK_STREAM | socketFlags, 0);
-  #isDue = false;
+  #isAcceptScheduled = false;
 
   constructor(loop: EventLoop, at: EndpointAddress, accept: Parameters<TcpSockets["listen"]>[2]) {
     this.#loop = loop;
@@ -68,29 +68,29 @@ class Listener implements Listening, Watcher {
     this.port = sockaddrView.getUint16(2);
   }
 
-  happened(): void {
-    if (this.#isDue) return;
-    for (let count = 0; count < mostAccepts; count++) {
+  handleEvents(): void {
+    if (this.#isAcceptScheduled) return;
+    for (let count = 0; count < maxAccepts; count++) {
       if (this.#fd < 0) return;
       const fd = system.accept4(this.#fd, sockaddr, sockaddrLength, socketFlags);
       if (fd < 0) {
-        if (errno() !== abi.EAGAIN) this.#loop.schedule(acceptAgainMs, this.#goOn());
+        if (errno() !== abi.EAGAIN) this.#loop.schedule(acceptRetryMs, this.#deferAccept());
         return;
       }
-      this.#take(fd, sockaddrView.getUint32(4), sockaddrView.getUint16(2));
+      this.#register(fd, sockaddrView.getUint32(4), sockaddrView.getUint16(2));
     }
-    this.#loop.later(this.#goOn());
+    this.#loop.later(this.#deferAccept());
   }
 
-  #goOn(): () => void {
-    this.#isDue = true;
+  #deferAccept(): () => void {
+    this.#isAcceptScheduled = true;
     return () => {
-      this.#isDue = false;
-      this.happened();
+      this.#isAcceptScheduled = false;
+      this.handleEvents();
     };
   }
 
-  #take(fd: number, address: number, port: number): void {
+  #register(fd: number, address: number, port: number): void {
     const client = new EpollStream(this.#loop, fd);
     const dotted = () => formatIpv4(address);
     if (this.#loop.watch(fd, client)) client.events = this.#accept(client, dotted, () => port);
@@ -107,7 +107,7 @@ class Attempt implements Watcher {
   readonly #loop: EventLoop;
   readonly #outcome: ConnectOutcome;
   readonly #fd = system.socket(abi.AF_INET, abi.SOCK_STREAM | socketFlags, 0);
-  #isOver = false;
+  #isSettled = false;
 
   constructor(loop: EventLoop, endpoint: EndpointAddress, outcome: ConnectOutcome) {
     this.#loop = loop;
@@ -125,29 +125,29 @@ class Attempt implements Watcher {
   }
 
   /** The first event of a connecting socket is the result of the attempt. */
-  happened(events: number): void {
-    if (this.#isOver) return;
+  handleEvents(events: number): void {
+    if (this.#isSettled) return;
     if (events & (failed | hungUp)) {
       this.#fail(new Error("the endpoint did not accept the connection"));
       return;
     }
-    this.#isOver = true;
+    this.#isSettled = true;
     const backend = new EpollStream(this.#loop, this.#fd);
-    this.#loop.pass(this.#fd, backend);
+    this.#loop.setWatcher(this.#fd, backend);
     backend.events = this.#outcome.opened(backend);
     if (!backend.hasWritten) setQuickAck(this.#fd, true);
-    backend.happened(events);
+    backend.handleEvents(events);
   }
 
   #fail(error: Error): void {
-    if (this.#isOver) return;
+    if (this.#isSettled) return;
     this.cancel();
     this.#outcome.failed(error);
   }
 
   cancel(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isSettled) return;
+    this.#isSettled = true;
     if (this.#fd < 0) return;
     resetOnClose(this.#fd);
     this.#loop.release(this.#fd);

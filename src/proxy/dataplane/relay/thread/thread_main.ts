@@ -10,22 +10,22 @@ import { lastError } from "./system_calls.ts";
 import { epollTcp } from "./tcp_epoll.ts";
 
 /** The maximum timeout of epoll_wait. */
-const foreverMs = 2 ** 31 - 1;
-const restMs = 10_000;
+const maxWaitMs = 2 ** 31 - 1;
+const idleCheckMs = 10_000;
 
 /**
  * Collects garbage once when the thread becomes idle, because the runtime does not while nothing is allocated. Returns
  * a function to call after each piece of work.
  */
-function collectAtRest(clock: Clock): () => void {
-  let state: "resting" | "working" | "pausing" = "resting";
-  const look = () => {
-    state = state === "working" ? "pausing" : "resting";
-    if (state === "resting") Bun.gc(true);
-    else clock.schedule(restMs, look);
+function collectWhenIdle(clock: Clock): () => void {
+  let state: "idle" | "working" | "quiet" = "idle";
+  const check = () => {
+    state = state === "working" ? "quiet" : "idle";
+    if (state === "idle") Bun.gc(true);
+    else clock.schedule(idleCheckMs, check);
   };
   return () => {
-    if (state === "resting") clock.schedule(restMs, look);
+    if (state === "idle") clock.schedule(idleCheckMs, check);
     state = "working";
   };
 }
@@ -33,15 +33,15 @@ function collectAtRest(clock: Clock): () => void {
 export async function runRelayThread(): Promise<void> {
   const setup: ThreadSetup | null = workerData;
   if (setup === null) throw new Error("wherry relay-thread is internal: only the proxy can start it");
-  const { port, bell, budget } = setup;
+  const { port, wakeFd, budget } = setup;
   const loop = new EventLoop();
   const relays = new LocalTcpRelays(epollTcp(loop), loop, new SharedBudget(budget.limit, budget.counts, "thread"));
   const live = new Map<number, LiveRelay>();
-  let hasRung = true;
-  const happened = () => {
-    hasRung = true;
+  let hasCommands = true;
+  const handleEvents = () => {
+    hasCommands = true;
   };
-  if (!loop.watch(bell, { happened })) throw lastError("wait for commands");
+  if (!loop.watch(wakeFd, { handleEvents })) throw lastError("wait for commands");
 
   const execute = async (command: ThreadCommand): Promise<number> => {
     switch (command.type) {
@@ -51,8 +51,8 @@ export async function runRelayThread(): Promise<void> {
         return relay.port;
       }
       case "setTargets": {
-        const chosenMs = await live.get(command.relay)?.setTargets(command.targets);
-        return loop.monotonicMs() - (chosenMs ?? Number.NEGATIVE_INFINITY);
+        const lastPickMs = await live.get(command.relay)?.setTargets(command.targets);
+        return loop.monotonicMs() - (lastPickMs ?? Number.NEGATIVE_INFINITY);
       }
       case "stop":
         await live.get(command.relay)?.stop();
@@ -66,18 +66,18 @@ export async function runRelayThread(): Promise<void> {
   };
   const nextCommand = (): ThreadCommand | undefined => receiveMessageOnPort(port)?.message;
 
-  const worked = collectAtRest(loop);
+  const noteActivity = collectWhenIdle(loop);
   while (true) {
-    for (let command = hasRung ? nextCommand() : undefined; command !== undefined; command = nextCommand()) {
-      const answer: ThreadResponse = await execute(command).then(
+    for (let command = hasCommands ? nextCommand() : undefined; command !== undefined; command = nextCommand()) {
+      const response: ThreadResponse = await execute(command).then(
         (value) => ({ value }),
         (error: unknown) => ({ error: describeError(error) }),
       );
-      port.postMessage(answer);
+      port.postMessage(response);
       if (command.type === "end") return loop.close();
     }
-    hasRung = false;
-    if (loop.turn(foreverMs)) worked();
+    hasCommands = false;
+    if (loop.runOnce(maxWaitMs)) noteActivity();
     // Let queued microtasks run.
     await undefined;
   }

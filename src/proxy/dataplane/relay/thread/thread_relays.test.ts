@@ -10,7 +10,7 @@ import { ThreadRelays } from "./thread_relays.ts";
 
 const address = "127.0.0.1";
 const bind = { address, port: 0, frontend: { address, port: 80 } };
-const to = (...endpoints: EndpointAddress[]) => ({ endpoints, affinitySeconds: undefined, asked: {} });
+const targets = (...endpoints: EndpointAddress[]) => ({ endpoints, affinitySeconds: undefined, relayOptions: {} });
 
 const cleanUps: (() => unknown)[] = [];
 afterEach(async () => {
@@ -32,23 +32,23 @@ async function start(entry = "../../../../main.ts", budget = new SharedBudget(10
 
 /** An echo server that records what it receives. */
 function backend() {
-  const said = { text: "" };
+  const received = { text: "" };
   const server = Bun.listen({
     hostname: address,
     port: 0,
     socket: {
       data(socket, chunk) {
-        said.text += chunk;
+        received.text += chunk;
         socket.write(chunk);
       },
     },
   });
   cleanUps.push(() => server.stop(true));
-  return { endpoint: { address, port: server.port }, said };
+  return { endpoint: { address, port: server.port }, received };
 }
 
 /** Sends a byte, and returns the first response or the error code. */
-function ask(port: number): Promise<string> {
+function roundTrip(port: number): Promise<string> {
   const socket = net.connect(port, address, () => socket.write("x"));
   cleanUps.push(() => socket.destroy());
   return new Promise((resolve) => {
@@ -57,28 +57,28 @@ function ask(port: number): Promise<string> {
   });
 }
 
-test("both threads have one limit", async () => {
+test("both threads share one connection limit", async () => {
   const budget = new SharedBudget(3);
   const { relays } = await start(undefined, budget);
-  const { port } = await relays.open(bind, to(backend().endpoint));
+  const { port } = await relays.open(bind, targets(backend().endpoint));
   budget.open += 2;
-  expect(await ask(port)).toBe("x");
-  expect(await ask(port)).toMatch(/ECONNRESET|EPIPE/);
+  expect(await roundTrip(port)).toBe("x");
+  expect(await roundTrip(port)).toMatch(/ECONNRESET|EPIPE/);
   expect([budget.sums, budget.limit]).toEqual([{ open: 3, refused: 1 }, 2]);
   budget.open--;
-  expect(await ask(port)).toBe("x");
+  expect(await roundTrip(port)).toBe("x");
 });
 
-test("a port that is taken is told in words, and the next order is carried out", async () => {
+test("a port that is in use gives a descriptive error, and the next command still runs", async () => {
   const { relays } = await start();
   const { endpoint } = backend();
-  expect(await relays.open({ ...bind, ...endpoint }, to()).catch(String)).toEndWith(
+  expect(await relays.open({ ...bind, ...endpoint }, targets()).catch(String)).toEndWith(
     `Cannot listen on ${address}:${endpoint.port}: EADDRINUSE`,
   );
-  expect(await ask((await relays.open(bind, to(endpoint))).port)).toBe("x");
+  expect(await roundTrip((await relays.open(bind, targets(endpoint))).port)).toBe("x");
 });
 
-test("an endpoint that never answers is passed over after two seconds", async () => {
+test("an endpoint that never accepts is skipped after two seconds", async () => {
   // One client fills its accept queue, and it never accepts.
   const silent = system.socket(2, 1, 0);
   cleanUps.push(() => system.close(silent));
@@ -92,14 +92,17 @@ test("an endpoint that never answers is passed over after two seconds", async ()
   cleanUps.push(() => system.close(first));
   expect(system.connect(first, at, 16)).toBe(0);
   const { relays } = await start();
-  const { port } = await relays.open(bind, to({ address, port: Buffer.from(at).readUInt16BE(2) }, backend().endpoint));
-  expect(await ask(port)).toBe("x");
+  const { port } = await relays.open(
+    bind,
+    targets({ address, port: Buffer.from(at).readUInt16BE(2) }, backend().endpoint),
+  );
+  expect(await roundTrip(port)).toBe("x");
 }, 30_000);
 
-test("what follows an urgent byte does not wait for more to come", async () => {
+test("data after an urgent byte is forwarded without waiting for more data", async () => {
   const { relays } = await start();
-  const { endpoint, said } = backend();
-  const { port } = await relays.open(bind, to(endpoint));
+  const { endpoint, received } = backend();
+  const { port } = await relays.open(bind, targets(endpoint));
   const fd = system.socket(2, 1, 0);
   cleanUps.push(() => system.close(fd));
   expect(system.connect(fd, Uint8Array.of(2, 0, port >> 8, port & 255, 127, 0, 0, 1, ...new Uint8Array(8)), 16)).toBe(
@@ -115,13 +118,13 @@ test("what follows an urgent byte does not wait for more to come", async () => {
   ] as const)
     system.send(fd, Buffer.from(text), text.length, flags);
   cork(0);
-  await until(() => said.text.endsWith("after"));
-  expect(said.text).toBe("before after");
+  await until(() => received.text.endsWith("after"));
+  expect(received.text).toBe("before after");
 }, 30_000);
 
-test("a thread that dies is told of once, and nobody waits for it", async () => {
+test("a thread's failure is reported once, and pending commands do not hang", async () => {
   const { relays, failures } = await start("../../testdata/failing_thread.ts");
-  expect(await relays.open(bind, to()).catch(String)).toEndWith("The proxy's thread has failed");
+  expect(await relays.open(bind, targets()).catch(String)).toEndWith("The proxy's thread has failed");
   await relays.abort();
   expect(failures).toHaveLength(1);
 });

@@ -104,10 +104,10 @@ export const sites: fc.Arbitrary<Site[]> = fc
     sometimes(5, group({ "app-root": oneOf("/app", "/login$is_args$args", "/a%20b?c=d", "/app/#/start") })),
   )
   .map(([all, appRoot]) =>
-    all.map(([rule, more], at) => ({
+    all.map(([rule, optional], at) => ({
       ...rule,
       service: services[at] ?? "",
-      annotations: { ...rule.annotations, ...more, ...(at === 0 ? appRoot : {}) },
+      annotations: { ...rule.annotations, ...optional, ...(at === 0 ? appRoot : {}) },
     })),
   );
 
@@ -150,4 +150,4 @@ export const request: fc.Arbitrary<TestRequest> = fc
       { requiredKeys: [] },
     ),
   })
-  .map((one) => (one.method === "POST" ? { ...one, body: "0123456789" } : one));
+  .map((generated) => (generated.method === "POST" ? { ...generated, body: "0123456789" } : generated));

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { host, htpasswd, send, type TestRequest, type TestResponse } from "../ingress_bench.test_support.ts";
 
-export const nginxProgram = Bun.which("nginx") ?? ["/usr/sbin/nginx"].find(existsSync);
+export const nginxBinary = Bun.which("nginx") ?? ["/usr/sbin/nginx"].find(existsSync);
 
 /** An Ingress with one rule. */
 export interface Site {
@@ -21,11 +21,11 @@ export interface Site {
 
 const quoted = (text: string) => `"${text.replace(/["\\]/g, "\\$&")}"`;
 const rewrites = ({ path, annotations }: Site) => (annotations["rewrite-target"] ?? path) !== path;
-export const asksForRegex = (site: Site) => rewrites(site) || site.annotations["use-regex"] === "true";
+export const usesRegex = (site: Site) => rewrites(site) || site.annotations["use-regex"] === "true";
 
 function corsDirectives({ annotations }: Site): string[] {
   if (annotations["enable-cors"] !== "true") return [];
-  const option = (name: string, usual = "") => annotations[`cors-${name}`] ?? usual;
+  const option = (name: string, fallback = "") => annotations[`cors-${name}`] ?? fallback;
   const origins = option("allow-origin", "*").split(/, */);
   const patterns = origins.map((origin) => origin.replaceAll(".", "\\.").replace("*", "[A-Za-z0-9-]+"));
   const headers = Object.entries({
@@ -52,15 +52,15 @@ function corsDirectives({ annotations }: Site): string[] {
 
 function directives(site: Site, port: number, directory: string): string {
   const { annotations, path, service } = site;
-  const given = (name: string, directive: (value: string) => string) =>
+  const ifSet = (name: string, directive: (value: string) => string) =>
     annotations[name] === undefined ? "" : directive(annotations[name]);
-  const redirect = (kind: string, usual: string) =>
-    given(`${kind}-redirect`, (url) => `return ${annotations[`${kind}-redirect-code`] ?? usual} ${quoted(url)};`);
+  const redirect = (kind: string, fallback: string) =>
+    ifSet(`${kind}-redirect`, (url) => `return ${annotations[`${kind}-redirect-code`] ?? fallback} ${quoted(url)};`);
   return [
     `set $namespace shop; set $service_name ${service};`,
-    given("allowlist-source-range", (range) => `allow ${range}; deny all;`),
+    ifSet("allowlist-source-range", (range) => `allow ${range}; deny all;`),
     ...corsDirectives(site),
-    given(
+    ifSet(
       "auth-type",
       () => `auth_basic x; auth_basic_user_file ${directory}/users; proxy_set_header Authorization "";`,
     ),
@@ -69,9 +69,9 @@ function directives(site: Site, port: number, directory: string): string {
     "proxy_set_header X-Forwarded-Host $http_host; proxy_set_header X-Forwarded-Proto $scheme;",
     annotations["relative-redirects"] === "true" ? "absolute_redirect off;" : "",
     redirect("temporal", "302") || redirect("permanent", "301"),
-    rewrites(site) ? given("rewrite-target", (to) => `rewrite ${quoted(`(?i)${path}`)} ${quoted(to)} break;`) : "",
+    rewrites(site) ? ifSet("rewrite-target", (to) => `rewrite ${quoted(`(?i)${path}`)} ${quoted(to)} break;`) : "",
     rewrites(site)
-      ? given("x-forwarded-prefix", (prefix) => `proxy_set_header X-Forwarded-Prefix ${quoted(prefix)};`)
+      ? ifSet("x-forwarded-prefix", (prefix) => `proxy_set_header X-Forwarded-Prefix ${quoted(prefix)};`)
       : "",
     `proxy_pass http://127.0.0.1:${port}; proxy_redirect off;`,
   ].join("\n");
@@ -79,13 +79,13 @@ function directives(site: Site, port: number, directory: string): string {
 
 /** Longer paths come first. A Prefix becomes an exact location and a location for its subpaths. */
 function selectors(sites: readonly Site[]): [selector: string, site: Site][] {
-  const isRegex = sites.some(asksForRegex);
+  const isRegex = sites.some(usesRegex);
   const exactPaths = sites.filter(({ type }) => type === "Exact").map(({ path }) => path);
   const sorted = [...sites].sort((a, b) => b.path.length - a.path.length || (a.path > b.path ? -1 : 1));
   return sorted.flatMap((site) => {
     const { path, type } = site;
     const parts: [path: string, isExact: boolean][] = [];
-    if (type !== "Prefix" || path === "/" || asksForRegex(site)) parts.push([path, type === "Exact"]);
+    if (type !== "Prefix" || path === "/" || usesRegex(site)) parts.push([path, type === "Exact"]);
     else {
       parts.push([path.endsWith("/") ? path : `${path}/`, false]);
       if (!exactPaths.includes(path)) parts.push([path, true]);
@@ -130,7 +130,7 @@ export async function withNginx(
   const directory = mkdtempSync(join(tmpdir(), "wherry-nginx-"));
   writeFileSync(join(directory, "users"), htpasswd);
   writeFileSync(join(directory, "nginx.conf"), configuration(sites, portOf, directory));
-  const nginx = spawn(nginxProgram ?? "nginx", ["-e", "stderr", "-p", directory, "-c", "nginx.conf"]);
+  const nginx = spawn(nginxBinary ?? "nginx", ["-e", "stderr", "-p", directory, "-c", "nginx.conf"]);
   const exited = once(nginx, "close");
   try {
     let log = "";

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { IngressBench, nginxIngress, type TestRequest, type TestResponse } from "../ingress_bench.test_support.ts";
 import { encodePath, normalPath, pathOf, percentDecoded } from "../request_path.ts";
 import { request, services, sites } from "./generators.test_support.ts";
-import { asksForRegex, nginxProgram, type Site, withNginx } from "./nginx.test_support.ts";
+import { nginxBinary, type Site, usesRegex, withNginx } from "./nginx.test_support.ts";
 
 let bench: IngressBench;
 beforeAll(async () => {
@@ -52,10 +52,10 @@ const redirectsToDecodedPath = ({ annotations }: Site) =>
   );
 
 /** Each has a row in the table of differences in docs/reference/ingress-nginx.md. */
-const intendedDifferences: Readonly<Record<string, (given: Case) => boolean>> = {
-  "access control of another route": (given) => {
-    const { sites, ours, theirs } = given;
-    if (!mayInheritGuard(given) || theirs.received === undefined) return false;
+const intendedDifferences: Readonly<Record<string, (testCase: Case) => boolean>> = {
+  "access control of another route": (testCase) => {
+    const { sites, ours, theirs } = testCase;
+    if (!mayInheritGuard(testCase) || theirs.received === undefined) return false;
     if (ours.received === undefined) return sites.some((site) => hasGuard(site, ours.status));
     const { authorization, ...headers } = theirs.received.headers;
     const withoutPassword = { ...theirs, received: { ...theirs.received, headers } };
@@ -66,20 +66,20 @@ const intendedDifferences: Readonly<Record<string, (given: Case) => boolean>> = 
   "rewrite to a parent directory": ({ ours, theirs }) =>
     ours.status === 400 && /[/\\]\.\.(?:[/\\;]|$)/.test(percentDecoded(pathOf(theirs.received?.target ?? ""))),
   "Exact path on a host with regular expressions": ({ sites, path }) =>
-    sites.some(asksForRegex) && sites.some((site) => site.type === "Exact" && site.path === path),
+    sites.some(usesRegex) && sites.some((site) => site.type === "Exact" && site.path === path),
   "Prefix with a trailing slash": ({ sites, path }) =>
     sites.some((site) => site.type === "Prefix" && site.path.toLowerCase() === `${path?.toLowerCase()}/`),
-  "host and port in a redirect": (given) => differsOnlyInLocation(given, withPlainHost),
-  "escapes in a redirect": (given) => {
-    const { sites, path = "", ours, theirs } = given;
+  "host and port in a redirect": (testCase) => differsOnlyInLocation(testCase, withPlainHost),
+  "escapes in a redirect": (testCase) => {
+    const { sites, path = "", ours, theirs } = testCase;
     if (!sites.some(redirectsToDecodedPath) || encodePath(path) === path) return false;
     // nginx copies a decoded line break into its response, which ends the header.
     if (/[\r\n]/.test(path)) return ours.location !== undefined && ours.status === theirs.status;
-    return differsOnlyInLocation(given, (location) => percentDecoded(percentDecoded(withPlainHost(location))));
+    return differsOnlyInLocation(testCase, (location) => percentDecoded(percentDecoded(withPlainHost(location))));
   },
 };
 
-test.skipIf(nginxProgram === undefined)(
+test.skipIf(nginxBinary === undefined)(
   "Wherry and nginx agree on generated Ingresses and requests (needs nginx)",
   async () => {
     const tally = new Map<string, number>();
@@ -99,9 +99,9 @@ test.skipIf(nginxProgram === undefined)(
           async (sendToNginx) => {
             for (const request of requests) {
               const [ours, theirs] = [observed(await bench.send(request)), observed(await sendToNginx(request))];
-              const given = { sites, request, path: normalPath(pathOf(request.target)), ours, theirs };
+              const testCase = { sites, request, path: normalPath(pathOf(request.target)), ours, theirs };
               const same = Bun.deepEquals(ours, theirs) ? `same ${ours.status}` : undefined;
-              const outcome = same ?? Object.entries(intendedDifferences).find(([, applies]) => applies(given))?.[0];
+              const outcome = same ?? Object.entries(intendedDifferences).find(([, applies]) => applies(testCase))?.[0];
               if (outcome === undefined) expect({ request, ...ours }).toEqual({ request, ...theirs });
               else count(outcome);
             }
