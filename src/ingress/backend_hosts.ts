@@ -3,7 +3,7 @@ import { formatIp, type IpNumber, parseCidr, parseIp } from "../lib/ip.ts";
 
 export type BackendHost =
   | { readonly type: "address"; readonly address: string }
-  /** With `hostname`: one pod of the Service. */
+  /** With `hostname`, it refers to one pod of the Service. */
   | { readonly type: "service"; readonly namespace: string; readonly name: string; readonly hostname?: string }
   /** In lower case, without a trailing dot. */
   | { readonly type: "name"; readonly name: string }

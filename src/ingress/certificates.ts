@@ -2,12 +2,12 @@ import { createPrivateKey, createPublicKey, X509Certificate } from "node:crypto"
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 
-/** What a Secret of type kubernetes.io/tls holds. */
+/** The contents of a Secret of type kubernetes.io/tls. */
 export interface ServedCertificate {
-  /** PEM, the whole chain. */
+  /** The full chain, in PEM format. */
   readonly certificate: string;
   readonly key: string;
-  /** In lower case, as they stand in the certificate: "*.example.com" fits one label. */
+  /** The certificate's DNS names, in lower case. "*.example.com" matches one label. */
   readonly names: readonly string[];
   /** Milliseconds since the epoch. */
   readonly notBeforeMs: number;
@@ -16,7 +16,7 @@ export interface ServedCertificate {
 
 export type ReadCertificate = ServedCertificate | { readonly problem: string };
 
-/** Parsed once a version of the Secret: it is looked at with every change of an endpoint. */
+/** Parsed once for each version of a Secret, because routes are translated at every change of an endpoint. */
 const read = new WeakMap<Observed<Secret>, ReadCertificate>();
 
 export function certificateIn(secret: Observed<Secret>): ReadCertificate {
@@ -55,12 +55,12 @@ const spki = (key: X509Certificate["publicKey"]) => key.export({ type: "spki", f
 
 function namesOf({ subjectAltName = "", subject }: X509Certificate): string[] {
   const names = subjectAltName.split(/, /).flatMap((name) => (name.startsWith("DNS:") ? [name.slice(4)] : []));
-  // Without other names the subject is one, for who made it by an old recipe.
+  // Older certificates have no subject alternative names. Fall back to the common name for those.
   const common = /(?:^|\n)CN=([^\n]+)/.exec(subject)?.[1];
   return (names.length > 0 || common === undefined ? names : [common]).map((name) => name.toLowerCase());
 }
 
-/** Whether one of the names fits: "*.example.com" stands for one label, and for itself. */
+/** Whether one of the names matches the host. "*.example.com" matches one label, and also itself. */
 export function matchesHost(names: readonly string[], host: string): boolean {
   return names.some((name) => name === host || (name.startsWith("*.") && name.slice(1) === host.replace(/^[^.]+/, "")));
 }

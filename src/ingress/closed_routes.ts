@@ -73,7 +73,7 @@ function servicesOf({ spec: { rules = [], defaultBackend } }: Observed<Ingress>)
   return backends.flatMap((backend) => backend?.service?.name ?? []);
 }
 
-/** Reads only the objects that `get` was asked for. */
+/** Loads only the objects that were requested with `get`. */
 class NamedObjects<T extends KubeObject> {
   readonly #reader: ObjectReader;
   readonly #kind: Kind<T>;

@@ -9,7 +9,10 @@ export interface HostRoute {
 
 const typeOrder: Readonly<Record<HttpPathMatch["type"], number>> = { exact: 0, prefix: 1, textPrefix: 1, regex: 1 };
 
-/** Exact paths first, then the longest; then who asks for more of the request. Equals stay in their order: the older one first. */
+/**
+ * Sorts exact paths first, then longer paths, then routes with more conditions. Ties keep their order, which is the
+ * oldest first.
+ */
 export function compareRoutes(a: HttpRoute, b: HttpRoute): number {
   return (
     typeOrder[a.path.type] - typeOrder[b.path.type] ||
@@ -28,8 +31,8 @@ function compareRegexes({ path: a }: HttpRoute, { path: b }: HttpRoute): number 
 }
 
 /**
- * One table for each host. The proxy consults only the most exact table, so each one ends with the rules of the less
- * exact ones, as far as the host's owner admits their namespaces. `lastResorts` come after all rules.
+ * Builds one table for each host. The proxy consults only the most specific table, so each table ends with the rules of
+ * the less specific ones, if the host's owner admits their namespaces. `fallbacks` come after all rules.
  */
 export function ingressHosts(
   rules: readonly HostRoute[],
@@ -61,7 +64,7 @@ export function ingressHosts(
   });
 }
 
-/** What comes after a route that takes every call would never be asked. */
+/** Drops the routes after one that matches every request, because they are unreachable. */
 function reachable(routes: readonly HttpRoute[]): readonly HttpRoute[] {
   const last = routes.findIndex(
     ({ path, method, headers, query }) =>

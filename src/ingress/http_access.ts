@@ -44,7 +44,7 @@ export type AuthService =
   | {
       readonly subrequest: AuthSubrequest;
       readonly ownHosts: readonly string[];
-      /** In place of the request's host. */
+      /** Replaces the request's host. */
       readonly fixedHost?: string;
       readonly isSecure: boolean;
     };

@@ -1,4 +1,4 @@
-/** Timeouts and limits of every HTTP listener of a node, and the proxies in front of it. See docs/reference/ingress-proxy.md. */
+/** Timeouts and limits of a node's HTTP listeners, and the proxies in front of it (docs/reference/ingress-proxy.md). */
 export interface HttpSettings {
   /** CIDRs of the peers whose `X-Forwarded-*` headers are trusted. */
   readonly trustedProxies: readonly string[];
@@ -6,15 +6,15 @@ export interface HttpSettings {
   readonly proxyProtocolFrom: readonly string[];
   /** Pod and Service CIDRs. A DNS name of a backend must not resolve into them, which would bypass NetworkPolicies. */
   readonly clusterNetworks: readonly string[];
-  /** For a connection without a request. */
+  /** The timeout for a connection without a request. */
   readonly idleTimeoutMs: number;
-  /** For the PROXY header and TLS handshake together, and for the headers of a request. */
+  /** The timeout for the PROXY header and TLS handshake together, and for a request's headers. */
   readonly headerTimeoutMs: number;
-  /** For a client that stops sending its request body, or stops reading the response. */
+  /** The timeout for a client that stops sending its request body, or stops reading the response. */
   readonly bodyTimeoutMs: number;
-  /** For a backend that stops reading the request body, or does not start its response. */
+  /** The timeout for a backend that stops reading the request body, or does not start its response. */
   readonly backendTimeoutMs: number;
-  /** For a WebSocket, a gRPC call or a started response with no traffic in either direction. */
+  /** The timeout for a WebSocket, a gRPC call or a started response with no traffic in either direction. */
   readonly streamTimeoutMs: number;
   /** Each concurrent HTTP/2 request after the first of its connection counts as one connection. */
   readonly maxConnections: number;

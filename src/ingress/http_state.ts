@@ -9,7 +9,7 @@ import type { HttpSettings } from "./http_settings.ts";
  */
 export interface HttpState {
   readonly listeners: readonly HttpListener[];
-  /** By name, for listeners with TLS. The first whose hosts fit the name that the client asks for; without one, the engine's own, self-signed. */
+  /** For TLS listeners. The first certificate that matches the SNI name is used, or else a self-signed one. */
   readonly certificates: readonly HttpCertificate[];
   /** If a setting is absent, its default applies. */
   readonly settings?: Partial<HttpSettings>;
@@ -19,7 +19,7 @@ export interface HttpState {
   readonly restrictedFrontends?: RestrictedFrontends;
 }
 
-/** Where the kernel forwards TCP to pods that have a NetworkPolicy. */
+/** The frontends at which the kernel forwards TCP to pods that have a NetworkPolicy. */
 export interface RestrictedFrontends {
   /** "ADDRESS:PORT" */
   readonly addressed: readonly string[];
@@ -28,19 +28,22 @@ export interface RestrictedFrontends {
   readonly nodeAddresses: readonly string[];
 }
 
-/** A port of the node, on every address of it or on one. */
+/** A port of the node, on all of its addresses or on one. */
 export interface HttpListener {
   readonly port: number;
   /** If absent, every IPv4 and IPv6 address. */
   readonly address?: string;
-  /** By what clients call it, where a Service leads them here from another port. Absent: `port`. */
+  /** The port that clients connect to, if a Service forwards them here from another port. The default is `port`. */
   readonly publicPort?: number;
   readonly tls: boolean;
-  /** Each host once; the most exact fitting one is asked, and no other: "shop.example.com", then "*.example.com", then "". */
+  /** Names are unique. Only the most specific match is used: "shop.example.com", then "*.example.com", then "". */
   readonly hosts: readonly HttpHost[];
-  /** The TLSRoutes of a port with `tls`. The most exact name that matches the client's SNI applies. */
+  /** The TLSRoutes of a port with `tls`. The most specific name that matches the client's SNI applies. */
   readonly tlsRoutes?: readonly TlsRoute[];
-  /** The port belongs to another process, so the proxy must not open it even while it is free. Reported as its problem. */
+  /**
+   * Set if the port belongs to another process. The proxy then does not open it even while it is free, and reports this
+   * text as the port's problem.
+   */
   readonly unavailable?: string;
 }
 
@@ -49,63 +52,69 @@ export interface TlsRoute {
   readonly name: string;
   /** "https" exempts the name from a wildcard's route: `hosts` serves it. */
   readonly mode: "passthrough" | "terminate" | "https";
-  /** By weight. The connection is reset if the chosen backend has no endpoint. Their only filters are "sources". */
+  /** Chosen by weight. The connection is reset if that backend has no endpoint. Their only filter type is "sources". */
   readonly backends: readonly HttpBackend[];
 }
 
 export interface HttpCertificate {
   /** Set if the proxy presents the certificate to backends. It then has no hosts. */
   readonly id?: string;
-  /** In lower case; "*.example.com" fits one label. */
+  /** In lower case. "*.example.com" matches one label. */
   readonly hosts: readonly string[];
-  /** PEM, the whole chain. */
+  /** The full chain, in PEM format. */
   readonly certificate: string;
   readonly key: string;
 }
 
 export interface HttpHost {
-  /** In lower case; "*.example.com" for one label or more (`labels`: one only, as Ingress has it); "" for every host. */
+  /**
+   * In lower case. "" matches every host. "*.example.com" matches one or more labels, or exactly one, as for Ingresses,
+   * if `wildcardLabels` is "one".
+   */
   readonly name: string;
   readonly wildcardLabels?: "one" | "many";
-  /** In the order in which they are tried: the first that fits answers. None fits: 404. */
+  /** The first matching route handles the request. If none matches, the response is 404. */
   readonly routes: readonly HttpRoute[];
 }
 
 export interface HttpRoute {
-  /** "ingress/namespace/name/0", for logs and figures. */
+  /** Identifies the route in logs and metrics, such as "ingress/namespace/name/0". */
   readonly key: string;
   readonly path: HttpPathMatch;
-  /** Absent: every method. */
+  /** If absent, every method matches. */
   readonly method?: string;
-  /** All must fit. Names in lower case. */
+  /** All must match. Names are in lower case. */
   readonly headers?: readonly HttpValueMatch[];
   readonly query?: readonly HttpValueMatch[];
-  /** In this order, before the request goes on. */
+  /** Applied in this order, before the request is forwarded. */
   readonly filters?: readonly HttpFilter[];
-  /** By weight. Empty and without a filter that answers: 500 as the Gateway API has it; one without endpoints: 503. */
+  /**
+   * Chosen by weight. With no backends, the response is 500 (as in the Gateway API) unless a filter responds. A backend
+   * without endpoints gives 503.
+   */
   readonly backends: readonly HttpBackend[];
-  /** Of the client's body; absent: no limit. 413 beyond it. */
+  /** A larger request body gets 413. If absent, there is no limit. */
   readonly maxBodyBytes?: number;
-  /** Between two reads from the backend, counted from the end of the request. It also limits an idle WebSocket. */
+  /** The timeout between two reads from the backend, from the end of the request on. It also limits idle WebSockets. */
   readonly readTimeoutMs?: number;
-  /** How long the backend may accept nothing of the request body. */
+  /** The timeout for a backend that stops reading the request body. */
   readonly sendTimeoutMs?: number;
-  /** When another endpoint is tried. A non-idempotent request is never resent once a byte of it was written. */
+  /** Limits on trying other endpoints. A non-idempotent request is never resent once a byte of it was written. */
   readonly retries?: { readonly maxAttempts?: number; readonly timeoutMs?: number };
   /** The Gateway API's retries, which replace `retries`. `attempts` does not count the first. */
   readonly retryPolicy?: { readonly attempts: number; readonly codes: readonly number[]; readonly backoffMs: number };
-  /** From the start of an attempt until the response headers: 504. */
+  /** The timeout from the start of an attempt until the response headers. Exceeding it gives 504. */
   readonly responseTimeoutMs?: number;
-  /** For the whole exchange. */
+  /** The timeout for the whole exchange. */
   readonly requestTimeoutMs?: number;
   readonly connectTimeoutMs?: number;
 }
 
 export type HttpPathMatch =
   | { readonly type: "exact"; readonly value: string }
-  /** Element by element: "/foo" fits "/foo", "/foo/" and "/foo/bar", not "/foobar". */
+  /** Compares path segments: "/foo" matches "/foo", "/foo/" and "/foo/bar", but not "/foobar". */
   | { readonly type: "prefix"; readonly value: string }
-  /** Character by character: "/foo" also matches "/foobar". */
+  /** Compares characters: "/foo" also matches "/foobar". */
   | { readonly type: "textPrefix"; readonly value: string }
   /** PCRE syntax, anchored at the start. */
   | { readonly type: "regex"; readonly value: string; readonly ignoreCase?: boolean };
@@ -120,7 +129,7 @@ export interface HttpBackend {
   /** "namespace/service:port" */
   readonly key: string;
   readonly weight: number;
-  /** Ready ones only. */
+  /** Only the ready endpoints. */
   readonly endpoints: readonly { readonly address: string; readonly port: number }[];
   /** A host outside the cluster, in place of `endpoints`. The proxy resolves the name and follows changes. */
   readonly dnsName?: { readonly name: string; readonly port: number };
@@ -132,13 +141,13 @@ export interface HttpBackend {
     /** The `id` of the certificate to present. */
     readonly clientCertificate?: string;
   };
-  /** What its pods speak; "h2c" for gRPC. */
+  /** The protocol of its pods. gRPC uses "h2c". */
   readonly protocol: "http" | "https" | "h2c" | "h2";
   readonly filters?: readonly HttpFilter[];
   readonly affinityCookie?: AffinityCookie;
   /** Requests with the same key reach the same endpoint. */
   readonly hashBy?: HttpTemplate;
-  /** It takes these requests from the route's first backend. Its weight is 0. */
+  /** Selects the requests that this backend gets instead of the route's first backend. Its weight is 0. */
   readonly canary?: HttpCanary;
 }
 
@@ -163,7 +172,7 @@ export type HttpFilter =
   | NginxFilter
   | { readonly type: "requestHeaders"; readonly change: HttpHeaderChange }
   | { readonly type: "responseHeaders"; readonly change: HttpHeaderChange }
-  /** Absent parts stay the request's. Answers by itself. */
+  /** Responds with a redirect. Absent fields keep the request's values. */
   | {
       readonly type: "redirect";
       readonly scheme?: "http" | "https";
@@ -173,7 +182,7 @@ export type HttpFilter =
       readonly status: number;
     }
   | { readonly type: "rewrite"; readonly host?: string; readonly path?: HttpPathChange }
-  /** A copy of the request to others, whose answer nobody reads. */
+  /** Sends a copy of the request to another backend, and discards the response. */
   | { readonly type: "mirror"; readonly backend: HttpBackend; readonly percent?: number }
   | {
       readonly type: "cors";
@@ -184,13 +193,13 @@ export type HttpFilter =
       readonly credentials: boolean;
       readonly maxAgeSeconds?: number;
     }
-  /** Answers by itself: an authority's challenge, or a fault that people shall see. */
+  /** Sends a fixed response, such as for an ACME challenge or a closed route. */
   | { readonly type: "answer"; readonly status: number; readonly body?: string; readonly contentType?: string };
 
 /** The value is percent-encoded. */
 export type HttpPathChange =
   | { readonly type: "full"; readonly value: string }
-  /** What the route's prefix matched is replaced. */
+  /** Replaces the part that the route's prefix matched. */
   | { readonly type: "prefix"; readonly value: string }
-  /** With $1 … of the route's regular expression. Only in state files of earlier releases. */
+  /** May contain groups of the route's regular expression, such as $1. Only in state files of earlier releases. */
   | { readonly type: "regex"; readonly value: string };

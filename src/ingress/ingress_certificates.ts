@@ -22,7 +22,7 @@ export class HostCertificates {
     this.#owners = owners;
   }
 
-  /** What is wrong is told, and the rest is served. */
+  /** Adds an Ingress's certificates. Problems are reported, and the usable certificates are still served. */
   add(ingress: Observed<Ingress>, secretOf: (name: string) => Observed<Secret> | undefined, report: Report): void {
     const { namespace = "" } = ingress.metadata;
     for (const { hosts = [], secretName } of tlsOf(ingress)) {
@@ -31,7 +31,7 @@ export class HostCertificates {
       const secret = secretOf(secretName);
       const named = `Secret "${secretName}"`;
       if (secret === undefined) {
-        // Who makes it says how that goes.
+        // The certificate controller creates this Secret, and reports its own progress.
         if (tlsModeOf(ingress) !== undefined) continue;
         report(
           "TLSSecretMissing",
@@ -64,7 +64,7 @@ export class HostCertificates {
     }
   }
 
-  /** Another namespace's wildcard counts only if the host asks for TLS, because this turns on the redirect to HTTPS. */
+  /** Another namespace's wildcard counts only if the host requests TLS, because this enables the redirect to HTTPS. */
   has(host: string): boolean {
     const [exact = [], wildcard = []] = [host, host.replace(/^[^.]+/, "*")].map((name) => [
       ...(this.#byHost.get(name) ?? []),

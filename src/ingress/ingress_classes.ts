@@ -6,12 +6,12 @@ import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 export const ingressController = "wherry.io/ingress";
 export const ownClassName = "wherry";
 const defaultClassAnnotation = "ingressclass.kubernetes.io/is-default-class";
-/** The older place of the class's name. */
+/** The deprecated annotation for the class name. */
 const classAnnotation = "kubernetes.io/ingress.class";
-/** What people move from: an Ingress that names one of these is served as long as nobody else has a class of that name. */
+/** Classes that users migrate from. Wherry serves an Ingress that names one, unless that IngressClass exists. */
 const adoptedClassNames: ReadonlySet<string> = new Set(["nginx", "traefik"]);
 
-/** It is the default class, unless there is one already, whose people count on it. */
+/** Wherry's IngressClass. It is the default class, unless the cluster already has one. */
 export function ownIngressClass(others: readonly Observed<IngressClass>[]): IngressClass {
   const annotations = others.some(isDefault) ? {} : { [defaultClassAnnotation]: "true" };
   return { metadata: { name: ownClassName, annotations }, spec: { controller: ingressController } };
@@ -19,15 +19,18 @@ export function ownIngressClass(others: readonly Observed<IngressClass>[]): Ingr
 
 const isDefault = ({ metadata }: Observed<IngressClass>) => metadata.annotations?.[defaultClassAnnotation] === "true";
 
-/** Undefined: the Ingress names none. */
+/** Returns undefined if the Ingress names no class. */
 export function classNameOf({ metadata, spec }: Observed<Ingress>): string | undefined {
   return spec.ingressClassName ?? metadata.annotations?.[classAnnotation];
 }
 
-/** "own": by its class or by default. "adopted": in place of a controller that is not there. Undefined: it is another's. */
+/**
+ * "own": served because of its class, or by default. "adopted": served instead of a controller that is not installed.
+ * Undefined: another controller serves it.
+ */
 export type Serving = "own" | "adopted" | undefined;
 
-/** Which Ingresses are Wherry's to serve. Those of controllers that people install themselves are left to them. */
+/** Returns a function that decides whether Wherry serves an Ingress. Those of other installed controllers are not. */
 export function servedIngresses(classes: Iterable<Observed<IngressClass>>): (ingress: Observed<Ingress>) => Serving {
   const controllers = new Map<string, string | undefined>();
   let othersAreDefault = false;
@@ -44,7 +47,7 @@ export function servedIngresses(classes: Iterable<Observed<IngressClass>>): (ing
   };
 }
 
-/** Whether it was written for ingress-nginx, whose habits its author then counts on. */
+/** Whether the Ingress was written for ingress-nginx, so that its author expects that controller's defaults. */
 export function isForNginx(ingress: Observed<Ingress>): boolean {
   const annotations = Object.keys(ingress.metadata.annotations ?? {});
   return classNameOf(ingress) === "nginx" || annotations.some((name) => name.startsWith(nginxPrefix));

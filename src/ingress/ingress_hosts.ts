@@ -1,10 +1,10 @@
-/** Lists the hosts of Ingresses that TLSRoutes must leave alone. Pure. */
+/** Lists the hosts of Ingresses that TLSRoutes must not capture. Pure. */
 import type { IngressRoutes } from "./ingress_routes.ts";
 import { isChallengePath, tlsOf } from "./managed_tls.ts";
 
 /**
- * A wildcard TLSRoute gets none of `all`. No TLSRoute gets one of `withTls`. An Ingress counts only for the hosts that
- * it may use.
+ * A wildcard TLSRoute does not get the hosts in `all`, and no TLSRoute gets those in `withTls`. An Ingress contributes
+ * only the hosts that it may use.
  */
 export function ingressHostsOf({ served, owners, reservedHosts, certificates }: IngressRoutes) {
   const certified = new Set(certificates.flatMap(({ hosts }) => hosts));

@@ -15,11 +15,11 @@ import {
   stored,
 } from "./objects.test_support.ts";
 
-/** Before any certificate that a test makes has ended. */
+/** Earlier than the expiry of any certificate that a test creates. */
 const nowMs = 1_700_000_000_000;
 const host = "shop.example.com";
 
-/** "HOST PATH": what answers. */
+/** `responses` maps "HOST PATH" to the expected Service or status. */
 function expectAnswers(ingresses: readonly Observed<Ingress>[], answers: Readonly<Record<string, string>>): void {
   const { plain } = ingressRoutes(clusterOf(ingresses), nowMs);
   const found = Object.keys(answers).map((call) => {

@@ -43,10 +43,10 @@ export interface IngressFinding {
 export interface IngressRoutes {
   /** The Ingresses that Wherry serves, the oldest first. */
   readonly served: readonly Observed<Ingress>[];
-  /** The UIDs of those that get no routes, because of the owners of their hosts or the limit of their namespace. */
+  /** The UIDs of Ingresses that get no routes, because another namespace owns their hosts or theirs is at its limit. */
   readonly refused: ReadonlySet<string>;
   readonly owners: HostOwners;
-  /** For plain HTTP, and for HTTPS. */
+  /** The hosts for plain HTTP and for HTTPS. */
   readonly plain: readonly HttpHost[];
   readonly secure: readonly HttpHost[];
   readonly certificates: readonly OfferedCertificate[];

@@ -8,7 +8,7 @@ export function tlsModeOf({ metadata }: Observed<Ingress>): TlsMode | undefined 
   return tlsModes.find((mode) => mode === metadata.annotations?.[tlsAnnotation]);
 }
 
-/** The spec's part on TLS; with the annotation it may be left out, and is then for all hosts of the rules. */
+/** The Ingress's `spec.tls`. With the TLS annotation it is optional, and defaults to all hosts of the rules. */
 export function tlsOf(ingress: Observed<Ingress>): readonly DeepReadonly<IngressTLS>[] {
   const { tls = [], rules = [] } = ingress.spec;
   if (tlsModeOf(ingress) === undefined) return tls;

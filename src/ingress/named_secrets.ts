@@ -21,7 +21,7 @@ interface Watched<T extends KubeObject> {
   isWanted: boolean;
 }
 
-/** Watches only the Secrets or ConfigMaps that are asked for, because a cluster has many more. */
+/** Watches only the Secrets or ConfigMaps that are requested with `get`, because a cluster has many more. */
 export class NamedObjects<T extends KubeObject> {
   readonly #kind: Kind<T>;
   readonly #options: WatchOptions;
@@ -50,7 +50,7 @@ export class NamedObjects<T extends KubeObject> {
     return this.#watched.has(`${namespace}/${name}`);
   }
 
-  /** Stops watching the objects that were not asked for since the last call. */
+  /** Stops watching the objects that were not requested since the last call. */
   forgetOthers(): void {
     for (const [key, watched] of this.#watched) {
       if (!watched.isWanted) {
@@ -61,7 +61,7 @@ export class NamedObjects<T extends KubeObject> {
     }
   }
 
-  /** Resolves when every object that was asked for is loaded. */
+  /** Resolves when every requested object is loaded. */
   async synced(): Promise<void> {
     await Promise.all([...this.#watched.values()].map(({ informer }) => informer.synced));
   }

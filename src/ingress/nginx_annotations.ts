@@ -18,7 +18,7 @@ export interface IngressSettings {
   readonly canary: CanarySettings | undefined;
 }
 
-/** Never throws. A value that cannot be honoured is recorded in `given`. */
+/** Never throws. A value that cannot be honoured is recorded in `annotations`. */
 export function ingressSettings(given: Annotations, context: AnnotationContext): IngressSettings {
   return {
     redirects: redirectSettings(given, context),

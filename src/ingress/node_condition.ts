@@ -6,13 +6,13 @@ import type { Observed } from "../kinds/kind.ts";
  */
 export const ingressReady = "IngressReady";
 
-/** What keeps the node from serving a port; undefined: nothing does. */
+/** Why the node cannot serve a port, or undefined if there is no problem. */
 export function portProblem({ metadata, status }: Observed<Node>): string | undefined {
   const condition = status.conditions?.find(({ type }) => type === ingressReady);
   return condition?.reason === "PortTaken" ? `on node ${metadata.name} ${condition.message}` : undefined;
 }
 
-/** Follows the problems in the condition's message. */
+/** Appended to the problems in the condition's message. */
 export const portAdvice = ": stop that process, or start this node with --disable ingress";
 
 /** The ports that the node could not open, each with the cause. Every release has written the message in this form. */

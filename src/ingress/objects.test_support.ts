@@ -20,7 +20,7 @@ export function stored<T extends KubeObject>(object: T): Observed<T> {
   const { metadata } = object;
   const creationTimestamp = new Date(1_700_000_000_000 + made * 1000).toISOString();
   const full = { uid: `uid-${made}`, resourceVersion: `${made}`, namespace: "shop", creationTimestamp, ...metadata };
-  // Sound: tests give what the code under test reads.
+  // The cast is sound, because tests supply every field that the code under test reads.
   return { status: {}, ...object, metadata: full } as unknown as Observed<T>;
 }
 
@@ -88,7 +88,7 @@ export function clusterOf(
   };
 }
 
-/** Which route answers, by the rules that the engine follows. */
+/** Finds the route for a request, using the same rules as the ingress proxy. */
 export function routeFor(hosts: readonly HttpHost[], host: string, path: string): HttpRoute | undefined {
   const wildcard = (name: string, labels: HttpHost["wildcardLabels"]) =>
     name.startsWith("*.") && (labels === "many" ? host.endsWith(name.slice(1)) : matchesHost([name], host));
@@ -104,7 +104,7 @@ export function routeFor(hosts: readonly HttpHost[], host: string, path: string)
   });
 }
 
-/** "web" for the Service that answers, "404" for none, "308" for a redirect and so on. */
+/** The name of the Service that gets the request, or a status such as "404" or "308". */
 export function responseFor(hosts: readonly HttpHost[], host: string, path: string): string {
   const route = routeFor(hosts, host, path);
   if (route === undefined) return "404";
@@ -115,7 +115,7 @@ export function responseFor(hosts: readonly HttpHost[], host: string, path: stri
   return address === undefined ? "503" : address.replace("pod-of-", "");
 }
 
-/** A Secret with a certificate of its own making, for 30 days. */
+/** A Secret with a self-signed certificate that is valid for 30 days. */
 export function certificateSecret(name: string, host: string): Observed<Secret> {
   const folder = mkdtempSync(join(tmpdir(), "wherry-certificate-"));
   try {

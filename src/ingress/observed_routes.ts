@@ -21,9 +21,9 @@ import { dataFor, type SecretUse } from "./secret_uses.ts";
 const serviceNameLabel = "kubernetes.io/service-name";
 const byService = "service";
 
-/** Whoever gives informers starts them. */
+/** The caller starts the informers. */
 export interface RouteSources extends WatchOptions {
-  /** For Ingresses, Gateways and their like. */
+  /** For Ingresses, Gateways and related kinds. */
   readonly informers: Informers;
   /** Default: "cluster.local". */
   readonly clusterDomain?: string | undefined;
@@ -31,15 +31,15 @@ export interface RouteSources extends WatchOptions {
 
 export interface RoutesOptions extends RouteSources {
   readonly services: Informer<Service>;
-  /** Absent: nobody asks which pods answer. */
+  /** May be omitted if the caller does not need the backends' endpoints. */
   readonly slices?: Informer<EndpointSlice>;
   readonly portProblem?: NonNullable<GatewayObjects["portProblem"]>;
   readonly outdatedNodes?: () => readonly string[];
-  /** Default: as the leader has recorded it. */
+  /** The default is the value that the leader has recorded. */
   readonly hasAddressPool?: boolean;
 }
 
-/** Ingresses, Gateways and all that they name, as they are now. */
+/** Watches Ingresses, Gateways and the objects that they refer to, and translates them to routes. */
 export class ObservedRoutes {
   readonly #options: RoutesOptions;
   readonly hosts: ObservedHosts;
@@ -48,7 +48,7 @@ export class ObservedRoutes {
   readonly #secretUses = new Map<string, Set<SecretUse>>();
   readonly #configMaps: NamedObjects<ConfigMap>;
   readonly synced: Promise<unknown>;
-  /** Ports are taken from the machine only once there is something to serve, and kept from then on. */
+  /** Ports 80 and 443 are opened only once there is an Ingress to serve, and stay open from then on. */
   #hasServed = false;
   #record: ReadonlySet<string> | undefined;
 
@@ -62,7 +62,7 @@ export class ObservedRoutes {
       `${metadata.namespace}/${metadata.labels?.[serviceNameLabel] ?? ""}`,
     ]);
     const caches = [this.hosts, services, ...(slices ? [slices] : [])];
-    // Half a view would take away certificates that serve well since before the restart.
+    // A state built from partially synced caches would remove certificates that still work from before the restart.
     this.synced = Promise.all(caches.map((cache) => cache.synced)).then(() => {
       this.routes();
       return Promise.all([this.#secrets.synced(), this.#configMaps.synced()]);

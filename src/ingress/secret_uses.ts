@@ -1,4 +1,4 @@
-/** What routes use a Secret for, and the data that each use needs. Agents receive only that data. Pure. */
+/** The purposes for which routes use a Secret, and the data that each needs. Agents receive only that data. Pure. */
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { certificateIn } from "./certificates.ts";
@@ -12,7 +12,7 @@ const decoded = (base64: string) => Buffer.from(base64, "base64").toString();
 const firstHash = (text: string) => /^\s*([^:\r\n]*)/.exec(text)?.[1]?.trim() ?? "";
 const isHash = (hash: string) => typeof hashScheme(hash) === "string";
 
-/** Contains nothing that the use cannot work with, so naming an unrelated Secret reveals none of it. */
+/** Returns only data that is valid for this use, so naming an unrelated Secret reveals none of its contents. */
 export function dataFor(use: SecretUse, secret: Observed<Secret>): Data {
   const { data = {} } = secret;
   const where = (isNeeded: (key: string, value: string) => boolean): Data =>

@@ -12,7 +12,7 @@ const alias = (externalName: string, ports?: Spec["ports"]): Spec => ({
   ...(ports === undefined ? {} : { ports }),
 });
 
-/** Besides `more`, namespace "blog" has the Services "web" and "db". `db` is headless. */
+/** A cluster with `extra`, plus the Services "web" and "db" in namespace "blog". "db" is headless. */
 function cluster(more: Record<string, Spec> = {}, clusterDomain?: string): ServiceObjects {
   const specs: Record<string, Spec> = {
     "blog/web": { clusterIP: "10.43.0.7", ports: [{ name: "http", port: 80, targetPort: 8080 }] },

@@ -26,14 +26,14 @@ export type FoundTarget = { readonly target: BackendTarget } | { readonly proble
 
 export type FoundPort =
   | {
-      /** The Service that was asked for, even if it is an ExternalName for another one. */
+      /** The requested Service, even if it is an ExternalName for another one. */
       readonly service: Observed<Service>;
       readonly port: Port;
       readonly target: BackendTarget;
     }
   | { readonly problem: string };
 
-/** The cluster's DNS server gives up after as many. */
+/** The same limit as in the cluster DNS server. */
 const maxAliases = 8;
 
 /** Finds a Service's port by name or number, and where its requests go. Follows ExternalName Services. */

@@ -69,7 +69,7 @@ function spellingOf(given: Annotations, allowlist: string, whitelist: string): s
   return used;
 }
 
-/** Leaving out an invalid entry of an allowlist admits nobody else, so the valid entries still apply. */
+/** Omitting an invalid allowlist entry admits no additional client, so the valid entries still apply. */
 function allowedRanges(given: Annotations): string[] | undefined {
   const name = spellingOf(given, "allowlist-source-range", "whitelist-source-range");
   if (name === undefined) return undefined;
@@ -103,7 +103,7 @@ function rateLimitOf(given: Annotations, { ingress }: AnnotationContext): HttpAc
 
 const count = (text: string): number | undefined => (text.length <= 9 ? wholeNumber(text) : undefined);
 
-/** Undefined if there is no limit, which 0 also means. */
+/** Undefined if there is no limit. A value of 0 also means no limit. */
 function limitOf(given: Annotations, name: string): number | undefined {
   const text = given.take(name);
   if (text === undefined) return undefined;

@@ -19,7 +19,7 @@ export function balancingSettings(given: Annotations, context: AnnotationContext
   const algorithm = given.take("load-balance");
   if (algorithm !== undefined && algorithm !== "round_robin")
     given.ignore("load-balance", `${JSON.stringify(algorithm)}: only round_robin is supported`);
-  // The packed form of the address hashes as well as its text.
+  // Hashing the address as text is equivalent to hashing its binary form.
   const hashesAddress = given.peek("upstream-hash-by") === "$binary_remote_addr" && given.take("upstream-hash-by");
   const hashBy = hashesAddress ? "$remote_addr" : takeTemplate(given, "upstream-hash-by", context);
   const cookie = cookieOf(given);

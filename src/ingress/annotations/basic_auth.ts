@@ -51,7 +51,7 @@ function reportUsers(lines: readonly string[], reference: Reference, { report }:
   const hashes = hashesByUser(lines);
   const unusable = [...hashes].flatMap(([user, hash]) => {
     const scheme = hashScheme(hash);
-    // The user names of another namespace are not for the readers of this one's events.
+    // Do not reveal another namespace's user names in this namespace's events.
     return typeof scheme === "string" ? [] : [`${isForeign ? "a user" : JSON.stringify(user)} has ${scheme.problem}`];
   });
   if (isForeign)

@@ -14,7 +14,7 @@ const ruleNames = ["weight", "weight-total", "by-header", "by-header-value", "by
 /** Undefined if the Ingress is not a canary. */
 export function canarySettings(given: Annotations): CanarySettings | undefined {
   const isSticky = given.read("affinity-canary-behavior", matching(/^(?:sticky|legacy)$/)) !== "legacy";
-  // If the flag cannot be read, the Ingress must not take the place of the main one.
+  // If the flag is invalid, treat the Ingress as a canary, so that it cannot replace the main Ingress.
   const isCanary = given.flag("canary") ?? given.peek("canary") !== undefined;
   if (!isCanary) {
     for (const name of ruleNames.map((rule) => `canary-${rule}`))

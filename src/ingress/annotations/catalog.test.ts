@@ -10,7 +10,7 @@ const entries = catalog.flatMap(({ prefixes, rows }) =>
   rows.flatMap((row) => prefixes.flatMap((prefix) => row.names.map((name) => ({ key: prefix + name, ...row })))),
 );
 
-/** Values that enable the features whose options are read only then. */
+/** Values that enable features, because parsers read a feature's options only if it is enabled. */
 const enabling = {
   "auth-type": "basic",
   "auth-url": "http://sso.example/check",

@@ -1,21 +1,22 @@
 /**
- * Every documented annotation of ingress-nginx, Traefik and F5's NGINX Ingress Controller, and what leaving it out
- * means. docs/reference/ingress-annotations.md is generated from this table: run `bun scripts/annotation_docs.ts` after a change.
+ * Every documented annotation of ingress-nginx, Traefik and F5's NGINX Ingress Controller, and the effect of ignoring
+ * it. docs/reference/ingress-annotations.md is generated from this table: run `bun scripts/annotation_docs.ts` after a
+ * change.
  */
 import { nginxPrefix, traefikPrefix } from "../ingress_classes.ts";
 import { isSecurityHeader, snippetRisk } from "./snippets.ts";
 import { words } from "./values.ts";
 
 export interface Classification {
-  /** Whether serving the Ingress without the annotation could let in a request that it keeps out. */
+  /** Whether ignoring the annotation could admit a request that it is meant to block. */
   readonly restricts: boolean;
-  /** A parser takes it. If none does, for example because it is incomplete, the other fields apply. */
+  /** Whether a parser takes it. If none does, for example because it is incomplete, the other fields apply. */
   readonly implemented?: boolean;
   /** Completes "name (...)" in events, and appears in the docs. */
   readonly note?: string;
-  /** Values that ask for what Wherry does anyway. They raise no event. */
+  /** Values that match Wherry's own behaviour. They raise no event. */
   readonly noop?: RegExp;
-  /** Decides by the value: why it restricts access, or undefined if it is harmless. */
+  /** Returns why this value restricts access, or undefined if it is harmless. */
   readonly risk?: (value: string) => string | undefined;
   /** It restricts access only together with this ingress-nginx annotation. */
   readonly needs?: string;

@@ -62,7 +62,7 @@ function reportDefaultHostConflicts(all: readonly Requirement[], reporter: (ingr
   }
 }
 
-/** Those of the namespace itself, and then those of the host's owner. */
+/** Returns the requirements of the namespace itself, followed by those of the host's owner. */
 type RequirementsOf = (namespace: string | undefined, host: string) => Requirement[];
 
 function filterOf(ingress: Observed<Ingress>, objects: AnnotationContext["objects"]): HttpFilter | undefined {
@@ -94,7 +94,7 @@ function reportRequirement(
 }
 
 function protect(hosts: readonly HttpHost[], requirementsOf: RequirementsOf, isSecure: boolean): HttpHost[] {
-  // The routes of a wildcard and of the default host are also copied into the tables of more exact hosts.
+  // The routes of a wildcard and of the default host are also copied into the tables of more specific hosts.
   const hostless = new Set(hosts.find(({ name }) => name === "")?.routes.map(({ key }) => key));
   const inherited = new Map<string, Requirement[]>();
   for (const { name, routes } of hosts) {
@@ -115,12 +115,12 @@ function protect(hosts: readonly HttpHost[], requirementsOf: RequirementsOf, isS
   }));
 }
 
-/** ACME challenges, and redirects such as the one to HTTPS. */
+/** Whether the route is an ACME challenge or a redirect, such as the one to HTTPS. */
 function isOpenOverHttp({ key, path, backends }: HttpRoute): boolean {
   return key.startsWith("acme/") || backends.length === 0 || isChallengePath(path.value);
 }
 
-/** The filter comes first, because the engine takes a host's CA from the first one that it finds. */
+/** The filter goes first, because the ingress proxy takes a host's CA from the first such filter. */
 function withFilter(route: HttpRoute, filter: HttpFilter): HttpRoute {
   if (filter === closed) return { key: route.key, path: route.path, filters: [closed], backends: [] };
   return { ...route, filters: [filter, ...(route.filters ?? []).filter((own) => !isSame(own, filter))] };

@@ -19,7 +19,7 @@ export function closedHosts(
   owners: HostOwners,
   reporter: (ingress: Observed<Ingress>) => Report,
 ): (hosts: readonly HttpHost[]) => readonly HttpHost[] {
-  /** By the namespace that closes them. */
+  /** The closed hosts and affected Ingresses, by the namespace that closes them. */
   const closures = new Map<string, { readonly names: Set<string>; readonly affected: Set<Observed<Ingress>> }>();
   let byHost: ReadonlyMap<string, readonly { readonly ingress: Observed<Ingress> }[]> | undefined;
   for (const cause of served) {

@@ -15,7 +15,7 @@ export const closedReason = "NotServed";
 
 /**
  * Reports the annotations that have no effect. Call it after every parser has run. If it returns true, no route of the
- * Ingress may be served. If `given` are the annotations of a backend, `serviceName` names it.
+ * Ingress may be served. If `annotations` belong to a backend's Service, `serviceName` names it.
  */
 export function mustClose(given: Annotations, { ingress, report }: AnnotationContext, serviceName?: string): boolean {
   const waiver = ingress.metadata.annotations?.[waiverAnnotation] ?? "";

@@ -6,7 +6,7 @@ import type { Report } from "../report.ts";
 import type { SecretUse } from "../secret_uses.ts";
 import type { ServiceObjects } from "../service_backends.ts";
 
-/** What an annotation parser needs besides the annotations. */
+/** The inputs of an annotation parser, besides the annotations. */
 export interface AnnotationContext {
   readonly ingress: Observed<Ingress>;
   readonly objects: ServiceObjects & {

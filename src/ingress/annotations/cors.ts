@@ -24,7 +24,7 @@ export function corsFilter(given: Annotations): NginxCors | undefined {
   return isEnabled ? { type: "nginxCors", origins, headers } : undefined;
 }
 
-/** ingress-nginx allows every origin if one is invalid. Here an invalid origin is only left out. */
+/** ingress-nginx allows every origin if one is invalid. Wherry only omits the invalid origin. */
 function originsOf(given: Annotations): string[] {
   const listed = words(given.take("cors-allow-origin") ?? "*");
   const invalid = listed.filter((origin) => !originPattern.test(origin));
@@ -36,7 +36,7 @@ function originsOf(given: Annotations): string[] {
   return listed.filter((origin) => originPattern.test(origin)).map((origin) => origin.toLowerCase());
 }
 
-/** A list that YAML has spread over several lines becomes one line. */
+/** Validates a list of tokens, and joins it into one line if the YAML spreads it over several. */
 function tokenList(text: string): string | undefined {
   return text.split(/[\s,]+/).every((word) => word === "" || token(word)) ? text.replace(/\s+/g, " ") : undefined;
 }

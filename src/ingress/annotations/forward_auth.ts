@@ -93,7 +93,7 @@ function locate(
   const ownHosts = [...new Set((ingress.spec.rules ?? []).map((rule) => rule.host?.toLowerCase() ?? ""))];
   if (host === undefined) return { subrequest, ownHosts, isSecure };
   const isDefaultPort = port === (isSecure ? 443 : 80);
-  // Only its own hosts: any namespace could claim another name with an Ingress, and then approve these requests.
+  // Only for the Ingress's own hosts: any namespace could claim another name, and then approve these requests.
   if (isDefaultPort && ownHosts.includes(host)) return { subrequest, ownHosts, fixedHost: host, isSecure };
   const found = findBackendForHost(objects, host, port);
   if ("problem" in found) return found;
@@ -130,7 +130,7 @@ function subrequestOf(given: Annotations, target: string, context: AnnotationCon
   };
 }
 
-/** An annotation whose absence admits nobody. */
+/** Reads a template annotation that can be ignored without admitting any additional client. */
 function harmlessTemplate(given: Annotations, name: string, context: AnnotationContext): string | undefined {
   const template = withConstants(given.take(name) ?? "", context);
   const problem = templateProblem(template);

@@ -1,7 +1,7 @@
 import { nginxPrefix } from "../ingress_classes.ts";
 import { canonicalName, classify, legacyPrefix } from "./catalog.ts";
 
-/** Lists annotations that restrict access and cannot be enforced, and without which the Ingress is served anyway. */
+/** Lists access-control annotations that cannot be enforced, and that the Ingress may be served without. */
 export const waiverAnnotation = "wherry.io/serve-without";
 
 /** Each entry is an annotation's key, followed by the reason in parentheses if there is one. */
@@ -10,7 +10,7 @@ export interface UnusedAnnotations {
   readonly ignored: readonly string[];
   /** Annotations that restrict access and cannot be enforced. */
   readonly missingGuards: readonly string[];
-  /** The same, but listed in the waiver. */
+  /** Like `missingGuards`, but listed in the waiver. */
   readonly waived: readonly string[];
 }
 
@@ -30,8 +30,8 @@ export function isWaived(key: string, waiver = ""): boolean {
 }
 
 /**
- * The annotations of one object. A name without a dot is one of ingress-nginx, without its prefix; an equivalent of
- * another controller is found under that name too. `rest` classifies the annotations that no parser took.
+ * The annotations of one object. A name without a dot refers to an ingress-nginx annotation without its prefix, or to
+ * another controller's equivalent. `rest` classifies the annotations that no parser took.
  */
 export class Annotations {
   readonly #values: Readonly<Record<string, string>>;
@@ -59,7 +59,7 @@ export class Annotations {
     return this.#keys.has(name);
   }
 
-  /** The names of all annotations, as the other methods take them. */
+  /** The names of all annotations, in the form that the other methods accept. */
   names(): string[] {
     return [...this.#keys.keys()];
   }
@@ -91,13 +91,13 @@ export class Annotations {
     );
   }
 
-  /** The value cannot be honoured. The Ingress is served without it, and an event gives the reason. */
+  /** Records that the value cannot be honoured. The Ingress is served without it, and an event gives the reason. */
   ignore(name: string, reason: string): void {
     this.take(name);
     this.#omissions.push({ key: this.#keyOf(name), restricts: false, reason });
   }
 
-  /** The annotation restricts access and cannot be enforced, so the Ingress is not served. */
+  /** Records that the annotation restricts access and cannot be enforced, so the Ingress is not served. */
   guard(name: string, reason?: string): void {
     this.take(name);
     this.#omissions.push({ key: this.#keyOf(name), restricts: true, reason });

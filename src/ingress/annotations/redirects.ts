@@ -10,7 +10,7 @@ export interface RedirectSettings {
   readonly https: "never" | "withTls" | "always";
   /** Replaces every backend of the Ingress. */
   readonly everything: Redirect | undefined;
-  /** For requests for "/". */
+  /** The redirect for requests to "/". */
   readonly appRoot: Redirect | undefined;
   readonly fromToWww: boolean;
   /** Whether a redirect to a path is sent without scheme and host. */
@@ -54,13 +54,13 @@ export function wwwAlias(host: string): string | undefined {
   return host.startsWith("www.") ? host.slice(4) : `www.${host}`;
 }
 
-/** To the same URL on another host. */
+/** A redirect to the same URL on another host. */
 export function hostRedirect(host: string): NginxRedirect {
   const url = [{ variable: "scheme" }, `://${host}`, { variable: "host_port" }, { variable: "request_uri" }] as const;
   return { type: "nginxRedirect", status: 308, url, keepsQuery: false };
 }
 
-/** To the same URL with a trailing slash. */
+/** A redirect to the same URL with a trailing slash. */
 export function slashRedirect(isRelative: boolean): NginxRedirect {
   const origin = isRelative ? [] : ([{ variable: "scheme" }, "://", { variable: "http_host" }] as const);
   return { type: "nginxRedirect", status: 301, url: [...origin, { variable: "uri" }, "/"], keepsQuery: true };

@@ -8,14 +8,14 @@ export const words = (text: string): string[] =>
 
 export const wholeNumber = (text: string): number | undefined => (/^\d{1,15}$/.test(text) ? Number(text) : undefined);
 
-/** nginx' sizes: "8m", "512k", "1g", "0" for no limit. */
+/** Parses an nginx size such as "8m", "512k" or "1g". "0" means no limit. */
 export function bytes(text: string): number | undefined {
   const [, digits, unit = ""] = /^(\d+)([kmg]?)$/i.exec(text) ?? [];
   const factor = { "": 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 }[unit.toLowerCase()];
   return digits === undefined || factor === undefined ? undefined : Number(digits) * factor;
 }
 
-/** nginx' times: "60", "60s", "5m". */
+/** Parses an nginx time such as "60", "60s" or "5m". */
 export function milliseconds(text: string): number | undefined {
   const [, digits, unit = "s"] = /^(\d+)(ms|s|m|h)?$/.exec(text) ?? [];
   const factor = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 }[unit];
@@ -23,7 +23,7 @@ export function milliseconds(text: string): number | undefined {
 }
 
 export function defined<K extends string, T>(name: K, value: T | undefined): { readonly [P in K]?: T } {
-  // Sound: the one key is K.
+  // The cast is sound, because the only key is K.
   return (value === undefined ? {} : { [name]: value }) as { readonly [P in K]?: T };
 }
 

@@ -45,7 +45,7 @@ export function servedGateways(objects: GatewayObjects, owners?: HostOwners) {
 
 export interface ServedGateway {
   readonly gateway: Observed<Gateway>;
-  /** All that name the Gateway as their parent. One that the Gateway does not allow has no listeners. */
+  /** All ListenerSets that name the Gateway as their parent. A set that the Gateway does not allow has no listeners. */
   readonly sets: readonly Observed<ListenerSet>[];
   readonly listeners: readonly LiveListener[];
 }
@@ -103,18 +103,18 @@ export function attachments(
   });
 }
 
-/** Whether all that fits `host` fits `pattern` too. "*.example.com" stands for one label or more. */
+/** Whether every name that matches `host` also matches `pattern`. "*.example.com" matches one or more labels. */
 export function coversHost(pattern: string, host: string): boolean {
   return pattern === "" || pattern === host || (pattern.startsWith("*.") && host.endsWith(pattern.slice(1)));
 }
 
-/** What fits both; undefined: nothing does. */
+/** The intersection of two hostname patterns, or undefined if they do not overlap. */
 function common(a: string, b: string): string | undefined {
   if (coversHost(a, b)) return b;
   return coversHost(b, a) ? a : undefined;
 }
 
-/** To which listeners of one Gateway a route belongs by one of its parentRefs, or why to none. */
+/** Finds the listeners that one of a route's parentRefs attaches it to, or the reason why there are none. */
 function attach(
   { kind, route }: KindOfRoute,
   parent: DeepReadonly<ParentRef>,
@@ -169,7 +169,7 @@ function allowsNamespace(
   try {
     return matchesSelector(selector, objects.namespaceLabels(namespace ?? ""));
   } catch {
-    // An operator that nobody knows: the definitions let it pass.
+    // The selector has an unknown operator, which the CRD's schema does not reject.
     return false;
   }
 }

@@ -36,7 +36,7 @@ interface Resolved {
   readonly resolvedRefs: Finding;
 }
 
-/** The most that the CRD allows in a status. */
+/** The CRD's limit on the number of ancestors in a status. */
 const maxAncestors = 16;
 
 export class BackendTlsPolicies {
@@ -77,7 +77,7 @@ export class BackendTlsPolicies {
     }
   }
 
-  /** Every policy, also one without ancestors: it may have had some. */
+  /** Reports on every policy. One without ancestors is included, because its status may still list some. */
   reports(): PolicyReport[] {
     const unapplied = outdatedNodesMessage(this.#objects, "connects to the backend without this policy");
     const outdated = unapplied === undefined ? undefined : fails("Accepted", "Pending", unapplied);

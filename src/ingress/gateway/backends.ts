@@ -14,7 +14,7 @@ export interface Referring {
   readonly protocol: HttpBackend["protocol"];
   /** The result of the BackendTLSPolicies for a Service's port. */
   tlsFor(target: PolicyTarget): HttpBackend["tls"] | "invalid";
-  /** Told of each reference that leads nowhere. */
+  /** Called for each invalid reference. */
   report(problem: Finding): void;
 }
 
@@ -27,10 +27,10 @@ const protocols: ReadonlyMap<string, HttpBackend["protocol"]> = new Map([
   ["h2c", "h2c"],
 ]);
 
-/** The share of requests that go to a reference which leads nowhere. */
+/** The response to the share of requests that goes to an invalid reference. */
 const lost: HttpFilter = { type: "answer", status: 500, body: "Internal Server Error\n", contentType: "text/plain" };
 
-/** Undefined: there is no such Service, or it is not for this route. */
+/** Returns undefined if the Service does not exist, or if this route cannot use it. */
 export function backendOf(
   { group = "", kind = "Service", name, namespace, port }: DeepReadonly<ServiceRef>,
   weight: number,
@@ -74,7 +74,7 @@ export function backendOf(
   };
 }
 
-/** Each with its share; those that lead nowhere keep theirs, and answer 500. */
+/** Resolves the weighted backends. An invalid reference keeps its weight, and responds with 500. */
 export function backendsOf(
   refs: readonly DeepReadonly<BackendRef>[],
   filtersOf: (ref: DeepReadonly<BackendRef>) => readonly HttpFilter[],

@@ -19,7 +19,7 @@ export const ownGatewayClass: GatewayClass = {
   spec: { controllerName: gatewayController, description: "Served by Wherry itself, on every node" },
 };
 
-/** What the Gateway API's routes are made of, as it is known now. */
+/** The current objects from which the Gateway API's routes are computed. */
 export interface GatewayObjects extends ServiceObjects {
   readonly gatewayClasses: readonly Observed<GatewayClass>[];
   readonly gateways: readonly Observed<Gateway>[];
@@ -32,9 +32,11 @@ export interface GatewayObjects extends ServiceObjects {
   readonly backendTlsPolicies?: readonly Observed<BackendTLSPolicy>[];
   /** The hosts for which Ingresses terminate TLS on port 443. */
   readonly ingressTlsHosts?: ReadonlySet<string>;
-  /** Why clients cannot reach the port. Only the leader knows this, and it affects only statuses. */
+  /** Why clients cannot reach the port. Available only on the leader, and affects only statuses. */
   portProblem?(port: GatewayPort): PortProblem | undefined;
-  /** The nodes whose release serves only HTTP and HTTPS listeners, without their TLS settings. Affects only statuses. */
+  /**
+   * The nodes whose release serves only HTTP and HTTPS listeners, without their TLS settings. Affects only statuses.
+   */
   readonly outdatedNodes?: readonly string[];
   /** If true, Gateways are served only through their Services, and not on the listeners' ports of the nodes. */
   readonly hasAddressPool?: boolean;
@@ -65,7 +67,7 @@ export function outdatedNodesMessage({ outdatedNodes = [] }: GatewayObjects, eff
   return `these nodes run an earlier release, which ${effect}: ${outdatedNodes.join(", ")}. Upgrade them`;
 }
 
-/** A condition without its time: whoever writes it knows when it began. */
+/** A status condition without its transition time, which the status writer adds. */
 export interface Finding {
   readonly type: string;
   readonly status: "True" | "False";
@@ -91,7 +93,7 @@ export function withRemark(finding: Finding, remark: string | undefined): Findin
   return remark === undefined ? finding : { ...finding, message: [finding.message, remark].filter(Boolean).join("; ") };
 }
 
-/** The oldest first; of equals the first by name, as the Gateway API has it. */
+/** Sorts the oldest first, and then by namespace and name, as the Gateway API specifies. */
 export function olderFirst(
   { metadata: a }: { readonly metadata: Stamp },
   { metadata: b }: { readonly metadata: Stamp },

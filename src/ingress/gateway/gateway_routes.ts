@@ -31,10 +31,10 @@ export interface GatewayRoutes {
   readonly certificates: readonly OfferedCertificate[];
   /** Presented to backends. */
   readonly clientCertificates: readonly HttpCertificate[];
-  /** Those of Wherry. */
+  /** The GatewayClasses that Wherry serves. */
   readonly classes: readonly Observed<GatewayClass>[];
   readonly gateways: readonly GatewayReport[];
-  /** Every route, also those without a parent here: they may have had one. */
+  /** Every route. One without a parent here is included, because its status may still list one. */
   readonly routes: readonly RouteReport[];
   readonly policies: readonly PolicyReport[];
 }
@@ -111,7 +111,7 @@ function proxyListener(
   };
 }
 
-/** Of several routes on a listener, the oldest gets all traffic. */
+/** If a listener has several routes, the oldest gets all traffic. */
 function forwardedPort(listener: LiveListener, { streams }: Placements): ForwardedPort {
   const { gateway, port, transport } = listener;
   const names = [gatewayServiceName(gateway), portServiceName(gateway, port, transport)];
@@ -163,7 +163,7 @@ function clientCertificatesOf(gateways: readonly ServedGateway[], objects: Gatew
   return { ids, problems, certificates: [...certificates.values()] };
 }
 
-/** Names in full come first: the first that fits is taken. */
+/** The listeners' certificates in order of precedence, because the first match is used. */
 function certificatesOf(listeners: readonly LiveListener[]): OfferedCertificate[] {
   const offersOf = ({ id, parent, hostname, certificates }: LiveListener) =>
     certificates.map(({ certificate, key, names }) => ({

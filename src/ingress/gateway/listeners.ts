@@ -27,7 +27,7 @@ export interface LiveListener extends GatewayPort {
    * would open on every address of the nodes, and may be the node port of another Gateway.
    */
   readonly awaitsService: boolean;
-  /** Kinds of routes that it takes. */
+  /** The route kinds that it accepts. */
   readonly kinds: readonly RouteKind[];
   readonly certificates: readonly ServedCertificate[];
   /** Precedes the filters of each of its routes. */
@@ -47,7 +47,7 @@ const routeKinds: ReadonlyMap<string, readonly string[]> = new Map([
   ["UDP", ["UDPRoute"]],
 ]);
 
-/** Listeners can share a port if this is the same: HTTPS and TLS are told apart by the client's SNI. */
+/** Listeners can share a port if this value is equal. HTTPS and TLS are distinguished by the client's SNI. */
 export const portProtocol = (protocol: string): string => (protocol === "TLS" ? "HTTPS" : protocol);
 
 /** The listeners of a Gateway, followed by those of `sets`. In a conflict, the earlier listener wins. */
@@ -99,7 +99,7 @@ export function listenersOf(
       kinds,
       certificates,
       clientValidation: filter,
-      // A missing CA does not count, because the owners of hosts are computed without reading ConfigMaps.
+      // A missing CA is ignored here, because the owners of hosts are computed without reading ConfigMaps.
       isAccepted: (unsupported ?? conflict) === undefined,
       isProgrammed,
       findings: [

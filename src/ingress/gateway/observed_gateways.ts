@@ -13,7 +13,7 @@ import type { Kind, KubeObject } from "../../kinds/kind.ts";
 import { onSpecChange } from "../spec_changes.ts";
 import type { GatewayObjects } from "./gateway_objects.ts";
 
-/** The Gateway API's objects, as they are now. */
+/** Watches the Gateway API's objects. */
 export class ObservedGateways {
   readonly #classes: Informer<GatewayClass>;
   readonly #gateways: Informer<Gateway>;

@@ -39,9 +39,9 @@ export class Placements {
   readonly streams: ListenerStream[] = [];
   readonly policies: BackendTlsPolicies;
   readonly #attached = new Map<LiveListener, Set<string>>();
-  /** "NODE-PORT HOST" of the HTTP routes. */
+  /** The hosts of the HTTP routes, as "NODE-PORT HOST". */
   readonly #httpHosts = new Set<string>();
-  /** The UID of the route that has "LISTENER DECLARED-HOST". */
+  /** The UID of the route that gets the traffic, by "LISTENER DECLARED-HOST". */
   readonly #streamOwners = new Map<string, string>();
   /** The client CA of the oldest route that has one, by "NODE-PORT HOST". */
   readonly #clientCas = new Map<string, string>();
@@ -63,7 +63,7 @@ export class Placements {
 
   add(one: AttachedRoute): RouteReport {
     const parents = one.parents.map((parent) => ({ parentRef: parent.parentRef, findings: this.#place(one, parent) }));
-    // Sound: the kind of its rules does not matter for its status.
+    // The cast is sound, because the type of the rules does not matter for the status.
     return { kind: one.kind, route: one.route as Observed<Route<unknown>>, parents };
   }
 
@@ -118,7 +118,10 @@ export class Placements {
     ];
   }
 
-  /** False if an older route has another CA. A host's handshake has one CA, so one of the two would admit no client. */
+  /**
+   * Returns false if an older route has another CA. A host's handshake has only one CA, so one of the two routes would
+   * admit no client.
+   */
   #takeClientCa({ clientValidation, isProgrammed, awaitsService, nodePort }: LiveListener, host: string): boolean {
     if (clientValidation === undefined || !isProgrammed || awaitsService) return true;
     const key = `${nodePort} ${host}`;
@@ -153,7 +156,7 @@ export class Placements {
     };
   }
 
-  /** Without a listener, only the problems are of use. */
+  /** Without a listener, only the `problems` of the result are meaningful. */
   #read(one: AttachedRoute, listener?: LiveListener): ReadRules {
     const isOpaque = listener === undefined || listener.nodePort === undefined || listener.isPassthrough;
     const tlsFor = (target: PolicyTarget) => {

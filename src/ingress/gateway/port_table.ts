@@ -8,7 +8,7 @@ import type { LiveListener } from "./listeners.ts";
 export interface Placement {
   readonly listener: LiveListener;
   readonly host: string;
-  /** The route's own hostname that led to `host`. The more exact one has precedence. */
+  /** The route's own hostname that matched `host`. A more specific one has precedence. */
   readonly declaredHost: string;
 }
 
@@ -26,8 +26,8 @@ const width = (host: string) => (host === "" ? 2 : host.startsWith("*.") ? 1 : 0
 export const byExactness = (a: string, b: string) => width(a) - width(b) || b.length - a.length;
 
 /**
- * Of each Gateway's listeners, the one whose hostname matches `name` best. The wildcard of another namespace's
- * ListenerSet does not count for a host that it may not serve, because it would hide the owner's routes.
+ * For each Gateway, the listener whose hostname matches `name` best. The wildcard of another namespace's ListenerSet is
+ * ignored for a host that it may not serve, because it would hide the owner's routes.
  */
 function bestListeners(listeners: readonly LiveListener[], name: string, owners: HostOwners): Set<LiveListener> {
   const bestOf = new Map<string, LiveListener>();
@@ -43,8 +43,8 @@ function bestListeners(listeners: readonly LiveListener[], name: string, owners:
 }
 
 /**
- * The hosts of one port. Of a Gateway's listeners only the one whose hostname fits a host best has a say for it; the Gateways share the node's
- * address, so their routes stand in one table. `placed` has the older routes first.
+ * The hosts of one port. For each host, only a Gateway's best-matching listener applies. Gateways share the node's
+ * address, so their routes are merged into one table. `placed` has the older routes first.
  */
 export function gatewayHosts(
   listeners: readonly LiveListener[],

@@ -21,7 +21,7 @@ export interface ParentReport {
 export interface GatewayReport extends ParentReport {
   readonly gateway: Observed<Gateway>;
   readonly sets: readonly (ParentReport & { readonly set: Observed<ListenerSet> })[];
-  /** Of the accepted listeners, each port once. */
+  /** The unique ports of the accepted listeners. */
   readonly ports: readonly GatewayPort[];
 }
 

@@ -12,11 +12,11 @@ import { type Finding, fails, type GatewayObjects, holds } from "./gateway_objec
 
 /** A route's rules, independent of the Gateways that it is attached to. */
 export interface ReadRules {
-  /** Of an HTTPRoute or a GRPCRoute. */
+  /** The routes of an HTTPRoute or a GRPCRoute. */
   readonly routes: readonly HttpRoute[];
-  /** Of the other kinds. An invalid reference keeps its weight, and has no endpoints. */
+  /** The backends of the other route kinds. An invalid reference keeps its weight, and has no endpoints. */
   readonly backends: readonly HttpBackend[];
-  /** What is wrong with its references and filters. */
+  /** The problems with its references and filters. */
   readonly problems: readonly Finding[];
 }
 
@@ -24,12 +24,12 @@ type Matched = Pick<HttpRoute, "path" | "method" | "headers" | "query">;
 type Rule = DeepReadonly<Pick<HttpRouteRule, "filters" | "backendRefs" | "timeouts" | "retry" | "sessionPersistence">>;
 type TlsFor = Referring["tlsFor"];
 
-/** Between retries, if the rule specifies none. */
+/** The delay between retries if the rule specifies none. */
 const defaultBackoffMs = 25;
 /** The API sets no limit, so one request could otherwise load a failing backend for as long as its client waits. */
 const maxRetries = 10;
 
-/** A backend is not served without one of its filters. */
+/** A backend with an unsupported filter responds with 500, rather than being served without that filter. */
 const unsupported: HttpFilter = { type: "answer", status: 500, body: "Internal Server Error\n" };
 
 export function httpRules(route: Observed<HTTPRoute>, tlsFor: TlsFor, objects: GatewayObjects): ReadRules {
@@ -85,7 +85,7 @@ function readRules(
     const shared = {
       key: `${kind.toLowerCase()}/${namespace}/${name}/${index}`,
       ...(filters === undefined || filters.length === 0 ? {} : { filters }),
-      // Without all of its filters a request would be another one: it is answered 500.
+      // A rule must not be served without one of its filters. With no backends, it responds with 500.
       backends: filters === undefined ? [] : backends,
       ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
       ...(responseTimeoutMs === undefined ? {} : { responseTimeoutMs }),
@@ -131,7 +131,7 @@ function pathMatch(type = "PathPrefix", value: string): HttpPathMatch {
   return { type: "prefix", value: value.replace(/(?<=.)\/+$/, "") };
 }
 
-/** A call of gRPC is a POST of /package.Service/Method. */
+/** A gRPC call is a POST to /package.Service/Method. */
 function grpcMatch({ method: called = {}, headers }: DeepReadonly<GrpcRouteMatch>): Matched {
   const { type, service, method } = called;
   const path = (): HttpPathMatch => {
@@ -146,7 +146,7 @@ function grpcMatch({ method: called = {}, headers }: DeepReadonly<GrpcRouteMatch
   return { path: path(), ...(headers?.length ? { headers: valueMatches(headers, true) } : {}) };
 }
 
-/** Of several for one name the first counts. */
+/** If several matches have the same name, the first one applies. */
 function valueMatches(matches: readonly DeepReadonly<ValueMatch>[], inLowerCase: boolean): HttpValueMatch[] {
   const found = new Map<string, HttpValueMatch>();
   for (const { name: written, type, value } of matches) {
@@ -156,7 +156,7 @@ function valueMatches(matches: readonly DeepReadonly<ValueMatch>[], inLowerCase:
   return [...found.values()];
 }
 
-/** "1h30m", "500ms"; "0s" for none. */
+/** Parses a duration such as "1h30m" or "500ms". "0s" means no timeout, and gives undefined. */
 function durationMs(text: string | undefined): number | undefined {
   const units: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
   let sum = 0;

@@ -65,7 +65,7 @@ function read(objects: Partial<GatewayObjects>, ingressHosts: string[] = []): Ga
     configMap: (_namespace, name) => (name === "ca" ? ca : undefined),
     ...objects,
   };
-  // With this record, namespaces no longer keep what they shared under an earlier release.
+  // This marker record ends the upgrade phase, in which namespaces keep the hosts that they shared before.
   const annotations = { [hostRecordAnnotation]: formatHostRecord("uid", new Map()) };
   const marker = stored<Namespace>({ metadata: { name: markerNamespace, uid: "uid", annotations } });
   return gatewayRoutes(all, new HostOwners(gatewayClaims(all), [marker]), ingressHosts);

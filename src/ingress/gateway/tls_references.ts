@@ -24,7 +24,7 @@ function missingGrant(from: Referrer, kind: string, ref: Ref, objects: GatewayOb
   return fails("ResolvedRefs", "RefNotPermitted", message);
 }
 
-/** `reason` is that of the condition if the reference is invalid. */
+/** `reason` is the condition's reason if the reference is invalid. */
 export function resolveCertificate(
   from: Referrer,
   ref: Ref,

@@ -5,7 +5,7 @@ import type { HostOwners } from "./host_owners.ts";
 import { pathClaim, staysInSegment } from "./hostless_paths.ts";
 
 export interface AllowedIngress {
-  /** Without the rules for refused hosts. Undefined if no rule is left. */
+  /** The Ingress without the rules for rejected hosts. Undefined if no rule is left. */
   readonly allowed: Observed<Ingress> | undefined;
   /** Hosts, and the claims of paths without a host. */
   readonly refusedRules: readonly string[];

@@ -64,7 +64,10 @@ function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
   return claims;
 }
 
-/** A listener's hostname is claimed by its Gateway or ListenerSet. A narrower hostname is claimed by the route that names it. */
+/**
+ * A listener's hostname is claimed by its Gateway or ListenerSet. A narrower hostname is claimed by the route that
+ * names it.
+ */
 export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices" | "secret">): HostClaim[] {
   const unresolved = { ...objects, service: () => undefined, slices: () => [], secret: () => undefined };
   const { listeners } = servedGateways(unresolved);

@@ -41,7 +41,7 @@ class Cluster {
     stored<Namespace>({ metadata: { name } }),
   );
 
-  /** With the first records, unless it is being upgraded. */
+  /** Writes the initial records, unless the cluster is being upgraded. */
   constructor(isUpgrade = false) {
     if (!isUpgrade) this.record();
   }
@@ -120,7 +120,7 @@ class Cluster {
     return this;
   }
 
-  /** As a restore or an undelete does: with its annotations, and with a new UID. */
+  /** Re-creates a namespace as a restore or an undelete does: with its annotations, but with a new UID. */
   recreate(name: string): this {
     this.namespaces = this.namespaces.map((one) =>
       one.metadata.name === name ? { ...one, metadata: { ...one.metadata, uid: "new" } } : one,

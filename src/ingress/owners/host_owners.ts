@@ -36,17 +36,17 @@ export const markerNamespace = "kube-system";
 interface Ownership {
   readonly owner: string;
   readonly isDeep: boolean;
-  /** The listeners through which the owner serves the host. Whoever they admit may use the host there. */
+  /** The listeners through which the owner serves the host. Any namespace that they admit may use the host there. */
   readonly listeners: ReadonlySet<string>;
   /** Undefined if the owner has not listed its guests. */
   readonly sharedWith: ReadonlySet<string> | undefined;
-  /** Rights that need no permission, by namespace. */
+  /** The roles that namespaces keep without the owner's permission, by namespace. */
   readonly inherited: Map<string, HostRole>;
   /** The recorded owner, if it does not use the host now and `owner` acts for it. */
   readonly absentOwner: string | undefined;
 }
 
-/** For one host, by namespace. */
+/** The recorded roles for one host, by namespace. */
 type RecordedRoles = ReadonlyMap<string, HostRole>;
 const noRoles: RecordedRoles = new Map();
 
@@ -77,7 +77,7 @@ export class HostOwners {
     return [...this.#byHost.keys()].filter((host) => host !== defaultBackendClaim && !isPathClaim(host));
   }
 
-  /** The hosts that only a record holds. The leader releases them after `hostReleaseMinutes`. */
+  /** The hosts that have a record but no claim. The leader releases them after `hostReleaseMinutes`. */
   unusedHosts(): ReadonlySet<string> {
     return this.#unused;
   }
@@ -127,7 +127,7 @@ export class HostOwners {
     return from === to || this.ownerOf(host) === from;
   }
 
-  /** Why `allows` is false, and what to do. */
+  /** A user-facing message that explains why `allows` is false, and what to do. */
   refusal(namespace: string, host: string): string {
     const wildcard = this.#byHost.has(host) ? undefined : this.#wildcardOver(host);
     const describe = (name: string) => (isPathClaim(name) ? describePathClaim(name) : name);
@@ -143,7 +143,7 @@ export class HostOwners {
     );
   }
 
-  /** What the leader records: each namespace's role for each host. */
+  /** The records for the leader to write: each namespace's role for each host. */
   records(released: ReadonlySet<string> = new Set()): Map<string, Map<string, HostRole>> {
     const records = new Map<string, Map<string, HostRole>>();
     for (const [host, { owner, absentOwner, inherited }] of this.#byHost) {
@@ -172,7 +172,7 @@ export class HostOwners {
     if (sharedWith !== undefined) return;
     for (const [other, role] of recorded) {
       if (role === "kept" || role === "fallback") inherited.set(other, role);
-      // The owner's annotation went with its last object, and its guests must not go down for that.
+      // The owner's annotation disappeared with its last object, which must not take its guests down.
       else if (role === "guest" && holder === undefined) inherited.set(other, "kept");
     }
   }

@@ -1,6 +1,7 @@
 /**
  * Rules without a host are owned by the first segment of their path. Each segment is claimed and recorded like a host,
- * and "/" like the wildcard over those hosts. Ports 80 and 443 share their claims, and every other port has its own. Pure.
+ * and "/" like the wildcard over those hosts. Ports 80 and 443 share their claims, and every other port has its own.
+ * Pure.
  */
 const suffix = ".no-host.(path)";
 

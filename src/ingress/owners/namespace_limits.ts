@@ -3,9 +3,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { classify } from "../annotations/catalog.ts";
 
-/** For a namespace's Ingresses, and again for its Gateway API routes. */
+/** The limit for a namespace's Ingresses, and separately for its Gateway API routes. */
 export const maxRoutes = 10_000;
-/** Each route has a copy of its Ingress's settings, so it counts once more for each of these in the annotations. */
+/** Each route has a copy of its Ingress's settings, so it counts once more for every 2 KiB of annotations. */
 const bytesPerRoute = 2048;
 
 export const limitMessage =

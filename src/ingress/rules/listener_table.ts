@@ -75,7 +75,10 @@ class ListenerTable {
     this.#httpsOnly = httpsOnly;
   }
 
-  /** As in ingress-nginx, app-root applies to the whole host, before any rule. A guest's gives way to others. */
+  /**
+   * As in ingress-nginx, app-root applies to the whole host, before any rule. A guest's app-root is ignored if another
+   * namespace serves "/".
+   */
   addAppRoot(parsed: ParsedIngress, all: readonly ParsedIngress[]): void {
     const { appRoot } = parsed.settings.redirects;
     if (appRoot === undefined) return;
@@ -189,8 +192,8 @@ class ListenerTable {
 }
 
 /**
- * An Ingress that guards the default backend's Service on one of `parsed`'s hosts. In ingress-nginx, the default backend
- * of an Ingress with rules serves only the hosts of those rules, so that guard would hold.
+ * An Ingress that guards the default backend's Service on one of `parsed`'s hosts. In ingress-nginx, the default
+ * backend of an Ingress with rules serves only the hosts of those rules, so that guard would hold.
  */
 function bypassedIngress(parsed: ParsedIngress, { variables }: Rule, all: readonly ParsedIngress[]) {
   const isSameService = ({ host, variables: { namespace, service_name } }: Rule) =>

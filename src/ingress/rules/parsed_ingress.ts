@@ -20,7 +20,7 @@ export interface ParsedIngress extends AnnotationContext {
   /** Every route responds 503. */
   readonly isClosed: boolean;
   readonly schemes: Schemes;
-  /** In lower case. "" stands for rules without a host. */
+  /** In lower case. "" represents rules without a host. */
   readonly hosts: readonly string[];
   readonly rules: readonly Rule[];
   /** The default backend, once for each of `hosts` and once for all other hosts. */
@@ -80,7 +80,7 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
 
 export const withoutTrailingSlash = (path: string) => path.replace(/(?<=.)\/+$/, "");
 
-/** Rules with the same place conflict. As a Prefix, "/foo/" equals "/foo". */
+/** Rules with the same key conflict. As a Prefix, "/foo/" equals "/foo". */
 export function locationKey({ host, path, type }: Pick<Rule, "host" | "path" | "type">): string {
   if (type === "Exact" || type === "Default") return `${host} ${type} ${path}`;
   return `${host} Prefix ${type === "Prefix" ? withoutTrailingSlash(path) : path}`;

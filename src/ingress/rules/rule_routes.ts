@@ -1,4 +1,4 @@
-/** What the routes of one rule do on one listener. Filters are in the order of nginx's phases. */
+/** Computes the filters and backends of one rule on one listener. Filters are in the order of nginx's phases. */
 
 import { consoleBackend, consoleHosts } from "../../kinds/networking/console_ingress.ts";
 import { type BalancingSettings, balancingOf } from "../annotations/balancing.ts";
